@@ -1,7 +1,7 @@
 """Play seeds of long scripted storms that nobody has played yet, and keep count.
 
     python -m tools.soak                     until stopped; goes on where the last one ended
-    python -m tools.soak changes             the same in rings that change (also: conditional)
+    python -m tools.soak changes             the same in rings that change (also: conditional, groups)
     python -m tools.soak --until 10000       until so many plays are counted, over all soaks
 
 Plays at nice 19. Each bad verdict is printed as it comes, with the command that plays it again,

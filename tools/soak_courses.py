@@ -1,4 +1,4 @@
-"""What there is to soak in: four courses of storms, each numbered from 0 on without end."""
+"""What there is to soak in: five courses of storms, each numbered from 0 on without end."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -6,12 +6,14 @@ from dataclasses import dataclass
 from anel.cli.sim import SimOptions
 from anel.simulation.bucket_storm import BucketStorm
 from anel.simulation.paxos_storm import ConditionalVerdict
+from anel.simulation.script import Fault
 from anel.simulation.scripted import Scripted
 from anel.simulation.storm import Verdict
 from tools.soak_state import Counts
 
 # Mostly small rings: they cost less, and have more of their nodes in trouble.
 SIZES = (5, 5, 6, 5, 8, 5, 12, 5, 7, 20)
+GROUP_STORMS = ("conditional writes", "ring changes", "lost disks", "purges")
 UNTOLD = ("no answer", "told nothing of what is there")
 
 
@@ -101,6 +103,33 @@ def count_changing(options: SimOptions, run: Scripted, verdict: Verdict) -> Coun
     }
 
 
+def groups(number: int) -> SimOptions:
+    """Agree by groups: each seed as it is drawn, with ring changes, lost disks, and purges.
+
+    Clients take turns by seed: Redis's strings, CQL, Redis's collections.
+    """
+    seed, kind = divmod(number, len(GROUP_STORMS))
+    return SimOptions(
+        seed=number,
+        nodes=4 + seed % 2,
+        minutes=0.075,
+        faults=(Fault.CRASHES, Fault.DISK) if GROUP_STORMS[kind] == "lost disks" else None,
+        cql=seed % 3 == 1,
+        conditional=True,
+        collections=seed % 3 == 2,
+        agreement="groups",
+        changes=GROUP_STORMS[kind] == "ring changes",
+        purges=GROUP_STORMS[kind] == "purges",
+    )
+
+
+def count_groups(options: SimOptions, run: Scripted, verdict: Verdict) -> Counts:
+    """Count storms by their kind, and requests by their end."""
+    counts = count_conditional(options, run, verdict)
+    kept = ("requests", "answered", "unknown", "refused", "not judged")
+    return {GROUP_STORMS[options.seed % len(GROUP_STORMS)]: 1} | {k: counts[k] for k in kept}
+
+
 def buckets(number: int) -> SimOptions:
     """Use buckets for ten seconds; the rings of odd seeds change."""
     return SimOptions(seed=number, minutes=1 / 6, buckets=True, changes=number % 2 == 1)
@@ -123,5 +152,6 @@ COURSES = {
     "plain": Course(plain, count_plain),
     "conditional": Course(conditional, count_conditional),
     "changes": Course(changing, count_changing),
+    "groups": Course(groups, count_groups),
     "buckets": Course(buckets, count_buckets),
 }

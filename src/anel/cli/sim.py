@@ -14,8 +14,9 @@ from dataclasses import dataclass, field, replace
 import click
 
 from anel.cli.failures import EXIT_FAILED, EXIT_USAGE
-from anel.config import Routing
+from anel.config import Agreement, Routing
 from anel.data.consistency import ConsistencyLevel
+from anel.simulation.paxos_clients import COLLECTIONS
 from anel.simulation.paxos_script import draw_conditional_script
 from anel.simulation.paxos_storm import ConditionalVerdict, any_scripted
 from anel.simulation.script import (
@@ -46,6 +47,8 @@ class SimOptions:
     level: ConsistencyLevel | None = None
     cql: bool = False
     conditional: bool = False
+    collections: bool = False
+    agreement: Agreement = "rounds"
     changes: bool = False
     routing: Routing = "one-hop"
     purges: bool = False
@@ -69,8 +72,10 @@ class SimOptions:
             words.append(f"--faults {faults_text(self.faults)}")
         if self.level is not None:
             words.append(f"--level {self.level.name}")
-        flags = ("cql", "conditional", "buckets", "changes", "purges")
+        flags = ("cql", "conditional", "collections", "buckets", "changes", "purges")
         words += [f"--{flag}" for flag in flags if getattr(self, flag)]
+        if self.agreement != "rounds":
+            words.append(f"--agreement {self.agreement}")
         if self.routing != "one-hop":
             words.append(f"--routing {self.routing}")
         if steps is not None:
@@ -94,7 +99,9 @@ class SimOptions:
                 nodes=self.nodes,
                 duration_ms=duration_ms,
                 faults=self.faults,
+                workloads=tuple(COLLECTIONS) if self.collections else None,
                 cql=self.cql,
+                agreement=self.agreement,
             )
         return draw_script(
             self.seed,
@@ -161,6 +168,14 @@ def sim(options: SimOptions) -> int:
     logging.disable(logging.CRITICAL)  # What nodes say as they crash is no news here.
     if options.conditional and options.level is not None:
         click.echo("--conditional always uses SERIAL: omit --level", err=True)
+        return EXIT_USAGE
+    if options.agreement == "groups" and not options.conditional:
+        click.echo("--agreement groups needs --conditional", err=True)
+        return EXIT_USAGE
+    if options.collections and (options.agreement != "groups" or options.cql):
+        click.echo(
+            "--collections needs --conditional --agreement groups, without --cql", err=True
+        )
         return EXIT_USAGE
     if options.buckets and (options.cql or options.conditional or options.level is not None):
         click.echo(

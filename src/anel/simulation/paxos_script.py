@@ -84,8 +84,7 @@ def draw_conditional_script(
         workloads: What clients do, one partition each.
         cql: Clients speak CQL.
         copies: How many there are of each partition.
-        agreement: How replicas agree. A node that lost its disk takes no part in a group again,
-            so that no disk is damaged then.
+        agreement: How replicas agree.
     """
     random = Random(seed ^ 0xBA110)
     drawn = draw_options(seed)
