@@ -20,9 +20,8 @@ from anel.internode.handshake import (
     encode_refusal,
 )
 
-GREETING_TIMEOUT_S = (
-    3.0  # A greeting is two small packets: slower is a stranger or a dead node.
-)
+# A greeting is two small packets: slower is a stranger or a dead node.
+GREETING_TIMEOUT_S = 3.0
 # What the other machine has not taken by then is lost, and it is dialled anew. Left alone, the
 # kernel tries ever more seldom: a link is silent for as long after a partition as during it.
 UNTAKEN_MS_MAX = 5_000
@@ -52,11 +51,11 @@ class DialOwner(Protocol):
         """The connection takes bytes again."""
 
     def lost(self, connection: "Dialled") -> None:
-        """The connection is closed, whatever it had reached."""
+        """The dial or the connection is over, whatever it had reached; told exactly once."""
 
 
 class Dialled(asyncio.Protocol):
-    """A connection that this node opened, to send."""
+    """One dial of this node, and the connection that comes of it, to send."""
 
     def __init__(
         self, owner: DialOwner, loop: asyncio.AbstractEventLoop, address: Address
@@ -66,6 +65,7 @@ class Dialled(asyncio.Protocol):
         self.process = b""
         self.transport: asyncio.Transport | None = None
         self._is_writable = True
+        self._is_over = False
         self._owner = owner
         self._loop = loop
         self._greeting: GreetingDecoder | None = GreetingDecoder()
@@ -74,6 +74,9 @@ class Dialled(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Say hello."""
         transport = cast("asyncio.Transport", transport)  # uvloop's inherit from nothing.
+        if self._is_over:
+            transport.abort()
+            return
         self.transport = transport
         transport.set_write_buffer_limits(WRITE_BUFFER_BYTES)
         taken = transport.get_extra_info("socket")  # None in an imagined world.
@@ -116,8 +119,10 @@ class Dialled(asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Tell the owner, once."""
-        self._cancel_deadline()
-        self._owner.lost(self)
+        if not self._is_over:
+            self._is_over = True
+            self._cancel_deadline()
+            self._owner.lost(self)
 
     @property
     def is_secure(self) -> bool:
@@ -132,6 +137,15 @@ class Dialled(asyncio.Protocol):
         """Close at once; `lost` follows."""
         if self.transport is not None:
             self.transport.abort()
+
+    def abandon(self) -> None:
+        """End a dial that failed, and tell the owner now.
+
+        The loop cannot be left to tell: when a connect is cancelled after `connection_made`,
+        uvloop closes the socket and never calls `connection_lost`.
+        """
+        self.abort()
+        self.connection_lost(None)
 
     def _give_up(self) -> None:
         self._refuse("handshake timed out", own=False)

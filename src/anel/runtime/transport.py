@@ -6,6 +6,9 @@ restarted node is reachable again within a round trip. Messages of one tick leav
 
     unreachable --dial--> dialling --hello--> up --lost--> unreachable, dialled again after
                                                             50 ms, 100 ms, ... 1 s with jitter
+
+A peer is wanted while it is learnt or connected to us. A wanted peer that is not blocked always
+has a link, a dial under way or a timer for the next; every dial and link ends in `lost`, once.
 """
 
 import asyncio
@@ -47,8 +50,8 @@ class _Peer:
         "address",
         "backoff_s",
         "connection",
+        "dial",
         "id",
-        "is_dialling",
         "is_hopeful",
         "is_learnt",
         "large",
@@ -62,7 +65,7 @@ class _Peer:
         self.address = address
         self.is_learnt = is_learnt
         self.connection: Dialled | None = None
-        self.is_dialling = False
+        self.dial: Dialled | None = None  # Under way, until it is the link or lost.
         self.is_hopeful = False  # It dialled us, or was never tried: messages may wait for it.
         self.backoff_s = BACKOFF_MIN_S
         self.retry: asyncio.TimerHandle | None = None
@@ -173,7 +176,7 @@ class Transport:
     def dial(self, address: Address) -> None:
         """Try an address once; `link_up` follows unless the peer has a link already."""
         if not self._is_closed:
-            self._attempt(address, None)
+            self._start_dial(Dialled(self, self._loop, address))
 
     def is_up(self, peer: NodeId) -> bool:
         """Return whether a link to a peer stands."""
@@ -297,30 +300,27 @@ class Transport:
     # Dialling.
 
     def _dial_peer(self, peer: _Peer) -> None:
-        if self._is_closed or peer.is_dialling or peer.id in self._blocked:
+        if self._is_closed or peer.dial is not None or peer.id in self._blocked:
             return
         peer.cancel_retry()
-        peer.is_dialling = True
-        self._attempt(peer.address, peer)
+        peer.dial = Dialled(self, self._loop, peer.address)
+        peer.dial.peer = peer.id
+        self._start_dial(peer.dial)
 
-    def _attempt(self, address: Address, peer: _Peer | None) -> None:
-        task = self._loop.create_task(self._connect(address, peer))
+    def _start_dial(self, connection: Dialled) -> None:
+        task = self._loop.create_task(self._connect(connection))
         self._dials[task] = None
         task.add_done_callback(self._dials.pop)
 
-    async def _connect(self, address: Address, peer: _Peer | None) -> None:
-        connection = Dialled(self, self._loop, address)
-        connection.peer = peer.id if peer else None
+    async def _connect(self, connection: Dialled) -> None:
+        address = connection.address
         try:
             async with asyncio.timeout(DIAL_TIMEOUT_S):
                 await self._open_link(connection, address)
         except (OSError, TimeoutError, ValueError, OverflowError) as error:
             # The last two: a peer says that it is at an address which nothing can have.
             _log.debug("cannot reach %s:%d: %s", *address, error)
-            if connection.transport is not None:
-                connection.abort()
-            elif peer is not None:
-                self._failed(peer)
+            connection.abandon()
 
     async def _open_link(self, connection: Dialled, address: Address) -> None:
         """Connect with TLS; where that is optional and the peer has none, without."""
@@ -379,7 +379,8 @@ class Transport:
         peer.cancel_retry()
         peer.connection = connection
         peer.address = hello.address
-        peer.is_dialling = False
+        if peer.dial is connection:
+            peer.dial = None
         peer.is_hopeful = False
         peer.backoff_s = BACKOFF_MIN_S
         assert self._node is not None
@@ -395,7 +396,7 @@ class Transport:
             self._complaints.say(f"{who}: {reason}", about=who + _kind_of(reason))
 
     def lost(self, connection: Dialled) -> None:
-        """`DialOwner`: a connection ended, up or not."""
+        """`DialOwner`: a dial or a link ended."""
         self.dialled.pop(connection, None)
         peer = self._peers.get(connection.peer) if connection.peer else None
         if peer is None:
@@ -407,11 +408,12 @@ class Transport:
                 _log.info("link down node=%s", short(peer.id))
                 self._node.link_down(peer.id)
             self._redial(peer)
-        elif peer.connection is None:
-            self._failed(peer)
+        elif peer.dial is connection:
+            peer.dial = None
+            if peer.connection is None:  # Or the dial of a seed has made the link meanwhile.
+                self._failed(peer)
 
     def _failed(self, peer: _Peer) -> None:
-        peer.is_dialling = False
         had_waiting = peer.drop_queue()
         peer.is_hopeful = False
         if self._is_closed:
@@ -421,16 +423,29 @@ class Transport:
         self._redial(peer)
 
     def _redial(self, peer: _Peer) -> None:
-        if self._is_closed or peer.id in self._blocked or peer.is_dialling:
+        if self._is_closed or peer.id in self._blocked or peer.dial is not None:
             return
-        if not peer.is_learnt:
-            if self._peers.get(peer.id) is peer:
-                del self._peers[peer.id]
+        if not self._is_wanted(peer):
+            self._drop(peer)
             return
         delay_s = peer.backoff_s * self._random.uniform(0.5, 1.0)
         peer.backoff_s = min(peer.backoff_s * 2, BACKOFF_MAX_S)
         peer.cancel_retry()
-        peer.retry = self._loop.call_later(delay_s, self._dial_peer, peer)
+        peer.retry = self._loop.call_later(delay_s, self._retry, peer)
+
+    def _retry(self, peer: _Peer) -> None:
+        if self._is_wanted(peer):
+            self._dial_peer(peer)
+        else:
+            self._drop(peer)
+
+    def _is_wanted(self, peer: _Peer) -> bool:
+        """A stranger whose own link stands does not dial again, and waits for our answers."""
+        return peer.is_learnt or any(other.peer == peer.id for other in self.accepted)
+
+    def _drop(self, peer: _Peer) -> None:
+        if self._peers.get(peer.id) is peer:
+            del self._peers[peer.id]
 
     # Accepting.
 

@@ -3,13 +3,15 @@
 import asyncio
 import gc
 import logging
+import time
 from random import Random
+from typing import Any
 
 import pytest
 
-from anel.env import NodeId
+from anel.env import Address, NodeId
 from anel.internode.frame import encode_frame
-from anel.internode.handshake import encode_hello
+from anel.internode.handshake import Hello, encode_hello
 from anel.internode.messages import REPLY, MessageType
 from anel.limits import PEER_QUEUE_BYTES_MAX
 from anel.runtime.transport import ACCEPTED_PER_PEER_MAX
@@ -416,5 +418,82 @@ def test_closing_in_the_middle_of_a_dial_leaves_nothing(
         await asyncio.sleep(0.05)
         assert one.up == []
         assert not one.transport.dialled
+
+    loop.run_until_complete(story())
+
+
+def fail_first_dial(
+    loop: asyncio.AbstractEventLoop, address: Address, monkeypatch: pytest.MonkeyPatch
+) -> asyncio.Event:
+    """Hold the first connect to an address until the returned event is set, then refuse it."""
+    connect, release = loop.create_connection, asyncio.Event()
+    held = [address]
+
+    async def create_connection(factory: Any, *target: Any) -> Any:
+        if target in held:
+            held.clear()
+            await release.wait()
+            raise ConnectionRefusedError
+        return await connect(factory, *target)
+
+    monkeypatch.setattr(loop, "create_connection", create_connection)
+    return release
+
+
+def test_a_dial_that_times_out_just_as_it_connects_is_repeated(
+    loop: asyncio.AbstractEventLoop, make_peer: MakePeer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def story() -> None:
+        one, two = await make_peer(1), await make_peer(2)
+
+        def stall_once() -> Hello:  # The machine is busy between connect and its waiter.
+            one.transport.own_hello = lambda: one.hello
+            time.sleep(0.15)
+            return one.hello
+
+        one.transport.own_hello = stall_once
+        one.env.learn(two.id, two.address)
+        await until(lambda: one.up)
+        await until(lambda: one.env.send(two.id, MESSAGE) and two.received)
+        await until(lambda: len(one.transport.dialled) == 1)
+
+    monkeypatch.setattr("anel.runtime.transport.DIAL_TIMEOUT_S", 0.1)
+    loop.run_until_complete(story())
+
+
+def test_a_dial_that_fails_after_a_seed_made_the_link_harms_neither_it_nor_the_next(
+    loop: asyncio.AbstractEventLoop, make_peer: MakePeer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def story() -> None:
+        one, two = await make_peer(1), await make_peer(2)
+        release = fail_first_dial(loop, two.address, monkeypatch)
+        one.env.learn(two.id, two.address)
+        one.env.dial(two.address)
+        await until(lambda: one.up)
+        release.set()
+        await asyncio.sleep(0.2)  # Time for a redial that nobody needs.
+        assert one.down == []
+        two.transport.close()
+        await until(lambda: one.down)
+        await make_peer(2, generation=2, port=two.address[1])
+        await until(lambda: len(one.up) == 2)
+
+    loop.run_until_complete(story())
+
+
+def test_a_stranger_is_dialled_back_again_while_it_is_connected_and_not_after(
+    loop: asyncio.AbstractEventLoop, make_peer: MakePeer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def story() -> None:
+        seed, joiner = await make_peer(1), await make_peer(2)
+        fail_first_dial(loop, joiner.address, monkeypatch).set()
+        joiner.env.dial(seed.address)
+        await until(lambda: seed.up)
+        joiner.transport.close()
+        await until(lambda: seed.down and not seed.transport.accepted)
+        await asyncio.sleep(0.1)
+        again = await make_peer(2, generation=2, port=joiner.address[1])
+        await asyncio.sleep(0.3)  # Several attempts, if there were any.
+        assert (seed.up, again.up) == ([joiner.id], [])
 
     loop.run_until_complete(story())
