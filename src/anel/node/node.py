@@ -146,7 +146,7 @@ class Node(NodeParts):
     def _agree_by_groups(self) -> None:
         """Route conditional requests to the groups, if the ring agrees by them."""
         if self.groups.is_on:
-            self.conditional.groups = self.groups
+            self.conditional.hand_over(self.groups)
             self.groups.start()
             self.from_rounds.ring_changed(self.ring.view)
 

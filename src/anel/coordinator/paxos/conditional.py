@@ -19,12 +19,11 @@ Source: CORRECTNESS 16 and 18.
 from collections import OrderedDict
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Protocol
 
 from anel.coordinator.admission import Admission, Place
 from anel.coordinator.paxos.acceptor import Acceptor
 from anel.coordinator.paxos.batch import Asked
-from anel.coordinator.paxos.context import PaxosContext
+from anel.coordinator.paxos.context import GroupsPort, PaxosContext
 from anel.coordinator.paxos.failure_bytes import pack_failure
 from anel.coordinator.paxos.forward import Forward
 from anel.coordinator.paxos.partition_finish import PartitionFinish
@@ -82,23 +81,6 @@ _ROUNDS = {  # Of reads that see what was answered before them.
 }
 
 
-class GroupsPort(Protocol):
-    """Runs programs of the tables that groups of replicas agree on (`anel.agreement.groups`)."""
-
-    @property
-    def is_held_up(self) -> bool:
-        """Whether the store lacks rows that were agreed on."""
-
-    def run(self, table: Table, asked: Asked) -> bool:
-        """Run a program; False: it is not theirs, and nothing was done."""
-
-    def places_in(self, table: Table, extent: tuple[bytes, bytes]) -> list[bytes]:
-        """Return a place in each group's part of the rows between two keys; none: not theirs."""
-
-    def are_replicas(self, prefix: bytes, members: bytes) -> bool:
-        """Return whether those who decide in a group, in order, are a partition's replicas now."""
-
-
 class Conditional:
     """The port `anel.coordinator.paxos.port.ConditionalPort` on one node.
 
@@ -134,11 +116,12 @@ class Conditional:
         self._is_leaving = False
         self._heard_ns: dict[NodeId, int] = {}
         self._repeats = Repeats(services.env)
-        self.single_copy = SingleCopy(self._context, self._proposers, self._is_held_up)
+        self.single_copy = SingleCopy(self._context, self._proposers)
         acceptor.is_single_copy = self.single_copy.is_only_here
 
-    def _is_held_up(self) -> bool:
-        return self.groups is not None and self.groups.is_held_up
+    def hand_over(self, groups: GroupsPort) -> None:
+        """Let Raft groups decide their tables from now on."""
+        self.groups = self.single_copy.groups = groups
 
     def register_evaluator(self, language: Language, evaluator: Evaluator) -> None:
         """Register the evaluator of a language."""

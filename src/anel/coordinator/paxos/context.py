@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from typing import Protocol
 
 from anel.coordinator.paxos.acceptor import Acceptor
 from anel.coordinator.paxos.batch import Asked
@@ -11,6 +12,7 @@ from anel.coordinator.paxos.turns import Turns
 from anel.coordinator.services import Failure, Services
 from anel.coordinator.write import WriteOperation
 from anel.data.consistency import ConsistencyLevel
+from anel.data.keyspace import Table
 from anel.data.mutation import table_of, token_of_key
 from anel.data.schema import Keyspace
 from anel.env import Callback
@@ -38,6 +40,23 @@ class PaxosCounters:
     not_applied: int = 0
     unknown: int = 0
     commits: int = 0
+
+
+class GroupsPort(Protocol):
+    """Runs programs of the tables that groups of replicas agree on (`anel.agreement.groups`)."""
+
+    @property
+    def is_held_up(self) -> bool:
+        """Whether the store lacks rows that were agreed on."""
+
+    def run(self, table: Table, asked: Asked) -> bool:
+        """Run a program; False: it is not theirs, and nothing was done."""
+
+    def places_in(self, table: Table, extent: tuple[bytes, bytes]) -> list[bytes]:
+        """Return a place in each group's part of the rows between two keys; none: not theirs."""
+
+    def are_replicas(self, prefix: bytes, members: bytes) -> bool:
+        """Return whether those who decide in a group, in order, are a partition's replicas now."""
 
 
 @dataclass(slots=True)

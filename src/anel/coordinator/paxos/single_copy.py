@@ -22,7 +22,7 @@ from anel.coordinator.paxos.batch import (
     evaluate,
     until_expired_ms,
 )
-from anel.coordinator.paxos.context import PaxosContext
+from anel.coordinator.paxos.context import GroupsPort, PaxosContext
 from anel.coordinator.paxos.overwrites import Overwrites
 from anel.coordinator.paxos.partition_rows import records_in
 from anel.coordinator.paxos.partition_view import PartitionView
@@ -79,17 +79,14 @@ class SingleCopy:
         context: The node's.
         proposers: The node's, by prefix; those that are idle are forgotten here, for what they
             know is true no more.
-        is_held_up: Returns whether the store lacks rows that groups have agreed on.
+
+    Attributes:
+        groups: Where a ring agrees by groups: the store may lack rows that they agreed on.
     """
 
-    def __init__(
-        self,
-        context: PaxosContext,
-        proposers: dict[bytes, Proposer],
-        is_held_up: Callable[[], bool],
-    ) -> None:
+    def __init__(self, context: PaxosContext, proposers: dict[bytes, Proposer]) -> None:
         self._context = context
-        self._is_held_up = is_held_up
+        self.groups: GroupsPort | None = None
         self._proposers = proposers
         services = context.services
         self._alone = (services.self_id,)
@@ -113,8 +110,10 @@ class SingleCopy:
         keyspace = self._keyspace(table.keyspace)
         if keyspace is None:
             return False
-        token = token_of_key(prefix)
-        return self._ring.replicas(token, keyspace.replication) == self._alone
+        ring, replication = self._ring, keyspace.replication
+        if ring.token_map.nodes == self._alone and replication.strategy == "SimpleStrategy":
+            return True  # A ring of one node: the token does not matter.
+        return ring.replicas(token_of_key(prefix), replication) == self._alone
 
     def _is_free(self, table: Table, prefix: bytes) -> bool:
         """Return whether nothing about a partition is to be decided by rounds now."""
@@ -123,7 +122,7 @@ class SingleCopy:
         if (
             not self._is_alone(table, prefix)
             or not pending.is_whole
-            or self._is_held_up()
+            or (self.groups is not None and self.groups.is_held_up)
             or prefix in pending
             or acceptor.obstacle(self._ring.epoch, prefix) is not _OK
         ):
