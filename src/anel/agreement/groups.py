@@ -90,13 +90,15 @@ class Part:
 class Groups:
     """All groups of a node.
 
+    Args:
+        reborn: Has the ring put this node's new disk in the place of the lost one, and accept the
+            loss of what only that one knew if so told.
+        rows_came: Called when rows were copied here.
+
     Attributes:
         members: Its parts, by the groups' ids.
         life: Of its disk: 0 for the first one.
         counters: How often each thing happened.
-        reborn: Has the ring put this node's new disk in the place of the lost one, and accept the
-            loss of what only that one knew if so told.
-        rows_came: Called when rows were copied here.
     """
 
     def __init__(
@@ -106,6 +108,9 @@ class Groups:
         ring: Ring,
         keyspaces: Keyspaces,
         evaluators: Mapping[Language, Evaluator],
+        *,
+        reborn: Callable[[int, bool], None],
+        rows_came: Callable[[], None],
     ) -> None:
         env = services.env
         self._services = services
@@ -164,8 +169,8 @@ class Groups:
         self._reborn_ns = 0
         self._accepts_loss = False
         self._after_rounds: tuple[object, list[tuple[Group, tuple[Span, ...]]]] = (None, [])
-        self.reborn: Callable[[int, bool], None] = lambda *_: None
-        self.rows_came: Callable[[], None] = lambda: None
+        self._reborn = reborn
+        self._rows_came = rows_came
 
     # ------------------------------------------------------------------ life
 
@@ -505,7 +510,7 @@ class Groups:
             self._placed = None  # Until the ring knows it.
             if now_ns - self._reborn_ns > ASK_AGAIN_MS * _MS:
                 self._reborn_ns = now_ns
-                self.reborn(self.life, self._accepts_loss)
+                self._reborn(self.life, self._accepts_loss)
 
     def _is_gone(self, node: NodeId, life: int) -> bool:
         """Return whether a node never comes back with the disk that it had in one of its lives."""
@@ -805,7 +810,7 @@ class Groups:
             self.incoming.on_page(
                 peer, message, part.member if part is not None and follows else None
             )
-            self.rows_came()
+            self._rows_came()
 
     def on_paged(self, peer: NodeId, message: bytes) -> None:
         """A node took rows."""

@@ -181,7 +181,14 @@ class NodeParts:
             write_timeout_ms=settings.write_timeout_ms,
             read_timeout_ms=settings.read_timeout_ms,
         )
-        self._acceptor = Acceptor(env, store, self.ring, self.schema, replica=self.replica)
+        self._acceptor = Acceptor(
+            env,
+            store,
+            self.ring,
+            self.schema,
+            replica=self.replica,
+            is_over=lambda table: self.groups.is_over(table),
+        )
         self.conditional = Conditional(self.coordinator.services, self._acceptor)
         self.group_keyspaces = Keyspaces(store, self.ring, self.schema.drops_of)
         self.groups = Groups(
@@ -190,6 +197,8 @@ class NodeParts:
             self.ring,
             self.group_keyspaces,
             self.conditional.evaluators,
+            reborn=lambda life, accepts_loss: self.ring_changes.reborn(life, accepts_loss),
+            rows_came=lambda: self.leftovers.rows_came(),
         )
         self.lost_ranges = LostRanges(
             env, self.requests, self.ring, self.membership, self.group_keyspaces, self.groups
@@ -331,7 +340,6 @@ class NodeParts:
         self.membership.when_up.append(self.hint_replay.node_up)
         self.membership.when_up.append(self.schema.came_back)
         self.conditional.register_evaluator(Language.LOG, log_program.evaluate)
-        self._acceptor.is_over = self.groups.is_over
         self._acceptor.systems[LOG_TABLE_ID] = self.log
         self.log.appliers[EntryKind.SCHEMA] = self.schema
         self.log.appliers[EntryKind.RING] = self.ring_changes
@@ -339,8 +347,6 @@ class NodeParts:
         self.log.appliers[EntryKind.GROUPS] = self.group_keyspaces
         self.group_keyspaces.connect(self.log, self.log_spread.tell_all)
         self.log.listeners.append(self.log_spread.log_changed)
-        self.groups.reborn = self.ring_changes.reborn
-        self.groups.rows_came = self.leftovers.rows_came
 
     def _list_handlers(self) -> dict[int, Callable[[NodeId, bytes], None]]:
         return {

@@ -92,7 +92,14 @@ class Acceptor:
     """
 
     def __init__(
-        self, env: Env, store: Store, ring: RingPort, schema: SchemaPort, *, replica: Replica
+        self,
+        env: Env,
+        store: Store,
+        ring: RingPort,
+        schema: SchemaPort,
+        *,
+        replica: Replica,
+        is_over: Callable[[bytes], bool] = lambda _: False,
     ) -> None:
         self._env = env
         self.store = store
@@ -112,7 +119,7 @@ class Acceptor:
         self.held = 0
         self.outbid = 0
         self.pruned = 0
-        self.is_over: Callable[[bytes], bool] = lambda _: False
+        self.is_over = is_over
         self.is_single_copy: Callable[[bytes], bool] = lambda _: False
         if store.recovering:
             store.put_meta(LOST, b"")
