@@ -5,6 +5,9 @@
     copies        what mends and tidies the rows of this node, unasked
     changes       what brings a node into its ring, and moves rows when the ring changes
 
+A part gets what it calls from its constructor; a lambda there names a part that is made later.
+`_introduce` only subscribes parts to each other, and connects those that the log serves.
+
 Each part says in its own file what it is for; what the node does with them, `anel.node.node`.
 """
 
@@ -151,6 +154,7 @@ class NodeParts:
             self.ring,
             is_alive=self.membership.is_alive,
             now=self.clock.now,
+            lacking_indexes=partial(self._without, Feature.INDEXES),
         )
         self.traces = SharedTraces(env, self.requests, self.membership)
         self.door_calls = DoorCalls(env, self.requests, self.membership)
@@ -336,7 +340,6 @@ class NodeParts:
         self.schema.connect(self.log, self.log_spread, self.ring_wishes.place)
         self.schema.listeners.append(self.indexes.follow_schema)
         self.schema.listeners.append(self.pruning.walk.schema_changed)
-        self.schema.lacking_indexes = partial(self._without, Feature.INDEXES)
         self.membership.when_up.append(self.hint_replay.node_up)
         self.membership.when_up.append(self.schema.came_back)
         self.conditional.register_evaluator(Language.LOG, log_program.evaluate)

@@ -113,6 +113,7 @@ class SchemaBook(SchemaChanges):
         ring: Who the other nodes are.
         is_alive: Tells who is worth asking.
         now: The node's hybrid logical clock.
+        lacking_indexes: Lists the nodes whose release knows no indexes.
 
     Attributes:
         schema: What this node knows now.
@@ -129,8 +130,9 @@ class SchemaBook(SchemaChanges):
         *,
         is_alive: Callable[[NodeId], bool],
         now: Callable[[], int],
+        lacking_indexes: Callable[[], list[NodeId]],
     ) -> None:
-        super().__init__(ring)
+        super().__init__(ring, lacking_indexes)
         self._env = env
         self._store = store
         self._requests = requests

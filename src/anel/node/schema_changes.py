@@ -45,16 +45,14 @@ class SchemaChanges(SchemaIndex, ABC):
 
     Args:
         ring: Who the nodes are, and where they have keyspaces now.
-
-    Attributes:
         lacking_indexes: Lists the nodes whose release knows no indexes.
     """
 
-    def __init__(self, ring: Ring) -> None:
+    def __init__(self, ring: Ring, lacking_indexes: Callable[[], list[NodeId]]) -> None:
         super().__init__()
         self._ring = ring
         self._move_copies: Place
-        self.lacking_indexes: Callable[[], list[NodeId]] = list
+        self._lacking_indexes = lacking_indexes
 
     @abstractmethod
     def change(self, what: str, change: Change, done: Done) -> None:
@@ -148,7 +146,7 @@ class SchemaChanges(SchemaIndex, ABC):
 
         Nodes that have just started tell their release within a second.
         """
-        lacking = self.lacking_indexes()
+        lacking = self._lacking_indexes()
         if lacking and tries > 1:
             again = partial(
                 self.create_index,
