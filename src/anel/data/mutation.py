@@ -42,6 +42,7 @@ ROW = b"\x04"
 FIRST_ROW_KIND = 3
 
 KEY_TABLE = slice(0, 16)  # Of a store key, and of whatever begins one.
+KEY_SIZE = slice(24, 26)  # The size of its partition key.
 MUTATION_TABLE = slice(8, 24)
 MUTATION_TOKEN = slice(24, 32)
 TABLE_SIZE = 16
@@ -54,6 +55,9 @@ _U16 = Struct(">H")
 _U32 = Struct(">I")
 _TOKEN = Struct(">Q")
 _DELETION = Struct(">BQQ")
+
+# How a mutation begins: issued and token, both biased, around the table; the key's size.
+pack_head = _HEAD.pack
 
 # What the store's short way reads of a mutation, at offsets that follow from each other:
 # the table, the token's head and the partition key's size;
@@ -78,7 +82,7 @@ def is_prefix(data: bytes) -> bool:
 
 def prefix_of_key(key: bytes) -> bytes:
     """Return the partition's prefix of a full store key (a shorter key: as much as there is)."""
-    return key[: PREFIX_HEAD_SIZE + int.from_bytes(key[24:26], "big")]
+    return key[: PREFIX_HEAD_SIZE + int.from_bytes(key[KEY_SIZE], "big")]
 
 
 def encode(issued: int, prefix: bytes, records: Sequence[tuple[bytes, bytes]]) -> bytes:
@@ -221,7 +225,7 @@ def stamp_of_record(suffix: bytes, value: bytes) -> int:
 
 def suffix_in(key: bytes) -> bytes:
     """Return what a store key says behind its partition's prefix."""
-    return key[PREFIX_HEAD_SIZE + int.from_bytes(key[24:26], "big") :]
+    return key[PREFIX_HEAD_SIZE + int.from_bytes(key[KEY_SIZE], "big") :]
 
 
 def range_deletion_suffix(start: bytes, end: bytes) -> bytes:

@@ -30,7 +30,7 @@ LEAF_SIZE = 1 << LEAF_SHIFT
 TOKEN_BIAS = 1 << 63  # Added in store keys, so that their bytes sort as tokens do.
 KEY_TOKEN = slice(16, 24)  # Where a store key has it; see `anel.data.mutation`.
 
-_PREFIX = Struct(">16sQH")
+pack_prefix_head = Struct(">16sQH").pack  # Table, biased token, the partition key's size.
 _MASK = (1 << 64) - 1
 _C1 = 0x87C37B91114253D5
 _C2 = 0x4CF5AD432745937F
@@ -61,7 +61,7 @@ def prefix_of(table: bytes, token: int, partition_key: bytes) -> bytes:
         partition_key: At most PARTITION_KEY_BYTES_MAX bytes (checked by the doors).
     """
     assert len(partition_key) <= PARTITION_KEY_BYTES_MAX
-    return _PREFIX.pack(table, token + TOKEN_BIAS, len(partition_key)) + partition_key
+    return pack_prefix_head(table, token + TOKEN_BIAS, len(partition_key)) + partition_key
 
 
 def token_of_key(key: bytes) -> int:

@@ -24,6 +24,7 @@ from anel.data import row
 from anel.data.keyspace import Index
 from anel.data.mutation import (
     FIRST_ROW_KIND,
+    KEY_SIZE,
     PREFIX_HEAD_SIZE,
     STATIC,
     TABLE_SIZE,
@@ -134,7 +135,7 @@ class IndexEntries:
         """
         if old[1] != row.SIMPLE or new[1] != row.SIMPLE or self._dropped:
             return None
-        if key[PREFIX_HEAD_SIZE + int.from_bytes(key[24:26], "big")] == STATIC[0]:
+        if key[PREFIX_HEAD_SIZE + int.from_bytes(key[KEY_SIZE], "big")] == STATIC[0]:
             return None
         was, now = self._plain_values(old), self._plain_values(new)
         if was is None or now is None:

@@ -27,11 +27,13 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import (
     FIRST_ROW_KIND,
     PREFIX_HEAD_SIZE,
-    TOKEN_BIAS,
+    TABLE_SIZE,
     decode_deletion,
     encode,
     encode_deletion,
     prefix_of_key,
+    suffix_in,
+    token_of_key,
 )
 from anel.data.schema import Schema, Table, decode
 from anel.data.token import murmur3_token
@@ -216,11 +218,9 @@ class Restoring:
 
 def _check(key: bytes, value: bytes) -> None:
     """Refuse what no reader of the table would find or could read."""
-    head = PREFIX_HEAD_SIZE - 16  # A key here begins with its token.
-    size = int.from_bytes(key[head - 2 : head], "big")
-    partition_key, suffix = key[head : head + size], key[head + size :]
-    token = int.from_bytes(key[:8], "big") - TOKEN_BIAS
-    if len(partition_key) != size or not suffix or murmur3_token(partition_key) != token:
+    whole = bytes(TABLE_SIZE) + key  # A key here begins with its token.
+    partition_key, suffix = prefix_of_key(whole)[PREFIX_HEAD_SIZE:], suffix_in(whole)
+    if not suffix or murmur3_token(partition_key) != token_of_key(whole):
         raise InvalidRequest(f"{key[:40].hex()} is not a record key")
     try:
         (row.decode if suffix[0] >= FIRST_ROW_KIND else decode_deletion)(value)

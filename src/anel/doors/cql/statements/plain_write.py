@@ -13,7 +13,7 @@ from struct import Struct
 
 from anel.data import clustering, row
 from anel.data.consistency import ConsistencyLevel
-from anel.data.mutation import ROW, TOKEN_BIAS
+from anel.data.mutation import ROW, TOKEN_BIAS, pack_head
 from anel.data.schema import REDIS_TABLE_ID
 from anel.data.table_shape import ShapeColumn, TableShape
 from anel.data.token import murmur3_token
@@ -42,7 +42,6 @@ _TEXTS = ("text", "ascii")
 _SERIAL = ConsistencyLevel.SERIAL
 _LOCAL_SERIAL = ConsistencyLevel.LOCAL_SERIAL
 _ROW_KIND = ROW[0]
-_head = Struct(">Q16sQH").pack  # Issued, table, token, the key's size.
 _middle = Struct(">HHB").pack  # Records, the suffix's size, its kind.
 _row_head = Struct(">IBBQ").pack  # The row's size, format, flags, timestamp.
 _size = Struct(">I").pack
@@ -175,7 +174,9 @@ class PlainWrite:
         table = self._shape.table
         mutation = b"".join(
             (
-                _head(issued + row.BIAS, table.id, murmur3_token(key) + TOKEN_BIAS, len(key)),
+                pack_head(
+                    issued + row.BIAS, table.id, murmur3_token(key) + TOKEN_BIAS, len(key)
+                ),
                 key,
                 _middle(1, 1 + len(suffix), _ROW_KIND),
                 suffix,

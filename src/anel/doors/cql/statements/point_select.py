@@ -23,7 +23,7 @@ from anel.data import clustering, row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import PREFIX_HEAD_SIZE, TOKEN_BIAS, prefix_of_key
 from anel.data.table_shape import ShapeColumn, TableShape, check_key_size
-from anel.data.token import murmur3_token
+from anel.data.token import murmur3_token, pack_prefix_head
 from anel.doors.cql.call import Call, ColumnSpec, Rows
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.statements.relations import Refusals, Restriction
@@ -33,7 +33,6 @@ from anel.doors.cql.statements.row_sinks import NULL, pack_selected
 from anel.limits import CQL_SHAPES_LEARNT_MAX, PARTITION_KEY_BYTES_MAX, STORE_KEY_BYTES_MAX
 
 _U32 = Struct(">I")
-_PREFIX = Struct(">16sQH")  # As `anel.data.mutation` packs it.
 _NOTHING = b""
 
 # Equal values of these types are equal bytes, so what was asked for is what is stored.
@@ -108,7 +107,7 @@ def point_select(
         "table": shape.table,
         "table_id": shape.table.id,
         "murmur3": murmur3_token,
-        "prefix": _PREFIX.pack,
+        "prefix": pack_prefix_head,
         "pack_size": _U32.pack,
         "unpack_size": _U32.unpack_from,
         "TooShort": StructError,
