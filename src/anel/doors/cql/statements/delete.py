@@ -3,28 +3,19 @@
 Source: CQL 3.4.7, "DELETE"; Cassandra's `DeleteStatement` for the texts of refusals.
 """
 
-from collections.abc import Sequence
-
 from anel.data.mutation import PARTITION_DELETION, ROW, STATIC, range_deletion_suffix
-from anel.data.table_shape import TableShape
 from anel.doors.cql.call import Call
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.assignment_binder import AssignmentBinder
-from anel.doors.cql.statements.assignments import Assignment
 from anel.doors.cql.statements.conditions import ConditionBinder, Conditions
-from anel.doors.cql.statements.modification import (
-    Modification,
-    check_conditional,
-    times_of,
-    writable_shape,
-)
+from anel.doors.cql.statements.modification import check_conditional, times_of, writable_shape
 from anel.doors.cql.statements.performing import Part, Target
 from anel.doors.cql.statements.restrictions import check_product
 from anel.doors.cql.statements.terms import Markers
-from anel.doors.cql.statements.update import check_static, write_rows
-from anel.doors.cql.statements.where_key import Where, WhereKey, bind_where
-from anel.doors.cql.statements.writing import Run, Times
+from anel.doors.cql.statements.update import ByWhere
+from anel.doors.cql.statements.where_key import Where, bind_where
+from anel.doors.cql.statements.writing import Run
 from anel.errors import InvalidRequest
 
 
@@ -43,46 +34,20 @@ def plan_delete(statement: syntax.Delete, catalog: Catalog, keyspace: str | None
     binder_of_if = ConditionBinder(catalog, shape, markers)
     conditions = binder_of_if.bind(if_exists=statement.if_exists, written=statement.conditions)
     check_conditional(catalog, is_conditional=conditions is not None)
-    plan = Delete(catalog, shape, times, conditions, deletions=deletions, where=where)
+    plan = Delete(catalog, shape, times, conditions, assignments=deletions, where=where)
     plan.take(markers)
     return plan
 
 
-class Delete(Modification):
-    """A DELETE.
+class Delete(ByWhere):
+    """A DELETE; its assignments are what it deletes of each row, none for the whole row."""
 
-    Args:
-        catalog: The node's.
-        shape: The table.
-        times: USING TIMESTAMP.
-        conditions: IF.
-        deletions: What it deletes of each row; none for the whole row.
-        where: Which rows, or ranges of rows.
-    """
-
-    def __init__(
-        self,
-        catalog: Catalog,
-        shape: TableShape,
-        times: Times,
-        conditions: Conditions | None = None,
-        *,
-        deletions: Sequence[Assignment],
-        where: WhereKey,
-    ) -> None:
-        super().__init__(catalog, shape, times, conditions)
-        self.where = where
-        self.regulars = [each for each in deletions if each.column.kind != "static"]
-        self.statics = [each for each in deletions if each.column.kind == "static"]
-        self.needs_read = any(each.needs_read for each in deletions)
-        self.updates_statics = bool(self.statics)
-        self.updates_regulars = not shape.clustering or where.has_clustering
+    def _check(self) -> None:
+        where, conditions = self.where, self.conditions
         if conditions is not None:
             self._check_conditional(conditions)
         if conditions is None or not conditions.regulars:
-            check_static(
-                where, statics=self.statics, regulars=self.regulars, statement="DELETE"
-            )
+            self._check_static("DELETE")
         if self.regulars and not where.is_whole:
             raise InvalidRequest("Range deletions are not supported for specific columns")
 
@@ -98,15 +63,6 @@ class Delete(Modification):
             raise InvalidRequest(needed + "delete non static columns")
         if conditions.regulars:
             raise InvalidRequest(needed + "use IF condition on non static columns")
-
-    @property
-    def names_by(self) -> WhereKey | None:
-        """Its WHERE."""
-        return self.where
-
-    def row_of(self, part: Part, call: Call) -> bytes:
-        """Return the row."""
-        return self.where.row(call, self.catalog.context)
 
     def begin(self, run: Run, call: Call, timestamp: int | None = None) -> Part:
         """Find out which rows they are."""
@@ -129,7 +85,7 @@ class Delete(Modification):
     def finish(self, part: Part) -> None:
         """Write the tombstones."""
         if self.regulars or self.statics:
-            write_rows(part, statics=self.statics, regulars=self.regulars)
+            super().finish(part)
             return
         writing = part.writing
         for prefix, suffix in part.targets:

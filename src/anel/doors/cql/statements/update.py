@@ -3,6 +3,7 @@
 Source: CQL 3.4.7, "UPDATE"; Cassandra's `UpdateStatement` for the texts of refusals.
 """
 
+from abc import abstractmethod
 from collections.abc import Sequence
 
 from anel.data.mutation import ROW, STATIC
@@ -50,8 +51,8 @@ def plan_update(statement: syntax.Update, catalog: Catalog, keyspace: str | None
     return plan
 
 
-class Update(Modification):
-    """An UPDATE.
+class ByWhere(Modification):
+    """What UPDATE and DELETE share: assignments to the rows that a WHERE names.
 
     Args:
         catalog: The node's.
@@ -79,13 +80,49 @@ class Update(Modification):
         self.needs_read = any(each.needs_read for each in assignments)
         self.updates_statics = bool(self.statics)
         self.updates_regulars = not shape.clustering or where.has_clustering
+        self._check()
+
+    @property
+    def names_by(self) -> WhereKey | None:
+        """Its WHERE."""
+        return self.where
+
+    def row_of(self, part: Part, call: Call) -> bytes:
+        """Return the row."""
+        return self.where.row(call, self.catalog.context)
+
+    def finish(self, part: Part) -> None:
+        """Apply the assignments to each row."""
+        writing = part.writing
+        for prefix, suffix in part.targets:
+            writing.open(prefix, suffix)
+            for each in self.statics if suffix == STATIC else self.regulars:
+                each.apply(writing)
+            writing.close(self.shape, prefix, suffix)
+
+    @abstractmethod
+    def _check(self) -> None:
+        """Raise InvalidRequest if WHERE, IF and the assignments do not fit each other."""
+
+    def _check_static(self, statement: str) -> None:
+        """Refuse a clustering key where only static columns are written."""
+        if self.statics and not self.regulars and self.where.has_clustering:
+            raise InvalidRequest(
+                "Invalid restrictions on clustering columns since the "
+                f"{statement} statement modifies only static columns"
+            )
+
+
+class Update(ByWhere):
+    """An UPDATE."""
+
+    def _check(self) -> None:
+        where, conditions = self.where, self.conditions
         if conditions is not None:
             where.check_conditional()
         is_about_rows = conditions is not None and bool(conditions.regulars)
         if not is_about_rows:
-            check_static(
-                where, statics=self.statics, regulars=self.regulars, statement="UPDATE"
-            )
+            self._check_static("UPDATE")
         missing = where.missing_clustering()
         if (self.regulars or is_about_rows) and missing:
             raise InvalidRequest(f"Some clustering keys are missing: {', '.join(missing)}")
@@ -96,15 +133,6 @@ class Update(Modification):
         if self.statics or keys is None:
             return None
         return self.plain_row(*keys, self.regulars, has_liveness=False)
-
-    @property
-    def names_by(self) -> WhereKey | None:
-        """Its WHERE."""
-        return self.where
-
-    def row_of(self, part: Part, call: Call) -> bytes:
-        """Return the row."""
-        return self.where.row(call, self.catalog.context)
 
     def begin(self, run: Run, call: Call, timestamp: int | None = None) -> Part:
         """Find out which rows they are."""
@@ -118,41 +146,6 @@ class Update(Modification):
         check_product([len(prefixes), len(suffixes)])
         targets = [Target(prefix, suffix) for prefix in prefixes for suffix in suffixes]
         return Part(self, self.times.begin(run, call, timestamp), targets)
-
-    def finish(self, part: Part) -> None:
-        """Write each row."""
-        write_rows(part, statics=self.statics, regulars=self.regulars)
-
-
-def write_rows(
-    part: Part, *, statics: Sequence[Assignment], regulars: Sequence[Assignment]
-) -> None:
-    """Apply assignments to every row that a statement names."""
-    writing = part.writing
-    for prefix, suffix in part.targets:
-        writing.open(prefix, suffix)
-        for each in statics if suffix == STATIC else regulars:
-            each.apply(writing)
-        writing.close(part.plan.shape, prefix, suffix)
-
-
-def check_static(
-    where: WhereKey,
-    *,
-    statics: Sequence[Assignment],
-    regulars: Sequence[Assignment],
-    statement: str,
-) -> None:
-    """Refuse a clustering key where only static columns are written.
-
-    Raises:
-        InvalidRequest: There is one.
-    """
-    if statics and not regulars and where.has_clustering:
-        raise InvalidRequest(
-            "Invalid restrictions on clustering columns since the "
-            f"{statement} statement modifies only static columns"
-        )
 
 
 def _check_compatible(assignments: Sequence[syntax.Assignment]) -> None:
