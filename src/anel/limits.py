@@ -158,6 +158,7 @@ RESP_PROGRAM_KEYS_MAX = 4_096  # Of one tag in one step: about 10 ms.
 RESP_ANSWER_BYTES_MAX = 48 * MIB  # Of one program; it may come in one frame from its proposer.
 RESP_TRANSACTION_COMMANDS_MAX = 131_072  # Between MULTI and EXEC: 60 MB beside their words.
 RESP_COMMANDS_PER_SLICE = 512  # A long pipeline lets other connections run in between.
+RESP_INPUT_BYTES_PER_SLICE = 256 * KIB  # Parsed at once of what was read ahead, as of one read.
 RESP_OUTPUT_BYTES_PER_SLICE = 1 * MIB  # And gives the shell a chance to hold it back.
 RESP_SCAN_BYTES_MAX = 4 * MIB  # Read for one SCAN, values too: then it ends before its COUNT.
 RESP_SCAN_KEYS_MAX = 100_000  # Of one SCAN, whatever its COUNT: about a second.

@@ -163,6 +163,7 @@ class Connection(asyncio.Protocol):
             return False
         self._has_ended = True
         self._is_reading = False  # So that each flush looks whether this was the last.
+        session.input_ended()
         return True
 
     def pause_writing(self) -> None:
@@ -254,7 +255,10 @@ class Connection(asyncio.Protocol):
                 self._transport.close()
             return
         wanted = session is None or not (
-            self.is_stalled or self._is_uploading or self._listener.is_paused or session.paused
+            (self.is_stalled and not self._listener.door.reads_ahead)
+            or self._is_uploading
+            or self._listener.is_paused
+            or session.paused
         )
         if wanted == self._is_reading:
             return
@@ -285,6 +289,9 @@ class _Deaf:
 
     def receive(self, data: bytes) -> None:
         self.unheard += data
+
+    def input_ended(self) -> None:
+        pass
 
     def give_up(self, reason: AnelError) -> None:
         pass

@@ -40,6 +40,9 @@ class Echo:
     def unfinished_bytes(self) -> int:
         return self.kept
 
+    def input_ended(self) -> None:
+        pass
+
     def give_up(self, reason: AnelError) -> None:
         self.connection.write(b"sorry\n")
         self.connection.close()

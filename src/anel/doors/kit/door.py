@@ -70,6 +70,9 @@ class Session(Protocol):
     def receive(self, data: bytes) -> None:
         """Take bytes from the client."""
 
+    def input_ended(self) -> None:
+        """The client has closed its side while something is under way; it may be dead."""
+
     def give_up(self, reason: AnelError) -> None:
         """Close; say why where that cannot pass for the answer to an earlier request."""
 
@@ -123,6 +126,8 @@ class OpenDoor:
             up to half as long again, are closed; 0 keeps them.
         serves_half_closed: A client that ends its side (`nc -N`) still gets its answers; else
             the connection ends at once, and nobody works on for a client that has gone.
+        reads_ahead: A client that does not read its answers is still read, unless its session
+            is `paused`.
         measures: What the door counts, but for its connections.
         shared: What all its sessions share, for tests that look inside.
     """
@@ -132,5 +137,6 @@ class OpenDoor:
     refusal: bytes = b""
     idle_s_max: float = 0
     serves_half_closed: bool = False
+    reads_ahead: bool = False
     measures: Callable[[], Iterable[Measure]] = tuple
     shared: object = None

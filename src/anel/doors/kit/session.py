@@ -85,6 +85,9 @@ class PacedSession:
         """Take bytes from the client."""
         raise NotImplementedError
 
+    def input_ended(self) -> None:
+        """Note that the client has closed its side while something is under way."""
+
     def give_up(self, reason: AnelError) -> None:
         """Close; say why where that cannot pass for the answer to an earlier request."""
         self._end()

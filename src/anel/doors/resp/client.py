@@ -213,6 +213,13 @@ class Push(Protocol):
         """Send it; in turn: behind the answers to what the client has asked."""
 
 
+class Releasable(Protocol):
+    """A command that waits for a key (`anel.doors.resp.waiting.Blocked`)."""
+
+    def release(self, reply: bytes | None = None) -> None:
+        """Stop waiting, by default as after a timeout."""
+
+
 class Client:
     """One connection's state, as commands read and change it.
 
@@ -235,6 +242,8 @@ class Client:
         is_readonly: READONLY was sent: as cluster clients do to replicas.
         is_restricted: It listens in version 2, where a reply could not be told from a message:
             it may run few commands.
+        blocked: Its command that waits for a key, if any.
+        has_ended: It has closed its side, and may be dead: no command waits for it.
         is_gone: The connection was cut: whatever goes on by itself may stop.
         is_closing: Close once everything has been answered.
     """
@@ -242,11 +251,13 @@ class Client:
     __slots__ = (
         "address",
         "backend",
+        "blocked",
         "connected_ms",
         "database",
         "door",
         "end",
         "guard",
+        "has_ended",
         "id",
         "is_closing",
         "is_gone",
@@ -291,6 +302,8 @@ class Client:
         self.table: Table = door.no_table
         self.is_closing = False
         self.is_gone = False
+        self.has_ended = False
+        self.blocked: Releasable | None = None
         self.reset()
 
     def reset(self) -> None:

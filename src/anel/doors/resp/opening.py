@@ -49,5 +49,6 @@ def open_door(host: RespHost) -> OpenDoor:
         connections_max=RESP_CONNECTIONS_MAX,
         refusal=_FULL,
         serves_half_closed=True,
+        reads_ahead=True,
         shared=door,
     )

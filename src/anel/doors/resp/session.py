@@ -6,6 +6,10 @@ replies before it. A barrier (SCAN, FLUSHALL, HELLO) waits until nothing is unde
 nothing starts while it is. Everything is bounded: commands under way, replies
 held back, work done before other connections get their turn.
 
+While commands wait the client is not read, except where that could last for ever: when it reads
+no replies before it has sent its whole pipeline, and behind a blocking command, where only reading
+shows that it has gone. Those bytes are kept unparsed, within the node's bound on client buffers.
+
 Source: the promise of Redis's pipelines: replies in order, each command after those before it.
 """
 
@@ -31,6 +35,7 @@ from anel.errors import AnelError, NotReady, UnknownTable
 from anel.limits import (
     RESP_COMMANDS_PER_SLICE,
     RESP_IN_FLIGHT_MAX,
+    RESP_INPUT_BYTES_PER_SLICE,
     RESP_OUTPUT_BYTES_PER_SLICE,
     RESP_UNREAD_BYTES_MAX,
 )
@@ -67,6 +72,7 @@ class RespSession(PacedSession):
         "_client",
         "_connection",
         "_door",
+        "_is_behind_blocking",
         "_is_unblocked",
         "_parser",
         "_ready",
@@ -85,13 +91,13 @@ class RespSession(PacedSession):
         self._connection = connection
         self._client = Client(door, connection.client, self._hang_up, self._push)
         self._parser = RequestParser()
-        self._unread = (
-            b""  # What came behind a login: who it is from, and its bounds, that says.
-        )
+        # Not parsed yet: read ahead, or behind a login, which decides on its bounds.
+        self._unread = bytearray()
         self._waiting: deque[list[bytes]] = deque()  # Parsed, not begun.
         self._turns = Turns()
         self._ready: deque[Turn] = deque()  # Waited for others, and need not any more.
         self._barrier: Turn | None = None
+        self._is_behind_blocking = False  # The barrier may wait for a key.
         self._is_unblocked = False
         self.paused = False
         self.unfinished_bytes = 0
@@ -115,25 +121,47 @@ class RespSession(PacedSession):
         if self.is_over:
             return
         self._client.last_ns = self._door.backend.now_ns()
-        if self._unread:
+        if self._unread or (self._waiting and self._reads_ahead()):
             self._unread += data
-        elif self._client.principal is None:
-            commands, self._unread = self._parser.receive_before_login(data)
+        else:
+            self._parse(data)
+        self._advance()
+
+    def _parse(self, data: bytes) -> None:
+        if self._client.principal is None:
+            commands, rest = self._parser.receive_before_login(data)
+            self._unread[:0] = rest
             self._waiting += commands
         else:
             self._waiting += self._parser.receive(data)
-        self._advance()
+
+    def _reads_ahead(self) -> bool:
+        """Return whether to read from the client although its commands wait."""
+        if self._is_held:
+            return self._client.principal is not None
+        return (
+            self._barrier is not None
+            and self._is_behind_blocking
+            and len(self._unread) < RESP_INPUT_BYTES_PER_SLICE
+        )
+
+    def input_ended(self) -> None:
+        """Stop waiting for keys: a dead client would take an element with it."""
+        self._client.has_ended = True
+        if self._client.blocked is not None:
+            self._client.blocked.release()
 
     def pause(self) -> None:
         """Hold back: the client does not read what it is sent."""
         super().pause()
-        self.paused = True
+        self.paused = not self._reads_ahead()
 
     def closed(self) -> None:
         """Forget everything: the connection is gone."""
         super().closed()
-        self._unread = b""
+        self._unread.clear()
         self._client.is_gone = True
+        self.input_ended()
         self._waiting.clear()
         self._ready.clear()
         self._turns.clear()
@@ -158,7 +186,9 @@ class RespSession(PacedSession):
         """Close once what is under way has been answered."""
         self._client.is_closing = True
         self._waiting.clear()
-        if not self._is_running:
+        if self._client.blocked is not None:
+            self._client.blocked.release()
+        if not self._is_running and not self.is_over:
             self._advance()
 
     def _advance(self) -> None:
@@ -183,8 +213,11 @@ class RespSession(PacedSession):
                 break
             turns.take(output)
         self._is_running = False
-        self.paused = self._is_held or bool(self._waiting or self._unread)
+        self.paused = False
         self.unfinished_bytes = self._parser.unfinished_bytes
+        if self._is_held or self._waiting or self._unread:
+            self.paused = not self._reads_ahead()
+            self.unfinished_bytes += len(self._unread)
         if self._client.transaction is not None and self._client.transaction.steps:
             self.unfinished_bytes += self._client.transaction.size
         if len(output) == 1:  # As nearly always: one client waits for one reply.
@@ -343,6 +376,7 @@ class RespSession(PacedSession):
         operation.when_done = partial(self._finished, turn)
         if command.is_barrier:
             self._barrier = turn
+            self._is_behind_blocking = "blocking" in command.flags
 
     def _finished(self, turn: Turn, reply: bytes) -> None:
         if self.is_over:
@@ -373,10 +407,13 @@ class RespSession(PacedSession):
     def _next_slice(self) -> None:
         self._is_posted = False
         if self._unread and not (self._waiting or self._turns.queue):
-            data, self._unread = self._unread, b""
-            self.receive(data)
-        elif not self.is_over:
+            data = bytes(self._unread[:RESP_INPUT_BYTES_PER_SLICE])
+            del self._unread[:RESP_INPUT_BYTES_PER_SLICE]
+            self._parse(data)
+        if not self.is_over:
             self._advance()
+        if not self.is_over and not self.paused:
+            self._write(b"")  # Has the shell look whether it may read again.
 
     def _close_at_end(self) -> None:
         """Close: all commands were answered, and framing is lost or the client has to go."""
@@ -384,5 +421,5 @@ class RespSession(PacedSession):
         if reason is not None and not self._client.is_closing:
             self._door.protocol_errors += 1
             last = error(f"ERR Protocol error: {reason}")
-        self._unread = b""
+        self._unread.clear()
         self._end(last)

@@ -49,6 +49,10 @@ class Blocked(Operation):
         self, client: Client, plan: Plan, timeout_ms: int, group: bytes | None = None
     ) -> None:
         super().__init__(client)
+        client.blocked = self
+        self._is_released = False
+        if client.has_ended or client.is_closing:
+            client.backend.post(self.release)  # After its first try.
         self.queue = None
         if plan.writes:
             self.queue = ONLY_QUEUE if group is None else b"group " + group
@@ -60,8 +64,8 @@ class Blocked(Operation):
 
     @property
     def is_abandoned(self) -> bool:
-        """Its client is gone."""
-        return self.client.is_gone
+        """Its client is gone, or waits no more."""
+        return self.client.is_gone or self._is_released
 
     def begin(self) -> None:
         """Try at once, and whenever a key was written."""
@@ -103,7 +107,18 @@ class Blocked(Operation):
         else:
             self._end(NULL_ARRAYS[self.client.protocol])
 
+    def release(self, reply: bytes | None = None) -> None:
+        """Stop waiting, by default as after a timeout; a try that is under way counts."""
+        self._is_released = True
+        if self.reply is None and self._is_trying:
+            self.client.backend.set_timer(1, partial(self.release, reply))
+        elif self.reply is None:
+            self._end(reply or NULL_ARRAYS[self.client.protocol])
+
     def _end(self, reply: bytes) -> None:
+        self.client.blocked = None
+        if self.client.has_ended and reply in NOTHING:
+            self.client.end()  # As in Redis, what it sent behind this command is dropped.
         if self._timer is not None:
             self._timer.cancel()
         self.client.door.waiting.leave(self, self._names)

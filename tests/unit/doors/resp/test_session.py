@@ -16,6 +16,7 @@ from anel.errors import AnelError, Overloaded
 from anel.limits import (
     RESP_COMMANDS_PER_SLICE,
     RESP_IN_FLIGHT_MAX,
+    RESP_INPUT_BYTES_PER_SLICE,
     RESP_OUTPUT_BYTES_PER_SLICE,
 )
 from tests.unit.doors.resp.fake_node import FakeConnection, pack
@@ -134,11 +135,53 @@ def test_large_answers_are_handed_over_piece_by_piece(client: FakeConnection) ->
 
 def test_a_client_that_does_not_read_is_not_served_on(client: FakeConnection) -> None:
     client.session.pause()
-    assert is_paused(client)
     assert client.send(b"PING", b"SET a 1") == b""
     client.session.resume()
     assert client.take() == b"+PONG\r\n+OK\r\n"
     assert not is_paused(client)
+
+
+def test_a_client_that_does_not_read_may_send_on_and_is_weighed(client: FakeConnection) -> None:
+    value = bytes(RESP_INPUT_BYTES_PER_SLICE)
+    client.session.pause()
+    client.send(b"PING")
+    for _ in range(3):
+        assert client.send([b"APPEND", b"a", value]) == b""
+    assert not is_paused(client)
+    assert client.session.unfinished_bytes > 3 * len(value)
+    client.session.resume()
+    client.node.settle()
+    sizes = b"".join(b":%d\r\n" % (count * len(value)) for count in (1, 2, 3))
+    assert client.take() == b"+PONG\r\n" + sizes
+    assert client.session.unfinished_bytes == 0
+
+
+def test_a_little_is_read_behind_a_blocking_command(client: FakeConnection) -> None:
+    client.send(b"BLPOP k 0", b"PING")
+    assert not is_paused(client)
+    client.send([b"SET", b"a", bytes(RESP_INPUT_BYTES_PER_SLICE)])
+    assert is_paused(client)
+
+
+@pytest.mark.parametrize("wait", [b"BLPOP k 0", b"XREAD BLOCK 0 STREAMS k $"])
+@pytest.mark.parametrize("is_waiting", [False, True])
+def test_a_client_that_closed_its_side_waits_for_no_key(
+    slow: FakeConnection, wait: bytes, *, is_waiting: bool
+) -> None:
+    slow.send(b"SET a 1", wait, b"SET a 2")
+    if is_waiting:
+        slow.node.settle()
+    slow.session.input_ended()
+    slow.node.settle()
+    assert slow.take() == b"+OK\r\n*-1\r\n"
+    assert slow.is_closed
+
+
+def test_a_client_that_closed_its_side_gets_what_is_there(slow: FakeConnection) -> None:
+    slow.send(b"RPUSH k a", b"BLPOP k 0", b"PING")
+    slow.session.input_ended()
+    slow.node.settle()
+    assert slow.take() == b":1\r\n*2\r\n$1\r\nk\r\n$1\r\na\r\n+PONG\r\n"
 
 
 def test_what_is_under_way_is_answered_though_the_client_does_not_read(
