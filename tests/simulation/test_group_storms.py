@@ -40,6 +40,14 @@ def test_what_a_seed_once_found_stays_mended(seed: int) -> None:
     assert complaints(seed) == [], REGRESSIONS[seed]
 
 
+def test_a_quorum_that_needs_a_damaged_disk_is_a_read_failure_at_any_node() -> None:
+    faults = (Fault.CRASHES, Fault.DISK)
+    script = draw_conditional_script(
+        570, agreement="groups", cql=True, nodes=4, duration_ms=4_500, faults=faults
+    )
+    assert any_scripted(script).run().complaints == []
+
+
 @pytest.mark.parametrize("number", range(FRESH))
 def test_seeds_of_this_commit_are_linearizable(number: int) -> None:
     assert complaints(first_fresh_seed() + number) == []

@@ -32,6 +32,7 @@ from anel.errors import (
     AnelError,
     OutcomeUnknown,
     Overloaded,
+    ReadFailed,
     ReadTimeout,
     RequestRefused,
     Unavailable,
@@ -66,7 +67,7 @@ from anel.simulation.sequential import (
 SERIAL, QUORUM = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
 PROTOCOL = 2
 _REFUSALS = (Unavailable, Overloaded)
-_REFUSALS_OF_CQL = (*_REFUSALS, RequestRefused, ReadTimeout)
+_REFUSALS_OF_CQL = (*_REFUSALS, RequestRefused, ReadTimeout, ReadFailed)
 _UNKNOWN_OF_CQL = (WriteTimeout, WriteFailed)
 Watched: TypeAlias = Sequence[tuple[bytes, bytes]]
 
@@ -365,7 +366,8 @@ class ConditionalClients:
         if request.partition.workload in COLLECTIONS and not may_write(request.action):
             return Result.EMPTY  # A door reads without a program, and may read in vain.
         # A node just restarted knows no table yet; of a plain table a condition that did not
-        # hold, as far as could be read, ends with ReadTimeout.
+        # hold, as far as could be read, ends with ReadTimeout, and with ReadFailed where a
+        # quorum's rows cannot be read without a damaged disk.
         refusals = _REFUSALS_OF_CQL if is_cql else _REFUSALS
         result = Result.UNKNOWN
         if isinstance(failure, ReadTimeout) and not may_write(request.action):

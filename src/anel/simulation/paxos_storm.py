@@ -44,6 +44,7 @@ from anel.simulation.storm import LONGEST_WAIT_MS, Verdict
 
 STEPS_MAX = 10_000  # Of the checker, for each partition: two seconds; some hundred are usual.
 ANSWER_MS_MAX = 10_000  # For each of the last requests, in good weather.
+SETUP_TRIES = 3
 CLOCKS_MS = 3_000  # A clock that was ahead by two seconds has been caught up with by then.
 COMMITS_MS = 2_000  # The last commits have arrived by then,
 REPAIR_MS_MAX = 8_000  # and repair has brought them to who refused an acceptance too late.
@@ -106,11 +107,19 @@ class ScriptedConditional(Scripted):
             self.ring.complaints += self.asked.cql.create(DDL_MS_MAX)
         for partition in self.partitions:
             if partition.workload is Workload.STREAM:
-                replies: list[bytes] = []
-                make = [b"XGROUP", b"CREATE", partition.tag, GROUP, b"0", b"MKSTREAM"]
-                self.asked.door.run(self.ring.machines[0], make, replies.append)
-                self.world.run(DDL_MS_MAX, partial(bool, replies))
-                self.ring.complaints += [f"{make}: {r!r}" for r in replies if r != OK]
+                self._make_stream(partition)
+
+    def _make_stream(self, partition: Partition) -> None:
+        """Make a stream with a group; between far sites the first leader may take seconds."""
+        make = [b"XGROUP", b"CREATE", partition.tag, GROUP, b"0", b"MKSTREAM"]
+        replies: list[bytes] = []
+        for _ in range(SETUP_TRIES):
+            replies = []
+            self.asked.door.run(self.ring.machines[0], make, replies.append)
+            self.world.run(DDL_MS_MAX, partial(bool, replies))
+            if replies and replies[0].startswith((OK, b"-BUSYGROUP")):
+                return
+        self.ring.complaints.append(f"{make}: {replies}")
 
     # ------------------------------------------------------------------ the storm
 

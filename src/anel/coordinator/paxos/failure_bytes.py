@@ -25,6 +25,8 @@ def pack_failure(error: AnelError) -> bytes:
         figures = (int(error.level), error.required, error.received)
     elif isinstance(error, Unavailable):
         figures = (int(error.level), error.required, error.alive)
+    elif isinstance(error, Failed) and error.level is not None:
+        figures = (int(error.level), error.required, error.received)
     return msgspec.msgpack.encode(FailureBytes(error.code, error.text, *figures))
 
 
@@ -36,7 +38,9 @@ def unpack_failure(data: bytes) -> AnelError:
     made: AnelError
     if issubclass(kind, (Timeout, Unavailable)):
         made = kind(level, told.required, told.received)
-    elif kind.__init__ in (AnelError.__init__, Exception.__init__, Failed.__init__):
+    elif issubclass(kind, Failed):
+        made = kind(told.text, level, told.required, told.received)
+    elif kind.__init__ in (AnelError.__init__, Exception.__init__):
         made = kind(told.text)
     else:
         made = RequestFailed(told.text)
