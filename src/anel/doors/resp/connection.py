@@ -182,6 +182,7 @@ COMMANDS = (
         "connection",
         "1.0.0",
         "Select the database.",
+        is_after_writes=True,
         note="Databases 1 to 15 are one partition each: commands on any of its keys are atomic.",
     ),
     Command(
