@@ -1,7 +1,8 @@
 """What a command sees: the node's door and the connection it came on; what it leaves there."""
 
+from collections import deque
 from collections.abc import Callable, Iterable, Mapping
-from typing import NamedTuple, Protocol
+from typing import NamedTuple, Protocol, TypeAlias
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.keyspace import Table
@@ -24,6 +25,9 @@ from anel.security.roles import ANYONE, Anyone, Principal
 
 REDIS_VERSION = "7.0.15"  # What clients decide by; the texts and errors follow it.
 DEFAULT_USER = "default"  # Whom Redis means where no name is given.
+
+InLine: TypeAlias = tuple["Client", list[bytes], Callable[[bytes | AnelError], None]]
+"""A command in its key's line: whose it is, its words, and what takes its reply."""
 
 
 class Guard(Protocol):
@@ -89,6 +93,7 @@ class RespDoor:
         tracking: Which clients cache keys.
         events: Tells who listens, anywhere, which keys change.
         waiting: The commands here that wait for keys.
+        lines: Commands that wait to write a key, by database, protocol and key (`lines.py`).
         cursors: Where this node's scans go on.
         scripts: Those that EVALSHA finds.
         commands: How many were run since start.
@@ -144,6 +149,7 @@ class RespDoor:
             read_classes(event_classes) or "",
         )
         self.waiting = WaitingRoom(backend, self.calls)
+        self.lines: dict[tuple[int, int, bytes], deque[InLine]] = {}
         self.cursors = Cursors()
         self.scripts = ScriptTexts()
         self.calls.functions |= {

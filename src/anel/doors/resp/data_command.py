@@ -2,10 +2,12 @@
 
 from collections.abc import Callable, Iterable
 from dataclasses import replace
+from functools import partial
 
 from anel.doors.resp.command import ONE_KEY, PAIRED_KEYS, Command, Keys, Run
 from anel.doors.resp.databases import SPREAD, Database
 from anel.doors.resp.failure import wrong_arity
+from anel.doors.resp.lines import run_in_line
 from anel.doors.resp.plan import MakePlan, Plan, Spread, plan_of, plan_of_key
 from anel.doors.resp.programs.steps import STEPS
 from anel.doors.resp.running import runner
@@ -50,11 +52,17 @@ def data_command(
             database=database,
         )
 
+    # SET has shorter ways, and nobody sets one key in a crowd.
+    is_in_line = run is None and writes and keys is ONE_KEY and name != "set"
+    if run is not None:
+        running = run(plan)
+    else:
+        running = partial(run_in_line, encoded) if is_in_line else runner(name, plan)
     return Command(
         name,
         arguments,
         arity,
-        runner(name, plan) if run is None else run(plan),
+        running,
         flags,
         group,
         since,
@@ -64,6 +72,7 @@ def data_command(
         is_barrier="blocking" in flags,
         plan=plan,
         note=note,
+        is_in_line=is_in_line,
     )
 
 

@@ -261,11 +261,15 @@ def run_program(
     done: Callable[[bytes | AnelError], None],
     *,
     writes: bool,
+    is_shared: bool = False,
 ) -> None:
-    """Run a program on keys of one tag, in order with all others on that tag."""
+    """Run a program on keys of one tag, in order with all others on that tag.
+
+    It `is_shared` if it may have other clients' commands, too.
+    """
     table = client.table
     if writes and (client.door.events.are_wanted or SCRIPT in payload):
-        payload, done = telling(payload), partial(_tell_changes, client, done)
+        payload, done = telling(payload), partial(_tell_changes, client, is_shared, done)
     if client.database.tag is not None:
         payload = with_ordered_keys(payload)
     suffixes = tuple(map(client.database.suffix_of, keys))
@@ -277,7 +281,7 @@ def run_program(
 
 
 def _tell_changes(
-    client: Client, done: Callable[[bytes | AnelError], None], answer: bytes | AnelError
+    client: Client, is_shared: bool, done: Done, answer: bytes | AnelError
 ) -> None:
     """Publish the keyspace events of a program, and wake who waits for a key it did not name."""
     if isinstance(answer, bytes):
@@ -289,7 +293,7 @@ def _tell_changes(
             if event[:1] in MESSAGES.values():
                 client.door.calls.ask(_nothing, "publish", event[0], key, event[1:])
                 continue
-            events.changed(client.database.number, event, key, by=client)
+            events.changed(client.database.number, event, key, by=None if is_shared else client)
             if ends_ms:
                 events.expires(client.database.number, key, ends_ms)
     done(answer)

@@ -332,13 +332,15 @@ class RespSession(PacedSession):
         while self._ready:
             turn = self._ready.popleft()
             assert turn.command is not None
-            reply = self._start(turn.command, turn.words, refusal)
-            turn.command = None
+            command, turn.command = turn.command, None
+            reply = self._start(command, turn.words, refusal)
             self._door.commands += 1
             if isinstance(reply, bytes):
                 self._ready += self._turns.end(turn, reply)
             else:
                 reply.when_done = partial(self._finished, turn)
+                if command.is_in_line:
+                    self._ready += self._turns.entered(turn)
         self._turns.take(self._output)
 
     def _refusal(self) -> bytes:
@@ -365,14 +367,18 @@ class RespSession(PacedSession):
         if not turns.busy or client.transaction is not None:
             return False
         keys = command.keys_of(words)
-        if turns.busy.isdisjoint(keys):
+        if turns.busy.isdisjoint(keys) or (command.is_in_line and turns.is_in_line(keys[0])):
             return False
         turns.wait(keys, command, words)
         return True
 
     def _begin(self, operation: Operation, command: Command, words: list[bytes]) -> None:
         """Give an operation that did not end at once its place."""
-        turn = self._turns.begin(command.keys_of(words))
+        if command.is_in_line:
+            turn = self._turns.begin(words[1:2])
+            turn.is_in_line = True
+        else:
+            turn = self._turns.begin(command.keys_of(words))
         operation.when_done = partial(self._finished, turn)
         if command.is_barrier:
             self._barrier = turn

@@ -8,6 +8,9 @@
     |          |          `- starts when SET a has ended
     `----------`- both under way at once
 
+Commands that run in their key's line (`lines.py`) need only wait until the one before has entered
+it.
+
 A turn is a command that is under way, that waits for earlier ones on its keys, or whose reply
 waits for replies before it. No I/O and no commands here: only who waits for whom.
 """
@@ -28,9 +31,20 @@ class Turn:
         keys: What it reads or writes.
         blockers: How many turns, counted by key, must end before it starts.
         followers: Those that wait for it.
+        is_in_line: It is under way in its key's line.
+        ahead: The turn behind which it was let into a line.
     """
 
-    __slots__ = ("blockers", "command", "followers", "keys", "reply", "words")
+    __slots__ = (
+        "ahead",
+        "blockers",
+        "command",
+        "followers",
+        "is_in_line",
+        "keys",
+        "reply",
+        "words",
+    )
 
     def __init__(self, keys: Iterable[bytes] = (), reply: bytes | None = None) -> None:
         self.command: Command | None = None
@@ -39,6 +53,8 @@ class Turn:
         self.keys = keys
         self.blockers = 0
         self.followers: list[Turn] = []
+        self.is_in_line = False
+        self.ahead: Turn | None = None
 
 
 class Turns:
@@ -65,6 +81,22 @@ class Turns:
         self.queue.append(turn)
         return turn
 
+    def is_in_line(self, key: bytes) -> bool:
+        """Return whether all turns on a key are in its line, where another may follow at once."""
+        return self._last[key].is_in_line
+
+    def entered(self, turn: Turn) -> list[Turn]:
+        """Note that a turn that waited is in its key's line; give the one that may follow it."""
+        turn.is_in_line, turn.ahead = True, None
+        return self._let_follow(turn)
+
+    def _let_follow(self, turn: Turn) -> list[Turn]:
+        ready = [each for each in turn.followers if each.command and each.command.is_in_line]
+        for follower in ready:
+            turn.followers.remove(follower)
+            follower.blockers, follower.ahead = 0, turn
+        return ready
+
     def is_only(self, turn: Turn) -> bool:
         """Return whether nothing else is under way, or waits."""
         return len(self.queue) == 1 and self.queue[0] is turn
@@ -89,6 +121,15 @@ class Turns:
     def end(self, turn: Turn, reply: bytes) -> list[Turn]:
         """End a turn; give those that were waiting for it and may start now."""
         turn.reply = reply
+        ahead = turn.ahead
+        if (
+            ahead is not None and ahead.reply is None
+        ):  # Refused at once: `ahead` takes its place.
+            ahead.followers += turn.followers
+            for key in turn.keys:
+                if self._last.get(key) is turn:
+                    self._last[key] = ahead
+            return self._let_follow(ahead)
         for key in turn.keys:
             if self._last.get(key) is turn:
                 del self._last[key]

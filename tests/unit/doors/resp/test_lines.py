@@ -1,0 +1,111 @@
+"""Commands that write one key go together, in order, each with a reply of its own."""
+
+from random import Random
+
+import pytest
+
+from anel.data.consistency import ConsistencyLevel
+from anel.doors.resp import lines
+from anel.errors import OutcomeUnknown
+from tests.unit.doors.resp.fake_node import FakeConnection
+
+
+def crowd(slow: FakeConnection, count: int) -> list[FakeConnection]:
+    return [FakeConnection(slow.node, slow.door) for _ in range(count)]
+
+
+def answered(client: FakeConnection, *commands: bytes | list[bytes]) -> bytes:
+    early = client.send(*commands)
+    client.node.settle()
+    return early + client.take()
+
+
+def test_what_comes_meanwhile_is_one_program(slow: FakeConnection) -> None:
+    clients = crowd(slow, 10)
+    for client in clients:
+        client.send(b"INCR n")
+    slow.node.settle()
+    assert [client.take() for client in clients] == [b":%d\r\n" % n for n in range(1, 11)]
+    assert len(slow.node.conditional.programs) == 2
+    assert not slow.door.lines
+
+
+def test_a_pipeline_on_one_key_takes_few_programs_also_behind_another_command(
+    slow: FakeConnection,
+) -> None:
+    replies = answered(slow, b"DEL q", *[b"RPUSH q a"] * 300, b"LLEN q")
+    assert replies == b"".join(b":%d\r\n" % n for n in (*range(301), 300))
+    assert len(slow.node.conditional.programs) < 15
+
+
+def test_a_command_that_fails_leaves_its_neighbours_alone(slow: FakeConnection) -> None:
+    replies = answered(slow, b"RPUSH k a", b"INCR k", b"RPUSH k", b"RPUSH k b", b"LLEN k")
+    assert [reply[:5] for reply in replies.split(b"\r\n")] == [
+        b":1", b"-WRON", b"-ERR ", b":2", b":2", b"",
+    ]  # fmt: skip
+
+
+def test_a_read_waits_for_the_line_though_the_command_before_it_was_refused(
+    slow: FakeConnection,
+) -> None:
+    slow.send(b"GET n", b"INCR n", b"INCR n too-many", b"GET n")
+    slow.node.answer()
+    assert len(slow.node.under_way) == 1
+    slow.node.settle()
+    assert slow.take().endswith(b"command\r\n$1\r\n1\r\n")
+
+
+def test_each_client_is_answered_in_its_own_protocol(slow: FakeConnection) -> None:
+    old, new = crowd(slow, 2)
+    answered(new, b"HELLO 3")
+    for client in (old, new):
+        client.send(b"LPOP q", b"LPOP q", b"LPOP q")
+    slow.node.settle()
+    assert (old.take(), new.take()) == (b"$-1\r\n" * 3, b"_\r\n" * 3)
+
+
+def test_replies_that_are_too_large_together_come_one_by_one(
+    slow: FakeConnection, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("anel.doors.resp.programs.evaluator.RESP_ANSWER_BYTES_MAX", 15)
+    answered(slow, b"RPUSH q a b c d e")
+    assert answered(slow, *[b"LPOP q"] * 5) == b"".join(b"$1\r\n%c\r\n" % c for c in b"abcde")
+
+
+def test_after_a_timeout_who_has_waited_longest_is_told_that_nothing_was_done(
+    slow: FakeConnection, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(lines, "RESP_LINE_COMMANDS_MAX", 2)
+    slow.send(*[b"INCR n"] * 5)
+    slow.node.failure = OutcomeUnknown(ConsistencyLevel.SERIAL, 2, 0)
+    slow.node.answer()
+    slow.node.failure = None
+    slow.node.settle()
+    replies = [reply[:7] for reply in slow.take().split(b"\r\n")]
+    assert replies == [b"-UNKNOW", b"-ERR X3", b"-ERR X3", b":1", b":2", b""]
+
+
+def test_commands_before_select_stay_in_their_database(slow: FakeConnection) -> None:
+    answered(slow, b"SET k a", b"APPEND k b", b"APPEND k c", b"SELECT 1")
+    assert answered(slow, b"GET k", b"SELECT 0", b"GET k") == b"$-1\r\n+OK\r\n$3\r\nabc\r\n"
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_a_pipeline_is_answered_as_its_commands_would_be_one_by_one(
+    seed: int, slow: FakeConnection
+) -> None:
+    random = Random(seed)
+    kinds = b"INCR %b,INCR %b x,RPUSH %b v,RPUSH %b w,LPOP %b,DEL %b,GET %b,LLEN %b,SET %b 5"
+    commands = [
+        random.choice(kinds.split(b",")) % random.choice((b"a", b"b")) for _ in range(200)
+    ]
+    commands += [b"RENAME {a}x a"]
+    random.shuffle(commands)
+    alone = FakeConnection()
+    slow.session.receive(b"".join(command + b"\r\n" for command in commands))
+    while slow.node.under_way or slow.node.posted:
+        if slow.node.under_way:
+            slow.node.answer(random.randrange(len(slow.node.under_way)))
+        else:
+            slow.node.posted.pop(0)()
+    assert slow.take() == b"".join(alone.send(command) for command in commands)
