@@ -4,14 +4,13 @@ from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from itertools import islice
 
-from anel.agreement.journal import merged_row
 from anel.agreement.member import GroupContext
 from anel.coordinator.paxos.partition_rows import too_large
 from anel.coordinator.paxos.program import Moment, Outcome, Program
 from anel.coordinator.paxos.rows import Rows, overlaid, pages
 from anel.data import row
 from anel.data.covers import Covers
-from anel.data.mutation import FIRST_ROW_KIND, STATIC, TABLE_SIZE, decode_deletion
+from anel.data.mutation import FIRST_ROW_KIND, STATIC, TABLE_SIZE, decode_deletion, merge_record
 from anel.errors import InvalidRequest
 from anel.limits import (
     CLOCK_DRIFT_MS_MAX,
@@ -39,6 +38,17 @@ class AppliedRows(Rows):
             may write meanwhile.
     """
 
+    __slots__ = (
+        "_context",
+        "_covers",
+        "_has_scanned",
+        "_prefix",
+        "_stored",
+        "_unwritten",
+        "_written",
+        "lacking",
+    )
+
     def __init__(
         self,
         context: GroupContext,
@@ -64,7 +74,7 @@ class AppliedRows(Rows):
                 (decode_deletion(value).timestamp for _, value in tombstones), default=0
             )
             self._covers = Covers(tombstones) if tombstones else None
-        super().__init__({suffix: self._read(suffix) for suffix in program.suffixes})
+        Rows.__init__(self, {suffix: self._read(suffix) for suffix in program.suffixes})
         self.lacking: list[Record] = []
         if program.held is not None:
             self._merge(program.held.rows)
@@ -84,7 +94,7 @@ class AppliedRows(Rows):
         for suffix, value in held.items():
             here = self._merged(suffix)
             self[suffix] = merged = self._shown(
-                suffix, merged_row(suffix, here, value) if value else here
+                suffix, merge_record(suffix, here, value) if value else here
             )
             if merged != value:
                 self.lacking.append((suffix, merged))
@@ -105,7 +115,7 @@ class AppliedRows(Rows):
         else:
             value = stored[key] = self._context.journal.row(key)
         if key in self._written:
-            value = merged_row(suffix, value, self._written[key])
+            value = merge_record(suffix, value, self._written[key])
         return value
 
     def _shown(self, suffix: bytes, value: bytes) -> bytes:
@@ -193,17 +203,20 @@ class Evaluation:
         evaluator = self._context.evaluators[language]
         while True:
             # Rows may be of the future: restored, or written by a client with a time of its own.
-            stamp = max(stamp, rows.newest + 1)
+            if rows.newest >= stamp:
+                stamp = rows.newest + 1
             outcome = evaluator(payload, rows, Moment(stamp, self._now_ms, skew_ms))
             if rows.newest < stamp or not outcome.records:
                 break
         if outcome.records:
             _check(outcome, rows)
+        written, suffixes = self._written, self._suffixes
         for suffix, value in outcome.records:
             key = prefix + suffix
-            before = self._written.get(key)
-            self._suffixes[key] = suffix
-            self._written[key] = value if before is None else merged_row(suffix, before, value)
+            suffixes[key] = suffix
+            written[key] = (
+                merge_record(suffix, written[key], value) if key in written else value
+            )
             if suffix[0] < FIRST_ROW_KIND:  # Whoever is next sees it.
                 self._context.store.expect_tombstones(prefix[:TABLE_SIZE])
         return outcome, rows
@@ -218,7 +231,7 @@ def _check(outcome: Outcome, rows: Mapping[bytes, bytes]) -> None:
             suffix[0] >= FIRST_ROW_KIND
             and len(value) + len(rows.get(suffix, b"")) > ROW_BYTES_MAX
         ):
-            merged = merged_row(suffix, rows.get(suffix, b""), value)
+            merged = merge_record(suffix, rows.get(suffix, b""), value)
             if len(merged) > ROW_BYTES_MAX:
                 raise InvalidRequest(
                     f"the row would have {len(merged)} bytes, at most {ROW_BYTES_MAX} are "

@@ -96,6 +96,7 @@ _WRITES = 1
 _AGAIN = 2
 _LEVEL_AT = 2  # Flags above these.
 _LANGUAGES = {int(language): language for language in Language}
+_LEVELS = {int(level): level for level in ConsistencyLevel}
 
 
 def pack_ask(asked: Asked) -> bytes:
@@ -133,7 +134,7 @@ def unpack_ask(data: bytes) -> Asked:
     program = Program(
         _LANGUAGES[language], prefix, tuple(suffixes), data[at:], bool(flags & _WRITES)
     )
-    level = ConsistencyLevel(flags >> _LEVEL_AT)
+    level = _LEVELS[flags >> _LEVEL_AT]
     return Asked((stamp, asker), attempt, bool(flags & _AGAIN), program, level)
 
 

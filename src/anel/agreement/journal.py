@@ -14,7 +14,6 @@ Rows are merged and written within one call of the loop, so that nobody else wri
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 
-from anel.data import row
 from anel.data.mutation import (
     FIRST_ROW_KIND,
     TABLE_SIZE,
@@ -22,14 +21,11 @@ from anel.data.mutation import (
     stamp_of_record,
     suffix_in,
 )
-from anel.data.row import HEADER_SIZE, SHAPE_SIZE, STAMP
 from anel.env import Callback, Env
 from anel.errors import Overloaded
 from anel.limits import MIB
 from anel.storage.store import Store
 
-_SIMPLE_ROW = bytes((row.FORMAT, row.SIMPLE))
-_SHAPE_AT = SHAPE_SIZE.start
 _AGAIN_MS = 10
 _NOTHING: Mapping[bytes, bytes] = {}
 WAITING_BYTES_MAX = 2 * MIB  # For a disk that cannot keep up; then no entry is taken.
@@ -92,8 +88,9 @@ class Journal:
 
     def row(self, key: bytes) -> bytes:
         """Read a row as it will be; b"" where there is none."""
-        pending = self._pending(key) if key in self._rows else None
-        return (self._store.get(key) or b"") if pending is None else pending[1]
+        if key in self._rows and (pending := self._pending(key)) is not None:
+            return pending[1]
+        return self._store.get(key) or b""
 
     def waiting(self, start: bytes, end: bytes) -> list[bytes]:
         """List the keys from `start` up to `end` of rows that are not written yet."""
@@ -132,12 +129,12 @@ class Journal:
             pending = self._pending(key) if key in rows else None
             if pending is None:
                 old = stored[key] if key in stored else read(key) or b""
-                merged = merged_row(suffix, old, new) if old else new
+                merged = merge_record(suffix, old, new) if old else new
                 if merged != old:
                     rows[key] = (old, merged)
             else:
                 old, present = pending
-                rows[key] = (old, merged_row(suffix, present, new))
+                rows[key] = (old, merge_record(suffix, present, new))
 
     def when_synced(self, callback: Callback, *, forced: bool = False) -> None:
         """Call back once all that was put so far is as durable as the setting asks.
@@ -188,21 +185,6 @@ class Journal:
             for key, (_, merged) in rows.items()
             if stamp_of_record(suffix_in(key), merged) > self._truncated_at(key[:TABLE_SIZE])
         )
-
-
-def merged_row(suffix: bytes, old: bytes, new: bytes) -> bytes:
-    """Merge two values of a row; nearly always the later one replaces the other whole."""
-    if not old:
-        return new
-    head_end = HEADER_SIZE + int.from_bytes(new[SHAPE_SIZE], "big")
-    if (
-        new[:2] == _SIMPLE_ROW
-        and old[:2] == _SIMPLE_ROW
-        and old[STAMP] < new[STAMP]
-        and old[_SHAPE_AT:head_end] == new[_SHAPE_AT:head_end]
-    ):
-        return new
-    return merge_record(suffix, old, new)
 
 
 def _call(callbacks: list[Callable[[], None]]) -> None:

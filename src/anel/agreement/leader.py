@@ -606,9 +606,9 @@ class Leader:
         is_held_up = matched and not applied and self._applied[peer]
         if number > self._sent_again[peer] and not is_held_up:
             self._send_again(peer, number, matched)
-        majority = self.member.majority
-        most = sorted(heard.values(), reverse=True)[majority - 2]
-        self._answer_reads(self.reads.heard(most))
+        if self.reads.asking:
+            most = sorted(heard.values(), reverse=True)[self.member.majority - 2]
+            self._answer_reads(self.reads.heard(most))
         if self._is_ready:
             self.reads.go()
 
@@ -631,6 +631,8 @@ class Leader:
 
     def _answer_reads(self, reads: Sequence[Read]) -> None:
         """Answer reads from the rows as they are now."""
+        if not reads:
+            return
         context = self._context
         context.counters.reads += len(reads)
         evaluation = Evaluation(context, self.own_since)
@@ -659,11 +661,12 @@ class Leader:
                     continue
                 told = outcome.answer
                 owed = None if held is None else Owed(held.read_at, rows.lacking)
-            tell = partial(self._tell, peer, asked, Reply.DONE, told, owed)
-            is_on_disk = context.store.is_synced and not context.journal.is_held_up
-            if self.member.others or is_on_disk:
-                tell()
+            if self.member.others or (
+                context.store.is_synced and not context.journal.is_held_up
+            ):
+                self._tell(peer, asked, Reply.DONE, told, owed)
             else:  # Without a log (`alone`) rows are read before they are on disk.
+                tell = partial(self._tell, peer, asked, Reply.DONE, told, owed)
                 context.journal.when_synced(tell)
         if len(self._awaiting_applied) > already:
             self._answer_applied()

@@ -17,14 +17,13 @@ Source: CORRECTNESS 15.
 from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol
 
-from anel.agreement.journal import merged_row
 from anel.coordinator.paxos.program import Held, Language, Program
 from anel.coordinator.read import ReadOperation
 from anel.coordinator.services import Failure, Services
 from anel.coordinator.write import WriteOperation
 from anel.data.consistency import ConsistencyLevel
 from anel.data.keyspace import Keyspace, Table
-from anel.data.mutation import TABLE_SIZE, encode
+from anel.data.mutation import TABLE_SIZE, encode, merge_record
 from anel.errors import AnelError, OutcomeUnknown, ReadTimeout, Unavailable, UnknownTable
 from anel.storage.store import Record
 
@@ -56,7 +55,7 @@ class Owed(NamedTuple):
             return cls(stamp, records)
         rows = dict(lacking)
         for suffix, value in records:
-            rows[suffix] = merged_row(suffix, rows.get(suffix, b""), value)
+            rows[suffix] = merge_record(suffix, rows.get(suffix, b""), value)
         return cls(held.read_at, sorted(rows.items()))
 
 

@@ -215,7 +215,8 @@ def simple_row(shape: bytes, timestamp: int, values: Iterable[bytes]) -> bytes:
 
 def stamp_of(row: bytes) -> int:
     """Return the greatest timestamp in a row."""
-    return int(_STAMP.unpack_from(row, 2)[0]) - BIAS
+    biased: int = _STAMP.unpack_from(row, 2)[0]
+    return biased - BIAS
 
 
 def is_deleted(row: bytes) -> bool:
@@ -358,10 +359,11 @@ def merge(old: bytes, new: bytes) -> bytes:
         return old
     if not old:
         return new
-    if _same_simple_shape(old, new) and old[STAMP] != new[STAMP]:
-        return new if new[STAMP] > old[STAMP] else old
-    if old[1] == SIMPLE and new[HEADER_SIZE:] == _DELETION and new[STAMP] > old[STAMP]:
-        return _under_deletion(old, new)
+    if old[1] == SIMPLE and (before := old[STAMP]) != (after := new[STAMP]):
+        if _same_simple_shape(old, new):
+            return new if after > before else old
+        if new[HEADER_SIZE:] == _DELETION and after > before:
+            return _under_deletion(old, new)
     theirs = _flatten(old)
     ours = _flatten(new)
     best = {flat[:3]: flat for flat in theirs}
@@ -385,7 +387,8 @@ def _under_deletion(old: bytes, new: bytes) -> bytes:
 
     All but the stamps follows from the shape: half the time, and a fifth of what a pop costs.
     """
-    end = HEADER_SIZE + int.from_bytes(old[SHAPE_SIZE], "big")
+    _, _, before, shape_size = _HEADER.unpack_from(old)
+    end = HEADER_SIZE + shape_size
     shape = old[HEADER_SIZE:end]
     parts = _COVERED.get(shape)
     if parts is None:
@@ -398,9 +401,8 @@ def _under_deletion(old: bytes, new: bytes) -> bytes:
         if len(_COVERED) >= _SHAPES_MAX:
             _COVERED.clear()
         _COVERED[shape] = parts
-    stamp = int.from_bytes(new[STAMP], "big")
-    behind = _STAMP.pack(stamp - int.from_bytes(old[STAMP], "big"))
-    covered = behind.join(parts)
+    stamp = _STAMP.unpack_from(new, 2)[0]
+    covered = _STAMP.pack(stamp - before).join(parts)
     return _HEADER.pack(FORMAT, 0, stamp, len(covered)) + covered + old[end:]
 
 
@@ -466,12 +468,8 @@ def _areas_over(flat: _Flat) -> tuple[tuple[bytes, int, bytes], ...]:
 
 def _same_simple_shape(old: bytes, new: bytes) -> bool:
     # Both SIMPLE, and equal from the shape's size to the shape's end.
-    return (
-        old[1] == SIMPLE
-        and new[1] == SIMPLE
-        and old[SHAPE_SIZE] == new[SHAPE_SIZE]
-        and (end := HEADER_SIZE + _U32.unpack_from(new, 10)[0])
-        and old[14:end] == new[14:end]
+    return old[1] == SIMPLE == new[1] and old.startswith(
+        new[10 : HEADER_SIZE + _U32.unpack_from(new, 10)[0]], 10
     )
 
 

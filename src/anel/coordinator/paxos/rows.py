@@ -22,13 +22,14 @@ class Rows(dict[bytes, bytes]):
         newest: The greatest timestamp in all rows read.
     """
 
+    __slots__ = ("_size", "newest")
+
     def __init__(self, named: Mapping[bytes, bytes]) -> None:
-        super().__init__(named)
-        self.newest = 0
+        self.update(named)
+        self.newest = self._size = 0
         for raw in named.values():
-            if raw:
-                self.newest = max(self.newest, row.stamp_of(raw))
-        self._size = 0
+            if raw and (stamp := row.stamp_of(raw)) > self.newest:
+                self.newest = stamp
 
     def read(self, suffix: bytes) -> bytes:
         """Read a row; b"" where there is none.
@@ -55,7 +56,9 @@ class Rows(dict[bytes, bytes]):
                 yield suffix, raw
 
     def _count(self, raw: bytes) -> None:
-        self.newest = max(self.newest, row.stamp_of(raw))
+        stamp = row.stamp_of(raw)
+        if stamp > self.newest:
+            self.newest = stamp
         self._size += len(raw)
         if self._size > PAXOS_ROWS_BYTES_MAX:
             raise too_large()

@@ -25,7 +25,8 @@ Source: CORRECTNESS 1, 8 and 19.
 """
 
 from struct import Struct
-from typing import NamedTuple
+
+import msgspec
 
 from anel.data import row
 from anel.data.clustering import encode_bytes
@@ -51,9 +52,12 @@ _ONE_AT = 10 + len(_ONE_HEAD) + 4
 _TWO_HEAD = row.simple_row(_SHAPES[2], 0, (bytes(8), b""))[10:-12]
 _PLACE_AT = 10 + len(_TWO_HEAD)
 _TWO_AT = _PLACE_AT + 12
+# The bytes of `row.simple_row` up to the value, packed at once.
+_ONE_ROW = Struct(f">BBQ{len(_ONE_HEAD)}sI")
+_TWO_ROW = Struct(f">BBQ{len(_TWO_HEAD)}s8sI")
 
 
-class State(NamedTuple):
+class State(msgspec.Struct, frozen=True, gc=False):
     """What a head row says of the elements.
 
     Attributes:
@@ -85,7 +89,7 @@ class State(NamedTuple):
         return cls(life, length, first - MIDDLE, value[_STATE.size :])
 
 
-class Element(NamedTuple):
+class Element(msgspec.Struct, frozen=True, gc=False):
     """What the row of an element holds.
 
     Attributes:
@@ -119,16 +123,16 @@ def number_of(written: bytes) -> int:
 
 def ordered(score: float) -> bytes:
     """Write a score, so that bytes order as numbers; -0 is 0."""
-    bits = int(_U64.unpack(_DOUBLE.pack(score + 0.0))[0])
+    bits: int = _U64.unpack(_DOUBLE.pack(score + 0.0))[0]
     return _U64.pack(bits ^ (_ALL if bits & _SIGN else _SIGN))
 
 
 def element_row(element: Element, timestamp: int) -> bytes:
     """Write the row of an element."""
-    value, place = element
+    value, place, stamp = element.value, element.place, timestamp + row.BIAS
     if place is None:
-        return row.simple_row(_SHAPES[1], timestamp, (value,))
-    return row.simple_row(_SHAPES[2], timestamp, (place, value))
+        return _ONE_ROW.pack(row.FORMAT, row.SIMPLE, stamp, _ONE_HEAD, len(value)) + value
+    return _TWO_ROW.pack(row.FORMAT, row.SIMPLE, stamp, _TWO_HEAD, place, len(value)) + value
 
 
 def element_of(raw: bytes) -> Element | None:
@@ -144,6 +148,8 @@ def element_of(raw: bytes) -> Element | None:
             return Element(raw[_ONE_AT:])
         if raw.startswith(_TWO_HEAD, 10):
             return Element(raw[_TWO_AT:], raw[_PLACE_AT : _PLACE_AT + 8])
+    if row.is_deleted(raw):
+        return None
     cells = row.live(row.decode(raw), 0).cells
     value, place = cells.get(_VALUE_SLOT), cells.get(_PLACE_SLOT)
     if value is None:

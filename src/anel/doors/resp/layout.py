@@ -21,7 +21,8 @@ Source: CORRECTNESS 14 and 19; Redis Cluster's rule of hash tags.
 from collections.abc import Iterable
 from enum import IntEnum
 from struct import Struct
-from typing import NamedTuple
+
+import msgspec
 
 from anel.data import row
 from anel.data.clustering import decode_bytes, encode_bytes
@@ -86,7 +87,7 @@ _EXPIRY_AT = 10 + len(_EXPIRING_HEAD)
 _DELETION = row.encode([row.row_deletion(1, 1)])
 
 
-class Head(NamedTuple):
+class Head(msgspec.Struct, frozen=True, gc=False):
     """A key that is there.
 
     Attributes:

@@ -57,18 +57,17 @@ def double_of(word: bytes, *, clips: bool = False) -> float | None:
         word: The text.
         clips: One beyond the greatest is infinite; else it is none.
     """
-    text = word.decode("latin-1")
-    if _DECIMAL.fullmatch(word):
-        number = float(text)
-        is_zero_in_text = not re.search(rb"[1-9]", re.split(rb"[eE]", word)[0])
+    if word.isdigit() or _DECIMAL.fullmatch(word):
+        number = float(word)
+        is_zero_in_text = not number and not word.lower().partition(b"e")[0].strip(b"+-.0")
     elif _HEXADECIMAL.fullmatch(word):
         try:
-            number = float.fromhex(text)
+            number = float.fromhex(word.decode())
         except OverflowError:
             number = math.inf
         is_zero_in_text = True
     elif _INFINITE.fullmatch(word):
-        return float(text)
+        return float(word)
     else:
         return None
     if not clips and (math.isinf(number) or (number == 0 and not is_zero_in_text)):

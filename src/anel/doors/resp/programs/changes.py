@@ -12,8 +12,11 @@ Source: redis-server 7.0.15 with notify-keyspace-events KEAn.
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+import msgspec
+from msgspec.structs import replace
 
-class Touch(NamedTuple):
+
+class Touch(msgspec.Struct, frozen=True, gc=False):
     """One change of a key's head.
 
     Attributes:
@@ -98,7 +101,7 @@ def changes(words: Sequence[bytes], touches: Sequence[Touch]) -> Iterator[Change
             if name == b"getex" and touch.is_there:
                 event = b"persist" if touch.ends_ms is None else b"expire"
             if name in _SETS_TIME and touch.ends_ms is not None and not _keeps_time(words):
-                yield from _told(event, touch._replace(ends_ms=None))
+                yield from _told(event, replace(touch, ends_ms=None))
                 yield Change(b"expire", touch.key, touch.ends_ms)
             else:
                 is_end = name in _ENDS_ONLY and not touch.is_there
@@ -154,6 +157,6 @@ def _moved(words: Sequence[bytes], touches: Sequence[Touch]) -> Iterator[Change]
 def _stored(name: bytes, touches: Sequence[Touch]) -> Iterator[Change]:
     """What was there before is replaced without an event of its own."""
     if touches and touches[-1].is_there:
-        yield from _told(_NAMES.get(name, name), touches[-1]._replace(was_there=False))
+        yield from _told(_NAMES.get(name, name), replace(touches[-1], was_there=False))
     elif touches:
         yield Change(b"del", touches[-1].key)

@@ -25,12 +25,13 @@ class Elements:
         life: Likewise.
     """
 
-    __slots__ = ("_changes", "_new", "_ordered", "_rows", "_start", "life")
+    __slots__ = ("_changes", "_known", "_new", "_ordered", "_rows", "_start", "life")
 
     def __init__(self, rows: Rows, key: bytes, life: int) -> None:
         self._rows = rows
         self._start = life_start(key, life)
         self._changes: dict[bytes, Element | None] = {}
+        self._known: dict[bytes, Element | None] = {}  # What was read by name, or changed.
         self._ordered: list[bytes] = []  # All of `_changes` but `_new`.
         self._new: list[bytes] = []
         self.life = life
@@ -38,24 +39,29 @@ class Elements:
     def get(self, kind: bytes, name: bytes) -> Element | None:
         """Read an element, None where there is none."""
         suffix = self._start + kind + escaped(name) + _END
-        if suffix in self._changes:
-            return self._changes[suffix]
-        return element_of(self._rows.read(suffix))
+        if suffix in self._known:
+            return self._known[suffix]
+        element = self._known[suffix] = element_of(self._rows.read(suffix))
+        return element
 
     def put(self, kind: bytes, name: bytes, value: bytes, place: bytes | None = None) -> None:
         """Write an element, whatever is there."""
         suffix = self._start + kind + escaped(name) + _END
-        self._rows.read(suffix)  # So that it is stamped above what lies there.
+        if suffix not in self._known:
+            self._rows.read(suffix)  # So that it is stamped above what lies there.
         self._change(suffix, Element(value, place))
 
     def delete(self, kind: bytes, name: bytes) -> None:
         """Delete an element."""
-        self._change(self._start + kind + escaped(name) + _END, None)
+        suffix = self._start + kind + escaped(name) + _END
+        if suffix not in self._known:
+            self._rows.read(suffix)  # As above.
+        self._change(suffix, None)
 
     def _change(self, suffix: bytes, element: Element | None) -> None:
         if suffix not in self._changes:
             self._new.append(suffix)
-        self._changes[suffix] = element
+        self._changes[suffix] = self._known[suffix] = element
 
     def _changed(self, start: bytes, end: bytes) -> list[bytes]:
         """List what has changed in a range, in order.
@@ -126,8 +132,9 @@ class Elements:
 
     def records(self, timestamp: int) -> Iterator[tuple[bytes, bytes]]:
         """Return the rows to write."""
+        deletion = b""
         for suffix, element in self._changes.items():
             if element is not None:
                 yield suffix, element_row(element, timestamp)
-            elif element_of(self._rows.read(suffix)) is not None:  # Else it came and went here.
-                yield suffix, deletion_row(timestamp)
+            elif element_of(self._rows[suffix]) is not None:  # Else it came and went here.
+                yield suffix, (deletion := deletion or deletion_row(timestamp))

@@ -78,6 +78,7 @@ def evaluate(
             reply, events = replay(view, words, partial(with_command, payload, at))
             changed += events
         else:
+            view.chance += 1
             reply = run_step(view, words)
             if tells:
                 if not reply.startswith(b"-"):

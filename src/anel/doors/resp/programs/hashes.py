@@ -42,7 +42,9 @@ def hmset(view: KeyView, words: list[bytes]) -> bytes:
 
 def _set(view: KeyView, words: list[bytes]) -> int:
     found = Hash.open(view, words[1])
-    added = sum(found.put(words[at], words[at + 1]) for at in range(2, len(words), 2))
+    added = 0
+    for at in range(2, len(words), 2):
+        added += found.put(words[at], words[at + 1])
     found.save()
     return added
 

@@ -11,7 +11,10 @@ Source: CORRECTNESS 14 and 18.
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from enum import Enum
+from itertools import chain
 from struct import Struct
+
+from msgspec.structs import replace
 
 from anel.coordinator.paxos.program import Moment
 from anel.coordinator.paxos.rows import Rows, overlaid
@@ -96,7 +99,7 @@ class KeyView:
         is_ordered: As given: then all keys of the database are here.
         touches: What the commands did to the heads of keys, in order.
         now_ms: Wall clock, milliseconds; of a script, as it began.
-        chance: What random choices go by: another number for each program.
+        chance: What random choices go by: another number for each command.
         protocol: The version in which replies are written.
         null: How it writes nothing.
         null_array: Likewise, in place of an array.
@@ -156,7 +159,8 @@ class KeyView:
         Raises:
             RefusalError: It holds something of another type.
         """
-        head = self._judged(key).head
+        known = self._keys.get(key)
+        head = (known if known is not None and known.is_judged else self._judged(key)).head
         if head is not None and head.type != key_type:
             raise RefusalError(WRONG_TYPE)
         return head
@@ -172,10 +176,10 @@ class KeyView:
         Raises:
             NotSupported: The ring decides by rounds, and each names its rows beforehand.
         """
-        if not isinstance(self._rows, Rows):
-            raise needs_groups("lists, hashes, sets, sorted sets and streams")
         found = self._lives.get((key, life))
         if found is None:
+            if not isinstance(self._rows, Rows):
+                raise needs_groups("lists, hashes, sets, sorted sets and streams")
             found = self._lives[key, life] = Elements(self._rows, self._stored(key), life)
         return found
 
@@ -222,8 +226,9 @@ class KeyView:
         Raises:
             InvalidRequest: With all others it is far more than one program may write.
         """
-        known = self._known(key)
-        self._resize(known, len(value))
+        known = self._keys.get(key) or self._known(key)
+        if len(value) != known.size:
+            self._resize(known, len(value))
         if key_type == KeyType.STRING:
             self._forget(key)
         self.touches.append(Touch(key, known.head is not None, True, expire_at_ms))
@@ -237,7 +242,7 @@ class KeyView:
         """Say when a key that is there ends; None: never."""
         known = self._judged(key)
         assert known.head is not None
-        known.head = known.head._replace(expire_at_ms=expire_at_ms)
+        known.head = replace(known.head, expire_at_ms=expire_at_ms)
         if expire_at_ms is not None and expire_at_ms <= self.now_ms:
             self.delete(key)
             return
@@ -288,21 +293,21 @@ class KeyView:
         Raises:
             InvalidRequest: It is more than one program may write.
         """
-        found, size = [], 0
-        for record in self._records():
-            size += len(record[0]) + len(record[1])
-            if size > PAXOS_CHANGE_BYTES_MAX:
-                raise _too_much()
-            found.append(record)
-        return tuple(found)
-
-    def _records(self) -> Iterator[tuple[bytes, bytes]]:
-        for key, known in self._keys.items():
-            written = self._written(known)
-            if written:
-                yield suffix_of(self._stored(key)), written
+        found = [
+            (suffix_of(self._stored(key)), self._written(known))
+            for key, known in self._keys.items()
+            if known.change is not _Change.NONE
+        ]
+        size = sum(map(len, chain.from_iterable(found)))
         for elements in self._lives.values():
-            yield from elements.records(self._moment.timestamp)
+            for record in elements.records(self._moment.timestamp):
+                size += len(record[0]) + len(record[1])
+                if size > PAXOS_CHANGE_BYTES_MAX:  # Before all of it is in memory.
+                    raise _too_much()
+                found.append(record)
+        if size > PAXOS_CHANGE_BYTES_MAX:
+            raise _too_much()
+        return tuple(found)
 
     def _known(self, key: bytes) -> _Key:
         known = self._keys.get(key)
@@ -331,17 +336,15 @@ class KeyView:
         return known
 
     def _written(self, known: _Key) -> bytes:
-        """Return the row to write for a key; b"" for none."""
+        """Return the row to write for a key that has changed."""
         timestamp, head = self._moment.timestamp, known.head
-        if known.change is _Change.NONE:
-            return b""
         if head is None:  # Also if it came and went: whoever watches it is to know.
             return deletion_row(timestamp)
         if known.change is _Change.EXPIRY:
             return _expiry_row(head, timestamp)
         if head.type == KeyType.STRING and head.expire_at_ms is None:
             return string_row(head.value, timestamp)
-        return head_row(head._replace(timestamp=timestamp))
+        return head_row(replace(head, timestamp=timestamp))
 
 
 def needs_groups(what: str) -> NotSupported:

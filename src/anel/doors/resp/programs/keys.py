@@ -83,8 +83,8 @@ def _copy(view: KeyView, source: bytes, head: Head, destination: bytes) -> None:
         state = State.unpack(value)
         elements = view.elements(destination, view.new_life)
         for kind, name, element in view.elements(source, state.life).everything():
-            elements.put(kind, name, *element)
-        value = state._replace(life=view.new_life).pack()
+            elements.put(kind, name, element.value, element.place)
+        value = State(view.new_life, state.length, state.first, state.rest).pack()
     view.put(destination, value, head.expire_at_ms, KeyType(head.type))
 
 

@@ -124,9 +124,10 @@ def versions(keys: Words) -> bytes:
 
 
 def _put_words(parts: list[bytes], words: Words) -> None:
-    parts.append(_SIZE.pack(len(words)))
+    size = _SIZE.pack
+    parts.append(size(len(words)))
     for word in words:
-        parts += (_SIZE.pack(len(word)), word)
+        parts += (size(len(word)), word)
 
 
 def read(payload: bytes) -> Payload:
@@ -144,7 +145,7 @@ def read(payload: bytes) -> Payload:
         watched: tuple[Watched, ...] = ()
         if kind == Kind.COMMANDS:
             watched = tuple(reader.watched() for _ in range(reader.number()))
-            commands = tuple(reader.words() for _ in range(reader.number()))
+            commands = tuple([reader.words() for _ in range(reader.number())])
         else:
             commands = (reader.words(),)
     except StructError as error:
@@ -167,7 +168,14 @@ class _Reader:
         return number
 
     def words(self) -> list[bytes]:
-        return [self.word() for _ in range(self.number())]
+        data, at, size_at = self._data, self.at + 4, _SIZE.unpack_from
+        words = []
+        for _ in range(size_at(data, self.at)[0]):
+            start = at + 4
+            at = start + size_at(data, at)[0]
+            words.append(data[start:at])
+        self.at = at
+        return words
 
     def word(self) -> bytes:
         return self.take(self.number())
@@ -202,14 +210,16 @@ def replies_of(answer: bytes) -> list[bytes] | None:
         )
     if answer == ANOTHER_CAME_FIRST:
         return None
-    reader = _Reader(answer, len(DONE))
+    at, end = len(DONE), len(answer)
     replies = []
     try:
-        while reader.at < len(answer):
-            replies.append(reader.word())
+        while at < end:
+            start = at + _SIZE.size
+            at = start + _SIZE.unpack_from(answer, at)[0]
+            replies.append(answer[start:at])
     except StructError as error:
         raise CorruptData("an answer's bytes end too early") from error
-    if answer[:1] != DONE or reader.at != len(answer):
+    if answer[:1] != DONE or at != end:
         raise CorruptData("an answer's bytes do not add up")
     return replies
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from itertools import dropwhile, islice, takewhile
 from typing import NamedTuple, TypeAlias
 
-from anel.doors.resp.element_rows import SCORE, ordered
+from anel.doors.resp.element_rows import MEMBER, SCORE, ordered
 from anel.doors.resp.layout import KeyType
 from anel.doors.resp.programs.members import Members
 
@@ -75,21 +75,24 @@ class SortedSet(Members):
 
     def add(self, member: bytes, score: float) -> None:
         """Write a member with a score."""
-        before = self.get(member)
-        if before is not None:
-            self.elements.delete(SCORE, ordered(float(before)) + member)
-        value = written(score)
-        name = ordered(score) + member
-        self.put(member, value)
-        self.elements.put(SCORE, name, value)
+        elements, value, name = self.elements, written(score), ordered(score) + member
+        before = elements.get(MEMBER, member)
+        gone = b""
+        if before is None:
+            self.put(member, value)
+        else:
+            gone = ordered(float(before.value)) + member
+            elements.delete(SCORE, gone)
+            elements.put(MEMBER, member, value, before.place)
+        elements.put(SCORE, name, value)
         low, high = self._bounds()
-        is_first = self.length == 1
-        self._keep(
-            name if is_first else min(low, name),
-            _end(name) if is_first else max(high, _end(name)),
-        )
-        if before is not None:
-            self._tighten(ordered(float(before)) + member)
+        if self.length == 1:
+            self._keep(name, _end(name))
+            return
+        if not low <= name < high:
+            self._keep(min(low, name), max(high, _end(name)))
+        if gone and (gone.startswith(low) or _end(gone) == high):
+            self._tighten(gone)
 
     def discard(self, member: bytes) -> bool:
         """Remove a member; return whether it was there."""

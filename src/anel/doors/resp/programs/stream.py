@@ -82,6 +82,7 @@ class Entry(NamedTuple):
     words: Sequence[bytes]
 
 
+_id = tuple.__new__  # A third of what `Id(...)` takes, for each command on a stream.
 ZERO_ID = Id(0, 0)
 LAST_ID = Id(NUMBER_MAX, NUMBER_MAX)
 
@@ -103,8 +104,8 @@ class Stream(Collection):
     ) -> None:
         super().__init__(view, key, state, expire_at_ms)
         numbers = _REST.unpack(self.rest) if self.rest else (0,) * 7
-        self.last, self.deleted = Id(*numbers[:2]), Id(*numbers[2:4])
-        self.begin, self.added = Id(*numbers[4:6]), int(numbers[6])
+        self.last, self.deleted = _id(Id, numbers[:2]), _id(Id, numbers[2:4])
+        self.begin, self.added = _id(Id, numbers[4:6]), int(numbers[6])
 
     def save(self) -> None:
         """Keep what has changed."""
@@ -114,7 +115,7 @@ class Stream(Collection):
 
     def add(self, id_: Id, words: Sequence[bytes]) -> None:
         """Add an entry after all others."""
-        value = b"".join(part for word in words for part in (_SIZE.pack(len(word)), word))
+        value = b"".join([_SIZE.pack(len(word)) + word for word in words])
         self.elements.put(_ENTRY, id_.name, value)
         if not self.length:
             self.begin = id_
