@@ -7,6 +7,7 @@ by groups; what they are told could have come from one redis-server.
 import logging
 from collections.abc import Callable, Iterator
 from hashlib import sha256
+from itertools import count
 
 import msgspec
 import pytest
@@ -14,7 +15,7 @@ import pytest
 from anel.doors.resp.programs.scripts import Run
 from anel.doors.resp.script_runs import _Running
 from anel.doors.resp.waiting import Blocked
-from anel.errors import AnelError
+from anel.errors import AnelError, OutcomeUnknown
 from anel.simulation.paxos_clients import COLLECTIONS, Workload
 from anel.simulation.paxos_script import draw_conditional_script
 from anel.simulation.paxos_storm import ConditionalVerdict, any_scripted
@@ -71,10 +72,11 @@ def element_dropped_when_time_is_up(patch: pytest.MonkeyPatch) -> None:
 
 
 def tried_again_after_an_unknown_outcome(patch: pytest.MonkeyPatch) -> None:
-    real = Blocked._take
+    real, answers = Blocked._take, count()
 
     def take(operation: Blocked, at: int, answer: bytes | AnelError) -> None:
-        if isinstance(answer, AnelError):
+        # Storms seldom lose the answer of a pop that took something: here every tenth is lost.
+        if isinstance(answer, OutcomeUnknown) or next(answers) % 10 == 0:
             operation._try(at)
         else:
             real(operation, at, answer)

@@ -2,6 +2,7 @@
 
 ::
 
+    something there        answer: no timer was set, and no other node has heard of it
     nothing there          ask all nodes to tell when the key is written; then look again
     key written anywhere   the node where that was asked tells those that asked
     told                   the client that has waited longest here tries once more
@@ -60,7 +61,7 @@ class Blocked(Operation):
         self._names = client.names_of(plan.keys)
         self._timeout_ms = timeout_ms
         self._timer: Timer | None = None
-        self._is_trying = self._is_told = False
+        self._is_trying = self._is_told = self._is_waiting = False
 
     @property
     def is_abandoned(self) -> bool:
@@ -68,9 +69,7 @@ class Blocked(Operation):
         return self.client.is_gone or self._is_released
 
     def begin(self) -> None:
-        """Try at once, and whenever a key was written."""
-        if self._timeout_ms:
-            self._timer = self.client.backend.set_timer(self._timeout_ms, self._give_up)
+        """Take a place in the queue and try at once; wait only if there is nothing."""
         self.client.door.waiting.enter(self, self._names)
         self.again()
 
@@ -82,7 +81,9 @@ class Blocked(Operation):
 
     def _go_on(self) -> None:
         self._is_trying = self._is_told and self.reply is None
-        if self._is_trying:
+        if self._is_trying and self.is_abandoned:
+            self._end(NULL_ARRAYS[self.client.protocol])
+        elif self._is_trying:
             self._is_told = False
             self._try(0)
 
@@ -90,8 +91,13 @@ class Blocked(Operation):
         if at < len(self._plan.parts):
             take = partial(self._take, at)
             start_program(self.client, self._plan, self._plan.parts[at], take)
-        else:
-            self._go_on()
+            return
+        if not self._is_waiting:
+            self._is_waiting = True
+            if self._timeout_ms:
+                self._timer = self.client.backend.set_timer(self._timeout_ms, self._give_up)
+            self.client.door.waiting.listen(self._names)
+        self._go_on()
 
     def _take(self, at: int, answer: bytes | AnelError) -> None:
         if isinstance(answer, AnelError):
@@ -122,6 +128,8 @@ class Blocked(Operation):
         if self._timer is not None:
             self._timer.cancel()
         self.client.door.waiting.leave(self, self._names)
+        if self._is_told:  # News that it has not used is for the next in the queue.
+            self.client.door.waiting.tell(self._names)
         self.finish(reply)
 
 

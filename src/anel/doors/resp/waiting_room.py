@@ -69,6 +69,7 @@ class WaitingRoom:
         calls.functions |= {"await": self._awaited, "written": self._written}
         self._waiters: dict[bytes, dict[Waiter, None]] = {}
         self._asked: dict[bytes, int] = {}  # Keys that others were asked about, and when.
+        self._renewed: dict[bytes, None] = {}  # The keys of the last renewal.
         self._heard: dict[NodeId, tuple[int, int]] = {}  # Since when each tells, and how often.
         self.hearers: dict[bytes, dict[NodeId, int]] = {}
         self._since = world.now_ms()
@@ -79,9 +80,12 @@ class WaitingRoom:
     # ------------------------------------------------------------------ waiting
 
     def enter(self, waiter: Waiter, keys: Sequence[bytes]) -> None:
-        """Retry a command whenever one of its keys is written."""
+        """Queue a command: it is retried when this node hears that one of its keys was written."""
         for key in keys:
             self._waiters.setdefault(key, {})[waiter] = None
+
+    def listen(self, keys: Sequence[bytes]) -> None:
+        """Have all nodes tell this one of writes to some keys."""
         if self._timer is None:
             self._timer = self._world.set_timer(_RENEWAL_MS, self._renew)
         now_ms = self._world.now_ms()
@@ -89,7 +93,7 @@ class WaitingRoom:
         if late:
             # What was written before all others knew is found by trying once they do.
             self._asked.update(dict.fromkeys(late, now_ms))
-            self._calls.ask(partial(self._agreed, waiter), "await", late)
+            self._calls.ask(partial(self._agreed, late), "await", late)
 
     def leave(self, waiter: Waiter, keys: Iterable[bytes]) -> None:
         """Forget a command."""
@@ -107,13 +111,16 @@ class WaitingRoom:
         for key, waiters in list(self._waiters.items()):
             for waiter in [each for each in waiters if each.is_abandoned]:
                 self.leave(waiter, [key])
+        # A write that was under way when its node was first asked is not told: look once more.
+        new = [key for key in self._waiters if key not in self._renewed]
+        self._renewed = dict.fromkeys(self._waiters)
         if self._waiters:
             self._timer = self._world.set_timer(_RENEWAL_MS, self._renew)
             keys = list(self._waiters)
             self._asked.update(dict.fromkeys(keys, self._world.now_ms()))
-            self._calls.ask(partial(self._agreed, None), "await", keys)
+            self._calls.ask(partial(self._agreed, new), "await", keys)
 
-    def _agreed(self, waiter: Waiter | None, counts: dict[NodeId, tuple[int, int]]) -> None:
+    def _agreed(self, new: list[bytes], counts: dict[NodeId, tuple[int, int]]) -> None:
         """Take what each node says it told, and let those try again that may have missed some."""
         del counts[SELF]
         known, self._heard = self._heard, {}
@@ -122,10 +129,7 @@ class WaitingRoom:
             known_since, heard = known.get(peer, (0, 0))
             is_missed |= since != known_since or told > heard
             self._heard[peer] = since, max(told, heard) if since == known_since else told
-        if is_missed:
-            self._written(SELF, list(self._waiters))
-        if waiter is not None:
-            waiter.again()
+        self._written(SELF, list(self._waiters) if is_missed else new)
 
     # ------------------------------------------------------------------ telling
 

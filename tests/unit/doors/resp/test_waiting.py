@@ -27,6 +27,45 @@ def test_a_client_that_left_takes_nothing() -> None:
     assert writer.send(b"LLEN k") == b":1\r\n"
 
 
+def test_a_pop_that_finds_an_element_sets_no_timer_and_asks_nobody() -> None:
+    client = FakeConnection()
+    client.send(b"RPUSH k a")
+    assert client.send(b"BRPOP k 10") == POPPED % b"a"
+    assert not client.node.timers
+    assert not client.door.waiting.hearers
+
+
+def test_news_that_reaches_a_client_as_it_is_served_goes_to_the_next() -> None:
+    first = FakeConnection()
+    second, writer = (FakeConnection(first.node, first.door) for _ in range(2))
+    node = first.node
+    writer.send(b"RPUSH k a")
+    node.is_slow = True
+    first.send(b"BLPOP k 0")
+    late = node.under_way.pop()
+    node.is_slow = False
+    writer.send(b"DEL k")
+    assert second.send(b"BLPOP k 0") == b""
+    writer.send(b"RPUSH k a b")
+    late()
+    node.settle()
+    assert [first.take(), second.take()] == [POPPED % b"a", POPPED % b"b"]
+
+
+def test_a_write_that_began_before_anybody_waited_is_found_within_seconds() -> None:
+    client = FakeConnection()
+    writer, node = FakeConnection(client.node, client.door), client.node
+    node.is_slow = True
+    writer.send(b"RPUSH k a")
+    late = node.under_way.pop()
+    node.is_slow = False
+    assert client.send(b"BLPOP k 0") == b""
+    late()
+    node.ring_timers(5_000)
+    node.settle()
+    assert client.take() == POPPED % b"a"
+
+
 def test_a_write_at_another_node_wakes_and_a_time_ends() -> None:
     here = FakeConnection()
     there = FakeConnection()
