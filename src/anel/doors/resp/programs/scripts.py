@@ -21,11 +21,13 @@ from anel.coordinator.paxos.program import Prepared, UnreadyError
 from anel.doors.resp.programs.changes import Change, changes
 from anel.doors.resp.programs.key_view import KeyView, needs_groups
 from anel.doors.resp.programs.steps import run_step
+from anel.doors.resp.reply import OK
 from anel.errors import AnelError, CorruptData, NotSupported, Overloaded
 
 T = TypeVar("T")
 
 SCRIPT, RAN = b"anel.script", b"anel.ran"
+SETRESP = b"anel.setresp"  # Among a script's commands: the version of the replies after it.
 _RUNS_MAX = 10  # Others write the same keys past the program's partition: CQL, a repair.
 
 
@@ -83,7 +85,7 @@ class Commands:
     """The commands of one run of a script.
 
     Args:
-        view: What they work on; it speaks version 2 from now on.
+        view: What they work on; it speaks version 2 until SETRESP.
         now_ms: The script's time.
         chance: What its random choices go by.
 
@@ -110,6 +112,9 @@ class Commands:
         """Run the next one: its reply."""
         view = self._view
         self.done.append(tuple(words))
+        if words[0] == SETRESP:
+            view.set_protocol(3 if words[-1] == b"3" else 2)
+            return OK
         view.chance = self._chance + len(self.done)
         reply = run_step(view, words)
         self._replies.update(b"%d " % len(reply))
