@@ -197,9 +197,10 @@ def too_many_keys(what: str, tag: bytes) -> InvalidRequest:
 
 
 def tags_differ(what: str) -> InvalidRequest:
-    """Say that keys must be of one hash tag, and how to make them so."""
+    """Say that keys must be of one hash tag, and both remedies."""
     return InvalidRequest(
-        f"{what}: all keys must have the same hash tag, such as {{user1}}name and {{user1}}mail"
+        f"{what}: all keys must have the same hash tag, such as {{user1}}name and {{user1}}mail; "
+        "or use a database from 1 to 15 (redis://host/1), where any keys go together"
     )
 
 

@@ -68,7 +68,8 @@ def test_the_first_error_is_the_reply() -> None:
 
 def test_tags_that_may_not_differ_are_refused_with_what_to_do() -> None:
     with pytest.raises(
-        InvalidRequest, match=r"RENAME: all keys must have the same hash tag.* \{user1\}name"
+        InvalidRequest,
+        match=r"RENAME: all keys must have the same hash tag.* \{user1\}name.*redis://host/1",
     ):
         plan_of([b"rename", b"a", b"b"], [b"a", b"b"], writes=True)
 
