@@ -8,6 +8,7 @@ from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.command import DELETE, SLOW_READ, Command, subcommand
 from anel.doors.resp.databases import SPREAD, Database
 from anel.doors.resp.failure import NOT_AN_INTEGER, failure
+from anel.doors.resp.inline import split_words
 from anel.doors.resp.numbers import integer_of
 from anel.doors.resp.plan import Part, Plan, Spread, plan_of
 from anel.doors.resp.programs.known_scripts import SCRIPTS
@@ -18,12 +19,17 @@ from anel.doors.resp.running import run_planned, start_program
 from anel.doors.resp.script_texts import digest_of
 from anel.doors.resp.subcommand import run_subcommand
 from anel.errors import AnelError
+from anel.limits import RESP_LINE_BYTES_MAX
 
 _NO_SCRIPT = error("NOSCRIPT No matching script. Please use EVAL.")
 _NEGATIVE = error("ERR Number of keys can't be negative")
 _TOO_MANY = error("ERR Number of keys can't be greater than number of args")
 _FLUSH_OPTION = error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
+_MAY_WRITE = error("ERR Can not execute a script with write flag using *_ro command.")
 _DIGEST_SIZE = 40
+_NO_WRITES = b"no-writes"
+# The others are about states that a node is never in.
+_FLAGS = (_NO_WRITES, b"allow-oom", b"allow-stale", b"no-cluster", b"allow-cross-slot-keys")
 
 
 def keys_of(words: list[bytes]) -> list[bytes]:
@@ -56,11 +62,42 @@ def resolve(client: Client, words: list[bytes]) -> list[bytes] | bytes:
     text = scripts.find(digest) if is_named else words[1]
     if text is None:
         return _NO_SCRIPT
+    flags = _flags_of(text)
+    if isinstance(flags, bytes):
+        return flags
     if digest not in scripts:
         client.door.calls.ask(_ignore, "keep_script", text)
+    if flags is not None:
+        if is_read and _NO_WRITES not in flags:
+            return _MAY_WRITE
+        is_read = _NO_WRITES in flags
     keys = keys_of(words)
     script = _script(client, text, keys, words[3 + len(keys) :], is_read=is_read)
     return [*words_of(script), *words[2:]]
+
+
+def _flags_of(text: bytes) -> list[bytes] | bytes | None:
+    """Return the flags of a first line like `#!lua flags=a,b`, an error, or None without one."""
+    if not text.startswith(b"#!"):
+        return None
+    line, newline, _ = text.partition(b"\n")
+    if not newline or len(line) > RESP_LINE_BYTES_MAX:
+        return error("ERR Invalid script shebang")
+    words = split_words(line)
+    if not words:
+        return error("ERR Invalid engine in script shebang")
+    if words[0] != b"#!lua":
+        return error(f"ERR Unexpected engine in script shebang: {words[0].decode('latin-1')}")
+    flags: list[bytes] = []
+    for option in words[1:]:
+        if not option.startswith(b"flags="):
+            return error(f"ERR Unknown lua shebang option: {option.decode('latin-1')}")
+        names = option.removeprefix(b"flags=")
+        for flag in names.split(b",") if names else ():
+            if flag not in _FLAGS:
+                return error(f"ERR Unexpected flag in script shebang: {flag.decode('latin-1')}")
+            flags.append(flag)
+    return flags
 
 
 def _ignore(_: object) -> None:
@@ -153,6 +190,9 @@ def load(client: Client, words: list[bytes]) -> bytes | Operation:
     digest = digest_of(text)
     if digest in SCRIPTS:
         return bulk(digest)
+    flags = _flags_of(text)
+    if isinstance(flags, bytes):
+        return flags
     found = _script(client, text, [], [], only_compiles=True)
     plan = plan_script([*words_of(found), b"0"], client.database)
     assert isinstance(plan, Plan)

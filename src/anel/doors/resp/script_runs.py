@@ -25,7 +25,7 @@ from anel.doors.resp.layout import check_keys
 from anel.doors.resp.numbers import integer_of
 from anel.doors.resp.plan import tags_differ
 from anel.doors.resp.programs.key_view import KeyView
-from anel.doors.resp.programs.scripts import Commands, Run, Script
+from anel.doors.resp.programs.scripts import SETRESP, Commands, Run, Script
 from anel.doors.resp.reply import NULLS, OK, bulk, bulks, error
 from anel.errors import AnelError, InvalidRequest, NotSupported
 from anel.limits import RESP_REQUEST_BYTES_MAX
@@ -105,6 +105,8 @@ class _Running:
                 raise InvalidRequest(
                     f"a script may call commands of {RESP_REQUEST_BYTES_MAX} bytes in all"
                 )
+            if words[0] == SETRESP:
+                return self._step(words)
             return self._refusal(words) or self._run(words)
         except AnelError as reason:
             return failure(reason)

@@ -6,7 +6,7 @@ process, wherever the script is. The node begins another one.
 ::
 
     node  -> here   Job
-    here  -> node   (CALL, words)      and back the reply, as RESP version 2
+    here  -> node   (CALL, words)      and back the reply, as RESP version 2 until SETRESP
                     (LOG, level, text)
                     (DONE, reply)      as bytes for the client
 """
@@ -25,7 +25,7 @@ from typing import Any
 import msgspec
 from lupa.lua51 import LuaMemoryError, LuaRuntime
 
-from anel.runtime.lua.frames import CALL, DONE, LOG, SIZE, Job, framed
+from anel.runtime.lua.frames import CALL, DONE, LOG, SETRESP, SIZE, Job, framed
 
 _LOGGED_MAX = 100  # Lines of one script.
 _LINE_BYTES_MAX = 1_024
@@ -146,7 +146,10 @@ class Interpreter:
         )
         native = lua.table_from(
             {
-                b"call": node.call,
+                # A table, since Lua unpacks no more than some 8,000 values.
+                b"call": lambda words: node.call(*words.values()),
+                b"setresp": lambda version: node.call(SETRESP, b"%d" % version),
+                b"seed": lambda: int.from_bytes(os.urandom(4)),
                 b"log": self._log,
                 b"sha1hex": lambda text: sha1(text, usedforsecurity=False).hexdigest().encode(),
                 b"bits": bits,

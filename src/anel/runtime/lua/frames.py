@@ -6,6 +6,7 @@ import msgspec
 
 SIZE = Struct(">I")
 CALL, LOG, DONE = range(3)
+SETRESP = b"anel.setresp"  # The command of `redis.setresp`; see `doors.resp.programs.scripts`.
 
 
 class Job(msgspec.Struct, array_like=True):

@@ -139,39 +139,39 @@ local function utf8(code)
     0x80 + floor(code / 64) % 64, 0x80 + code % 64)
 end
 
-local function wrong(expected, text, at)
-  local found = at > #text and "T_END" or "invalid token"
+local function wrong(expected, found, at)
   error(format("Expected %s but found %s at character %d", expected, found, at))
 end
 
+local BAD_UNICODE = "invalid unicode escape code"
 local PLAIN = {b = "\b", f = "\f", n = "\n", r = "\r", t = "\t",
   ['"'] = '"', ["\\"] = "\\", ["/"] = "/"}
 
-local function read_string(text, at)
-  local parts, start = {}, at
+local function read_string(text, at, expected)
+  local parts = {}
   at = at + 1
   while true do
-    local stop = find(text, '[%z\1-\31"\\]', at)
-    if not stop then wrong("value", text, start) end
+    local stop = find(text, '[%z"\\]', at) or #text + 1
     parts[#parts + 1] = sub(text, at, stop - 1)
     local mark = sub(text, stop, stop)
     if mark == '"' then return concat(parts), stop + 1 end
+    if mark ~= "\\" then wrong(expected, "unexpected end of string", stop) end
     local escape = sub(text, stop + 1, stop + 1)
-    if mark == "\\" and PLAIN[escape] then
+    if PLAIN[escape] then
       parts[#parts + 1] = PLAIN[escape]
       at = stop + 2
-    elseif mark == "\\" and escape == "u" and find(text, "^%x%x%x%x", stop + 2) then
+    elseif escape == "u" and find(text, "^%x%x%x%x", stop + 2) then
       local code = tonumber(sub(text, stop + 2, stop + 5), 16)
       at = stop + 6
       if code >= 0xD800 and code < 0xE000 then
         local low = find(text, "^\\u[dD][c-fC-F]%x%x", at) and tonumber(sub(text, at + 2, at + 5), 16)
-        if code >= 0xDC00 or not low then wrong("value", text, stop) end
+        if code >= 0xDC00 or not low then wrong(expected, BAD_UNICODE, stop) end
         code = 0x10000 + (code - 0xD800) * 1024 + low - 0xDC00
         at = at + 6
       end
       parts[#parts + 1] = utf8(code)
     else
-      wrong("value", text, stop)
+      wrong(expected, escape == "u" and BAD_UNICODE or "invalid escape code", stop)
     end
   end
 end
@@ -182,20 +182,41 @@ local function skip(text, at)
   return find(text, "[^ \t\r\n]", at) or #text + 1
 end
 
+-- Numbers are those of C's strtod, not only JSON's: Python and Ruby write NaN and Infinity.
+local NUMBERS = {
+  "^[+-]?0[xX]%x+", "^[+-]?%d*%.?%d*[eE][+-]?%d+", "^[+-]?%d*%.?%d*",
+  "^[+-]?[iI][nN][fF][iI][nN][iI][tT][yY]", "^[+-]?[iI][nN][fF]", "^[+-]?[nN][aA][nN]",
+}
+local MARKS = {
+  ["{"] = "T_OBJ_BEGIN", ["}"] = "T_OBJ_END", ["["] = "T_ARR_BEGIN", ["]"] = "T_ARR_END",
+  [":"] = "T_COLON", [","] = "T_COMMA", [""] = "T_END", ["\0"] = "T_END",
+}
+local KINDS = {string = "T_STRING", number = "T_NUMBER", boolean = "T_BOOLEAN", userdata = "T_NULL"}
+
+-- Reads a string, a number or a word.
+local function read_scalar(text, at, expected)
+  local mark = sub(text, at, at)
+  if mark == '"' then return read_string(text, at, expected) end
+  local word = WORDS[mark]
+  if word and sub(text, at, at + #word[1] - 1) == word[1] then return word[2], at + #word[1] end
+  for index = 1, find(mark, "[%d+%-iInN]") and #NUMBERS or 0 do
+    local _, stop = find(text, NUMBERS[index], at)
+    local number = stop and tonumber(sub(text, at, stop))
+    if number then return number, stop + 1 end
+  end
+  wrong(expected, MARKS[mark] or find(mark, "[+-]") and "invalid number" or "invalid token", at)
+end
+
+local function unexpected(expected, text, at)
+  wrong(expected, KINDS[type((read_scalar(text, at, expected)))], at)
+end
+
 local function read_json(text, at, depth)
   at = skip(text, at)
   local mark = sub(text, at, at)
-  if mark == '"' then return read_string(text, at) end
-  local word = WORDS[mark]
-  if word and sub(text, at, at + #word[1] - 1) == word[1] then return word[2], at + #word[1] end
-  if mark ~= "{" and mark ~= "[" then
-    local _, stop = find(text, "^-?%d+%.?%d*[eE]?[+-]?%d*", at)
-    local number = stop and tonumber(sub(text, at, stop))
-    if not number then wrong("value", text, at) end
-    return number, stop + 1
-  end
+  if mark ~= "{" and mark ~= "[" then return read_scalar(text, at, "value") end
   if depth >= JSON_DEPTH_MAX then
-    error(format("Found too many nested data structures (%d)", depth + 1))
+    error(format("Found too many nested data structures (%d) at character %d", depth + 1, at))
   end
   local found, count, close = {}, 0, mark == "{" and "}" or "]"
   at = skip(text, at + 1)
@@ -204,10 +225,10 @@ local function read_json(text, at, depth)
     local key
     if mark == "{" then
       at = skip(text, at)
-      if sub(text, at, at) ~= '"' then wrong("object key string", text, at) end
-      key, at = read_string(text, at)
+      if sub(text, at, at) ~= '"' then unexpected("object key string", text, at) end
+      key, at = read_string(text, at, "object key string")
       at = skip(text, at)
-      if sub(text, at, at) ~= ":" then wrong("colon", text, at) end
+      if sub(text, at, at) ~= ":" then unexpected("colon", text, at) end
       at = at + 1
     else
       count = count + 1
@@ -218,17 +239,19 @@ local function read_json(text, at, depth)
     local after = sub(text, at, at)
     if after == close then return found, at + 1 end
     if after ~= "," then
-      wrong(mark == "{" and "comma or object end" or "comma or array end", text, at)
+      unexpected(mark == "{" and "comma or object end" or "comma or array end", text, at)
     end
     at = at + 1
   end
 end
 
-function cjson.decode(value)
-  local text = text_of(value, 1, "decode")
+function cjson.decode(...)
+  if select("#", ...) ~= 1 then error("bad argument #1 to 'decode' (expected 1 argument)") end
+  if (...) == nil then error("bad argument #1 to 'decode' (string expected, got nil)") end
+  local text = text_of((...), 1, "decode")
   local found, at = read_json(text, 1, 0)
   at = skip(text, at)
-  if at <= #text then wrong("the end", text, at) end
+  if at <= #text and byte(text, at) ~= 0 then unexpected("the end", text, at) end
   return found
 end
 

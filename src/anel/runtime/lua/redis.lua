@@ -9,8 +9,13 @@ local byte, sub, find, format, gsub = string.byte, string.sub, string.find, stri
 local concat, floor, getinfo = table.concat, math.floor, debug.getinfo
 local type, tostring, tonumber, select, error = type, tostring, tonumber, select, error
 local pcall, xpcall, loadstring, setfenv, setmetatable = pcall, xpcall, loadstring, setfenv, setmetatable
-local rawget, rawset, unpack = rawget, rawset, unpack
+local rawget, rawset, unpack, next = rawget, rawset, unpack, next
 local NAME = "user_script"
+
+-- Of the script that runs.
+local null  -- How its client's version of the protocol writes nothing.
+local is_resp3  -- Its client speaks version 3.
+local calls_resp3  -- It has called redis.setresp(3).
 
 -------------------------------------------------------------------------------- replies and words
 
@@ -21,10 +26,21 @@ local function reply_at(text, at)
   if kind == ":" then return tonumber(line), at end
   if kind == "+" then return {ok = line}, at end
   if kind == "-" then return {err = line}, at end
+  if kind == "_" then return nil, at end
+  if kind == "," then return {double = tonumber(line)}, at end
   local size = tonumber(line)
   if size < 0 then return false, at end
   if kind == "$" then return sub(text, at, at + size - 1), at + size + 2 end
   local found = {}
+  if kind == "%" or kind == "~" then
+    for _ = 1, size do
+      local key, item = nil, true
+      key, at = reply_at(text, at)
+      if kind == "%" then item, at = reply_at(text, at) end
+      found[key] = item
+    end
+    return kind == "%" and {map = found} or {set = found}, at
+  end
   for index = 1, size do found[index], at = reply_at(text, at) end
   return found, at
 end
@@ -38,31 +54,66 @@ local function line_of(text)
   return (gsub(gsub(text, "%z.*", ""), "[\r\n]", " "))
 end
 
-local function put_reply(parts, value, depth, null)
-  local kind = type(value)
+local function bulk(text)
+  return format("$%d\r\n", #text) .. text .. "\r\n"
+end
+
+-- Returns a table's field if it is of a type.
+local function field(value, name, kind)
+  local found = rawget(value, name)
+  return type(found) == kind and found
+end
+
+-- Returns the reply of a table that stands for one value; nil where it holds several.
+local function single_reply(value)
+  if field(value, "err", "string") then return "-" .. line_of(value.err) .. "\r\n" end
+  if field(value, "ok", "string") then return "+" .. line_of(value.ok) .. "\r\n" end
+  if field(value, "double", "number") then
+    local text = format("%.17g", value.double)
+    return is_resp3 and "," .. text .. "\r\n" or bulk(text)
+  end
+  if field(value, "big_number", "string") then
+    local text = gsub(value.big_number, "[\r\n]", " ")
+    return is_resp3 and "(" .. text .. "\r\n" or bulk(text)
+  end
+  local verbatim = field(value, "verbatim_string", "table")
+  if verbatim and field(verbatim, "format", "string") and field(verbatim, "string", "string") then
+    if not is_resp3 then return bulk(verbatim.string) end
+    return "=" .. sub(bulk(format("%-3.3s:", line_of(verbatim.format)) .. verbatim.string), 2)
+  end
+end
+
+local function put_reply(parts, value, depth)
+  local kind, at = type(value), #parts + 1
   if kind == "string" then
-    parts[#parts + 1] = format("$%d\r\n", #value) .. value .. "\r\n"
+    parts[at] = bulk(value)
   elseif kind == "number" then
     if value ~= value or value >= 2 ^ 63 or value < -2 ^ 63 then value = -2 ^ 63 end
-    parts[#parts + 1] = format(":%.0f\r\n", value < 0 and 0 - floor(-value) or floor(value))
-  elseif kind == "boolean" and value then
-    parts[#parts + 1] = ":1\r\n"
+    parts[at] = format(":%.0f\r\n", value < 0 and 0 - floor(-value) or floor(value))
+  elseif kind == "boolean" and calls_resp3 and is_resp3 then
+    parts[at] = value and "#t\r\n" or "#f\r\n"
+  elseif kind == "boolean" then
+    parts[at] = value and ":1\r\n" or calls_resp3 and ":0\r\n" or null
   elseif kind ~= "table" then
-    parts[#parts + 1] = null
-  elseif type(rawget(value, "err")) == "string" then
-    parts[#parts + 1] = "-" .. line_of(value.err) .. "\r\n"
-  elseif type(rawget(value, "ok")) == "string" then
-    parts[#parts + 1] = "+" .. line_of(value.ok) .. "\r\n"
-  elseif depth > 100 then
-    parts[#parts + 1] = "-ERR reached lua stack limit\r\n"
+    parts[at] = null
   else
-    local at, count = #parts + 1, 0
-    parts[at] = ""
-    while rawget(value, count + 1) ~= nil do
-      count = count + 1
-      put_reply(parts, value[count], depth + 1, null)
+    parts[at] = single_reply(value) or depth > 100 and "-ERR reached lua stack limit\r\n" or ""
+    if parts[at] ~= "" then return end
+    local map, set, count = field(value, "map", "table"), field(value, "set", "table"), 0
+    if map or set then
+      for key, item in next, map or set do
+        count = count + 1
+        put_reply(parts, key, depth + 1)
+        if map then put_reply(parts, item, depth + 1) end
+      end
+    else
+      while rawget(value, count + 1) ~= nil do
+        count = count + 1
+        put_reply(parts, value[count], depth + 1)
+      end
     end
-    parts[at] = format("*%d\r\n", count)
+    local mark = is_resp3 and (map and "%" or set and "~") or "*"
+    parts[at] = format("%s%d\r\n", mark, map and not is_resp3 and 2 * count or count)
   end
 end
 
@@ -114,7 +165,7 @@ local function call(...)
       return {err = "ERR Lua redis lib command arguments must be strings or integers"}
     end
   end
-  return (reply_at(native.call(unpack(words, 1, count)), 1))
+  return (reply_at(native.call(words), 1))
 end
 
 function redis.call(...)
@@ -165,12 +216,50 @@ function redis.log(...)
   native.log(level, concat(parts, " "))
 end
 
-function redis.setresp(version)
-  if version ~= 2 then error({err = "ERR scripts get replies of RESP version 2 only"}) end
+function redis.setresp(...)
+  if select("#", ...) ~= 1 then error({err = "ERR redis.setresp() requires one argument."}) end
+  local wanted = floor(tonumber((...)) or 0)
+  if wanted ~= 2 and wanted ~= 3 then error({err = "ERR RESP version must be 2 or 3."}) end
+  calls_resp3 = wanted == 3
+  native.setresp(wanted)
 end
 
 function redis.replicate_commands() return true end
 function redis.set_repl() end
+
+------------------------------------------------------------------------------------------- chance
+
+-- POSIX's lrand48, so that a seed gives the numbers that it gives in Redis. Its 48 bits are kept
+-- in halves, whose products a double holds. A script that sets no seed gets one by chance.
+local HALF, RANDOM_MAX = 2 ^ 24, 2 ^ 31 - 1
+local high, low
+
+local function whole_argument(value, at, name)
+  local number = tonumber(value)
+  if not number then
+    error(format("bad argument #%d to '%s' (number expected, got %s)", at, name, type(value)), 3)
+  end
+  return number < 0 and -floor(-number) or floor(number)
+end
+
+function math.randomseed(seed)
+  local state = whole_argument(seed, 1, "randomseed") % 2 ^ 32 * 2 ^ 16 + 0x330E
+  high, low = floor(state / HALF), state % HALF
+end
+
+function math.random(...)
+  if not high then math.randomseed(native.seed()) end
+  local product = low * 0xECE66D + 0xB
+  high, low = (high * 0xECE66D + low * 0x5DE + floor(product / HALF)) % HALF, product % HALF
+  local part = (high * 2 ^ 7 + floor(low / 2 ^ 17)) % RANDOM_MAX / RANDOM_MAX
+  local count = select("#", ...)
+  if count == 0 then return part end
+  if count > 2 then error("wrong number of arguments", 2) end
+  local least = count == 2 and whole_argument((...), 1, "random") or 1
+  local most = whole_argument((select(count, ...)), count, "random")
+  if least > most then error(format("bad argument #%d to 'random' (interval is empty)", count), 2) end
+  return floor(part * (most - least + 1)) + least
+end
 
 ------------------------------------------------------------------------------------ what is there
 
@@ -247,14 +336,15 @@ local function list(words)
   return found
 end
 
-return function(text, keys, arguments, null, only_compiles)
-  local run, failure = compile(text, "=" .. NAME)
+return function(text, keys, arguments, clients_null, only_compiles)
+  -- The node has read the shebang; its line stays, for the numbers of the others.
+  local run, failure = compile((gsub(text, "^#![^\n]*", "")), "=" .. NAME)
   if not run then
     return "-ERR Error compiling script (new function): " .. line_of(failure) .. "\r\n"
   end
   if only_compiles then return "+OK\r\n" end
   native.tail_line = find(text, "\n", 1, true) and "?" or 1  -- A tail call leaves no trace of its line.
-  math.randomseed(0)
+  null, is_resp3, calls_resp3, high = clients_null, clients_null == "_\r\n", false, nil
   local globals = new_globals(list(keys), list(arguments))
   local is_done, result = xpcall(setfenv(run, globals), located)
   if not is_done then
@@ -266,6 +356,6 @@ return function(text, keys, arguments, null, only_compiles)
     return "-" .. line_of(reason) .. place .. "\r\n"
   end
   local parts = {}
-  put_reply(parts, result, 0, null)
+  put_reply(parts, result, 0)
   return concat(parts)
 end

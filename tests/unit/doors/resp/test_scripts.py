@@ -185,6 +185,11 @@ def test_scripts_are_kept_by_name(client: FakeConnection) -> None:
         ("return {ok = 'a\\0b'}", b"+a\r\n"),
         ("return {err = '-a\\0b'}", b"--a\r\n"),
         ("return redis.error_reply('-a\\0b c')", b"-ERR a\r\n"),
+        ("return {double = 0.1}", b"$19\r\n0.10000000000000001\r\n"),
+        ("return {set = {a = 1}}", b"*1\r\n$1\r\na\r\n"),
+        ("return {big_number = '1\\n2'}", b"$3\r\n1 2\r\n"),
+        ("return {verbatim_string = {format = 'txt', string = 'hi'}}", b"$2\r\nhi\r\n"),
+        ("return cjson.decode('[inf, nan, 0x10, +1, 01, 1., -.5]')[3]", b":16\r\n"),
         ("return bit.tobit(1e20)", b":2025163840\r\n"),
         ("return struct.pack('<i4', 1e20)", b"$4\r\n\0\0\0\0\r\n"),
         ("return struct.pack('<i8', -1e20)", b"$8\r\n\0\0\0\0\0\0\0\x80\r\n"),
@@ -219,4 +224,34 @@ def test_keys_of_database_0_have_one_hash_tag(client: FakeConnection) -> None:
     client.send(b"SELECT 0")
     text = "return redis.call('SET', ARGV[1], 1)"
     assert run(client, text, b"1", b"{a}x", b"{a}y") == b"+OK\r\n"
-    assert b"must have the same hash tag" in run(client, text, b"1", b"{a}x", b"y")
+    refusal = run(client, text, b"1", b"{a}x", b"y")
+    assert b"must have the same hash tag" in refusal
+    assert b"use a database from 1 to 15 (redis://host/1)" in refusal
+
+
+@pytest.mark.parametrize(
+    ("line", "reply"),
+    [
+        ("#!lua", b":1\r\n"),
+        ("#!lua flags=", b":1\r\n"),
+        ('#!lua  flags="no-writes" flags=allow-oom,no-cluster\r', b":1\r\n"),
+        ("#!lua flags=no-writes,", b"-ERR Unexpected flag in script shebang: \r\n"),
+        ("#!lua name=x", b"-ERR Unknown lua shebang option: name=x\r\n"),
+        ("#!js", b"-ERR Unexpected engine in script shebang: #!js\r\n"),
+        ('#!lua "', b"-ERR Invalid engine in script shebang\r\n"),
+    ],
+)
+def test_a_shebang_is_read_as_by_redis(client: FakeConnection, line: str, reply: bytes) -> None:
+    assert run(client, line + "\nreturn 1") == reply
+
+
+def test_a_shebang_says_whether_a_script_only_reads(client: FakeConnection) -> None:
+    assert client.send([b"EVAL_RO", b"#!lua flags=no-writes\nreturn 1", b"0"]) == b":1\r\n"
+    assert b"script with write flag" in client.send([b"EVAL_RO", b"#!lua\nreturn 1", b"0"])
+
+
+def test_setresp_ends_with_its_script(client: FakeConnection) -> None:
+    text = b"redis.setresp(3) return type(redis.call('GET', 'none'))"
+    client.send(b"MULTI", [b"EVAL", text, b"0"], b"GET none")
+    client.send([b"EVAL", b"return {type(redis.call('GET', 'none')), false}", b"0"])
+    assert client.send(b"EXEC") == b"*3\r\n$3\r\nnil\r\n$-1\r\n*2\r\n$7\r\nboolean\r\n$-1\r\n"
