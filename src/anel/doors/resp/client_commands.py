@@ -3,7 +3,7 @@
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.command import ADMIN, Command, subcommand
 from anel.doors.resp.connection import is_name
-from anel.doors.resp.failure import SYNTAX
+from anel.doors.resp.failure import NOT_AN_INTEGER, SYNTAX
 from anel.doors.resp.numbers import integer_of
 from anel.doors.resp.pubsub import tracking_commands
 from anel.doors.resp.reply import OK, Verbatim, bulk, encode, error
@@ -12,6 +12,7 @@ from anel.errors import InvalidRequest
 from anel.limits import RESP_REPLY_BYTES_MAX
 
 _TYPES = (b"normal", b"master", b"replica", b"slave", b"pubsub")
+_UNBLOCKED = error("UNBLOCKED client unblocked via CLIENT UNBLOCK")
 
 
 def id_(client: Client, words: list[bytes]) -> bytes:
@@ -129,6 +130,26 @@ def _killed(clients: list[Client]) -> bytes:
     return b":%d\r\n" % len(clients)
 
 
+def unblock(client: Client, words: list[bytes]) -> bytes:
+    """CLIENT UNBLOCK id [TIMEOUT | ERROR]."""
+    if len(words) > 4:
+        name = words[1].decode("latin-1")
+        return error(
+            f"ERR unknown subcommand or wrong number of arguments for '{name}'. Try CLIENT HELP."
+        )
+    reason = words[3].upper() if len(words) == 4 else b"TIMEOUT"
+    if reason not in (b"TIMEOUT", b"ERROR"):
+        return error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
+    number = integer_of(words[2])
+    if number is None:
+        return NOT_AN_INTEGER
+    other = client.door.clients.get(number)
+    if other is None or other.blocked is None:
+        return b":0\r\n"
+    other.blocked.release(_UNBLOCKED if reason == b"ERROR" else None)
+    return b":1\r\n"
+
+
 def describe(client: Client, now_ms: int) -> bytes:
     """Describe a connection in one line."""
     fields: dict[str, object] = {
@@ -155,6 +176,7 @@ def _flags(client: Client) -> str:
     """Return Redis's letters for what a connection does."""
     mode = client.tracking
     found = "P" * any(client.subscribed) + "x" * (client.transaction is not None)
+    found += "b" * (client.blocked is not None)
     return (
         found + "t" * (mode is not None) + "B" * (mode is not None and bool(mode.prefixes))
         or "N"
@@ -196,6 +218,15 @@ SUBCOMMANDS = (
         kill,
         "2.4.0",
         "Close client connections of this node.",
+        flags=ADMIN,
+    ),
+    subcommand(
+        "client|unblock",
+        "id [TIMEOUT | ERROR]",
+        -3,
+        unblock,
+        "5.0.0",
+        "End the wait of a blocked client of this node.",
         flags=ADMIN,
     ),
     subcommand(

@@ -53,7 +53,7 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
         {
             "connected_clients": len(clients),
             "maxclients": RESP_CONNECTIONS_MAX,
-            "blocked_clients": 0,
+            "blocked_clients": sum(each.blocked is not None for each in clients),
             "tracking_clients": len(door.tracking),
         }.items(),
     )
@@ -161,7 +161,7 @@ def _settings(client: Client) -> dict[str, str]:
         "appendonly": "yes",
         "bind": "127.0.0.1",
         "cluster-enabled": "no",
-        "databases": "1",
+        "databases": str(len(client.door.databases)),
         "maxclients": str(RESP_CONNECTIONS_MAX),
         "maxmemory": "0",
         "maxmemory-policy": "noeviction",
