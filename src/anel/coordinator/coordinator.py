@@ -59,6 +59,7 @@ from anel.repair.batch_log import BatchLog, pack_batch
 from anel.repair.hint_store import HintStore
 
 _OK = Status.OK
+_CLIENT, _CLIENT_STAMPED = Origin.CLIENT, Origin.CLIENT_STAMPED
 
 
 class Coordinator:
@@ -202,12 +203,6 @@ class Coordinator:
             and (keyspace.first_copy or self._required[keyspace.replication][level] == 1)
             and not self._replica.store.recovering
         ):
-            if not self._replica.store.waits and self._replica.merge_now(
-                mutation, server_stamped
-            ):
-                services.in_flight -= 1
-                done(None)
-                return
 
             def on_ack(status: Status, dominant: int | None) -> None:
                 if status is _OK and (dominant is None or not server_stamped):
@@ -219,7 +214,7 @@ class Coordinator:
                     )
                     single_copy.on_ack(status, dominant)
 
-            origin = Origin.CLIENT if server_stamped else Origin.CLIENT_STAMPED
+            origin = _CLIENT if server_stamped else _CLIENT_STAMPED
             self._replica.mutate(self._ring.epoch, origin, mutation, on_ack)
         elif keyspace.first_copy:
             load(FIRST_COPY)(

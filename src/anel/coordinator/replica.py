@@ -141,17 +141,13 @@ class Replica:
         """Serve MUTATE."""
         _, request, epoch, origin = MUTATE.unpack_from(message)
         send = self._env.send
-        mutation = message[MUTATE.size :]
-        if epoch == self._ring.epoch and self.merge_now(mutation, origin == _CLIENT):
-            send(peer, pack_mutate_reply(request, _OK, None))
-            return
 
         def reply(status: Status, dominant: int | None) -> None:
             send(peer, pack_mutate_reply(request, status, dominant))
 
         if epoch > self._ring.epoch:
             self._ring.pull(peer)
-        self.mutate(epoch, origin, mutation, reply)
+        self.mutate(epoch, origin, message[MUTATE.size :], reply)
 
     def on_move(self, peer: NodeId, message: bytes) -> None:
         """Serve MOVE."""
@@ -236,32 +232,6 @@ class Replica:
             self._env.set_timer(_ROOM_MS, partial(serve, peer, message, tries + 1))
 
     # ------------------------------------------------------------------ from this node
-
-    def merge_now(self, mutation: bytes, looks: bool) -> bool:
-        """Merge a mutation of the present epoch if its ack waits for nothing; tell whether so.
-
-        The short way of `mutate`, with no callback. False: `mutate` has to be asked, whatever
-        was merged here already; merging it once more changes nothing.
-        """
-        store = self.store
-        table = self._table_by_id(mutation[MUTATION_TABLE])
-        if (
-            store.waits
-            or store.recovering
-            or self._fenced
-            or table is None
-            or mutation < self._bounds.key
-            or (table.truncated_at and issued_of(mutation) <= table.truncated_at)
-        ):
-            return False
-        try:
-            dominant = store.apply(mutation, looks)
-        except (InvalidRequest, CorruptData, DiskFailed, Overloaded):
-            return False  # `mutate` meets it again, and says so.
-        if looks and dominant is not None:
-            return False
-        self.mutations += 1
-        return True
 
     def takes(self, table: bytes, stamp: int) -> bool:
         """Return whether rows issued at a stamp may be written now, without `mutate`."""

@@ -260,9 +260,6 @@ class WriteOperation:
     def _write_here(self, epoch: int, origin: Origin) -> None:
         services = self._services
         self_id = services.self_id
-        if services.replica.merge_now(self._mutation, self._server_stamped):
-            self._take(self_id, _OK, NO_DOMINANT)
-            return
         this_round = self._round
 
         def on_ack(status: Status, dominant: int | None) -> None:

@@ -259,12 +259,6 @@ def test_damage_met_under_a_tombstone_is_told() -> None:
     assert isinstance(failure, WriteFailed)
 
 
-def test_under_group_nothing_is_merged_at_once() -> None:
-    cluster = Cluster(1, 1)
-    assert not cluster.nodes[0].replica.merge_now(mutation_of(cluster, b"soap"), True)
-    assert cluster.nodes[0].has() is None
-
-
 def at_once(cluster: Cluster) -> Replica:
     """Give a replica whose store makes no ack wait, as under `periodic`."""
     store = cluster.nodes[0].store
@@ -277,18 +271,13 @@ def test_what_waits_for_nothing_is_merged_and_read_at_once() -> None:
     replica = at_once(cluster)
     key = cluster.prefix(b"cart") + SUFFIX
     assert replica.read_now(key) == b""
-    assert replica.merge_now(mutation_of(cluster, b"soap"), True)
+    acks: list[tuple[Status, int | None]] = []
+    epoch, mutation = cluster.nodes[0].ring.epoch, mutation_of(cluster, b"soap")
+    replica.mutate(epoch, Origin.CLIENT, mutation, lambda *ack: acks.append(ack))
+    assert acks == [(Status.OK, None)]
     raw = replica.read_now(key)
     assert raw
     assert row.decode(raw) == [row.cell(b"value", b"soap", START_US)]
-
-
-def test_a_mutation_that_is_hidden_is_not_done_at_once() -> None:
-    cluster = Cluster(1, 1)
-    replica = at_once(cluster)
-    assert replica.merge_now(mutation_of(cluster, b"newer", START_US + 5), True)
-    assert not replica.merge_now(mutation_of(cluster, b"older"), True)
-    assert replica.merge_now(mutation_of(cluster, b"older"), False)  # The client's own time.
 
 
 def test_what_is_unusual_is_left_to_the_long_way() -> None:
@@ -298,6 +287,5 @@ def test_what_is_unusual_is_left_to_the_long_way() -> None:
     mutate(node, mutation_of(cluster, b"soap"))
     node.store.rot(key)
     assert replica.read_now(key) is None
-    assert not replica.merge_now(mutation_of(cluster, b"tea", START_US + 1), True)
     node.store.start_recovering("damaged")
     assert replica.read_now(key) is None

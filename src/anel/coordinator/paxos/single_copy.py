@@ -167,12 +167,9 @@ class SingleCopy:
         if stamp > clock.ceiling_us:
             return False  # The program waits for it.
         mutation = one_row(stamp, prefix, suffix, row_at(stamp))
-        if self._replica.merge_now(mutation, True):
-            done(True)
-            return True
 
         def on_ack(status: Status, dominant: int | None) -> None:
-            done(status == Status.OK and dominant is None)
+            done(status is _OK and dominant is None)
 
         self._replica.mutate(self._ring.epoch, Origin.CLIENT, mutation, on_ack)
         return True
