@@ -20,6 +20,7 @@ from typing import Any, NamedTuple
 from bench import parts, report
 from bench.conditional import conditional
 from bench.indexes import indexes
+from bench.nodes import by_nodes
 
 SIZES_DEFAULT = 5
 
@@ -99,6 +100,14 @@ def size_line(size: dict[str, Any]) -> str:
     )
 
 
+def nodes_line(used: dict[str, Any]) -> str:
+    """Return one line: what an operation costs in a simulated ring of one size."""
+    return (
+        f"{used['nodes']:3} simulated nodes    {used['operation']} {used['cpu_us']:6.1f} us CPU, "
+        f"{used['messages']:.2f} messages, {used['fsyncs']:.2f} fsyncs"
+    )
+
+
 def start_line(start: dict[str, Any]) -> str:
     """Tell one start in a line."""
     return f"{start['what']}: {start['seconds']:.2f} s, {start['resident_mb']:.0f} MB"
@@ -114,6 +123,7 @@ PARTS = {
     "judged": Part(parts.judged, judged_line),
     "collections": Part(parts.by_collections, collection_line),
     "sizes": Part(parts.growing, size_line),
+    "nodes": Part(by_nodes, nodes_line),
 }
 
 

@@ -130,12 +130,13 @@ def agreed(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]
 def by_collections(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
     """Measure lists, hashes, sorted sets and streams beside a redis-server that keeps them.
 
-    One copy and three, one command in flight on each connection; then one copy as they grow.
+    One command is in flight on each connection. One copy syncs each second, as redis-server does,
+    and is measured as they grow; three copies sync before they answer.
     """
-    for copies in COPIES:
+    for copies, durability in zip(COPIES, DURABILITIES, strict=True):
         with contextlib.ExitStack() as stack:
             ours = stack.enter_context(
-                ring(folder, copies, replication=copies, agreement="groups")
+                ring(folder, copies, replication=copies, durability=durability)
             )
             peer = stack.enter_context(redis_server(folder, is_durable=True))
             servers = [ours, *([peer] if peer else [])]
@@ -155,6 +156,7 @@ def by_collections(folder: Path, options: argparse.Namespace) -> Iterator[dict[s
                     found = in_turns(servers, work, options.rounds)
                     yield {
                         "copies": copies,
+                        "durability": durability,
                         "elements": fill.keys,
                         "operation": operation,
                         **found[0],

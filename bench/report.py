@@ -27,6 +27,7 @@ CQL_WORDS = {"SET": "INSERT", "GET": "SELECT"}
 CQL_BOUNDS = {(1, "SET"): 22, (1, "GET"): 18, (3, "SET"): 70, (3, "GET"): 45}  # CPU us.
 CQL_RATIOS = {"SET": 2.0, "GET": 3.5}  # Operations per CPU second, one copy, to Cassandra's.
 REDIS_RATIO = 0.3  # Likewise to that of redis-server.
+GROUP_BOUNDS = {"SET, groups": 300, "GET, groups": 110}  # CPU us over three copies.
 CONDITIONAL_RATIO = 1.5  # CPU of one to that of a QUORUM write and a QUORUM read.
 BEGIN, END = "<!-- made by `make bench`: begin -->", "<!-- made by `make bench`: end -->"
 
@@ -191,7 +192,7 @@ def collection_table(loads: list[dict[str, Any]]) -> str:
     """Write what commands on collections cost beside redis-server, as the collections grow."""
     rows = [
         [
-            f"RF {load['copies']}",
+            ring_name(load),
             load["operation"],
             thousands(load["elements"]),
             thousands(load["ops_per_s"]),
@@ -221,6 +222,21 @@ def flat_table(sizes: list[dict[str, Any]]) -> str:
         for size in sizes
     ]
     return table(head, rows)
+
+
+def nodes_table(results: list[dict[str, Any]]) -> str:
+    """Write what an operation costs as the number of nodes grows."""
+    rows = [
+        [
+            each["operation"],
+            str(each["nodes"]),
+            f"{each['messages']:.2f}",
+            f"{each['fsyncs']:.2f}",
+            f"{each['cpu_us']:.0f}",
+        ]
+        for each in results
+    ]
+    return table(["RF 3, group", "nodes", "messages", "fsyncs", "simulation's CPU us/op"], rows)
 
 
 def start_table(starts: list[dict[str, Any]]) -> str:
@@ -261,6 +277,15 @@ def aims(run: dict[str, Any]) -> Iterator[Aim]:
             size = thousands(each["elements"])
             what = f"{each['operation']}, {size} elements, one copy: to redis-server"
             yield what, f">= {COLLECTION_RATIO:.2f}", f"{ratio:.2f}", ratio >= COLLECTION_RATIO
+    for each in run.get("agreement", []):
+        if bound_us := GROUP_BOUNDS.get(each["what"]):
+            found = f"{each['cpu_us']:.0f} us"
+            yield (
+                f"{each['what']}, RF 3: CPU",
+                f"<= {bound_us} us",
+                found,
+                each["cpu_us"] <= bound_us,
+            )
     yield from start_aims(run.get("starts", []))
 
 
@@ -339,6 +364,7 @@ TABLES: dict[str, tuple[str, Callable[[list[dict[str, Any]]], str]]] = {
     "judged": ("SET and GET by redis-benchmark: one node, periodic", judged_table),
     "collections": ("Lists, hashes, sorted sets and streams", collection_table),
     "sizes": ("From a thousand keys on", flat_table),
+    "nodes": ("From three nodes on, simulated", nodes_table),
     "starts": ("Start and memory", start_table),
 }
 """The title of each part, and what writes its table."""

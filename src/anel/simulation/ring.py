@@ -83,6 +83,7 @@ class SimulatedRing:
 
     Attributes:
         sync_ms_max: How long the slowest sync takes.
+        syncs: How many there were.
         complaints: Promises of single nodes that were broken.
         shared: All keys lie in one partition, so that range deletions and pages meet them.
         anti_entropy: Without it, hints and read repair must heal alone.
@@ -116,7 +117,7 @@ class SimulatedRing:
         self.has_lost_a_disk = False
         self.shared = False
         self.anti_entropy = True
-        self.failures = 0
+        self.failures = self.syncs = 0
         self.watchers: list[Callable[[Node], None]] = []
         view = view or view_of(world, count, vnodes)
         self.machines = [
@@ -178,6 +179,7 @@ class SimulatedRing:
         return Machine(index, settings, store, random=random)
 
     def _sync(self, index: int, complete: Callable[[], None]) -> None:
+        self.syncs += 1
         machine = self.machines[index]
         span = max(self.sync_ms_max, machine.sync_ms) - SYNC_MS_MIN
         delay_ns = int((SYNC_MS_MIN + machine.random.random() * span) * MS)
