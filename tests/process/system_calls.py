@@ -104,11 +104,15 @@ class Acks(NamedTuple):
         synced: How many were acked after a sync that began after their record was written.
         early: Those acked otherwise, in words.
         syncs: How many syncs of the commit log there were.
+        unwritten: How many were acked before the kernel had their record.
+        writes: How many writes of the commit log there were.
     """
 
     synced: int
     early: list[str]
     syncs: int
+    unwritten: int
+    writes: int
 
 
 def judge(calls: list[Call], values: list[str], door: int) -> Acks:
@@ -127,8 +131,10 @@ def judge(calls: list[Call], values: list[str], door: int) -> Acks:
     ]
     assert len(acks) == len(values), f"{len(acks)} acks of {len(values)} writes"
     early = []
+    unwritten = 0
     for value, ack in zip(values, acks, strict=True):
         record = next((call for call in log_writes if value in call.text), None)
+        unwritten += record is None or record.ended > ack.began
         if record is None:
             early.append(f"{value}: acked, and never written to a commit log")
         elif not any(
@@ -136,4 +142,4 @@ def judge(calls: list[Call], values: list[str], door: int) -> Acks:
             for sync in syncs
         ):
             early.append(f"{value}: record in line {record.ended}, ack in line {ack.began}")
-    return Acks(len(values) - len(early), early, len(syncs))
+    return Acks(len(values) - len(early), early, len(syncs), unwritten, len(log_writes))

@@ -51,9 +51,13 @@ def test_no_ack_leaves_before_its_record_is_on_disk(tmp_path: Path) -> None:
 
 
 @pytest.mark.strace
-def test_under_periodic_a_single_copy_does_not_wait_for_its_sync(tmp_path: Path) -> None:
+def test_under_periodic_a_single_copy_waits_for_the_kernel_and_not_for_the_disk(
+    tmp_path: Path,
+) -> None:
     acks = traced(tmp_path, "periodic")  # Rounds of several copies always do.
     assert acks.early
+    assert not acks.unwritten
+    assert acks.writes < ONE_BY_ONE + PIPELINES * PIPELINE_LENGTH  # A pipeline shares one.
     tell(f"strace, periodic: {len(acks.early)} acks before their sync, as it says")
 
 
@@ -79,3 +83,8 @@ FAILED = "8 1.0 fdatasync(3</d/4.log>) = -1 EIO (Input/output error)\n"
 )
 def test_only_a_sync_between_record_and_ack_counts(trace: str, synced: int) -> None:
     assert judge(parse(trace), ["<value 0>"], 6379).synced == synced
+
+
+@pytest.mark.parametrize(("trace", "unwritten"), [(OPEN + ACK, 0), (ACK + OPEN, 1), (ACK, 1)])
+def test_an_ack_before_its_record_is_counted(trace: str, unwritten: int) -> None:
+    assert judge(parse(trace), ["<value 0>"], 6379).unwritten == unwritten

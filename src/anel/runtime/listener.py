@@ -2,7 +2,8 @@
 
 A session does no I/O: the shell feeds it what a client sent and writes what it answers. Answers
 given while a client's bytes are being taken in leave together at the end; later ones (a quorum
-was reached) leave together at the end of the tick. No Task and no Future per request.
+was reached) and those that wait for the commit log's buffer leave together at the end of the tick.
+No Task and no Future per request.
 
 Back-pressure goes both ways: a session that is `paused` is not fed, and a client that does not
 read its answers makes its session pause.
@@ -20,6 +21,7 @@ from anel.limits import CLIENT_UPLOAD_BYTES
 from anel.runtime.client_quota import ClientQuota
 from anel.runtime.complaints import Complaints
 from anel.runtime.tls_link import Entrance, Guard, TlsLink
+from anel.storage.log_buffer import LogBuffer
 
 _log = logging.getLogger("anel.listener")
 
@@ -143,10 +145,14 @@ class Connection(asyncio.Protocol):
         self._is_feeding = True
         session.receive(data)
         self._is_feeding = False
-        if self._output:
-            self.flush()
-        elif session.paused:
-            self._regulate()
+        log_buffer = self._listener.log_buffer
+        if self._output and (log_buffer is None or log_buffer.is_empty):
+            self._send()
+        else:
+            if self._output:  # One write of the commit log for all clients of this tick.
+                self._listener.flush_soon(self)
+            if session.paused:
+                self._regulate()
         if self.is_weighed or session.unfinished_bytes:
             self._listener.quota.weigh(self)
             if len(data) >= CLIENT_UPLOAD_BYTES and not self._is_uploading:
@@ -197,7 +203,12 @@ class Connection(asyncio.Protocol):
     # For the listener.
 
     def flush(self) -> None:
-        """Write what the session has answered."""
+        """Write what the session has answered, once the kernel has the commit log."""
+        log_buffer = self._listener.log_buffer
+        if log_buffer is None or log_buffer.write_out():
+            self._send()
+
+    def _send(self) -> None:
         transport = self._transport
         output = self._output
         if transport is None or not output:
@@ -314,6 +325,7 @@ class Listener:
         name: The door, for the log.
         door: What serves there.
         quota: What it shares with the node's other doors.
+        log_buffer: Written out before any answer leaves.
 
     Attributes:
         beat: Counts halves of `idle_s_max`; a connection notes it when it hears its client.
@@ -326,7 +338,9 @@ class Listener:
         name: str,
         door: OpenDoor,
         quota: ClientQuota | None = None,
+        log_buffer: LogBuffer | None = None,
     ) -> None:
+        self.log_buffer = log_buffer
         self.loop = loop
         self._name = name
         self.door = door

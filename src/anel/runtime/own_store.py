@@ -16,6 +16,7 @@ from anel.runtime.disk import SyncThread
 from anel.runtime.env import RuntimeEnv
 from anel.runtime.identity import STORE, Identity, note_store
 from anel.runtime.machine import Machine
+from anel.storage.log_buffer import LogBuffer
 from anel.storage.memory import MemoryStore
 from anel.storage.records import RecordStore
 from anel.storage.rocks import RocksStore
@@ -37,6 +38,7 @@ class OwnStore:
 
     Attributes:
         is_new: Nothing was there when it was opened last.
+        log_buffer: Of the open store: to be written out before bytes leave the node.
     """
 
     def __init__(
@@ -58,6 +60,7 @@ class OwnStore:
         self._syncer: SyncThread | None = None
         self._compactor: SyncThread | None = None
         self.is_new = False
+        self.log_buffer: LogBuffer | None = None
 
     def open(self, env: RuntimeEnv, identity: Identity) -> RecordStore:
         """Open it, or make it where the node begins.
@@ -96,7 +99,9 @@ class OwnStore:
             gather=self._loop.call_soon,
             compactor=self._compactor,
             must_exist=identity.has_store or self._config.has_served,
+            buffers_log=True,
         )
+        self.log_buffer = store.log_buffer
         note_store(folder, identity)
         return store
 

@@ -192,7 +192,7 @@ class NodeServer:
             await self._bind()
             node = self._build()
             assert self.transport is not None
-            await self.transport.start(node, self._bound.pop(INTERNODE))
+            await self.transport.start(node, self._bound.pop(INTERNODE), self._disk.log_buffer)
             node.start()
             self._look_where_members_are()
         except BaseException as error:
@@ -519,7 +519,9 @@ class NodeServer:
         opened: OpenDoor = door.open(self._make_host(opens=partial(self._admit, name)))
         self.stand_between(name, opened.shared)
         assert self._quota is not None
-        self.listeners[name] = listener = Listener(self._loop, name, opened, self._quota)
+        self.listeners[name] = listener = Listener(
+            self._loop, name, opened, self._quota, self._disk.log_buffer
+        )
         try:
             await listener.start(self._bound.pop(name, taken), self._guard_of(name))
         except OSError as error:

@@ -30,6 +30,7 @@ from anel.runtime.complaints import Complaints
 from anel.runtime.link import Accepted, Dialled
 from anel.runtime.port import NodePort
 from anel.runtime.tls_link import Entrance, reason_of
+from anel.storage.log_buffer import LogBuffer
 
 _log = logging.getLogger("anel.transport")
 
@@ -116,6 +117,7 @@ class Transport:
         self._blocked: dict[NodeId, None] = {}
         self._complaints = Complaints(_log, loop.time)
         self._listener: asyncio.Server | None = None
+        self._log_buffer: LogBuffer | None = None
         self._is_closed = False
         self._is_paused = False
         self.own_hello = hello
@@ -126,8 +128,11 @@ class Transport:
 
     # The node's side.
 
-    async def start(self, node: NodePort, taken: socket.socket) -> None:
-        """Listen for peers on a bound socket."""
+    async def start(
+        self, node: NodePort, taken: socket.socket, log_buffer: LogBuffer | None = None
+    ) -> None:
+        """Listen for peers on a bound socket; `log_buffer` is written out before each frame."""
+        self._log_buffer = log_buffer
         self._node = node
         self._listener = await self._loop.create_server(self._accept, sock=taken)
 
@@ -269,6 +274,8 @@ class Transport:
         connection = peer.connection
         if connection is None or connection.transport is None or not connection.can_write():
             return  # Flushed by `answered` or `writable`, or dropped by `lost`.
+        if self._log_buffer is not None and not self._log_buffer.write_out():
+            return
         messages, peer.queue = peer.queue, []
         if messages:
             is_small = peer.queued_bytes <= FRAME_TARGET_BYTES

@@ -14,6 +14,7 @@ systems" (SIGMOD 1984), section 5.2, for group commit.
 """
 
 from collections.abc import Callable
+from functools import partial
 from typing import Literal, TypeAlias
 
 from anel.data.mutation import TABLE_SIZE
@@ -128,6 +129,11 @@ class GroupCommit:
         self._last_begin_ns = now_ns
         if not (self._is_syncing or self._is_gathering) and self._has_unsynced():
             self._sync()
+
+    def fail(self, error: BaseException) -> None:
+        """End as after a failed sync; `fatal` is told once the caller has returned."""
+        self.close()
+        self._gather(partial(self._fatal, error))
 
     def close(self) -> None:
         """Run no callback any more."""

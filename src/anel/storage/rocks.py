@@ -26,6 +26,7 @@ from anel.storage.commit import Durability, GroupCommit
 from anel.storage.folder import StoreFolder, size_of
 from anel.storage.full_disk import FullDisk
 from anel.storage.large_rows import CHANGE_STATE
+from anel.storage.log_buffer import LogBuffer
 from anel.storage.opening import Opened, damage_in, open_folder, release
 from anel.storage.records import ENTRY_STATE, RecordStore
 from anel.storage.rocks_options import BLOBS_MOVE, STATES_FAMILY, TO_LAST_WHOLE, write_options
@@ -42,7 +43,11 @@ _log = logging.getLogger("anel.storage")
 
 
 class RocksStore(RecordStore):
-    """The store port on RocksDB. Make it with `open`."""
+    """The store port on RocksDB. Make it with `open`.
+
+    Attributes:
+        log_buffer: To be written out before anything is acknowledged; None: nothing is.
+    """
 
     def __init__(
         self,
@@ -53,7 +58,9 @@ class RocksStore(RecordStore):
         syncer: Syncer,
         compactor: Syncer | None,
         commit: GroupCommit,
+        log_buffer: LogBuffer | None,
     ) -> None:
+        self.log_buffer = log_buffer
         self.compactor = compactor
         self.garbage_due_ns = 0
         self._moving: set[str] = set()  # Families whose compactions move large values.
@@ -87,6 +94,7 @@ class RocksStore(RecordStore):
         gather: Callable[[Callable[[], None]], object] | None = None,
         compactor: Syncer | None = None,
         must_exist: bool = False,
+        buffers_log: bool = False,
     ) -> "RocksStore":
         """Open the store in a folder, or make one there.
 
@@ -101,6 +109,7 @@ class RocksStore(RecordStore):
             compactor: Runs the compactions that win back disk space; end it before `close`.
                 None: RocksDB's own must do.
             must_exist: There was a store here: if it is gone, the new one is `recovering`.
+            buffers_log: The caller writes `log_buffer` out, where there is one.
 
         Raises:
             ConfigurationError: Another process has it open.
@@ -108,11 +117,13 @@ class RocksStore(RecordStore):
             DiskFailed: The disk refuses.
         """
 
+        is_group = durability == "group"
+
         def once() -> RocksStore:
             folder = StoreFolder(path)
             try:
                 write_options(
-                    folder.options, TO_LAST_WHOLE, logs_at_syncs=durability == "group"
+                    folder.options, TO_LAST_WHOLE, buffers_log=is_group or buffers_log
                 )
                 opened = open_folder(folder, now_ns, must_exist=must_exist)
             except OSError as error:
@@ -122,8 +133,15 @@ class RocksStore(RecordStore):
                 folder.close()
                 raise
             commit = GroupCommit(durability, fatal, gather)
+            has_buffer = buffers_log and not is_group
             return cls(
-                folder, opened, now_ns, syncer=syncer, compactor=compactor, commit=commit
+                folder,
+                opened,
+                now_ns,
+                syncer=syncer,
+                compactor=compactor,
+                commit=commit,
+                log_buffer=LogBuffer(opened.ledger, commit.fail) if has_buffer else None,
             )
 
         store = once()
@@ -252,6 +270,8 @@ class RocksStore(RecordStore):
         assert self._is_open, "closed twice"
         self._is_open = False
         self.commit.close()
+        if self.log_buffer is not None:
+            self.log_buffer.close()
         self._to_compact.clear()  # They hold the families open.
         try:
             if flush and not self.found_corrupt:

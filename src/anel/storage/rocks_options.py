@@ -55,7 +55,7 @@ _OPTIONS = """[Version]
   options_file_version=1.1
 [DBOptions]
   wal_recovery_mode={recovery}
-  manual_wal_flush={logs_at_syncs}
+  manual_wal_flush={buffers_log}
   track_and_verify_wals_in_manifest=true
   paranoid_checks=true
   db_host_id=anel
@@ -76,19 +76,19 @@ _CONFIG = (
 )
 
 
-def write_options(folder: Path, recovery: str, *, logs_at_syncs: bool = False) -> None:
+def write_options(folder: Path, recovery: str, *, buffers_log: bool = False) -> None:
     """Write the options as `Options.load_latest` reads them.
 
     Args:
         folder: Made when absent.
         recovery: What a broken record in a commit log means: `TO_LAST_WHOLE` or `STRICT`.
-        logs_at_syncs: Hand the commit log to the kernel with each sync, and not with each write:
-            that halves what a write costs. For who acknowledges after a sync only.
+        buffers_log: Hand the commit log to the kernel when asked, as each sync does, and not
+            with each write: that halves what a write costs.
     """
     families = (("default", 2 << 20), (STATES_FAMILY, 1 << 20))
     text = _OPTIONS.format(
         recovery=recovery,
-        logs_at_syncs=str(logs_at_syncs).lower(),
+        buffers_log=str(buffers_log).lower(),
         tables_open_max=_tables_open_max(),
     ) + "".join(
         _FAMILY.format(
