@@ -57,6 +57,7 @@ class Resp(Strict, frozen=True):
 
     consistency: Level = "QUORUM"
     notify_keyspace_events: str = ""
+    lease_pops: bool = False
 
 
 class Limits(Strict, frozen=True):
@@ -342,6 +343,8 @@ def _value_of(path: str, text: str) -> object:
             f"{path}: the variable {variable_of(path)} is {text!r}; accepted: "
             + ("a number" if wanted is float else "whole numbers")
         ) from error
+    if wanted is bool:
+        return {"true": True, "false": False}.get(text.lower(), text)
     if wanted == list[str]:
         return [part.strip() for part in text.split(",") if part.strip()]
     return text

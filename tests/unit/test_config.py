@@ -43,6 +43,7 @@ def test_variables_override_the_file_each_by_the_type_of_its_setting() -> None:
         ANEL_SEEDS="127.0.0.1:7000,127.0.0.1:7001",
         ANEL_LIMITS_READ_TIMEOUT_MS="4096",
         ANEL_RESP_CONSISTENCY="one",
+        ANEL_RESP_LEASE_POPS="true",
         ANEL_PORT="tcp://10.0.0.1:6379",
     )
     assert config.durability == "periodic"
@@ -51,6 +52,7 @@ def test_variables_override_the_file_each_by_the_type_of_its_setting() -> None:
     assert config.seed_addresses == [("127.0.0.1", 7000), ("127.0.0.1", 7001)]
     assert config.limits.read_timeout_ms == 4096
     assert config.resp.consistency == "ONE"
+    assert config.resp.lease_pops is True
 
 
 def test_a_variable_that_is_nearly_a_setting_is_refused() -> None:

@@ -409,7 +409,7 @@ tokens = {member["tokens"]}
     listen = "\n".join(f'{door} = "{node[door]}"' for door in base_ports())
     return f"""\
 # Node {node["node"]}, rewritten by each `anel up`: changes made here are lost.
-# Variables set for all nodes: ANEL_LIMITS_..., ANEL_RESP_CONSISTENCY, ANEL_PURGE_INTERVAL_S,
+# Variables set for all nodes: ANEL_LIMITS_..., ANEL_RESP_..., ANEL_PURGE_INTERVAL_S,
 # ANEL_PASSWORDS, ANEL_ENCRYPTION_KEYS, ANEL_ROUTING, ANEL_TLS_...
 cluster_name = "{ring["cluster_name"]}"
 data = "."

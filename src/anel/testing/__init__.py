@@ -26,6 +26,7 @@ def cluster(
     routing: Literal["one-hop", "chord"] = "one-hop",
     agreement: Literal["rounds", "groups"] = "groups",
     redis_database_0: Literal["spread", "single"] = "spread",
+    lease_pops: bool = False,
     roles: Mapping[str, str] | None = None,
 ) -> "LocalRing":
     """Start a ring in this process; use it in a `with` block, or call `stop()` yourself.
@@ -45,6 +46,7 @@ def cluster(
             streams need `groups`, or one copy.
         redis_database_0: `single` has all its keys in one partition: transactions and scripts
             take any of them. Needs `groups`.
+        lease_pops: The setting `resp.lease_pops`: BLPOP and BRPOP deliver at least once.
         roles: Superusers with their passwords, who make all others. Every client must log in
             then; unless given, nobody.
 
@@ -62,5 +64,6 @@ def cluster(
         routing=routing,
         agreement=agreement,
         redis_database_0=redis_database_0,
+        lease_pops=lease_pops,
         roles=roles or {},
     )

@@ -65,6 +65,7 @@ class LocalRing:
         routing: Routing = "one-hop",
         agreement: Agreement = "groups",
         redis_database_0: RedisDatabase0 = "spread",
+        lease_pops: bool = False,
         roles: Mapping[str, str] | None = None,
     ) -> None:
         self.nodes: list[LocalNode] = []
@@ -92,6 +93,7 @@ class LocalRing:
                     routing=routing,
                     agreement=agreement,
                     redis_database_0=redis_database_0,
+                    resp=msgspec.structs.replace(config.resp, lease_pops=lease_pops),
                     passwords=passwords,
                 )
                 self._make(changed)

@@ -8,8 +8,9 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.keyspace import Table
 from anel.doors.resp.backend import RespBackend
 from anel.doors.resp.cursors import Cursors
-from anel.doors.resp.databases import DATABASES, SINGLE
+from anel.doors.resp.databases import DATABASES, SINGLE, Database
 from anel.doors.resp.failure import failure
+from anel.doors.resp.leases import Leases
 from anel.doors.resp.plan import Plan
 from anel.doors.resp.pubsub.event_classes import read_classes
 from anel.doors.resp.pubsub.keyspace_events import KeyspaceEvents
@@ -83,6 +84,7 @@ class RespDoor:
         port: Where it listens, for INFO and CONFIG GET.
         version: Anel's own.
         event_classes: Which keyspace events are told until CONFIG SET says otherwise.
+        lease_id: Eight random bytes, where pops are leased (setting `resp.lease_pops`).
         usage: What the node's process uses, asked for each time.
         facts: More lines for INFO's section `anel`, asked for each time.
 
@@ -94,6 +96,7 @@ class RespDoor:
         events: Tells who listens, anywhere, which keys change.
         waiting: The commands here that wait for keys.
         lines: Commands that wait to write a key, by database, protocol and key (`lines.py`).
+        leases: On elements that were popped; None: pops are not leased.
         cursors: Where this node's scans go on.
         scripts: Those that EVALSHA finds.
         commands: How many were run since start.
@@ -115,6 +118,7 @@ class RespDoor:
         port: int = 0,
         version: str = "",
         event_classes: str = "",
+        lease_id: bytes | None = None,
         usage: Callable[[], Usage] = Usage,
         facts: Callable[[], Mapping[str, str]] = dict,
     ) -> None:
@@ -150,6 +154,10 @@ class RespDoor:
         )
         self.waiting = WaitingRoom(backend, self.calls)
         self.lines: dict[tuple[int, int, bytes], deque[InLine]] = {}
+        self.leases: Leases | None = None
+        if lease_id is not None:
+            partitions = [each for each in self.databases if each.tag is not None]
+            self.leases = Leases(backend, partitions, lease_id, self._requeued)
         self.cursors = Cursors()
         self.scripts = ScriptTexts()
         self.calls.functions |= {
@@ -174,6 +182,10 @@ class RespDoor:
         client.unsubscribe()
         self.tracking.end(client)
         self.monitors.pop(client, None)
+
+    def _requeued(self, database: Database, event: bytes, key: bytes) -> None:
+        self.waiting.tell([database.name(key)])
+        self.events.changed(database.number, event, key)
 
     def _roles_changed(self) -> None:
         """Let a change of roles reach the clients; one whose role was removed is cut off."""

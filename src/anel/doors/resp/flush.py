@@ -13,7 +13,7 @@ from anel.doors.resp.fanout import Done, Fanout
 from anel.doors.resp.plan import Plan, Spread, plan_of
 from anel.doors.resp.reply import OK
 from anel.doors.resp.running import run_planned
-from anel.doors.resp.scan import Walk, begin
+from anel.doors.resp.scan import Walk
 from anel.errors import AnelError
 
 
@@ -33,6 +33,17 @@ class _Flushing(Acknowledgement):
 
 class _Emptying(Walk):
     """FLUSHDB under way, beside other databases that stay: page by page."""
+
+    def begin(self) -> None:
+        """End the leases first, lest an element be pushed back behind the walk."""
+        leases = self.client.door.leases
+        if leases is None or self._database.tag is None:
+            self.read()
+        else:
+            leases.flush(self._database, self._flushed)
+
+    def _flushed(self, answer: bytes | AnelError) -> None:
+        self._deleted(answer if isinstance(answer, bytes) else failure(answer), is_last=False)
 
     def _arrived(self, page: Page | AnelError) -> None:
         if isinstance(page, AnelError):
@@ -76,6 +87,7 @@ class _FlushingOne(_Flushing):
     def _look(self, database: Database, done: Done) -> None:
         client = self.client
         start, end = database.bounds(client.table.id)
+        end += b"\xff"  # Leases count, too.
         client.backend.read_page(
             client.table, start, end, client.read_level, done, records_max=1
         )
@@ -91,7 +103,7 @@ class _FlushingOne(_Flushing):
             self.client.backend.truncate(self.client.table, self.done)
         else:
             emptying = _Emptying(self.client)
-            emptying.read()
+            emptying.begin()
             if emptying.reply is not None:
                 self.finish(emptying.reply)
             else:
@@ -112,9 +124,8 @@ def flushdb(client: Client, words: list[bytes]) -> bytes | Operation:
     if not _is_right(words):
         return SYNTAX
     others = [each for each in client.door.databases if each is not client.database]
-    if any(each.tag is None for each in others):  # Its keys are around this one's.
-        return begin(_Emptying(client))
-    operation = _FlushingOne(client, others)
+    is_amid_spread = any(each.tag is None for each in others)  # Its keys are around this one's.
+    operation = _Emptying(client) if is_amid_spread else _FlushingOne(client, others)
     operation.begin()
     return operation.reply or operation
 

@@ -36,6 +36,7 @@ def open_door(host: RespHost) -> OpenDoor:
         port=host.addresses["resp"][1],
         version=host.release,
         event_classes=host.config.resp.notify_keyspace_events,
+        lease_id=host.draw(8) if host.config.resp.lease_pops else None,
         usage=host.usage,
         facts=lambda: {
             name: address_text(address)

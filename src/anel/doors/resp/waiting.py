@@ -20,8 +20,9 @@ from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.command import Run
 from anel.doors.resp.failure import failure
 from anel.doors.resp.layout import check_written
+from anel.doors.resp.leases import Leases
 from anel.doors.resp.numbers import double_of
-from anel.doors.resp.plan import MakePlan, Plan
+from anel.doors.resp.plan import MakePlan, Part, Plan
 from anel.doors.resp.reply import NULL_ARRAYS, error
 from anel.doors.resp.running import start_program
 from anel.doors.resp.waiting_room import NOTHING, ONLY_QUEUE
@@ -30,6 +31,7 @@ from anel.errors import AnelError
 
 _NOT_A_FLOAT = error("ERR timeout is not a float or out of range")
 _NEGATIVE = error("ERR timeout is negative")
+_LEASED = (b"blpop", b"brpop")
 _SECONDS_MAX = (1 << 63) / 1000  # Beyond it Redis's milliseconds are negative.
 
 
@@ -133,6 +135,28 @@ class Blocked(Operation):
         self.finish(reply)
 
 
+class LeasedPop(Blocked):
+    """BLPOP or BRPOP in a database of one partition, which leaves a lease; see `leases`."""
+
+    def __init__(self, client: Client, plan: Plan, timeout_ms: int, leases: Leases) -> None:
+        self._leases = leases
+        self._lease = leases.new()
+        (part,) = plan.parts
+        previous = leases.held(client.database, client.id)
+        self._words = [b"anel." + part.words[0], self._lease, previous, *part.keys]
+        parts = (Part(part.tag, part.keys, self._words),)
+        super().__init__(client, Plan(parts, plan.writes, plan.spread, plan.keys), timeout_ms)
+
+    def _take(self, at: int, answer: bytes | AnelError) -> None:
+        client = self.client
+        if isinstance(answer, bytes) and not answer.startswith(b"-"):
+            self._leases.ended(client.database, client.id)
+            self._words[2] = b""  # Further tries have no previous lease to end.
+            if answer not in NOTHING and not client.is_gone:
+                self._leases.hold(client.database, client.id, self._lease)
+        super()._take(at, answer)
+
+
 def blocking(at: int, make_plan: MakePlan) -> Run:
     """Return what runs a command that waits; the word at an index says how long at most."""
 
@@ -144,7 +168,12 @@ def blocking(at: int, make_plan: MakePlan) -> Run:
         if isinstance(plan, bytes):
             return plan
         check_written(plan.keys, client.backend)
-        operation = Blocked(client, plan, timeout_ms)
+        leases = client.door.leases
+        operation: Blocked
+        if leases and client.database.tag and plan.parts[0].words[0] in _LEASED:
+            operation = LeasedPop(client, plan, timeout_ms, leases)
+        else:
+            operation = Blocked(client, plan, timeout_ms)
         operation.begin()
         return operation.reply or operation
 

@@ -57,6 +57,8 @@ _NAMES = {
         "copy_to": "copy",
         "hset": "hmset hsetnx",
         "lpush": "lpushx",
+        "lpop": "blpop anel.blpop",
+        "rpop": "brpop anel.brpop",
         "setbit": "bitfield",
         "pfadd": "pfmerge",
         "zadd": "geoadd",
@@ -64,6 +66,8 @@ _NAMES = {
         "sortstore": "sort",
         "rpush": "rpushx",
         "zincr": "zincrby",
+        "zpopmin": "bzpopmin",
+        "zpopmax": "bzpopmax",
         "xgroup-createconsumer": "xreadgroup xclaim xautoclaim",
     }.items()
     for name in names.split()

@@ -14,6 +14,8 @@ GONE = Touch(b"a", True, False, None)
         (b"evalsha", Touch(b"a", True, True, 5_000), [b"expire"]),
         (b"eval", Touch(b"a", True, True, None), [b"incrby"]),
         (b"lpop a", GONE, [b"lpop", b"del"]),
+        (b"brpop a 0", GONE, [b"rpop", b"del"]),
+        (b"bzpopmin a 0", GONE, [b"zpopmin", b"del"]),
         (b"lmpop 1 a RIGHT", GONE, [b"rpop", b"del"]),
         (b"zadd a INCR 1 m", Touch(b"a", False, True, None), [b"new", b"zincr"]),
         (b"pexpireat a 1", GONE, [b"del"]),

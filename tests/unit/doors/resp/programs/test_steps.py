@@ -23,6 +23,8 @@ from anel.doors.resp.programs.steps import STEPS
 
 OF_SCRIPTS = {"scan", "keys", "dbsize", "randomkey", "publish", "spublish"}
 """Clients' own go another way."""
+OF_LEASES = {"anel.blpop", "anel.brpop", "anel.requeue"}
+"""No client can send them."""
 
 
 def test_every_command_on_keys_has_its_step_and_every_step_its_command() -> None:
@@ -30,16 +32,16 @@ def test_every_command_on_keys_has_its_step_and_every_step_its_command() -> None
         name for name, command in BY_NAME.items() if command.plan and not command.resolve
     }
     planned |= {"eval", "evalsha"}  # Of scripts that are built in; others call commands.
-    planned |= OF_SCRIPTS
+    planned |= OF_SCRIPTS | OF_LEASES
     assert planned == {name.decode() for name in STEPS}
 
 
 def test_steps_write_where_commands_do() -> None:
     for name, step in STEPS.items():
-        command = BY_NAME[name.decode()]
-        if command.name in ("publish", "spublish"):
+        if name.decode() in ("publish", "spublish", *OF_LEASES):
             assert step.writes
             continue
+        command = BY_NAME[name.decode()]
         # A container has no flags: its subcommands have.
         for each in command.subcommands or (command,):
             assert step.writes == ("write" in each.flags), each.name

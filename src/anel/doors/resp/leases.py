@@ -1,0 +1,148 @@
+"""Leases on popped elements: BLPOP and BRPOP at least once (setting `resp.lease_pops`).
+
+::
+
+    pop                  the same program keeps a copy of the element: the lease
+    client pops again    that program ends the lease
+    a second has passed  the client's node ends it
+    nobody ends it       any node that finds it in two sweeps pushes the element back
+
+So nobody has to know which node died, or to compare clocks: a lease stays when its node died, was
+cut off, or never learned that the pop succeeded.
+
+Source: docs/decisions/0041.
+"""
+
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from anel.coordinator.fault import guarded
+from anel.coordinator.paxos.program import Language, Program
+from anel.data.consistency import ConsistencyLevel
+from anel.data.schema import REDIS_TABLE_ID
+from anel.doors.resp.backend import RespBackend
+from anel.doors.resp.databases import Database
+from anel.doors.resp.layout import prefix_of_tag
+from anel.doors.resp.plan import items_of
+from anel.doors.resp.programs.leased_pops import LEASES
+from anel.doors.resp.programs.payload import one_command, with_ordered_keys
+from anel.errors import AnelError, NotReady
+
+# Time for a client to store the element elsewhere, as Celery does over another connection.
+_HOLD_MS = 1_000
+# A lease that is held for up to twice that has three more seconds to end, an election included.
+_SWEEP_MS = 5_000
+
+
+class Leases:
+    """Ends the leases of this node's clients, and requeues those that nobody ends.
+
+    Args:
+        backend: The node.
+        databases: Those that are one partition.
+        door_id: Eight bytes that no other door has, nor this one after a restart.
+        pushed: Told the database, event and key of each element that is pushed back.
+    """
+
+    def __init__(
+        self,
+        backend: RespBackend,
+        databases: Sequence[Database],
+        door_id: bytes,
+        pushed: Callable[[Database, bytes, bytes], None],
+    ) -> None:
+        self._backend = backend
+        self._door_id = door_id
+        self._pushed = pushed
+        # Leases to end, by database and client: at the next tick, and at the one after it.
+        self._due: dict[tuple[Database, int], bytes] = {}
+        self._fresh: dict[tuple[Database, int], bytes] = {}
+        self._is_ticking = False
+        for database in databases:
+            self._sweep_later(database, {})
+
+    def new(self) -> bytes:
+        """Return the id of a new lease; later ones sort after it."""
+        return self._backend.now().to_bytes(8, "big") + self._door_id
+
+    def hold(self, database: Database, client: int, lease: bytes) -> None:
+        """End a lease in a second or two: its client is given the element now."""
+        self._fresh[database, client] = lease
+        if not self._is_ticking:
+            self._is_ticking = True
+            self._backend.set_timer(_HOLD_MS, self._tick)
+
+    def held(self, database: Database, client: int) -> bytes:
+        """Return the lease that a client holds; empty if there is none."""
+        return self._fresh.get((database, client)) or self._due.get((database, client), b"")
+
+    def ended(self, database: Database, client: int) -> None:
+        """Forget a client's lease: its next pop has ended it."""
+        self._fresh.pop((database, client), None)
+        self._due.pop((database, client), None)
+
+    def flush(self, database: Database, done: Callable[[bytes | AnelError], None]) -> None:
+        """End all leases of a database."""
+        self._run(database, [b"del", LEASES], done)
+
+    def _tick(self) -> None:
+        due, self._due, self._fresh = self._due, self._fresh, {}
+        self._is_ticking = bool(self._due)
+        if self._is_ticking:
+            self._backend.set_timer(_HOLD_MS, self._tick)
+        by_database: dict[Database, list[bytes]] = {}
+        for (database, _), lease in due.items():
+            by_database.setdefault(database, []).append(lease)
+        for database, leases in by_database.items():
+            # If this fails, the elements are delivered twice.
+            self._run(database, [b"hdel", LEASES, *leases], lambda _: None)
+
+    # ------------------------------------------------------------------ sweeping
+
+    def _sweep_later(self, database: Database, seen: dict[bytes, None]) -> None:
+        listed = partial(self._listed, database, seen)
+        sweep = partial(self._run, database, [b"hkeys", LEASES], listed)
+        self._backend.set_timer(_SWEEP_MS, sweep)
+
+    def _listed(
+        self, database: Database, seen: dict[bytes, None], answer: bytes | AnelError
+    ) -> None:
+        leases = dict.fromkeys(_strings_of(answer))
+        self._requeue(database, sorted(lease for lease in leases if lease in seen), leases)
+
+    def _requeue(self, database: Database, stale: list[bytes], seen: dict[bytes, None]) -> None:
+        """Push elements back one by one, the last popped first, so that they keep their order."""
+        if not stale:
+            self._sweep_later(database, seen)
+            return
+
+        def take(answer: bytes | AnelError) -> None:
+            if isinstance(answer, AnelError):
+                stale.clear()  # The next sweep finds them again.
+            elif pushed := _strings_of(answer):
+                self._pushed(database, *pushed)
+            self._backend.post(partial(self._requeue, database, stale, seen))
+
+        self._run(database, [b"anel.requeue", stale.pop()], take)
+
+    def _run(
+        self, database: Database, words: list[bytes], done: Callable[[bytes | AnelError], None]
+    ) -> None:
+        table = self._backend.table_by_id(REDIS_TABLE_ID)
+        if table is None or not self._backend.ready:
+            done(NotReady("this node is starting or stopping"))
+            return
+        assert database.tag is not None
+        writes = words[0] != b"hkeys"
+        payload = with_ordered_keys(one_command(words, protocol=2, is_read=not writes))
+        prefix, suffixes = prefix_of_tag(table.id, database.tag), (database.suffix_of(LEASES),)
+        program = Program(Language.RESP, prefix, suffixes, payload, writes)
+        levels = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
+        self._backend.conditional.run(table, program, *levels, guarded(done, done))
+
+
+def _strings_of(answer: bytes | AnelError) -> list[bytes]:
+    """Return the strings of an array; an error has none."""
+    if isinstance(answer, AnelError) or not answer.startswith(b"*"):
+        return []
+    return [item[item.index(b"\n") + 1 : -2] for item in items_of(answer)]
