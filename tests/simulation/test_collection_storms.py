@@ -12,10 +12,11 @@ from itertools import count
 import msgspec
 import pytest
 
+from anel.doors.resp.lines import _Line
 from anel.doors.resp.programs.scripts import Run
 from anel.doors.resp.script_runs import _Running
 from anel.doors.resp.waiting import Blocked
-from anel.errors import AnelError, OutcomeUnknown
+from anel.errors import AnelError, InvalidRequest, OutcomeUnknown
 from anel.simulation.paxos_clients import COLLECTIONS, Workload
 from anel.simulation.paxos_script import draw_conditional_script
 from anel.simulation.paxos_storm import ConditionalVerdict, any_scripted
@@ -94,9 +95,20 @@ def script_answered_without_its_writes(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(_Running, "ended", ended)
 
 
+def a_line_runs_again_what_may_have_run(patch: pytest.MonkeyPatch) -> None:
+    real, answers = _Line._take, count()
+
+    def take(line: _Line, answer: bytes | AnelError) -> None:
+        is_lost = len(line._running) > 1 and next(answers) % 3 == 0
+        real(line, InvalidRequest("too large") if is_lost else answer)
+
+    patch.setattr(_Line, "_take", take)
+
+
 @pytest.mark.parametrize(
     "plant",
     [
+        a_line_runs_again_what_may_have_run,
         element_dropped_when_time_is_up,
         tried_again_after_an_unknown_outcome,
         script_answered_without_its_writes,

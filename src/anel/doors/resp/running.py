@@ -9,7 +9,7 @@ A connection that reads at ONE (READONLY, `resp.consistency`) asks for the rows 
 and runs the same program on them here.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import TypeVar
 
@@ -35,6 +35,7 @@ from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.programs.payload import one_command, telling, untold, with_ordered_keys
 from anel.doors.resp.programs.scripts import SCRIPT
 from anel.doors.resp.reply import OK, array
+from anel.doors.resp.waiting_room import NOTHING
 from anel.errors import AnelError, CorruptData
 from anel.limits import RESP_REPLY_BYTES_MAX
 
@@ -244,13 +245,23 @@ def start_part(client: Client, plan: Plan, part: Part, done: Done) -> None:
 def start_program(client: Client, plan: Plan, part: Part, done: Done) -> None:
     """Start the program of a part; `done` takes its reply or an error."""
     is_read = not plan.writes
-    if plan.writes and client.door.waiting.hearers:
-        done = client.door.waiting.telling(client.names_of(part.keys), done)
+    if plan.writes:
+        done = partial(wake_waiters, client, part.keys, done)
     payload = one_command(part.words, protocol=client.protocol, is_read=is_read)
     if is_read and client.read_level in _WEAK:
         _read_weakly(client, part, payload, done)
     else:
         run_program(client, part.tag, part.keys, payload, done, writes=plan.writes)
+
+
+def wake_waiters(
+    client: Client, keys: Iterable[bytes], done: Done, answer: bytes | AnelError
+) -> None:
+    """Pass on the answer of a program that writes, and tell whoever waits for its keys by now."""
+    waiting = client.door.waiting
+    if waiting.hearers and answer not in NOTHING:
+        waiting.tell(client.names_of(keys))
+    done(answer)
 
 
 def run_program(

@@ -15,6 +15,7 @@ Source: CORRECTNESS 19; redis-server 7.0.15's answers.
 """
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import TypeAlias
 
 from anel.coordinator.fault import fault
@@ -27,7 +28,7 @@ from anel.doors.resp.plan import Plan, Spread, tags_differ, too_many_keys
 from anel.doors.resp.programs import payload
 from anel.doors.resp.pubsub.tracking_commands import note_read
 from anel.doors.resp.reply import NULL_ARRAYS, OK, array, error
-from anel.doors.resp.running import run_program
+from anel.doors.resp.running import run_program, wake_waiters
 from anel.errors import AnelError, CorruptData, InvalidRequest, NotSupported
 from anel.limits import (
     RESP_PROGRAM_KEYS_MAX,
@@ -173,8 +174,7 @@ class Execution(Operation):
             # Of several programs each may fail by itself: its commands say so.
             done(failure(answer) if isinstance(answer, AnelError) else answer)
 
-        waiting = self.client.door.waiting
-        told = waiting.telling(self.client.names_of(keys), take) if writes else take
+        told = partial(wake_waiters, self.client, keys, take) if writes else take
         run_program(self.client, tag, list(keys), asked, told, writes=writes)
 
     def _take(self, index: int, answer: bytes) -> AnelError | None:

@@ -21,10 +21,10 @@ from anel.doors.resp.command import Run
 from anel.doors.resp.failure import failure
 from anel.doors.resp.layout import check_written
 from anel.doors.resp.leases import Leases
+from anel.doors.resp.lines import start_in_line
 from anel.doors.resp.numbers import double_of
 from anel.doors.resp.plan import MakePlan, Part, Plan
 from anel.doors.resp.reply import NULL_ARRAYS, error
-from anel.doors.resp.running import start_program
 from anel.doors.resp.waiting_room import NOTHING, ONLY_QUEUE
 from anel.env import Timer
 from anel.errors import AnelError
@@ -92,7 +92,7 @@ class Blocked(Operation):
     def _try(self, at: int) -> None:
         if at < len(self._plan.parts):
             take = partial(self._take, at)
-            start_program(self.client, self._plan, self._plan.parts[at], take)
+            start_in_line(self.client, self._plan, self._plan.parts[at], take)
             return
         if not self._is_waiting:
             self._is_waiting = True

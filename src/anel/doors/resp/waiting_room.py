@@ -5,13 +5,12 @@ with the count when it is asked again, every few seconds: if more was told than 
 wait here try again.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Protocol
 
 from anel.doors.resp.ring_calls import SELF, RingCalls
 from anel.env import Callback, NodeId, Timer
-from anel.errors import AnelError
 
 NOTHING = (b"*-1\r\n", b"$-1\r\n", b"_\r\n")
 """The replies of a program that found none of its keys."""
@@ -160,20 +159,6 @@ class WaitingRoom:
                         break
                     if waiter.queue is not None:
                         told.add(waiter.queue)
-
-    def telling(
-        self, keys: Sequence[bytes], done: Callable[[bytes | AnelError], None]
-    ) -> Callable[[bytes | AnelError], None]:
-        """Return what takes the answer of a program that writes, and tells who waits for it."""
-        if self.hearers.keys().isdisjoint(keys):
-            return done
-
-        def take(answer: bytes | AnelError) -> None:
-            if answer not in NOTHING:
-                self.tell(keys)
-            done(answer)
-
-        return take
 
     def tell(self, keys: Iterable[bytes]) -> None:
         """Notify those who wait for some of these keys that they were written."""

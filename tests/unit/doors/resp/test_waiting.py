@@ -1,5 +1,7 @@
 """Commands that wait: served in the order in which they came, and never for a client that left."""
 
+import pytest
+
 from anel.doors.resp.waiting import timeout_of
 from tests.unit.doors.resp.fake_node import FakeConnection
 
@@ -109,3 +111,20 @@ def test_times_are_seconds_with_parts() -> None:
         b"-ERR timeout is not a float or out of range\r\n",
         *(b"-ERR timeout is negative\r\n",) * 2,
     ]
+
+
+@pytest.mark.parametrize(
+    "write", [[b"RPUSH k a"], [b"MULTI", b"RPUSH k a", b"EXEC"], [b"LMOVE {k}from k LEFT LEFT"]]
+)
+def test_a_write_that_began_before_anybody_waited_wakes(write: list[bytes]) -> None:
+    writer = FakeConnection()
+    waiter, node = FakeConnection(writer.node, writer.door), writer.node
+    writer.send(b"RPUSH {k}from a")
+    node.is_slow = True
+    writer.send(*write)
+    slow_write = node.under_way.pop()
+    waiter.send(b"BLPOP {k}other k 0")
+    node.settle()
+    slow_write()
+    node.settle()
+    assert waiter.take() == POPPED % b"a"
