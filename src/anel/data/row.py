@@ -81,8 +81,14 @@ _ROW_SLOT = (b"", 0, b"")
 
 _SIMPLE_HEAD = bytes((FORMAT, SIMPLE))
 _SHAPES_MAX = 1_024
+_SHAPE_BYTES_MAX = (
+    1_024  # Of one worth remembering: larger ones name elements, and never recur.
+)
 _SHAPES: dict[bytes, int] = {}  # Those of SIMPLE rows found right, with their values' number.
 _DELETION = b"\x06\0\0"  # The shape of a row that is a deletion and nothing else.
+_OLDER_DELETION = bytes((_ROW_DELETION | _IS_BEHIND, 0, 0))  # It is a shape's first entry.
+_BEHIND_AT = HEADER_SIZE + len(_OLDER_DELETION)
+_UPPER_AT = _BEHIND_AT + _STAMP.size
 _COVERED: dict[bytes, list[bytes]] = {}  # SIMPLE shapes below a deletion, cut at the stamps.
 
 _Flat: TypeAlias = tuple[bytes, int, bytes, int, int, int, bytes, int, int, int]
@@ -282,7 +288,8 @@ def check(row: bytes) -> None:
         values = sum(_HAS_VALUE[flat[9]] for flat in _flatten(row))
         if len(_SHAPES) >= _SHAPES_MAX:
             _SHAPES.clear()
-        _SHAPES[shape] = values
+        if len(shape) <= _SHAPE_BYTES_MAX:
+            _SHAPES[shape] = values
     for _ in range(values):
         at += 4 + int.from_bytes(row[at : at + 4], "big")
     if at != len(row):
@@ -364,6 +371,8 @@ def merge(old: bytes, new: bytes) -> bytes:
             return new if after > before else old
         if new[HEADER_SIZE:] == _DELETION and after > before:
             return _under_deletion(old, new)
+    elif new[STAMP] > old[STAMP] and (known := _after_deletion(old, new)) is not None:
+        return known
     theirs = _flatten(old)
     ours = _flatten(new)
     best = {flat[:3]: flat for flat in theirs}
@@ -389,21 +398,70 @@ def _under_deletion(old: bytes, new: bytes) -> bytes:
     """
     _, _, before, shape_size = _HEADER.unpack_from(old)
     end = HEADER_SIZE + shape_size
-    shape = old[HEADER_SIZE:end]
+    if not shape_size:
+        return new
+    stamp = _STAMP.unpack_from(new, 2)[0]
+    covered = _STAMP.pack(stamp - before).join(_covered(old))
+    return _HEADER.pack(FORMAT, 0, stamp, len(covered)) + covered + old[end:]
+
+
+def _covered(simple: bytes) -> list[bytes]:
+    """Return the shape that a SIMPLE row has below a deletion, cut where `behind` belongs."""
+    shape = shape_of(simple)
     parts = _COVERED.get(shape)
     if parts is None:
-        entries = [bytearray(shape_of(_encode([flat]))) for flat in _flatten(old)]
-        if not entries:
-            return new
+        entries = [bytearray(shape_of(_encode([flat]))) for flat in _flatten(simple)]
         for entry in entries:
             entry[0] |= _IS_BEHIND
-        parts = [_DELETION + entries[0], *map(bytes, entries[1:]), b""]
+        parts = [*map(bytes, entries), b""]
+        parts[0] = _DELETION + parts[0]
         if len(_COVERED) >= _SHAPES_MAX:
             _COVERED.clear()
-        _COVERED[shape] = parts
-    stamp = _STAMP.unpack_from(new, 2)[0]
-    covered = _STAMP.pack(stamp - before).join(parts)
-    return _HEADER.pack(FORMAT, 0, stamp, len(covered)) + covered + old[end:]
+        if len(shape) <= _SHAPE_BYTES_MAX:
+            _COVERED[shape] = parts
+    return parts
+
+
+def _after_deletion(old: bytes, new: bytes) -> bytes | None:
+    """Merge a later row into one that was deleted before; None: it takes the long way.
+
+    A lock, or the head of a queue, is written and deleted by turns and keeps its shape.
+    """
+    older = 0
+    if old.startswith(_DELETION, HEADER_SIZE):
+        if new[1] != SIMPLE or not shape_of(new):
+            return None
+        parts = _covered(new)
+        at = HEADER_SIZE + len(parts[0])
+        behind = old[at : at + _STAMP.size]
+        if shape_of(old) != behind.join(parts):
+            return None
+    elif (upper := over_deletion(old)) is old:
+        return None
+    elif new[HEADER_SIZE:] == _DELETION:
+        return _under_deletion(upper, new)
+    elif _same_simple_shape(upper, new):
+        older = _STAMP.unpack_from(old, _BEHIND_AT)[0]
+    else:
+        return None
+    deleted = _STAMP.unpack_from(old, 2)[0] - older
+    _, _, stamp, shape_size = _HEADER.unpack_from(new)
+    header = _HEADER.pack(FORMAT, 0, stamp, shape_size + _UPPER_AT - HEADER_SIZE)
+    return header + _OLDER_DELETION + _STAMP.pack(stamp - deleted) + new[HEADER_SIZE:]
+
+
+def over_deletion(row: bytes) -> bytes:
+    """Return the SIMPLE row that was written after a deletion; any other row as it is."""
+    if not row.startswith(_OLDER_DELETION, HEADER_SIZE):
+        return row
+    form, _, stamp, shape_size = _HEADER.unpack_from(row)
+    end = HEADER_SIZE + shape_size
+    at = _UPPER_AT
+    while at < end and row[at] in (0, _PLAIN_LIVENESS):
+        at += _HEAD.size + (row[at + 1] << 8 | row[at + 2])
+    if at != end:
+        return row
+    return _HEADER.pack(form, SIMPLE, stamp, end - _UPPER_AT) + row[_UPPER_AT:]
 
 
 def merged(rows: Iterable[bytes]) -> bytes:

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 from itertools import pairwise, permutations
+from operator import attrgetter
 
 import pytest
 from hypothesis import assume, given
@@ -369,3 +370,31 @@ def test_any_bytes_are_a_row_or_refused(data: bytes, draw: st.DataObject) -> Non
         row.decode(broken)
     except CorruptData:
         return
+
+
+TURNS = st.lists(
+    st.tuples(st.sampled_from(["", "a", "ab", "b", "_a"]), st.integers(1, 12), VALUES),
+    max_size=8,
+)
+
+
+@given(TURNS, st.booleans())
+def test_rows_written_and_deleted_by_turns_merge_as_any_others(
+    turns: list[tuple[str, int, bytes]], in_order: bool
+) -> None:
+    stored, written = b"", []
+    for names, stamp, value in sorted(turns, key=lambda turn: turn[1]) if in_order else turns:
+        entries = [
+            row.liveness(stamp) if name == "_" else row.cell(name.encode(), value, stamp)
+            for name in names
+        ]
+        written.append(row.encode(entries or [row.row_deletion(stamp, stamp)]))
+        stored = row.merge(stored, written[-1])
+        best = {}
+        for entry in sorted(
+            (e for each in written for e in row.decode(each)), key=attrgetter("rank")
+        ):
+            best[entry.slot] = entry
+        assert stored == row.encode(best.values())
+        upper = row.over_deletion(stored)
+        assert row.live(row.decode(upper), 0) == row.live(row.decode(stored), 0)

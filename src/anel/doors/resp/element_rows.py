@@ -143,7 +143,7 @@ def element_of(raw: bytes) -> Element | None:
     """
     if not raw:
         return None
-    if raw[1] == row.SIMPLE:
+    if raw[1] == row.SIMPLE or (raw := row.over_deletion(raw))[1] == row.SIMPLE:
         if raw.startswith(_ONE_HEAD, 10):
             return Element(raw[_ONE_AT:])
         if raw.startswith(_TWO_HEAD, 10):

@@ -234,8 +234,9 @@ def head_of(raw: bytes, now_ms: int) -> Head | None:
 
 def lasting_head_of(raw: bytes) -> Head | None:
     """Read a head row whether it has expired or not."""
-    if not raw:
+    if not raw or row.is_deleted(raw):
         return None
+    raw = row.over_deletion(raw)
     plain = plain_value(raw)
     if plain is not None:
         return Head(KeyType.STRING, plain, row.stamp_of(raw), None)
