@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
+from anel.simulation.paxos_clients import COLLECTIONS
 from anel.simulation.paxos_script import ConditionalScript, draw_conditional_script
 from anel.simulation.paxos_storm import any_scripted
 from anel.simulation.script import with_changes, with_purges
@@ -67,6 +68,13 @@ def test_a_storm_breaks_no_promise(
 def test_what_a_seed_once_found_stays_mended(seed: int) -> None:
     script = changing(seed) if seed == 308 else drawn(seed)
     assert any_scripted(script).run().complaints == [], REGRESSIONS[seed]
+
+
+def test_purges_go_on_beside_a_group_whose_last_member_never_heard_of_its_seal() -> None:
+    script = draw_conditional_script(
+        563, agreement="groups", nodes=4, duration_ms=4_500, workloads=tuple(COLLECTIONS)
+    )
+    assert any_scripted(with_purges(script)).run().complaints == []
 
 
 def test_a_node_leaves_groups_of_which_a_member_lost_its_disk() -> None:

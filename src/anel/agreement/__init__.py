@@ -7,7 +7,7 @@
     follower    takes the entries, acknowledges them once they are on disk
     election    who leads: terms, votes, and a question before a candidate disturbs anybody
     reads       answered once a majority has heard from the leader after they came
-    snapshot    the rows themselves, for a follower that lacks entries the log has no more
+    copying     the rows themselves, for a follower that lacks entries the log has no more
     log         entries, votes and applied rows; what a tick changes is one write and one fsync
     answers     what each program was answered, so that one sent again is not run again
     frames      the messages between members

@@ -69,6 +69,7 @@ from anel.storage.summary import LEAF_SHIFT
 LIFE = b"agreement-life"
 RECORD = b"agreement-group"
 ASK_AGAIN_MS = 2_000
+STRANDED_MS = 2_000  # Without a leader for so long, a group is looked at more closely.
 AT_REST_MS = 20_000
 _MS = 1_000_000
 
@@ -166,6 +167,7 @@ class Groups:
         self._placed: tuple[int, dict[int, Replication]] | None = None
         self._wishes = Wishes()
         self._is_in_place: bool | None = None  # None: to be found out.
+        self._ever_members: dict[NodeId, None] = {}  # Of the views that this process has seen.
         self._reborn_ns = 0
         self._accepts_loss = False
         self._after_rounds: tuple[object, list[tuple[Group, tuple[Span, ...]]]] = (None, [])
@@ -499,6 +501,7 @@ class Groups:
         own = self._services.self_id
         over = self._context.over
         over.update(view.over)
+        self._ever_members.update(dict.fromkeys(self._ring.members))
         if over.get(own, -1) >= self.life:  # It was away, and the others went on without it.
             self._begin_life()
         for member in self.members.values():
@@ -516,6 +519,23 @@ class Groups:
         """Return whether a node never comes back with the disk that it had in one of its lives."""
         lives = dict(self._ring.view.lives or ())
         return life < lives.get(node, 0) or node not in self._ring.members
+
+    def _is_stranded(self, member: Member) -> bool:
+        """Return whether a group has lost its majority for good, but after its ranges had left.
+
+        This member may never learn from the log that they have, and nothing is lost that an
+        operator would accept. It would hold up every purge, and its node could never leave.
+        """
+        log, group = member.log, member.group
+        if log.opening or not (log.holding.spans or log.last > log.applied):
+            return False
+        if self._ring.view.change is not None:
+            return False
+        gone = sum(
+            node in self._ever_members and self._is_gone(node, life)  # Else it may be joining.
+            for node, life in zip(group.members, group.lives, strict=True)
+        )
+        return len(group.members) - gone < member.majority and self.is_in_place()
 
     def accept_loss(self) -> None:
         """Accept the loss of what only this node's former disk knew, so that its groups go on."""
@@ -700,6 +720,8 @@ class Groups:
             member.log.tidy()
             lead = member.lead
             if lead is None:
+                if now_ns - member.heard_ns > STRANDED_MS * _MS and self._is_stranded(member):
+                    member.dissolve()
                 if judges:
                     part.election.look(now_ns)
                 if now_ns - member.heard_ns > AT_REST_MS * _MS and not member.is_needed:

@@ -4,6 +4,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from msgspec.structs import replace
+
 from anel.agreement.frames import Asked, Reply
 from anel.agreement.holding import Group, Open, Span, Step
 from anel.agreement.journal import Journal
@@ -242,6 +244,14 @@ class Member:
                 self.wake_later()
             if log.holding is not before:
                 context.moved(self)
+
+    def dissolve(self) -> None:
+        """Hold nothing any more, without an entry: the ranges have left, and most members too."""
+        log = self.log
+        holding = replace(log.holding, own=(), leaving=None)
+        log.begin_after(log.applied, *log.head_of(log.applied), holding)
+        self.committed = self.matched = log.applied
+        self.context.moved(self)
 
     def need(self) -> None:
         """Note that somebody needs a leader of this group."""

@@ -13,6 +13,7 @@ from anel.agreement.groups import Groups
 from anel.agreement.handover import Take
 from anel.agreement.holding import Drop, Group, Holding, Open, Seal, Span, group_of
 from anel.agreement.leader import Leader
+from anel.agreement.member import Member
 from anel.data.replication import simple
 from anel.data.schema import REDIS
 from anel.env import NodeId
@@ -411,3 +412,46 @@ def test_rows_of_an_opening_that_never_comes_are_given_up(monkeypatch: Patch) ->
     town.world.run(200)
     assert incoming.spans() == [(3, 5)]  # Its rows go once this is on disk.
     assert incoming.spans() == []
+
+
+def disks_are_lost_in_turn(town: ChangingTown, *, may_move: bool = True) -> list[Member]:
+    """Have two nodes lose their disks; return the third's parts in the groups of before."""
+    old = list(town.groups_at(2).members.values())
+    for machine in (0, 1):
+        town.ring.lose_disk(machine)
+        if may_move:
+            town.load(1_000)
+            town.settle()
+    return old
+
+
+@pytest.mark.parametrize("missed", ["the opening", "that the drop was chosen"])
+def test_a_group_that_loses_its_majority_after_its_ranges_have_left_ends(missed: str) -> None:
+    town = ChangingTown()
+    town.load(200)
+    groups = set(town.groups_at(2).members)
+    kind = MessageType.GROUP_TOOK if missed == "the opening" else MessageType.GROUP_APPENDED
+
+    def drops(_: int, peer: int, message: bytes) -> bool:
+        if message[0] != kind or request_of(message) not in groups:
+            return False
+        member = town.groups_at(peer).members.get(request_of(message))
+        return member is not None and member.log.holding.leaving is not None
+
+    town.drops = drops
+    old = disks_are_lost_in_turn(town)
+    town.drops = lambda *_: False
+    assert town.wrong() == []
+    assert not any(member.is_needed or member.log.holding.spans for member in old)
+    node = town.ring.machines[2].node
+    assert node is not None
+    instant = node.clock.now()
+    assert town.world.run(30_000, lambda: not node.groups.is_logged(instant))
+
+
+def test_a_group_that_loses_its_majority_keeps_the_ranges_that_it_has() -> None:
+    town = ChangingTown()
+    town.load(200)
+    old = disks_are_lost_in_turn(town, may_move=False)
+    town.world.run(30_000)
+    assert all(member.log.holding.own for member in old)
