@@ -21,6 +21,7 @@ from bench import parts, report
 from bench.conditional import conditional
 from bench.indexes import indexes
 from bench.nodes import by_nodes
+from bench.pops import pops
 
 SIZES_DEFAULT = 5
 
@@ -92,6 +93,14 @@ def collection_line(load: dict[str, Any]) -> str:
     )
 
 
+def pops_line(stage: dict[str, Any]) -> str:
+    """Return one line: what a push and a pop cost after so many."""
+    return (
+        f"a node dead, {stage['kind']:10} {stage['popped']:9,} popped  "
+        f"{stage['cpu_us']:6.1f} us CPU a push and a pop"
+    )
+
+
 def size_line(size: dict[str, Any]) -> str:
     """Tell one size in a line."""
     return (
@@ -103,8 +112,8 @@ def size_line(size: dict[str, Any]) -> str:
 def nodes_line(used: dict[str, Any]) -> str:
     """Return one line: what an operation costs in a simulated ring of one size."""
     return (
-        f"{used['nodes']:3} simulated nodes    {used['operation']} {used['cpu_us']:6.1f} us CPU, "
-        f"{used['messages']:.2f} messages, {used['fsyncs']:.2f} fsyncs"
+        f"{used['nodes']:3} simulated nodes, {used['clients']:2} clients each  {used['operation']} "
+        f"{used['cpu_us']:6.1f} us CPU, {used['messages']:.2f} messages, {used['fsyncs']:.2f} fsyncs"
     )
 
 
@@ -122,6 +131,7 @@ PARTS = {
     "indexes": Part(indexes, index_line),
     "judged": Part(parts.judged, judged_line),
     "collections": Part(parts.by_collections, collection_line),
+    "pops": Part(pops, pops_line),
     "sizes": Part(parts.growing, size_line),
     "nodes": Part(by_nodes, nodes_line),
 }
@@ -137,7 +147,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--rounds", type=int, default=3, help="of each pair, A B A B")
     parser.add_argument(
         "--sizes", type=int, default=SIZES_DEFAULT, metavar="N",
-        help="up to 10^N keys in the tables of sizes and of indexes (default 5; 6 takes minutes)",
+        help="up to 10^N keys or elements, where these grow (default 5; 6 takes minutes)",
     )  # fmt: skip
     parser.add_argument("--starts", type=int, default=5, help="starts to take the median of")
     parser.add_argument("--dry", action="store_true", help="print only; keep nothing")

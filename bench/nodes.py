@@ -1,25 +1,28 @@
 """What SET and GET cost as a ring grows, in the simulation: twenty processes need twenty cores.
 
-Every node has as many clients, each of which waits for its reply. What the nodes do at rest counts
-too. CPU is that of the whole simulation, with the store in memory: compare it between sizes only.
+Every node has as many clients, each of which waits for its reply: one, whose commands share
+nothing, or twenty, whose commands share log entries where a node leads few groups. What the nodes
+do at rest counts too. CPU is that of the whole simulation, with the store in memory: compare it
+between sizes only.
 """
 
 import argparse
 import time
 from collections.abc import Iterator
 from functools import partial
+from itertools import product
 from pathlib import Path
 from random import Random
 from typing import Any
 
 from anel.simulation.paxos_collections import DoorCalls
 from anel.simulation.ring import Machine, SimulatedRing
-from anel.simulation.world import World
+from anel.simulation.world import World, uncollected
 
 SIZES = (3, 6, 12, 20)
-CLIENTS = 20  # Of each node.
+CLIENTS = (1, 20)  # Of each node.
 KEYS = 5_000
-OPERATIONS = 600  # For each node.
+OPERATIONS = 300  # For each node.
 SETTLE_MS = 8_000
 WAIT_MS = 60_000
 
@@ -37,15 +40,16 @@ class Crowd:
         self._random = Random(5)
         self._unsent = self._unanswered = 0
 
-    def measure(self, operation: str) -> dict[str, float]:
+    def measure(self, operation: str, clients: int) -> dict[str, float]:
         """Send commands; return what each cost over all nodes."""
         machines = self.ring.machines
         self._unsent = self._unanswered = count = OPERATIONS * len(machines)
         before = self._used()
-        for machine in machines * CLIENTS:
-            self._send(machine, operation)
-        if not self.world.run(WAIT_MS, lambda: not self._unanswered):
-            raise TimeoutError(f"{self._unanswered} commands were not answered")
+        with uncollected():  # The collector would charge one ring for the objects of all.
+            for machine in machines * clients:
+                self._send(machine, operation)
+            if not self.world.run(WAIT_MS, lambda: not self._unanswered):
+                raise TimeoutError(f"{self._unanswered} commands were not answered")
         return {name: (used - before[name]) / count for name, used in self._used().items()}
 
     def _used(self) -> dict[str, float]:
@@ -72,11 +76,11 @@ class Crowd:
 def by_nodes(_: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
     """Measure rings of each size in turns; of each the cheapest round counts."""
     crowds = {nodes: Crowd(nodes) for nodes in SIZES}
-    for operation in ("SET", "GET"):
+    for operation, clients in product(("SET", "GET"), CLIENTS):
         rounds = [
-            {nodes: crowd.measure(operation) for nodes, crowd in crowds.items()}
+            {nodes: crowd.measure(operation, clients) for nodes, crowd in crowds.items()}
             for _ in range(options.rounds)
         ]
         for nodes in SIZES:
             least = min((each[nodes] for each in rounds), key=lambda used: used["cpu_us"])
-            yield {"operation": operation, "nodes": nodes, **least}
+            yield {"operation": operation, "clients": clients, "nodes": nodes, **least}

@@ -207,6 +207,16 @@ def collection_table(loads: list[dict[str, Any]]) -> str:
     return table([*head, "redis-server, everysec", "ratio"], rows)
 
 
+def pops_table(stages: list[dict[str, Any]]) -> str:
+    """Write what a push and a pop cost together, as ever more have passed."""
+    kinds: dict[str, list[str]] = {}
+    for each in stages:
+        kinds.setdefault(each["kind"], []).append(f"{each['cpu_us']:.0f}")
+    popped = dict.fromkeys(thousands(each["popped"]) for each in stages)
+    rows = [[kind, *figures] for kind, figures in kinds.items()]
+    return table(["RF 3, pipelined: CPU us a pair, up to", *popped], rows)
+
+
 def flat_table(sizes: list[dict[str, Any]]) -> str:
     """Write what an operation costs as the number of keys grows."""
     head = ["keys", "SET CPU us/op", "SET p99 ms", "GET CPU us/op", "GET p99 ms", "resident MB"]
@@ -226,17 +236,13 @@ def flat_table(sizes: list[dict[str, Any]]) -> str:
 
 def nodes_table(results: list[dict[str, Any]]) -> str:
     """Write what an operation costs as the number of nodes grows."""
-    rows = [
-        [
-            each["operation"],
-            str(each["nodes"]),
-            f"{each['messages']:.2f}",
-            f"{each['fsyncs']:.2f}",
-            f"{each['cpu_us']:.0f}",
-        ]
-        for each in results
-    ]
-    return table(["RF 3, group", "nodes", "messages", "fsyncs", "simulation's CPU us/op"], rows)
+    loads: dict[str, list[str]] = {}
+    for each in results:
+        cell = f"{each['cpu_us']:.0f}, {each['messages']:.1f}, {each['fsyncs']:.1f}"
+        loads.setdefault(f"{each['operation']}, {each['clients']} a node", []).append(cell)
+    sizes = dict.fromkeys(f"{each['nodes']} nodes" for each in results)
+    rows = [[load, *cells] for load, cells in loads.items()]
+    return table(["RF 3, clients: CPU us, messages, fsyncs", *sizes], rows)
 
 
 def start_table(starts: list[dict[str, Any]]) -> str:
@@ -363,6 +369,7 @@ TABLES: dict[str, tuple[str, Callable[[list[dict[str, Any]]], str]]] = {
     "indexes": ("Indexes", index_table),
     "judged": ("SET and GET by redis-benchmark: one node, periodic", judged_table),
     "collections": ("Lists, hashes, sorted sets and streams", collection_table),
+    "pops": ("Pushes and pops while a node is dead", pops_table),
     "sizes": ("From a thousand keys on", flat_table),
     "nodes": ("From three nodes on, simulated", nodes_table),
     "starts": ("Start and memory", start_table),
