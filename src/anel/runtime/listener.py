@@ -163,9 +163,13 @@ class Connection(asyncio.Protocol):
     def eof_received(self) -> bool:
         """The client has said all; True: it is still to hear what is under way."""
         session = self.session
-        if not self._listener.serves_half_closed or session is None:
-            return False
-        if session.is_idle or session.is_receiving:
+        if (
+            not self._listener.serves_half_closed
+            or session is None
+            or session.is_idle
+            or session.is_receiving
+        ):
+            self.flush()  # The end of the tick would come after the close.
             return False
         self._has_ended = True
         self._is_reading = False  # So that each flush looks whether this was the last.
@@ -262,8 +266,9 @@ class Connection(asyncio.Protocol):
         """Read from the client exactly when the session can take it."""
         session = self.session
         if self._has_ended:
-            if session is not None and session.is_idle and self._transport is not None:
-                self._transport.close()
+            # Answers that wait for the end of the tick leave first; `_send` looks again.
+            if session is not None and session.is_idle and not self._output:
+                self.hang_up()
             return
         wanted = session is None or not (
             (self.is_stalled and not self._listener.door.reads_ahead)

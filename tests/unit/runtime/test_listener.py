@@ -273,6 +273,43 @@ def test_who_has_said_all_still_gets_the_answers_under_way(
     loop.run_until_complete(story())
 
 
+def test_an_answer_of_the_tick_in_which_the_client_has_said_all_is_not_lost(
+    loop: asyncio.AbstractEventLoop, door: Door
+) -> None:
+    async def story() -> None:
+        door.listener.serves_half_closed = True
+        reader, writer = await door.call()
+        await until(lambda: door.sessions)
+        writer.write_eof()
+        loop.call_soon(door.sessions[0].connection.write, b"last")
+        assert await reader.read() == b"last"
+
+    loop.run_until_complete(story())
+
+
+def test_who_has_said_all_and_reads_late_gets_the_answers_that_were_held_back(
+    loop: asyncio.AbstractEventLoop, door: Door, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def answer_the_rest(session: Echo) -> None:
+        session.is_idle = True
+        session.connection.write(b"last")
+
+    async def story() -> None:
+        door.listener.serves_half_closed = True
+        reader, writer = await door.call()
+        await until(lambda: door.sessions)
+        session = door.sessions[0]
+        session.is_idle = False
+        writer.write_eof()
+        await asyncio.sleep(0.01)
+        session.connection.pause_writing()
+        session.connection.resume_writing()
+        assert await reader.read() == b"last"
+
+    monkeypatch.setattr(Echo, "resume", answer_the_rest)
+    loop.run_until_complete(story())
+
+
 def test_silent_connections_are_closed_where_that_is_wanted(
     loop: asyncio.AbstractEventLoop,
 ) -> None:
