@@ -81,9 +81,7 @@ _ROW_SLOT = (b"", 0, b"")
 
 _SIMPLE_HEAD = bytes((FORMAT, SIMPLE))
 _SHAPES_MAX = 1_024
-_SHAPE_BYTES_MAX = (
-    1_024  # Of one worth remembering: larger ones name elements, and never recur.
-)
+_SHAPE_BYTES_MAX = 1_024  # Of one worth remembering: larger ones never recur.
 _SHAPES: dict[bytes, int] = {}  # Those of SIMPLE rows found right, with their values' number.
 _DELETION = b"\x06\0\0"  # The shape of a row that is a deletion and nothing else.
 _OLDER_DELETION = bytes((_ROW_DELETION | _IS_BEHIND, 0, 0))  # It is a shape's first entry.

@@ -13,7 +13,8 @@ Source: CORRECTNESS 19.
 """
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from itertools import islice
 
 from anel.coordinator.fault import fault
 from anel.doors.resp.client import Client, InLine, Operation
@@ -60,7 +61,7 @@ def _enter(client: Client, key: bytes, words: list[bytes], done: Done) -> None:
 class _Line:
     """The commands on one key, from the first until none is left."""
 
-    __slots__ = ("_door", "_name", "_running", "_singly", "_waiting")
+    __slots__ = ("_door", "_name", "_reply_size", "_running", "_singly", "_waiting")
 
     def __init__(self, client: Client, name: tuple[int, int, bytes]) -> None:
         self._door = client.door
@@ -68,6 +69,7 @@ class _Line:
         self._waiting: deque[InLine] = deque()
         self._running: Sequence[InLine] = ()
         self._singly = 0  # So many were refused together, and go one by one.
+        self._reply_size = 0  # The last program's mean: replies are logged and sent, too.
         self._door.lines[name] = self._waiting
 
     def run(self, commands: Sequence[InLine]) -> None:
@@ -77,10 +79,12 @@ class _Line:
         client, words, _ = commands[0]
         if len(commands) == 1:
             payload = one_command(words, protocol=protocol, is_read=False)
+            is_shared = False
         else:
             all_words = [words for _, words, _ in commands]
             payload = transaction(all_words, (), protocol=protocol, is_read=False)
-        tag, is_shared = client.database.tag_of(key), len(commands) > 1
+            is_shared = any(other is not client for other, _, _ in commands)
+        tag = client.database.tag_of(key)
         try:
             run_program(
                 client, tag, (key,), payload, self._take, writes=True, is_shared=is_shared
@@ -101,12 +105,10 @@ class _Line:
             self._wake(commands[0][0], replies)
             for (_, _, done), reply in zip(commands, replies, strict=True):
                 _answer(done, reply)
-        if isinstance(
-            answer, Timeout
-        ):  # Else the last would wait for a timeout of each program.
-            late = Overloaded("too many commands wait for this key: nothing was done")
-            for _ in range(len(self._waiting) - RESP_LINE_COMMANDS_MAX):
-                _answer(self._waiting.popleft()[2], late)
+        if isinstance(answer, bytes):
+            self._reply_size = len(answer) // len(commands)
+        elif isinstance(answer, (Timeout, Overloaded)):
+            self._shorten()
         if self._waiting:
             self._door.backend.post(self._go_on)
         else:
@@ -127,19 +129,30 @@ class _Line:
         if waiting.hearers and any(reply not in NOTHING for reply in replies):
             waiting.tell([client.database.name(self._name[2])])
 
+    def _shorten(self) -> None:
+        """Refuse all but the last program's worth, which else would wait a timeout for each."""
+        late = Overloaded("too many commands wait for this key: nothing was done")
+        self._singly = 0
+        for _ in range(len(self._waiting) - self._fitting(reversed(self._waiting))):
+            _answer(self._waiting.popleft()[2], late)
+
     def _go_on(self) -> None:
-        waiting = self._waiting
-        commands = [waiting.popleft()]
         if self._singly:
             self._singly -= 1
+            count = 1
         else:
-            size = sum(map(len, commands[0][1]))
-            for _ in range(min(len(waiting), RESP_LINE_COMMANDS_MAX - 1)):
-                size += sum(map(len, waiting[0][1]))
-                if size > RESP_LINE_PROGRAM_BYTES_MAX:
-                    break
-                commands.append(waiting.popleft())
-        self.run(commands)
+            count = self._fitting(self._waiting)
+        self.run([self._waiting.popleft() for _ in range(count)])
+
+    def _fitting(self, commands: Iterable[InLine]) -> int:
+        """Count how many of some commands make one program; the first always does."""
+        count = size = 0
+        for _, words, _ in islice(commands, RESP_LINE_COMMANDS_MAX):
+            size += sum(map(len, words)) + self._reply_size
+            if count and size > RESP_LINE_PROGRAM_BYTES_MAX:
+                break
+            count += 1
+        return count
 
 
 def _answer(done: Done, reply: bytes | AnelError) -> None:

@@ -122,9 +122,8 @@ class Turns:
         """End a turn; give those that were waiting for it and may start now."""
         turn.reply = reply
         ahead = turn.ahead
-        if (
-            ahead is not None and ahead.reply is None
-        ):  # Refused at once: `ahead` takes its place.
+        if ahead is not None and ahead.reply is None:
+            # It was refused before it entered the line: `ahead` takes its place.
             ahead.followers += turn.followers
             for key in turn.keys:
                 if self._last.get(key) is turn:

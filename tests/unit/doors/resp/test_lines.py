@@ -6,7 +6,7 @@ import pytest
 
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.resp import lines
-from anel.errors import OutcomeUnknown
+from anel.errors import OutcomeUnknown, Overloaded
 from tests.unit.doors.resp.fake_node import FakeConnection
 
 
@@ -83,6 +83,35 @@ def test_after_a_timeout_who_has_waited_longest_is_told_that_nothing_was_done(
     slow.node.settle()
     replies = [reply[:7] for reply in slow.take().split(b"\r\n")]
     assert replies == [b"-UNKNOW", b"-ERR X3", b"-ERR X3", b":1", b":2", b""]
+
+
+@pytest.mark.parametrize("bound", ["RESP_LINE_COMMANDS_MAX", "RESP_LINE_PROGRAM_BYTES_MAX"])
+def test_without_a_leader_nobody_waits_for_more_than_two_programs(
+    bound: str, slow: FakeConnection, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(lines, bound, 2)
+    slow.send(*[b"INCR n"] * 20)
+    slow.node.failure = Overloaded("the key's Raft group has no leader: nothing was done")
+    slow.node.answer()
+    slow.node.posted.pop()()
+    slow.node.answer()
+    assert slow.take().count(b"-ERR X3") == 20
+    assert not slow.door.lines
+
+
+def test_pops_of_large_elements_do_not_make_one_huge_answer(
+    slow: FakeConnection, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    answered(slow, [b"RPUSH", b"q", *[bytes(100)] * 21])
+    monkeypatch.setattr(lines, "RESP_LINE_PROGRAM_BYTES_MAX", 250)
+    slow.node.conditional.programs.clear()
+    assert answered(slow, *[b"LPOP q"] * 21).count(bytes(100)) == 21
+    assert len(slow.node.conditional.programs) == 11
+
+
+def test_a_client_with_noloop_is_not_told_of_its_own_pipeline(slow: FakeConnection) -> None:
+    answered(slow, b"HELLO 3", b"CLIENT TRACKING ON BCAST NOLOOP")
+    assert answered(slow, *[b"INCR n"] * 3) == b":1\r\n:2\r\n:3\r\n"
 
 
 def test_commands_before_select_stay_in_their_database(slow: FakeConnection) -> None:

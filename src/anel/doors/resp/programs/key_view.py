@@ -318,9 +318,7 @@ class KeyView:
                 if isinstance(self._rows, Rows)
                 else self._rows.get(suffix)
             )
-            if (
-                row is None
-            ):  # Of a node that is not well: its program reads what it did not name.
+            if row is None:  # Only on a node that is not well.
                 raise CorruptData("a command's key is none of its program's rows")
             known = self._keys[key] = _Key(row)
         return known
