@@ -168,6 +168,8 @@ class Groups:
         self._wishes = Wishes()
         self._is_in_place: bool | None = None  # None: to be found out.
         self._ever_members: dict[NodeId, None] = {}  # Of the views that this process has seen.
+        self._view: RingView | None = None
+        self._saw_change_done = False  # The ring's last change, and it was not given up.
         self._reborn_ns = 0
         self._accepts_loss = False
         self._after_rounds: tuple[object, list[tuple[Group, tuple[Span, ...]]]] = (None, [])
@@ -188,6 +190,7 @@ class Groups:
             view: The ring's.
             redis_copies: Of a new ring, as its settings say.
         """
+        self._follow(view)
         if view.lives is None or self.members:
             return
         kept = self._store.get_meta(LIFE)
@@ -203,6 +206,13 @@ class Groups:
             if view.epoch == 1:
                 self._found(view, redis_copies or min(REDIS_COPIES, len(view.members)))
         journal.write()
+
+    def _follow(self, view: RingView) -> None:
+        before, self._view = self._view, view
+        if before is None or view.epoch > before.epoch + 1:
+            self._saw_change_done = False
+        elif before.change is not None:
+            self._saw_change_done = view == before.ended()
 
     def _begin_life(self) -> None:
         """Be a member of no group of before: what this disk knew of them is lost, or outdated."""
@@ -530,6 +540,13 @@ class Groups:
         if log.opening or not (log.holding.spans or log.last > log.applied):
             return False
         if self._ring.view.change is not None:
+            return False
+        # Only a change that was done shows that ranges have reached groups without this node.
+        # After one that was given up, this may be their last copy.
+        if not (
+            self._saw_change_done
+            or self._wishes.are_at(self._services.self_id, log.holding.spans)
+        ):
             return False
         gone = sum(
             node in self._ever_members and self._is_gone(node, life)  # Else it may be joining.

@@ -98,6 +98,12 @@ class Wishes:
                 yield self._wished[at]
             at += 1
 
+    def are_at(self, node: NodeId, spans: Iterable[Span]) -> bool:
+        """Return whether a node is in every group in which some ranges are wished."""
+        return all(
+            node in wish.group.members for span in spans for wish in self._between(*span)
+        )
+
     def are_met_at(self, node: NodeId, owners: Owners) -> bool:
         """Return whether a node's groups have all that is wished in them."""
         return bool(self._wished) and all(

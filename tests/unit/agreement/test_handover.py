@@ -455,3 +455,24 @@ def test_a_group_that_loses_its_majority_keeps_the_ranges_that_it_has() -> None:
     old = disks_are_lost_in_turn(town, may_move=False)
     town.world.run(30_000)
     assert all(member.log.holding.own for member in old)
+
+
+def test_a_newcomer_keeps_what_it_could_not_give_back_after_its_join_was_given_up() -> None:
+    town = ChangingTown()
+    town.load(200)
+    town.drops = lambda _, __, message: message[0] == MessageType.RING_PROGRESS
+    index = town.ring.add()
+    newcomer = town.ring.machines[index].node
+    assert newcomer is not None
+    groups = newcomer.groups
+    assert town.world.run(20_000, lambda: bool(groups.held()) and groups.is_in_place())
+    held = groups.held()
+    of_groups = [kind for kind in MessageType if kind.name.startswith("GROUP_")]
+    town.drops = lambda _, __, message: message[0] in of_groups
+    newcomer.ring_changes.give_up(lambda _: None)
+    assert town.world.run(5_000, lambda: newcomer.ring.view.change is None)
+    for count, machine in enumerate((0, 1), 1):
+        town.ring.lose_disk(machine)
+        town.world.run(5_000)
+        assert len(newcomer.ring.view.lives or ()) == count
+    assert groups.held() == held
