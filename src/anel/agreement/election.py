@@ -52,7 +52,7 @@ class Election:
         self._promises, self._votes = _Votes(), _Votes()
         self._asked_ns = 0
         self._writes = 0  # The term of a vote that is not on disk yet.
-        self._tries = 0  # Since anybody was heard.
+        self._tries = 0  # Since there was a leader.
         self._wait_ms = self._draw_wait(0)
 
     @property
@@ -68,9 +68,9 @@ class Election:
         member = self._member
         pause_ns = min(member.pause_ns, SILENT_MS_MAX // 2 * _NS)
         member.pause_ns = pause_ns - (pause_ns >> 6)  # Half is forgotten after two seconds.
-        if member.heard_ns > self._asked_ns and self._tries:
-            self._tries = 0
-            self._wait_ms = self._draw_wait(0)
+        # Only a leader counts: after a split vote all have voted, and would ask in step again.
+        if self._tries and member.leader is not None and member.heard_ns > self._asked_ns:
+            self._settle()
         # Votes from the other side of the world come later than one would ask again.
         doublings = min(max(self._tries - 1, 0), _DOUBLINGS_MAX)
         silent_ns = now_ns - member.heard_ns - self._silence_ns
@@ -82,6 +82,10 @@ class Election:
             self._tries += 1
             self._wait_ms = self._draw_wait(2 * doublings)
             self.stand(asks_first=True)
+
+    def _settle(self) -> None:
+        self._tries = 0
+        self._wait_ms = self._draw_wait(0)
 
     def _draw_wait(self, doublings: int) -> int:
         """Draw how much longer this node waits than others, so that two seldom ask at once."""
@@ -187,4 +191,5 @@ class Election:
             self.stand()
         else:
             self._votes = _Votes()
+            self._settle()
             self._lead()

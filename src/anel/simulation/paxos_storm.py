@@ -44,7 +44,7 @@ from anel.simulation.storm import LONGEST_WAIT_MS, Verdict
 
 STEPS_MAX = 10_000  # Of the checker, for each partition: two seconds; some hundred are usual.
 ANSWER_MS_MAX = 10_000  # For each of the last requests, in good weather.
-SETUP_TRIES = 3
+SETUP_TRIES = 5
 CLOCKS_MS = 3_000  # A clock that was ahead by two seconds has been caught up with by then.
 COMMITS_MS = 2_000  # The last commits have arrived by then,
 REPAIR_MS_MAX = 8_000  # and repair has brought them to who refused an acceptance too late.

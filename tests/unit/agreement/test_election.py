@@ -1,8 +1,12 @@
 """Under test: anel.agreement.election: how soon a killed leader is replaced."""
 
+import pytest
+
 from anel.internode.messages import MessageType
+from anel.simulation.ring import SimulatedRing
+from anel.simulation.script import WAN_MS
 from anel.simulation.sequential import Add
-from anel.simulation.world import MS
+from anel.simulation.world import MS, World
 from tests.kit.groups import GroupRing
 
 
@@ -58,3 +62,15 @@ def test_of_two_that_ask_at_once_one_leads_at_once() -> None:
         town.groups(index).parts[town.group.id].election.stand(asks_first=True)
     town.world.run(30)
     assert town.leaders() == [1]
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_votes_of_four_far_sites_do_not_split_again_and_again(seed: int) -> None:
+    world = World(seed)
+    ring = SimulatedRing(world, 4, replication=4)
+    ring.agreement = "groups"
+    world.place({each.settings.node: each.index for each in ring.machines}, WAN_MS)
+    ring.start_all()
+    groups = [each.node.groups for each in ring.machines if each.node is not None]
+    assert world.run(60_000, lambda: sum(each.led for each in groups) == 4)
+    assert max(member.log.term for each in groups for member in each.members.values()) <= 5
