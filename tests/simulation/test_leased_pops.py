@@ -113,12 +113,13 @@ def test_the_next_pop_ends_a_lease_whether_it_finds_something_or_not(
     assert ring.elements() == left
 
 
-def test_an_element_comes_back_whose_client_was_gone_before_the_reply() -> None:
+@pytest.mark.parametrize("how", ["closed", "input_ended"])
+def test_an_element_comes_back_whose_client_was_gone_before_the_reply(how: str) -> None:
     ring = Doors()
     client = ring.connect(1)
     ring.call(client, b"RPUSH q a")
     client.session.receive(pack(b"BLPOP q 0"))
-    client.session.closed()
+    getattr(client.session, how)()
     ring.world.run(1_000)
     assert ring.elements() == ()
     ring.world.run(REQUEUED_MS)

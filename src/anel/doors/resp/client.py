@@ -234,6 +234,10 @@ class Push(Protocol):
 class Releasable(Protocol):
     """A command that waits for a key (`anel.doors.resp.waiting.Blocked`)."""
 
+    @property
+    def is_abandoned(self) -> bool:
+        """Whether its client is gone, or waits no more."""
+
     def release(self, reply: bytes | None = None) -> None:
         """Stop waiting, by default as after a timeout."""
 

@@ -23,6 +23,7 @@ from anel.doors.resp.fanout import Done
 from anel.doors.resp.layout import SHORT_KEY_BYTES, check_keys, check_written
 from anel.doors.resp.plan import Part, Plan
 from anel.doors.resp.programs.payload import one_command, replies_of, transaction
+from anel.doors.resp.reply import NULL_ARRAYS
 from anel.doors.resp.running import PartRun, run_program, start_program
 from anel.doors.resp.waiting_room import NOTHING
 from anel.errors import AnelError, Overloaded, RequestRefused, Timeout
@@ -109,6 +110,9 @@ class _Line:
             self._reply_size = len(answer) // len(commands)
         elif isinstance(answer, (Timeout, Overloaded)):
             self._shorten()
+        self._after_program()
+
+    def _after_program(self) -> None:
         if self._waiting:
             self._door.backend.post(self._go_on)
         else:
@@ -142,7 +146,17 @@ class _Line:
             count = 1
         else:
             count = self._fitting(self._waiting)
-        self.run([self._waiting.popleft() for _ in range(count)])
+        commands = []
+        for command in [self._waiting.popleft() for _ in range(count)]:
+            client, _, done = command
+            if client.blocked is not None and client.blocked.is_abandoned:
+                _answer(done, NULL_ARRAYS[client.protocol])  # It would take an element with it.
+            else:
+                commands.append(command)
+        if commands:
+            self.run(commands)
+        else:
+            self._after_program()
 
     def _fitting(self, commands: Iterable[InLine]) -> int:
         """Count how many of some commands make one program; the first always does."""

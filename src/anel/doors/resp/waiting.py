@@ -152,7 +152,7 @@ class LeasedPop(Blocked):
         if isinstance(answer, bytes) and not answer.startswith(b"-"):
             self._leases.ended(client.database, client.id)
             self._words[2] = b""  # Further tries have no previous lease to end.
-            if answer not in NOTHING and not client.is_gone:
+            if answer not in NOTHING and not client.has_ended:
                 self._leases.hold(client.database, client.id, self._lease)
         super()._take(at, answer)
 

@@ -138,3 +138,15 @@ def test_a_pipeline_is_answered_as_its_commands_would_be_one_by_one(
         else:
             slow.node.posted.pop(0)()
     assert slow.take() == b"".join(alone.send(command) for command in commands)
+
+
+def test_a_blocking_pop_whose_client_left_while_it_stood_in_line_takes_nothing(
+    slow: FakeConnection,
+) -> None:
+    (leaving,) = crowd(slow, 1)
+    slow.send(b"RPUSH q a")
+    leaving.send(b"BRPOP q 0")
+    leaving.session.closed()
+    assert answered(slow, b"LLEN q") == b":1\r\n:1\r\n"
+    assert answered(slow, b"LLEN q") == b":1\r\n"
+    assert not slow.door.lines
