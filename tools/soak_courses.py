@@ -13,6 +13,15 @@ from tools.soak_state import Counts
 
 # Mostly small rings: they cost less, and have more of their nodes in trouble.
 SIZES = (5, 5, 6, 5, 8, 5, 12, 5, 7, 20)
+GROUP_SIZES = (
+    3,
+    3,
+    4,
+    3,
+    3,
+    5,
+    3,
+)  # A ring that changes has one more, so that a node can leave.
 GROUP_STORMS = ("conditional writes", "ring changes", "lost disks", "purges")
 UNTOLD = ("no answer", "told nothing of what is there")
 
@@ -111,7 +120,7 @@ def groups(number: int) -> SimOptions:
     seed, kind = divmod(number, len(GROUP_STORMS))
     return SimOptions(
         seed=number,
-        nodes=4 + seed % 2,
+        nodes=GROUP_SIZES[seed % len(GROUP_SIZES)] + (GROUP_STORMS[kind] == "ring changes"),
         minutes=0.075,
         faults=(Fault.CRASHES, Fault.DISK) if GROUP_STORMS[kind] == "lost disks" else None,
         cql=seed % 3 == 1,
