@@ -20,6 +20,7 @@ from anel.node.node import Node
 from anel.ring.ring_view import RingView
 from anel.simulation import linearizability
 from anel.simulation.bucket_storm import BucketStorm
+from anel.simulation.conservation import unconserved
 from anel.simulation.history import HistoryChecker
 from anel.simulation.paxos_actions import bulk
 from anel.simulation.paxos_clients import (
@@ -161,6 +162,8 @@ class ScriptedConditional(Scripted):
 
     def _judge_partition(self, partition: Partition) -> list[str]:
         history = simplified(self.asked.operations(partition))
+        if partition.workload in COLLECTIONS and (complaints := unconserved(history)):
+            return [f"key {partition.tag!r}: {complaint}" for complaint in complaints]
         judged = linearizability.check(history, initial=partition.initial, steps_max=STEPS_MAX)
         if judged.outcome is Outcome.GAVE_UP:  # Most outcomes are unknown: told, not guessed.
             self._undecided += 1
