@@ -2,22 +2,28 @@
 
 import os
 import subprocess
+import time
 from collections.abc import Iterator
+from itertools import count
 from pathlib import Path
 
 import pytest
+from redis import Redis
 
 from tests.clients.installing import install_python
-from tests.clients.task_queue import check_every_task_runs
-from tests.process.evidence import by_length
-from tests.process.live_ring import addresses, started
+from tests.clients.redis_client import SECONDS_MAX
+from tests.clients.task_queue import TaskQueue, check_every_task_ends
+from tests.process.evidence import IS_LONG, by_length
+from tests.process.live_ring import PATIENT_NODES, addresses, started
 from tests.process.up_process import UpProcess
 
 LIBRARIES = Path(__file__).parent / "libraries"
-AT_ONCE = by_length(2, 8)
+AT_ONCE = by_length(2, 4)
+DELAYED = 1  # Of ten tasks, the one with a countdown: libraries/record.py.
+REDELIVERY_S = 20  # In place of Celery's hour and taskiq's ten minutes.
 WORKERS = {
     "celery": ["celery --app celery_tasks worker --concurrency 2 -n $$@%h"] * (AT_ONCE // 2),
-    "rq": ['rq worker --with-scheduler --url "$ANEL_URL"'] * (AT_ONCE // 2),
+    "rq": ['rq worker --with-scheduler --url "$ANEL_URL"'] * by_length(1, 8),
     "dramatiq": [f"dramatiq dramatiq_tasks --processes 1 --threads {AT_ONCE}"],
     "huey": [f"huey_consumer huey_tasks.huey --workers {AT_ONCE}"],
     "taskiq": [
@@ -36,7 +42,8 @@ def programs(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture(scope="module")
 def ring(tmp_path_factory: pytest.TempPathFactory) -> Iterator[UpProcess]:
     data = tmp_path_factory.mktemp("ring") / "data"
-    with started(data, 3, "--redis-database-0", "single") as up:
+    variables = PATIENT_NODES | {"ANEL_RESP_LEASE_POPS": "true"}
+    with started(data, 3, "--redis-database-0", "single", variables=variables) as up:
         yield up
 
 
@@ -48,15 +55,45 @@ def test_caches_sessions_and_limits(ring: UpProcess, programs: Path) -> None:
     assert ended.stdout.splitlines() == steps, ended.stderr[-4000:]
 
 
-@pytest.mark.parametrize("library", WORKERS)
-def test_every_acknowledged_task_runs(
-    library: str,
-    ring: UpProcess,
-    programs: Path,
-    tmp_path: Path,
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+@pytest.fixture
+def on_path(programs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", f"{programs}:{os.environ['PATH']}")
     monkeypatch.setenv("PYTHONPATH", str(LIBRARIES))
+
+
+def queue_of(library: str, ring: UpProcess, folder: Path) -> TaskQueue:
+    with Redis(*addresses(ring)[0], socket_timeout=SECONDS_MAX) as client:
+        client.flushdb()
     send = f"python {LIBRARIES}/send.py {library}_tasks"
-    check_every_task_runs(library, ring, tmp_path, WORKERS[library], send)
+    return TaskQueue(ring, folder, WORKERS[library], send)
+
+
+@pytest.mark.usefixtures("on_path")
+@pytest.mark.parametrize("library", WORKERS)
+def test_every_acknowledged_task_runs(library: str, ring: UpProcess, tmp_path: Path) -> None:
+    check_every_task_ends(library, queue_of(library, ring, tmp_path))
+
+
+# Celery and taskiq take too long to recover for the short form.
+@pytest.mark.usefixtures("on_path")
+@pytest.mark.parametrize("library", ["huey", "celery", "taskiq"] if IS_LONG else ["huey"])
+def test_tasks_run_once_at_least_when_the_workers_node_dies(
+    library: str, ring: UpProcess, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """What the libraries lose then, with any server, is not owed: see run-task-queues.md."""
+    monkeypatch.setenv("ANEL_REDELIVERY_S", str(REDELIVERY_S))
+    tasks = by_length(50, 1_800)
+    owed = [number for number in range(tasks) if library != "huey" or number % 10 != DELAYED]
+    with queue_of(library, ring, tmp_path) as queue:
+        queue.send_and_kill(tasks, by_length(1, 6), ["home"])
+        numbers, next_at = count(tasks + 2, 10), time.monotonic() + REDELIVERY_S
+
+        def begun() -> set[int]:
+            nonlocal next_at
+            if time.monotonic() > next_at:  # taskiq looks for stale tasks only after a new one.
+                number, next_at = next(numbers), next_at + REDELIVERY_S
+                queue.begin_sending(number, number + 1)
+            return queue.begun()
+
+        queue.wait_for(owed, begun)
+    queue.tell(library)

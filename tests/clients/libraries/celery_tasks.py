@@ -8,6 +8,8 @@ from celery import Celery
 URLS = os.environ["ANEL_URLS"].split()
 
 app = Celery(broker=";".join(URLS), backend=URLS[0])
+if record.REDELIVERY_S:
+    app.conf.broker_transport_options = {"visibility_timeout": record.REDELIVERY_S}
 
 
 @app.task(autoretry_for=(RuntimeError,), retry_backoff=1, max_retries=3)

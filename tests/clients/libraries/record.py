@@ -9,6 +9,8 @@ RETRIED, DELAYED = (
     1,
 )  # Of ten tasks, the one that fails at first and the one that starts late.
 DELAY_S = 1
+# When tasks that a worker had in hand run again; unless given, the library's hour or ten minutes.
+REDELIVERY_S = int(os.environ.get("ANEL_REDELIVERY_S", "0"))
 
 
 def do(number: int) -> None:

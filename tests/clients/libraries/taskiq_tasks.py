@@ -17,6 +17,8 @@ broker = (
     .with_result_backend(RedisAsyncResultBackend(URL))
     .with_middlewares(SimpleRetryMiddleware(default_retry_count=3))
 )
+if record.REDELIVERY_S:
+    broker.idle_timeout = record.REDELIVERY_S * 1000
 schedules = ListRedisScheduleSource(URL)
 scheduler = TaskiqScheduler(broker, [schedules])
 
