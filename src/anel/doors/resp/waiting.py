@@ -54,8 +54,7 @@ class Blocked(Operation):
         super().__init__(client)
         client.blocked = self
         self._is_released = False
-        if client.has_ended or client.is_closing:
-            client.backend.post(self.release)  # After its first try.
+        self._tries_once = client.has_ended or client.is_closing
         self.queue = None
         if plan.writes:
             self.queue = ONLY_QUEUE if group is None else b"group " + group
@@ -93,6 +92,9 @@ class Blocked(Operation):
         if at < len(self._plan.parts):
             take = partial(self._take, at)
             start_in_line(self.client, self._plan, self._plan.parts[at], take)
+            return
+        if self._tries_once:
+            self._end(NULL_ARRAYS[self.client.protocol])
             return
         if not self._is_waiting:
             self._is_waiting = True
