@@ -63,6 +63,11 @@ class Election:
         """
         return max(SILENT_MS * _NS, 2 * self._member.pause_ns)
 
+    @property
+    def _doublings(self) -> int:
+        """Votes from the other side of the world come later than one would ask again at first."""
+        return min(max(self._tries - 1, 0), _DOUBLINGS_MAX)
+
     def look(self, now_ns: int) -> None:
         """Ask for votes when nobody has led for a while."""
         member = self._member
@@ -71,8 +76,7 @@ class Election:
         # Only a leader counts: after a split vote all have voted, and would ask in step again.
         if self._tries and member.leader is not None and member.heard_ns > self._asked_ns:
             self._settle()
-        # Votes from the other side of the world come later than one would ask again.
-        doublings = min(max(self._tries - 1, 0), _DOUBLINGS_MAX)
+        doublings = self._doublings
         silent_ns = now_ns - member.heard_ns - self._silence_ns
         unlinked_ns = now_ns - member.context.unlinked.get(member.leader, now_ns)
         is_silent = max(silent_ns, unlinked_ns) > self._wait_ms * _NS
@@ -154,7 +158,8 @@ class Election:
 
         if asks_first:
             # Of two that ask at once and have the same, the one that is named first is to lead.
-            is_rival = now_ns - self._asked_ns < SILENT_MS // 2 * _NS and not has_more
+            at_once_ns = (SILENT_MS << self._doublings) // 2 * _NS
+            is_rival = now_ns - self._asked_ns < at_once_ns and not has_more
             is_first = self._rank < member.group.members.index(peer)
             reply(is_whole and term > log.term and is_alone and not (is_rival and is_first))
         else:

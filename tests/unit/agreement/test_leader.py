@@ -1,5 +1,6 @@
 """Under test: anel.agreement.leader and what it asks of the others, one behaviour a test."""
 
+import pytest
 from msgspec.structs import replace
 
 from anel.agreement.election import SILENT_MS
@@ -266,8 +267,9 @@ def test_a_leader_that_often_stands_still_is_not_deposed_each_time() -> None:
     assert (town.leaders(), town.member(0).log.term) == ([0], term)
 
 
-def test_votes_from_the_other_side_of_the_world_are_waited_for() -> None:
-    town = GroupRing()
+@pytest.mark.parametrize("seed", range(5, 10))
+def test_votes_from_the_other_side_of_the_world_are_waited_for(seed: int) -> None:
+    town = GroupRing(seed)
     town.add(0)
     members = town.group.members
     town.world.place({members[1]: 0, members[2]: 1}, ((0.0, 200.0), (200.0, 0.0)))
