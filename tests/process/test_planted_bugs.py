@@ -76,7 +76,8 @@ def test_cql(ring: LocalRing, monkeypatch: pytest.MonkeyPatch, place: str, text:
     [
         ("resp.programs.evaluator.read", (b"INCR", b"a")),
         ("resp.programs.evaluator.read", (b"MGET", b"a", b"b")),
-        ("resp.running.one_command", (b"INCR", b"a")),
+        ("resp.running.one_command", (b"DEL", b"a")),
+        ("resp.lines.one_command", (b"INCR", b"a")),
         ("resp.scan.head_of", (b"KEYS", b"*")),
     ],
 )

@@ -78,15 +78,15 @@ class _Line:
         self._running = commands
         _, protocol, key = self._name
         client, words, _ = commands[0]
-        if len(commands) == 1:
-            payload = one_command(words, protocol=protocol, is_read=False)
-            is_shared = False
-        else:
-            all_words = [words for _, words, _ in commands]
-            payload = transaction(all_words, (), protocol=protocol, is_read=False)
-            is_shared = any(other is not client for other, _, _ in commands)
-        tag = client.database.tag_of(key)
         try:
+            if len(commands) == 1:
+                payload = one_command(words, protocol=protocol, is_read=False)
+                is_shared = False
+            else:
+                all_words = [words for _, words, _ in commands]
+                payload = transaction(all_words, (), protocol=protocol, is_read=False)
+                is_shared = any(other is not client for other, _, _ in commands)
+            tag = client.database.tag_of(key)
             run_program(
                 client, tag, (key,), payload, self._take, writes=True, is_shared=is_shared
             )
