@@ -26,6 +26,7 @@ from anel.membership.timing import Timing
 from anel.ring.ring_view import RingView
 
 _MS = 1_000_000
+_WITNESS_MS = 4_000  # For a second one: its link may come some redials later than the first's.
 _DEAD = Standing.DEAD  # Looking up a member of an enum costs more than the test.
 
 
@@ -72,6 +73,7 @@ class Membership:
         ]  # All generations of this process, the one it was told first.
         self._version_left = 0
         self._witnesses: dict[NodeId, int] = {}
+        self._witness_due_ns = 0
         self._answered: dict[NodeId, None] = {}
         self._is_leaving = False
         self._is_outlived = False
@@ -351,7 +353,8 @@ class Membership:
             return
         if digest.generation == self._lives[0] and digest.version > self._told_first:
             self._hear_of_life(peer, digest.generation)
-        if (digest.generation, digest.version) > (own.generation, own.version):
+        is_later = (digest.generation, digest.version) > (own.generation, own.version)
+        if is_later and not self._awaits_witness:
             self._regenerate(digest.generation)
 
     @property
@@ -389,6 +392,8 @@ class Membership:
         if news.generation > self._lives[0] and news.generation not in self._lives:
             self._hear_of_life(peer, news.generation)
         if news.generation > own.generation:
+            if self._awaits_witness:
+                return
             self._regenerate(news.generation)
         elif news.generation < own.generation or news.incarnation < own.incarnation:
             return
@@ -417,8 +422,15 @@ class Membership:
 
         One witness may err, and a store is set aside for it: two are wanted where there are.
         """
+        if not self._witnesses and self._others:
+            self._witness_due_ns = self._env.now_ns() + _WITNESS_MS * _MS
         self._witnesses.setdefault(peer, generation)
         self._weigh_witnesses()
+
+    @property
+    def _awaits_witness(self) -> bool:
+        """Whether to keep the generation yet: a greater one makes others forget what they knew."""
+        return not self._is_outlived and self._env.now_ns() < self._witness_due_ns
 
     def _weigh_witnesses(self) -> None:
         wanted = min(2, len(self._known) - 1)  # None are members before this node has a ring.

@@ -285,6 +285,23 @@ def test_two_witnesses_tell_that_a_nodes_folder_is_an_old_copy(witnesses: int) -
     assert told == ([10] if witnesses == 2 else [])
 
 
+def test_a_witness_whose_link_comes_late_still_remembers_the_later_life() -> None:
+    ring = Ring(3)
+    ring.kill(1)
+    ring.start(1, generation=9)
+    ring.run(3 * SECOND)
+    ring.kill(1)
+    ring.run(4 * SECOND)
+    ring.world.cut(node_id(2), node_id(1))
+    ring.start(1, generation=3)
+    told: list[int] = []
+    ring.members[1].when_outlived.append(told.append)
+    ring.run(2 * SECOND)
+    ring.world.heal()
+    ring.run(6 * SECOND)
+    assert told == [10]
+
+
 def test_a_node_that_starts_anew_under_a_generation_it_had_is_told_of_its_former_life() -> None:
     ring = Ring(3)
     told: list[int] = []
