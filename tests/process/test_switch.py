@@ -13,6 +13,7 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from typing import Any, Self
+from urllib.error import HTTPError
 from urllib.request import urlopen
 
 import pytest
@@ -115,8 +116,12 @@ class Counting:
 
 
 def status(machine: Machine) -> dict[str, Any]:
-    with urlopen("http://{}:{}/status".format(*machine.addresses["http"])) as answer:
-        found: dict[str, Any] = json.load(answer)
+    try:
+        with urlopen("http://{}:{}/status".format(*machine.addresses["http"])) as answer:
+            found: dict[str, Any] = json.load(answer)
+    except HTTPError as error:  # It holds the answer open, of which Python 3.14 warns.
+        error.close()
+        raise
     return found
 
 
