@@ -129,7 +129,8 @@ class Machine:
             ) as got:
                 return bytes(got.read())
         except HTTPError as error:
-            return error.read()
+            with error:
+                return error.read()
         except OSError:
             return b""
 
