@@ -13,7 +13,7 @@ from anel.env import NodeId
 from anel.simulation.paxos_clients import Workload
 from anel.simulation.paxos_script import draw_conditional_script
 from anel.simulation.paxos_storm import any_scripted
-from anel.simulation.script import Fault
+from anel.simulation.script import Fault, with_changes
 from tests.simulation.test_long_storms import first_fresh_seed
 
 FRESH = 2
@@ -46,6 +46,13 @@ def test_a_quorum_that_needs_a_damaged_disk_is_a_read_failure_at_any_node() -> N
         570, agreement="groups", cql=True, nodes=4, duration_ms=4_500, faults=faults
     )
     assert any_scripted(script).run().complaints == []
+
+
+def test_a_far_leader_that_answered_late_is_asked_again_at_once() -> None:
+    script = draw_conditional_script(
+        5333, agreement="groups", cql=True, nodes=4, duration_ms=4_500
+    )
+    assert any_scripted(with_changes(script)).run().complaints == []
 
 
 @pytest.mark.parametrize("number", range(FRESH))

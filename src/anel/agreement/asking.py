@@ -209,6 +209,9 @@ class Asking:
         ask = self._asks.get(stamp)
         if ask is None:
             return
+        if peer == ask.silent:  # It was only far away, or slow.
+            ask.silent = None
+            ask.refused = tuple(node for node in ask.refused if node != peer)
         writes = ask.question.program.writes
         if reply == Reply.LOGGED or (reply == Reply.DONE and not (writes and ask.is_again)):
             if ask.nodes:

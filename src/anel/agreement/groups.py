@@ -47,6 +47,7 @@ from anel.agreement.log import GroupLog
 from anel.agreement.member import GroupContext, Member
 from anel.agreement.plain import PlainTables
 from anel.agreement.ranges import Owners, Wish, Wishes, spans_by_group, wishes_in, within
+from anel.agreement.refusals import Refusals
 from anel.coordinator.paxos.batch import Asked as Question
 from anel.coordinator.paxos.program import Evaluator, Language
 from anel.coordinator.services import Services
@@ -72,6 +73,7 @@ ASK_AGAIN_MS = 2_000
 STRANDED_MS = 2_000  # Without a leader for so long, a group is looked at more closely.
 AT_REST_MS = 20_000
 _MS = 1_000_000
+_NOTHING_DONE = (Reply.ELSEWHERE, Reply.FAILED)
 
 
 class Part:
@@ -160,6 +162,7 @@ class Groups:
         self._foreign: dict[int, bool] = {}
         self.incoming = Incoming(self._context)
         self._asking = Asking(self._context, services, ring, self.owner_of)
+        self._refusals = Refusals()
         self._behind: list[tuple[GroupLog, int]] = []  # Up to which entry, of one copy.
         self._beat: Timer | None = None
         self._beaten_ns = 0
@@ -684,7 +687,7 @@ class Groups:
         if asked.program.held is not None:  # It was read for another leader, or too long ago.
             asked = asked._replace(program=asked.program._replace(held=None))
         member = self.owner_of(asked.program.prefix)
-        if member is not None and member.lead is not None:
+        if member is not None and member.lead is not None and not self._refusals.has(asked):
             member.lead.add(peer, asked)
         else:
             leader = None if member is None else member.leader
@@ -695,6 +698,8 @@ class Groups:
         if peer == self._services.self_id:
             self._asking.take(peer, stamp, asked.attempt, reply, rest)
         else:
+            if reply in _NOTHING_DONE:
+                self._refusals.add(asked)
             kind = MessageType.GROUP_ANSWER
             self._env.send(peer, ANSWER.pack(kind, stamp, asked.attempt, reply) + rest)
 
@@ -731,6 +736,7 @@ class Groups:
         self._judges = judges = not (is_late and self._judges)
         for id_ in self._steps:
             self.members[id_].need()
+        self._refusals.beat(now_ns)
         told: dict[NodeId, list[bytes]] = {}
         for part in list(self.parts.values()):
             member = part.member

@@ -62,6 +62,7 @@ BOUNDED = {
     "sent": "beats of the last two seconds",
     "unlogged": "programs of the last ten seconds",
     "unlogged_before": "and of the ten before",
+    "refusals": "programs of the last forty seconds",
     "recent": "entries of the ring's log, by LOG_SLOTS",
     "owners": "by ranges of the ring",
     "wished": "by ranges of the ring",

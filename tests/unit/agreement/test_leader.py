@@ -357,3 +357,28 @@ def test_rows_are_not_copied_on_once_some_of_their_ranges_were_dropped() -> None
     member.log.hold_on(Holding(member.log.holding.own[1:]))
     lead.moved()
     assert not lead.copies
+
+
+def test_the_second_copy_of_a_refused_program_is_not_run() -> None:
+    town = GroupRing()
+    town.add(0)
+    asks: list[bytes] = []
+
+    def keep(_: int, __: int, message: bytes) -> bool:
+        if message[0] == MessageType.GROUP_ASK:
+            asks.append(message)
+        return message[0] == MessageType.GROUP_ASK
+
+    town.loses = keep
+    town.ask(2, Add(1))
+    town.world.run(3_000)  # It reaches nobody, and is given up.
+    town.heal()
+    asker = town.group.members[2]
+    town.groups(1).on_ask(asker, asks[0])
+    town.stop(0)
+    town.elect(1)
+    town.world.run(500)
+    logged = town.groups(1).counters.logged
+    town.groups(1).on_ask(asker, asks[0])
+    town.world.run(500)
+    assert town.groups(1).counters.logged == logged
