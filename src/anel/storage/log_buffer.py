@@ -51,5 +51,5 @@ class LogBuffer:
         return True
 
     def close(self) -> None:
-        """Let nothing leave any more: the store is closed."""
+        """Make `write_out` fail from now on: the store is closed."""
         self._is_closed = True

@@ -120,7 +120,7 @@ class Conditional:
         acceptor.is_single_copy = self.single_copy.is_only_here
 
     def hand_over(self, groups: GroupsPort) -> None:
-        """Let Raft groups decide their tables from now on."""
+        """Route programs to the Raft groups from now on."""
         self.groups = self.single_copy.groups = groups
 
     def register_evaluator(self, language: Language, evaluator: Evaluator) -> None:

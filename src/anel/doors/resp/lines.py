@@ -128,7 +128,7 @@ class _Line:
             return [error] * count
 
     def _wake(self, client: Client, replies: Sequence[bytes | AnelError]) -> None:
-        """Tell those who wait for the key that it may have something."""
+        """Wake the clients that are blocked on the key, unless all replies were empty."""
         waiting = self._door.waiting
         if waiting.hearers and any(reply not in NOTHING for reply in replies):
             waiting.tell([client.database.name(self._name[2])])

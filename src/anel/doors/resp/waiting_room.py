@@ -84,7 +84,7 @@ class WaitingRoom:
             self._waiters.setdefault(key, {})[waiter] = None
 
     def listen(self, keys: Sequence[bytes]) -> None:
-        """Have all nodes tell this one of writes to some keys."""
+        """Subscribe to writes of some keys at all nodes."""
         if self._timer is None:
             self._timer = self._world.set_timer(_RENEWAL_MS, self._renew)
         now_ms = self._world.now_ms()
@@ -110,7 +110,7 @@ class WaitingRoom:
         for key, waiters in list(self._waiters.items()):
             for waiter in [each for each in waiters if each.is_abandoned]:
                 self.leave(waiter, [key])
-        # A write that was under way when its node was first asked is not told: look once more.
+        # Those that began to wait since the last renewal look once more.
         new = [key for key in self._waiters if key not in self._renewed]
         self._renewed = dict.fromkeys(self._waiters)
         if self._waiters:
