@@ -17,9 +17,9 @@ from typing import Literal, Self, TypeAlias
 from redis import Redis, RedisError
 
 from tests.clients.redis_client import SECONDS_MAX
-from tests.process.evidence import by_length, tell
+from tests.process.evidence import IS_LONG, by_length, tell
 from tests.process.kills import kill_and_return
-from tests.process.live_ring import addresses, metric
+from tests.process.live_ring import AS_USERS_HAVE_THEM, PATIENT_NODES, addresses, metric
 from tests.process.up_process import UpProcess
 from tests.process.waiting import PATIENCE_MS, wait_until
 
@@ -27,6 +27,10 @@ TASKS = by_length(50, 10_000)
 KILLS = by_length(1, 10)
 SENDERS = by_length(1, 2)
 WITHIN_MS = by_length(3, 10) * PATIENCE_MS
+# The long form runs on a quiet machine, with the libraries' and the nodes' own timeouts. On a busy
+# one redis-py would send a command again after 5 s, and Huey and Dramatiq would lose retries.
+PATIENCE = "" if IS_LONG else f"?socket_timeout={SECONDS_MAX}"
+NODES = AS_USERS_HAVE_THEM if IS_LONG else PATIENT_NODES
 
 Victim: TypeAlias = Literal["leader", "home", "other"]
 
@@ -99,8 +103,7 @@ class TaskQueue:
         self._environment = os.environ | {
             "ANEL_TASKS": str(folder),
             "ANEL_URLS": " ".join(urls),
-            # Else redis-py sends a command again after 5 s, and Huey and Dramatiq lose retries.
-            "ANEL_URL": f"{urls[0]}?socket_timeout={SECONDS_MAX}",
+            "ANEL_URL": urls[0] + PATIENCE,
         }
 
     def __enter__(self) -> Self:

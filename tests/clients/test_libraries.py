@@ -12,9 +12,9 @@ from redis import Redis
 
 from tests.clients.installing import install_python
 from tests.clients.redis_client import SECONDS_MAX
-from tests.clients.task_queue import TaskQueue, check_every_task_ends
+from tests.clients.task_queue import NODES, TaskQueue, check_every_task_ends
 from tests.process.evidence import IS_LONG, by_length
-from tests.process.live_ring import PATIENT_NODES, addresses, started
+from tests.process.live_ring import addresses, started
 from tests.process.up_process import UpProcess
 
 LIBRARIES = Path(__file__).parent / "libraries"
@@ -42,7 +42,7 @@ def programs(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture(scope="module")
 def ring(tmp_path_factory: pytest.TempPathFactory) -> Iterator[UpProcess]:
     data = tmp_path_factory.mktemp("ring") / "data"
-    variables = PATIENT_NODES | {"ANEL_RESP_LEASE_POPS": "true"}
+    variables = NODES | {"ANEL_RESP_LEASE_POPS": "true"}
     with started(data, 3, "--redis-database-0", "single", variables=variables) as up:
         yield up
 

@@ -9,7 +9,7 @@ import pytest
 from anel.testing.local_ring import LocalRing
 from tests.clients.cql_target import CqlTarget
 from tests.clients.installing import install
-from tests.clients.task_queue import TaskQueue, check_every_task_ends
+from tests.clients.task_queue import NODES, TaskQueue, check_every_task_ends
 from tests.process.evidence import IS_LONG
 from tests.process.live_ring import started
 
@@ -77,7 +77,7 @@ def test_bullmq_and_socket_io_work(judge: Path, ring: LocalRing) -> None:
 def test_bullmq_runs_every_task_while_nodes_die(judge: Path, tmp_path: Path) -> None:
     tasks = f"node {judge.with_name('tasks.mjs')}"
     work, send = f"{tasks} work", f"{tasks} send"
-    with started(tmp_path / "data", 3, "--redis-database-0", "single") as up:
+    with started(tmp_path / "data", 3, "--redis-database-0", "single", variables=NODES) as up:
         queue = TaskQueue(up, tmp_path, [work], send)
         # Tasks in hand as the workers' node dies run again after a minute: too late for the short form.
         check_every_task_ends("bullmq", queue, ("home", "leader") if IS_LONG else ("leader",))

@@ -11,14 +11,14 @@ from taskiq_redis import ListRedisScheduleSource, RedisAsyncResultBackend, Redis
 
 URL = os.environ["ANEL_URL"]
 
-# Without a timeout the lock of a dead worker stays.
 broker = (
-    RedisStreamBroker(URL, unacknowledged_lock_timeout=10)
+    RedisStreamBroker(URL)
     .with_result_backend(RedisAsyncResultBackend(URL))
     .with_middlewares(SimpleRetryMiddleware(default_retry_count=3))
 )
 if record.REDELIVERY_S:
     broker.idle_timeout = record.REDELIVERY_S * 1000
+    broker.unacknowledged_lock_timeout = 10  # Else the lock of a dead worker stays.
 schedules = ListRedisScheduleSource(URL)
 scheduler = TaskiqScheduler(broker, [schedules])
 
