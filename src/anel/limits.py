@@ -152,10 +152,8 @@ RESP_GUEST_WORDS_MAX = 10  # Of one command before a login, and
 RESP_GUEST_WORD_BYTES_MAX = 16 * KIB  # of one word: as in Redis.
 RESP_ACL_BYTES_MAX = 16 * KIB  # A role's rules: every key of its requests meets each pattern.
 RESP_IN_FLIGHT_MAX = 64  # Commands of one connection under way; more wait, unread, in order.
-RESP_LINE_COMMANDS_MAX = 128  # On one key, that go together as one program: about 2 ms.
-RESP_LINE_PROGRAM_BYTES_MAX = (
-    1 * MIB
-)  # Their words and likely replies; one alone may have more.
+RESP_BATCH_COMMANDS_MAX = 128  # On one key, that go together as one program: about 2 ms.
+RESP_BATCH_BYTES_MAX = MIB  # Their words and likely replies; one alone may have more.
 RESP_FANOUT_MAX = 64  # Keys of one command (MGET, DEL) under way at once.
 RESP_REPLY_BYTES_MAX = 64 * MIB  # One reply (KEYS, MGET); past it an error: use SCAN, or fewer.
 RESP_PROGRAM_KEYS_MAX = 4_096  # Of one tag in one step: about 10 ms.

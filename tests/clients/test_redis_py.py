@@ -50,6 +50,25 @@ def test_what_one_node_is_told_every_node_knows(
     assert client.get("greeting") is None
 
 
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_random_members_differ_though_nothing_is_written(nodes: int) -> None:
+    members = {f"{number}": number for number in range(1_000)}
+    with (
+        testing.cluster(nodes) as ring,
+        redis_client(ring.nodes[0].address("resp"), db=1) as client,
+    ):
+        client.sadd("set", *members)
+        client.hset("hash", mapping=members)
+        client.zadd("zset", members)
+        for words in ("SRANDMEMBER set", "HRANDFIELD hash", "ZRANDMEMBER zset"):
+            alone = [client.execute_command(*words.split()) for _ in range(20)]
+            pipeline = client.pipeline(transaction=False)
+            for _ in range(20):
+                pipeline.execute_command(*words.split())
+            assert len(set(alone)) > 10
+            assert len(set(pipeline.execute())) > 10
+
+
 def test_strings(client: redis.Redis) -> None:
     assert client.ping() is True
     assert client.mset({"a": 1, "b": 2.5, "{t}c": "\u20ac"}) is True

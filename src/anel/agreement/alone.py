@@ -83,7 +83,7 @@ class Alone:
         assert member.lead is not None
         context = self._context
         try:
-            outcome, rows = Evaluation(context, member.lead.own_since).run(question.program, 0)
+            outcome, rows = Evaluation(context, member.lead.own_since).read(question.program)
         except Exception:  # noqa: BLE001 - The log's way meets it again, and says so.
             return False
         context.counters.reads += 1
@@ -103,7 +103,6 @@ class Alone:
         first = clock.several(len(gathered))
         answers: list[tuple[Question, bytes]] = []
         left: list[Question] = []
-        evaluations: dict[Member, Evaluation] = {}
         for stamp, question in enumerate(gathered, first):
             program = question.program
             member = self._owner_of(program.prefix)
@@ -117,18 +116,13 @@ class Alone:
             ):
                 left.append(question)
                 continue
-            evaluation = evaluations.get(member)
-            if evaluation is None:
-                evaluation = Evaluation(context, member.lead.own_since, {})
-                evaluations[member] = evaluation
             try:
-                outcome, _ = evaluation.run(program, stamp)
+                outcome, rows = Evaluation(context, member.lead.own_since).run(program, stamp)
             except Exception:  # noqa: BLE001 - As above.
                 left.append(question)
             else:
+                context.journal.merge(program.prefix, outcome.records, rows.as_stored)
                 answers.append((question, outcome.answer))
-        for evaluation in evaluations.values():
-            evaluation.merge()
         if answers:
             context.counters.logged += len(answers)
             self._answer_later(answers)

@@ -29,7 +29,7 @@ import msgspec
 from anel.agreement.frames import APPENDED, PAGE, PAGED
 from anel.agreement.holding import Holding, Open, Span, by_keyspace, leaves_in
 from anel.agreement.member import GroupContext, Member
-from anel.data.mutation import TABLE_SIZE, stamp_of_record, suffix_in
+from anel.data.mutation import TABLE_SIZE
 from anel.env import NodeId
 from anel.errors import CorruptData
 from anel.internode.messages import MessageType
@@ -372,11 +372,7 @@ class Incoming:
         records = list(_records_in(page))
         if any(context.fences.is_fenced(key[:TABLE_SIZE]) for key, _ in records[:1]):
             return False
-        context.journal.merge(
-            (key, suffix_in(key), value)
-            for key, value in records
-            if stamp_of_record(suffix_in(key), value) > context.truncated_at(key[:TABLE_SIZE])
-        )
+        context.journal.merge_stored(records)
         context.journal.write()
         return not context.journal.is_held_up
 

@@ -1,8 +1,8 @@
 """Evaluate programs on a leader's applied rows: on what the entries before have left."""
 
 from bisect import bisect_left
-from collections.abc import Iterator, Mapping
-from itertools import islice
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import chain, islice
 
 from anel.agreement.member import GroupContext
 from anel.coordinator.paxos.partition_rows import too_large
@@ -34,8 +34,6 @@ class AppliedRows(Rows):
         context: The groups'.
         program: Names the partition and the first rows.
         written: What programs before it write in the same entry, by store key.
-        stored: Rows that were read before, by store key; those read now are added. None: others
-            may write meanwhile.
     """
 
     __slots__ = (
@@ -43,7 +41,6 @@ class AppliedRows(Rows):
         "_covers",
         "_has_scanned",
         "_prefix",
-        "_stored",
         "_unwritten",
         "_written",
         "lacking",
@@ -54,13 +51,11 @@ class AppliedRows(Rows):
         context: GroupContext,
         program: Program,
         written: Mapping[bytes, bytes],
-        stored: dict[bytes, bytes] | None = None,
     ) -> None:
         self._context = context
         self._prefix = program.prefix
         self._written = written
         self._unwritten: list[bytes] | None = None
-        self._stored = stored
         self._has_scanned = False
         self._covers: Covers | None = None
         newest = 0
@@ -101,19 +96,25 @@ class AppliedRows(Rows):
             if merged:
                 self.newest = max(self.newest, row.stamp_of(merged))
 
+    @property
+    def as_stored(self) -> Mapping[bytes, bytes]:
+        """The rows that were read, unless tombstones were laid over them."""
+        return self if self._covers is None else {}
+
     def _read(self, suffix: bytes) -> bytes:
-        value = self._merged(suffix)
-        return value if self._covers is None else self._shown(suffix, value)
+        if self._written or self._covers is not None:
+            return self._shown(suffix, self._merged(suffix))
+        return self._context.journal.row(self._prefix + suffix)
+
+    def _read_many(self, suffixes: list[bytes]) -> list[bytes]:
+        keys = [self._prefix + suffix for suffix in suffixes]
+        if self._covers is None and self._written.keys().isdisjoint(keys):
+            return self._context.journal.rows(keys)
+        return super()._read_many(suffixes)
 
     def _merged(self, suffix: bytes) -> bytes:
         key = self._prefix + suffix
-        stored = self._stored
-        if stored is None:
-            value = self._context.journal.row(key)
-        elif key in stored:
-            value = stored[key]
-        else:
-            value = stored[key] = self._context.journal.row(key)
+        value = self._context.journal.row(key)
         if key in self._written:
             value = merge_record(suffix, value, self._written[key])
         return value
@@ -155,29 +156,19 @@ class AppliedRows(Rows):
 
 
 class Evaluation:
-    """Evaluates programs one after another, each on what those before it left.
+    """Evaluates programs one after another, each on what was kept of those before it.
 
     Args:
         context: The groups'.
         own_since: The stamp since which this leader's clock chose all expiries.
-        stored: Rows read so far, by store key, where nobody else writes before `merge`.
     """
 
-    def __init__(
-        self, context: GroupContext, own_since: int, stored: dict[bytes, bytes] | None = None
-    ) -> None:
+    def __init__(self, context: GroupContext, own_since: int) -> None:
         self._context = context
         self._own_since = own_since
-        self._stored = stored
-        self._now_ms = context.env.wall_us() // 1000
+        self._read_us = context.env.wall_us()
+        self._now_ms = self._read_us // 1000
         self._written: dict[bytes, bytes] = {}  # By store key.
-        self._suffixes: dict[bytes, bytes] = {}  # Likewise.
-
-    def merge(self) -> None:
-        """Bring what the programs write into the rows."""
-        suffixes = self._suffixes
-        changes = [(key, suffixes[key], value) for key, value in self._written.items()]
-        self._context.journal.merge(changes, self._stored or {})
 
     def run(self, program: Program, stamp: int) -> tuple[Outcome, AppliedRows]:
         """Evaluate one program; return what came of it, and the rows that it read.
@@ -190,8 +181,8 @@ class Evaluation:
             UnsureError: Whether something has expired depends on the clock.
             InvalidRequest: It reads or writes too much.
         """
-        language, prefix, _, payload, writes, held = program
-        rows = AppliedRows(self._context, program, self._written, self._stored)
+        language, _, _, payload, writes, held = program
+        rows = AppliedRows(self._context, program, self._written)
         own_since = self._own_since if held is None else _NEVER  # Others write here, too.
         skew_ms = 0
         if writes:
@@ -210,23 +201,30 @@ class Evaluation:
                 break
         if outcome.records:
             _check(outcome, rows)
-        written, suffixes = self._written, self._suffixes
-        for suffix, value in outcome.records:
+        return outcome, rows
+
+    def read(self, program: Program) -> tuple[Outcome, AppliedRows]:
+        """Evaluate a program that writes nothing; its random choices go by its stamp."""
+        self._read_us += 1
+        return self.run(program, self._read_us)
+
+    def keep(self, prefix: bytes, records: Iterable[Record]) -> None:
+        """Let later programs see what one wrote, which is not in the rows yet."""
+        written = self._written
+        for suffix, value in records:
             key = prefix + suffix
-            suffixes[key] = suffix
             written[key] = (
                 merge_record(suffix, written[key], value) if key in written else value
             )
-            if suffix[0] < FIRST_ROW_KIND:  # Whoever is next sees it.
+            if suffix[0] < FIRST_ROW_KIND:
                 self._context.store.expect_tombstones(prefix[:TABLE_SIZE])
-        return outcome, rows
 
 
 def _check(outcome: Outcome, rows: Mapping[bytes, bytes]) -> None:
     """Refuse a change that is too large."""
-    size = 0
-    for suffix, value in outcome.records:
-        size += len(suffix) + len(value)
+    size = sum(map(len, chain.from_iterable(outcome.records)))
+    may_outgrow = size + max(map(len, rows.values()), default=0) > ROW_BYTES_MAX
+    for suffix, value in outcome.records if may_outgrow else ():
         if (
             suffix[0] >= FIRST_ROW_KIND
             and len(value) + len(rows.get(suffix, b"")) > ROW_BYTES_MAX

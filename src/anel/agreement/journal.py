@@ -3,7 +3,7 @@
 ::
 
     messages      entries taken, terms and votes          put(name, value)
-    end of tick   committed entries into the rows          merge(key, value)
+    end of tick   committed entries into the rows          merge(prefix, records)
                   new entries of the groups led here       put(name, value)
                   all of it                                write()
                   the fsync after it                       when_synced(callback)
@@ -24,7 +24,7 @@ from anel.data.mutation import (
 from anel.env import Callback, Env
 from anel.errors import Overloaded
 from anel.limits import MIB
-from anel.storage.store import Store
+from anel.storage.store import Record, Store
 
 _AGAIN_MS = 10
 _NOTHING: Mapping[bytes, bytes] = {}
@@ -92,6 +92,12 @@ class Journal:
             return pending[1]
         return self._store.get(key) or b""
 
+    def rows(self, keys: list[bytes]) -> list[bytes]:
+        """Read some rows as they will be."""
+        if not self._rows.keys().isdisjoint(keys):
+            return [self.row(key) for key in keys]
+        return [value or b"" for value in self._store.get_many(keys)]
+
     def waiting(self, start: bytes, end: bytes) -> list[bytes]:
         """List the keys from `start` up to `end` of rows that are not written yet."""
         return [key for key in self._rows if start <= key < end and self._pending(key)]
@@ -112,29 +118,34 @@ class Journal:
         return None if is_void else pending
 
     def merge(
-        self,
-        changes: Iterable[tuple[bytes, bytes, bytes]],
-        stored: Mapping[bytes, bytes] = _NOTHING,
+        self, prefix: bytes, records: Iterable[Record], read: Mapping[bytes, bytes] = _NOTHING
     ) -> None:
-        """Merge rows and tombstones; only within the call that also writes.
+        """Merge rows and tombstones of one partition; only within the call that also writes.
 
         Args:
-            changes: Of each its key, the end of that which names the record, and its value.
-            stored: Rows that this call has read already, by key.
+            prefix: The partition's.
+            records: Suffixes and values.
+            read: Rows that this call has read already, by suffix.
         """
-        rows, read = self._rows, self._store.get
-        for key, suffix, new in changes:
+        rows = self._rows
+        for suffix, new in records:
+            key = prefix + suffix
             if suffix[0] < FIRST_ROW_KIND:
                 self._store.expect_tombstones(key[:TABLE_SIZE])
-            pending = self._pending(key) if key in rows else None
-            if pending is None:
-                old = stored[key] if key in stored else read(key) or b""
-                merged = merge_record(suffix, old, new) if old else new
-                if merged != old:
-                    rows[key] = (old, merged)
-            else:
-                old, present = pending
-                rows[key] = (old, merge_record(suffix, present, new))
+            if key in rows and (pending := self._pending(key)) is not None:
+                rows[key] = (pending[0], merge_record(suffix, pending[1], new))
+                continue
+            old = read[suffix] if suffix in read else self._store.get(key) or b""
+            merged = merge_record(suffix, old, new) if old else new
+            if merged != old:
+                rows[key] = (old, merged)
+
+    def merge_stored(self, records: Iterable[Record]) -> None:
+        """Merge records as a store had them, except those of before their table's truncation."""
+        for key, value in records:
+            suffix = suffix_in(key)
+            if stamp_of_record(suffix, value) > self._truncated_at(key[:TABLE_SIZE]):
+                self.merge(key[: -len(suffix)], ((suffix, value),))
 
     def when_synced(self, callback: Callback, *, forced: bool = False) -> None:
         """Call back once all that was put so far is as durable as the setting asks.
@@ -180,11 +191,7 @@ class Journal:
     def _merge_again(self) -> None:
         """Repair may have written the same rows since, or a truncation have removed them."""
         rows, self._rows = self._rows, {}
-        self.merge(
-            (key, suffix_in(key), merged)
-            for key, (_, merged) in rows.items()
-            if stamp_of_record(suffix_in(key), merged) > self._truncated_at(key[:TABLE_SIZE])
-        )
+        self.merge_stored((key, merged) for key, (_, merged) in rows.items())
 
 
 def _call(callbacks: list[Callable[[], None]]) -> None:

@@ -336,6 +336,7 @@ class Leader:
                 continue
             owed = None if held is None else Owed.of(held, stamp, records, rows.lacking)
             if records or is_again:
+                evaluation.keep(prefix, records)
                 item = (id_, answer, prefix, records)
                 part = pack_item(item)
                 items.append(item)
@@ -649,7 +650,7 @@ class Leader:
                     context.ask(peer, asked)
                     continue
                 try:
-                    outcome, rows = evaluation.run(program, 0)
+                    outcome, rows = evaluation.read(program)
                 except UnsureError as unsure:
                     self._run_later(peer, asked, unsure)
                     continue

@@ -186,7 +186,7 @@ class GroupLog:
         truncated_at: Callable[[bytes], int],
         is_early: Callable[[bytes, int], bool],
     ) -> None:
-        """Bring all entries up to a committed one into the rows, and cut old ones off.
+        """Bring all entries up to a committed one into the rows.
 
         Args:
             committed: The entry.
@@ -196,46 +196,35 @@ class GroupLog:
         """
         for index in range(self.applied + 1, committed + 1):
             entry = self.entry(index)
+            stamp = ENTRY.unpack_from(entry)[1]
             if index in self._steps:
                 step = self._steps[index]
-                chosen = [
-                    (key, suffix_in(key), value, stamp_of_record(suffix_in(key), value))
-                    for key, value in (step.chosen or () if isinstance(step, Open) else ())
-                ]
-                if any(is_early(key[:TABLE_SIZE], stamp) for key, _, _, stamp in chosen):
+                chosen = step.chosen or () if isinstance(step, Open) else ()
+                if any(
+                    is_early(key[:TABLE_SIZE], stamp_of_record(suffix_in(key), value))
+                    for key, value in chosen
+                ):
                     break
-                self._journal.merge(
-                    (key, suffix, value)
-                    for key, suffix, value, stamp in chosen
-                    if stamp > truncated_at(key[:TABLE_SIZE])
-                )
-                self._take(self._steps.pop(index), ENTRY.unpack_from(entry)[1])
-                self._applied_to(index)
-                continue
-            items = self._items.get(index) or items_in(entry)
-            stamp = ENTRY.unpack_from(entry)[1]
-            tables = dict.fromkeys([prefix[:TABLE_SIZE] for _, _, prefix, _ in items])
-            if any(is_early(table, stamp) for table in tables):
-                break
-            void = [table for table in tables if stamp <= truncated_at(table)]
-            self._journal.merge(
-                [
-                    (prefix + suffix, suffix, value)
-                    for _, _, prefix, records in items
-                    if not void or prefix[:TABLE_SIZE] not in void
-                    for suffix, value in records
-                ]
-            )
-            self.answers.add(index, items)
-            self._applied_to(index)
-        self._cut()
+                self._journal.merge_stored(chosen)
+                self._take(self._steps.pop(index), stamp)
+            else:
+                items = self._items.get(index) or items_in(entry)
+                counts = {prefix[:TABLE_SIZE]: False for _, _, prefix, _ in items}
+                for table in counts:
+                    if is_early(table, stamp):
+                        self._keep()
+                        return
+                    counts[table] = stamp > truncated_at(table)
+                for _, _, prefix, records in items:
+                    if counts[prefix[:TABLE_SIZE]]:
+                        self._journal.merge(prefix, records)
+                self.answers.add(index, items)
+            self._fresh.pop(index, None)
+            self._items.pop(index, None)
+            self.applied = index
+        if self._bytes > GROUP_LOG_BYTES_MAX:  # Else `tidy` is soon enough.
+            self._cut()
         self._keep()
-
-    def _applied_to(self, index: int) -> None:
-        """Note that an entry is in the rows: it need not be at hand."""
-        self._fresh.pop(index, None)
-        self._items.pop(index, None)
-        self.applied = index
 
     def _take(self, step: Step, stamp: int) -> None:
         self.hold_on(self.holding.after(step, stamp))
@@ -262,9 +251,11 @@ class GroupLog:
         """No row in it has an earlier stamp; above all stamps where it has no entry."""
         return self.cut_stamp + 1 if self._ages else 1 << 63
 
-    def tidy(self) -> None:
-        """Forget what is old while nothing new comes."""
-        if self._cut():
+    def tidy(self, now_ns: int) -> None:
+        """Forget what is old."""
+        ages = self._ages
+        is_due = ages and ages[0][1] <= now_ns - GROUP_LOG_MS * _NS
+        if (is_due or self._bytes > GROUP_LOG_BYTES_MAX) and self._cut():
             self._keep()
 
     def _cut(self) -> bool:

@@ -1,8 +1,8 @@
 """The commit log goes to the kernel once a tick, where acknowledgements wait for no fsync.
 
 With `periodic` and `none` an acknowledged write must outlive the process, so it has to be in the
-kernel's hands; a system call for each write would be a fifth of what it costs. Instead RocksDB
-keeps the records, and whoever sends bytes to a client or a peer calls `write_out` first.
+kernel's hands. To spare each write a system call, RocksDB keeps the records, and whoever sends
+bytes to a client or a peer calls `write_out` first.
 
 Source: CORRECTNESS 5.
 """

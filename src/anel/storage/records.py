@@ -41,7 +41,7 @@ from anel.storage.commit import GroupCommit
 from anel.storage.large_rows import CHANGE_STATE, LargeRows, is_large
 from anel.storage.purge import Purge
 from anel.storage.record_forms import check, look_at
-from anel.storage.store import Changes, Derive, Page, Record, Search
+from anel.storage.store import Changes, Derive, Page, Record, RowChanges, Search
 from anel.storage.summary import (
     BLOCK_SHIFT,
     CLEAN,
@@ -53,7 +53,6 @@ from anel.storage.summary import (
     LEAF_STATE,
     SCRUBBING,
     TABLE_STATE,
-    Change,
     TableSummary,
     after,
     leaf_bounds,
@@ -112,6 +111,10 @@ class RecordStore(ABC):
     @abstractmethod
     def _read(self, key: bytes) -> bytes | None:
         """Read one record; may raise anything that `fault` understands."""
+
+    def _read_many(self, keys: list[bytes]) -> list[bytes | None]:
+        """Read some records, likewise."""
+        return [self._read(key) for key in keys]
 
     @abstractmethod
     def _put(self, key: bytes, value: bytes) -> None:
@@ -288,6 +291,15 @@ class RecordStore(ABC):
         except Exception as error:
             raise self.fault(error) from error
         return self.large.whole(key, value or b"") if key in self.large.waiting else value
+
+    def get_many(self, keys: list[bytes]) -> list[bytes | None]:
+        """Read some records."""
+        if self.large.waiting:
+            return [self.get(key) for key in keys]
+        try:
+            return self._read_many(keys)
+        except Exception as error:
+            raise self.fault(error) from error
 
     def _as_written(self, key: bytes) -> bytes | None:
         """Read one record without what waits beside it."""
@@ -477,37 +489,35 @@ class RecordStore(ABC):
                 merged.append((key, old, value))
         self._store(merged, [(META + name, value) for name, value in changes])
 
-    def write_rows(self, rows: Mapping[bytes, tuple[bytes, bytes]], changes: Changes) -> None:
+    def write_rows(self, rows: RowChanges, changes: Changes) -> None:
         """Write rows of any partitions, merged by the caller, and named states; see the port."""
         states = [(META + name, value) for name, value in changes]
+        if not rows:
+            self.write((), states)
+            return
         if self.large.waiting:
             rows = {
                 key: (self._take_waiting(key, old, states), new)
                 for key, (old, new) in rows.items()
             }
-        by_table: dict[bytes, list[Change]] = {}
-        for key, (old, new) in rows.items():
-            leaf = (key[TABLE_SIZE] << 8 | key[TABLE_SIZE + 1]) >> LEAF_SHIFT
-            by_table.setdefault(key[:TABLE_SIZE], []).append((leaf, key, old, new))
-        marked: dict[bytes, tuple[TableSummary, int]] = {}
-        begun: dict[bytes, TableSummary] = {}
-        for table, changed in by_table.items():
+        to_note = []
+        for table, own in _by_table(rows).items():
             summary = self._tables.get(table)
             if summary is None:
-                summary = begun[table] = self._new_summary(table)
+                summary = self._new_summary(table)
                 states.append((TABLE_STATE + table, b"\0"))
-            for leaf in summary.unmarked(changed):
-                marked[mark_name(table, leaf)] = (summary, leaf)
-        states += [(mark, b"") for mark in marked]
-        if self._derives:
-            for key, (old, new) in rows.items():
-                states += self._derived(key, old, new)
+            unmarked = summary.unmarked(own)
+            states += [(mark_name(table, leaf), b"") for leaf in unmarked]
+            if table in self._derives:
+                for key, (old, new) in own.items():
+                    states += self._derived(key, old, new)
+            to_note.append((summary, unmarked, own))
         self.write([(key, new) for key, (_, new) in rows.items()], states)
-        self._tables.update(begun)
-        for summary, leaf in marked.values():
-            summary.mark(leaf)
-        for table, changed in by_table.items():
-            self._tables[table].note_rows(changed)
+        for summary, unmarked, own in to_note:
+            self._tables[summary.table] = summary
+            for leaf in unmarked:
+                summary.mark(leaf)
+            summary.note_rows(own)
         if self.large.waiting:
             for key in rows:
                 self.large.forget(key)
@@ -694,6 +704,16 @@ class RecordStore(ABC):
             fresh = self.commit.fresh
             for key, _, _ in changes:
                 fresh.add(key)
+
+
+def _by_table(rows: RowChanges) -> Mapping[bytes, RowChanges]:
+    first = min(rows)[:TABLE_SIZE]
+    if max(rows).startswith(first):
+        return {first: rows}
+    tables: dict[bytes, dict[bytes, tuple[bytes, bytes]]] = {}
+    for key, change in rows.items():
+        tables.setdefault(key[:TABLE_SIZE], {})[key] = change
+    return tables
 
 
 def _as_states(entries: Changes) -> list[tuple[bytes, bytes | None]]:

@@ -16,7 +16,7 @@ from collections import deque
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import cast
+from typing import Any, cast
 
 from rocksdict import CompactOptions, Rdict, RdictIter, ReadOptions, WriteBatch, WriteOptions
 
@@ -298,6 +298,9 @@ class RocksStore(RecordStore):
     def _read(self, key: bytes) -> bytes | None:
         value: bytes | None = self.database.get(key)
         return value
+
+    def _read_many(self, keys: list[bytes]) -> list[bytes | None]:
+        return cast("list[bytes | None]", self.database.get(cast("list[Any]", keys)))
 
     def _put(self, key: bytes, value: bytes) -> None:
         self.database.put(key, value)

@@ -1,7 +1,7 @@
 """How RocksDB is set up, in its own options format: rocksdict has no setter for half of it.
 
-A node is to stay within 50 MB, so buffers and caches are small; writes must never stall the
-loop, so RocksDB's own brakes are far away, and a write that would wait is refused
+A node at rest is to stay within 50 MB, so buffers and caches are small; writes must never
+stall the loop, so RocksDB's own brakes are far away, and a write that would wait is refused
 (`no_slowdown`).
 
 Source: RocksDB 9.8 (options.h, advanced_options.h); CORRECTNESS 6.
@@ -13,6 +13,9 @@ from pathlib import Path
 from rocksdict import Cache, Options, Rdict, WriteOptions
 
 BLOCK_CACHE_BYTES = 8 << 20
+# Each full buffer is a table to compact: with 2 MiB, compactions of a million rows cost twice as
+# much CPU for each write.
+BUFFER_BYTES = 8 << 20
 _TABLES_SHARE = 8  # Of the files that the process may open, tables take one in so many.
 # Larger values lie in files of their own. Among the others each seek would read some of them,
 # whatever table it is for. Compactions leave them where they are: to write 1 GB in values of 1 MiB
@@ -85,7 +88,7 @@ def write_options(folder: Path, recovery: str, *, buffers_log: bool = False) -> 
         buffers_log: Hand the commit log to the kernel when asked, as each sync does, and not
             with each write: that halves what a write costs.
     """
-    families = (("default", 2 << 20), (STATES_FAMILY, 1 << 20))
+    families = (("default", BUFFER_BYTES), (STATES_FAMILY, BUFFER_BYTES // 2))
     text = _OPTIONS.format(
         recovery=recovery,
         buffers_log=str(buffers_log).lower(),

@@ -20,6 +20,9 @@ Changes: TypeAlias = Sequence[tuple[bytes, bytes | None]]
 Derive: TypeAlias = Callable[[bytes, Sequence[bytes], bytes], Changes]
 """Tells how entries change with a record: its key, what it is merged from, what it is now."""
 
+RowChanges: TypeAlias = Mapping[bytes, tuple[bytes, bytes]]
+"""By store key: what is stored now, b"" where nothing is, and what shall be."""
+
 Record: TypeAlias = tuple[bytes, bytes]
 """A full store key and its value."""
 
@@ -44,6 +47,10 @@ class Summary(Protocol):
 
     def span(self, first: int, last: int) -> int:
         """Return the XOR of leaves first..last, both included."""
+
+    @property
+    def records(self) -> Sequence[int]:
+        """How many records each leaf holds."""
 
     @property
     def rows(self) -> int:
@@ -158,6 +165,9 @@ class Store(Protocol):
             CorruptData: The stored bytes fail their checksum.
         """
 
+    def get_many(self, keys: list[bytes]) -> list[bytes | None]:
+        """Read several records as `get` does, for less."""
+
     def has_tombstones(self, table: bytes) -> bool:
         """Return whether the table may hold partition or range tombstones on this node.
 
@@ -254,15 +264,11 @@ class Store(Protocol):
         but for the records' form, which the caller has checked.
         """
 
-    def write_rows(
-        self,
-        rows: Mapping[bytes, tuple[bytes, bytes]],
-        changes: Sequence[tuple[bytes, bytes | None]],
-    ) -> None:
+    def write_rows(self, rows: RowChanges, changes: Changes) -> None:
         """Write rows of any partitions and named states, all or nothing.
 
         Args:
-            rows: By store key: what is stored now, b"" where nothing is, and what shall be.
+            rows: Merged by the caller.
             changes: Named states; None deletes one.
 
         Raises:

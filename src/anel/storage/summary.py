@@ -24,9 +24,9 @@ Source: CORRECTNESS 7.
 
 from collections.abc import Iterable
 from functools import reduce
-from operator import xor
+from itertools import groupby
+from operator import itemgetter, xor
 from struct import Struct
-from typing import TypeAlias
 
 import mmh3
 
@@ -34,6 +34,7 @@ from anel.data.mutation import TABLE_SIZE
 from anel.data.row import HEADER_SIZE, SIMPLE
 from anel.data.row_expiry import EXPIRY, FIRST_CELLS_END
 from anel.limits import LEAF_BITS, LEAVES
+from anel.storage.store import RowChanges
 
 CLEAN = 0
 DIRTY = 1
@@ -58,9 +59,7 @@ CHUNK_LEAVES = 64  # Leaves kept under one name: 16,384 small values would slow 
 _LEAF = Struct(">16sI")
 _U16 = Struct(">H")
 _hash128 = mmh3.hash128
-
-Change: TypeAlias = tuple[int, bytes, bytes, bytes]
-"""Of a record: its leaf, its key, its value before (b"" for none) and now."""
+_token_head = itemgetter(slice(TABLE_SIZE, TABLE_SIZE + _U16.size))
 
 
 def record_hash(key: bytes, value: bytes) -> int:
@@ -228,29 +227,40 @@ class TableSummary:
             if self.sums:
                 self.sums.clear()
 
-    def unmarked(self, changes: Iterable[Change]) -> list[int]:
-        """Return the leaves of some changes that need a dirty mark on disk first."""
+    def unmarked(self, keys: Iterable[bytes]) -> list[int]:
+        """Return the leaves of some records that need a dirty mark on disk first."""
         states = self.states
-        return [leaf for leaf, _, _, _ in changes if states[leaf] in (CLEAN, SCRUBBING)]
+        return [
+            leaf
+            for high, low in dict.fromkeys(map(_token_head, keys))
+            if states[leaf := (high << 8 | low) >> LEAF_SHIFT] in (CLEAN, SCRUBBING)
+        ]
 
-    def note_rows(self, changes: Iterable[Change]) -> None:
+    def note_rows(self, rows: RowChanges) -> None:
         """Take in what was written of many rows, none of them removed."""
         states, purgeable = self.states, self.purgeable
         leaves, blocks, records = self.leaves, self.blocks, self.records
         self.sums.clear()
-        for leaf, key, old, new in changes:
-            if new[1] != SIMPLE or new.find(EXPIRY, HEADER_SIZE, FIRST_CELLS_END) >= 0:
-                purgeable[leaf] = 1  # As `may_end`.
-            if states[leaf] != DIRTY:
-                self.note(leaf, key, old, new)
-                continue
-            seed = HASH_SEED + len(key)
-            change = _hash128(key + new, seed)
-            if old:
-                change ^= _hash128(key + old, seed)
-            else:
-                records[leaf] += 1
-                self.rows += 1
+        for (high, low), keys in groupby(rows, _token_head):  # A partition's follow each other.
+            leaf = (high << 8 | low) >> LEAF_SHIFT
+            is_dirty = states[leaf] == DIRTY
+            change = 0
+            for key in keys:
+                old, new = rows[key]
+                if not purgeable[leaf] and (
+                    new[1] != SIMPLE or new.find(EXPIRY, HEADER_SIZE, FIRST_CELLS_END) >= 0
+                ):
+                    purgeable[leaf] = 1  # As `may_end`.
+                if not is_dirty:
+                    self.note(leaf, key, old, new)
+                    continue
+                seed = HASH_SEED + len(key)
+                change ^= _hash128(key + new, seed)
+                if old:
+                    change ^= _hash128(key + old, seed)
+                else:
+                    records[leaf] += 1
+                    self.rows += 1
             leaves[leaf] ^= change
             blocks[leaf >> BLOCK_SHIFT] ^= change
 

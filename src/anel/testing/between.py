@@ -15,7 +15,7 @@ from anel.coordinator.paxos.program import Evaluator, Language, Program
 from anel.coordinator.paxos.proposer import Proposer
 from anel.data.consistency import ConsistencyLevel
 from anel.data.keyspace import Table
-from anel.data.mutation import KEY_TABLE, PREFIX_HEAD_SIZE, prefix_of_key
+from anel.data.mutation import KEY_TABLE, PREFIX_HEAD_SIZE, TABLE_SIZE, prefix_of_key
 from anel.data.schema import REDIS_TABLE_ID
 from anel.doors.http.door import StatusDoor
 from anel.doors.http.endpoints import Endpoints
@@ -29,7 +29,8 @@ from anel.node.node import Node
 from anel.runtime.cql_backend import CqlNode
 from anel.runtime.door_backend import DoorBackend
 from anel.runtime.faults import FaultyServer
-from anel.testing.recording import Chosen, Recording
+from anel.storage.store import Record
+from anel.testing.recording import Recording
 from anel.testing.rules import Doing, Request, Rules
 
 Done: TypeAlias = Callable[[Any], None]
@@ -61,10 +62,14 @@ class WatchedServer(FaultyServer):
         journal = node.groups.journal
         merge = journal.merge
 
-        def heard(changes: Iterable[Chosen], *stored: Mapping[bytes, bytes]) -> None:
-            chosen = list(changes)
-            self.recording.applied(chosen, node.schema.table_by_id)
-            merge(chosen, *stored)
+        def heard(
+            prefix: bytes, records: Iterable[Record], *read: Mapping[bytes, bytes]
+        ) -> None:
+            records = list(records)
+            self.recording.applied(
+                prefix, records, node.schema.table_by_id(prefix[:TABLE_SIZE])
+            )
+            merge(prefix, records, *read)
 
         setattr(journal, "merge", heard)  # noqa: B010 - On this one node.
         return node

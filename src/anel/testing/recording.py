@@ -13,14 +13,12 @@ from typing import Any, NamedTuple, TypeAlias
 from anel.coordinator.paxos.value import Value
 from anel.data import row
 from anel.data.keyspace import Table
-from anel.data.mutation import FIRST_ROW_KIND, KEY_TABLE, decode, merge_record
+from anel.data.mutation import FIRST_ROW_KIND, decode, merge_record
 
 BYTES_MAX = 64 << 20  # Of keys and records: as much as a whole node takes.
 STALE_KEPT_MAX = 1_000  # The others are counted.
 
 Done: TypeAlias = Callable[[Any], None]
-Chosen: TypeAlias = tuple[bytes, bytes, bytes]
-"""A record that a group has chosen: its key, the end of that which names it, and its value."""
 
 
 class Promise(NamedTuple):
@@ -114,21 +112,16 @@ class Recording:
                 self._promise(prefix, records, truncated_at)
 
     def applied(
-        self, changes: Iterable[Chosen], table_of: Callable[[bytes], Table | None]
+        self, prefix: bytes, records: Iterable[tuple[bytes, bytes]], table: Table | None
     ) -> None:
         """Record what a group's member brings into its rows; what others have brought counts once."""
-        if not self.is_on:
-            return
-        changed: dict[bytes, None] = {}
-        for key, suffix, record in changes:
-            table = table_of(key[KEY_TABLE])
-            prefix = key[: len(key) - len(suffix)]
-            if table is not None and self._promise(
-                prefix, [(suffix, record)], table.truncated_at
-            ):
-                changed[prefix] = None
-        self.writes += len(changed)
-        self.conditional.update(changed)
+        if (
+            self.is_on
+            and table is not None
+            and self._promise(prefix, records, table.truncated_at)
+        ):
+            self.writes += 1
+            self.conditional[prefix] = None
 
     def of_read(self, key: bytes, done: Done) -> Done:
         """Return what takes a row that is read, and compares it with what was promised by now."""

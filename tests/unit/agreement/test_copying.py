@@ -4,7 +4,7 @@ import pytest
 
 from anel.agreement.copying import Copy
 from anel.agreement.leader import Leader
-from anel.data.mutation import TABLE_SIZE, suffix_in
+from anel.data.mutation import TABLE_SIZE
 from anel.storage.memory import MemoryStore
 from tests.kit.groups import GroupRing
 
@@ -19,8 +19,8 @@ def test_a_pass_over_many_tables_lets_others_run(monkeypatch: pytest.MonkeyPatch
     context, store = member.context, member.context.store
     key, value = store.page(b"", b"\xff" * 40, 1_000, 1 << 20).records[-1]
     ids = [b"table%011d" % number for number in range(TABLES)]
-    rows = [(each + key[TABLE_SIZE:], suffix_in(key), value) for each in ids]
-    context.journal.merge(rows)
+    rows = [(each + key[TABLE_SIZE:], value) for each in ids]
+    context.journal.merge_stored(rows)
     context.journal.write()
     looked: list[int] = []  # Each time that it goes on.
     summary, go_on = MemoryStore.summary, Copy.go_on

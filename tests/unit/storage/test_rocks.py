@@ -62,7 +62,10 @@ def test_a_failed_fsync_ends_the_process_and_acknowledges_nothing(tmp_path: Path
     store.close(flush=False)
 
 
-def test_a_disk_without_room_for_a_table_fails_the_next_sync_too(tmp_path: Path) -> None:
+def test_a_disk_without_room_for_a_table_fails_the_next_sync_too(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("anel.storage.rocks_options.BUFFER_BYTES", 2 << 20)
     told: list[BaseException] = []
     store = open_store(tmp_path, fatal=told.append)
     chance = Random(1)

@@ -1,6 +1,7 @@
 """The rows of one partition as a program reads them: those it named, and others as it asks."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import filterfalse
 
 from anel.coordinator.paxos.partition_rows import too_large
 from anel.data import row
@@ -10,6 +11,7 @@ from anel.storage.store import Page, Record
 _RECORDS_FIRST = 4  # Of the first page: most ranges are short, or are left early.
 _RECORDS_MAX = 1_024
 _PAGE_BYTES = 1 << 20
+_READ_AT_ONCE = 16  # They are in memory before their sizes are known.
 
 
 class Rows(dict[bytes, bytes]):
@@ -44,6 +46,20 @@ class Rows(dict[bytes, bytes]):
                 self._count(raw)
         return raw
 
+    def read_all(self, suffixes: Iterable[bytes]) -> None:
+        """Read rows, several at a time.
+
+        Raises:
+            InvalidRequest: The program has read too much.
+        """
+        unread = list(filterfalse(self.__contains__, suffixes))
+        for first in range(0, len(unread), _READ_AT_ONCE):
+            some = unread[first : first + _READ_AT_ONCE]
+            found = self._read_many(some)
+            self.update(zip(some, found, strict=True))
+            for raw in filter(None, found):
+                self._count(raw)
+
     def scan(self, start: bytes, end: bytes, *, backward: bool = False) -> Iterator[Record]:
         """Read the rows with start <= suffix < end in order, but for deleted ones.
 
@@ -66,6 +82,10 @@ class Rows(dict[bytes, bytes]):
     def _read(self, suffix: bytes) -> bytes:
         """Read a row that was not named."""
         raise NotImplementedError
+
+    def _read_many(self, suffixes: list[bytes]) -> list[bytes]:
+        """Read several rows that were not named."""
+        return [self._read(suffix) for suffix in suffixes]
 
     def _scan(self, start: bytes, end: bytes, backward: bool) -> Iterator[Record]:
         """Read a range, deleted rows too."""

@@ -27,7 +27,7 @@ from anel.doors.resp.reply import NULL_ARRAYS
 from anel.doors.resp.running import PartRun, run_program, start_program
 from anel.doors.resp.waiting_room import NOTHING
 from anel.errors import AnelError, Overloaded, RequestRefused, Timeout
-from anel.limits import RESP_LINE_COMMANDS_MAX, RESP_LINE_PROGRAM_BYTES_MAX
+from anel.limits import RESP_BATCH_BYTES_MAX, RESP_BATCH_COMMANDS_MAX
 
 
 def run_in_line(name: bytes, client: Client, words: list[bytes]) -> bytes | Operation:
@@ -161,9 +161,9 @@ class _Line:
     def _fitting(self, commands: Iterable[InLine]) -> int:
         """Count how many of some commands make one program; the first always does."""
         count = size = 0
-        for _, words, _ in islice(commands, RESP_LINE_COMMANDS_MAX):
+        for _, words, _ in islice(commands, RESP_BATCH_COMMANDS_MAX):
             size += sum(map(len, words)) + self._reply_size
-            if count and size > RESP_LINE_PROGRAM_BYTES_MAX:
+            if count and size > RESP_BATCH_BYTES_MAX:
                 break
             count += 1
         return count

@@ -75,7 +75,7 @@ def test_replies_that_are_too_large_together_come_one_by_one(
 def test_after_a_timeout_who_has_waited_longest_is_told_that_nothing_was_done(
     slow: FakeConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(lines, "RESP_LINE_COMMANDS_MAX", 2)
+    monkeypatch.setattr(lines, "RESP_BATCH_COMMANDS_MAX", 2)
     slow.send(*[b"INCR n"] * 5)
     slow.node.failure = OutcomeUnknown(ConsistencyLevel.SERIAL, 2, 0)
     slow.node.answer()
@@ -85,7 +85,7 @@ def test_after_a_timeout_who_has_waited_longest_is_told_that_nothing_was_done(
     assert replies == [b"-UNKNOW", b"-ERR X3", b"-ERR X3", b":1", b":2", b""]
 
 
-@pytest.mark.parametrize("bound", ["RESP_LINE_COMMANDS_MAX", "RESP_LINE_PROGRAM_BYTES_MAX"])
+@pytest.mark.parametrize("bound", ["RESP_BATCH_COMMANDS_MAX", "RESP_BATCH_BYTES_MAX"])
 def test_without_a_leader_nobody_waits_for_more_than_two_programs(
     bound: str, slow: FakeConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -103,7 +103,7 @@ def test_pops_of_large_elements_do_not_make_one_huge_answer(
     slow: FakeConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     answered(slow, [b"RPUSH", b"q", *[bytes(100)] * 21])
-    monkeypatch.setattr(lines, "RESP_LINE_PROGRAM_BYTES_MAX", 250)
+    monkeypatch.setattr(lines, "RESP_BATCH_BYTES_MAX", 250)
     slow.node.conditional.programs.clear()
     assert answered(slow, *[b"LPOP q"] * 21).count(bytes(100)) == 21
     assert len(slow.node.conditional.programs) == 11

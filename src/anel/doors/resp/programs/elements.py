@@ -2,9 +2,11 @@
 
 from bisect import bisect_left, insort
 from collections.abc import Iterator
+from itertools import islice
 
 from anel.coordinator.paxos.rows import Rows, overlaid
 from anel.data.clustering import decode_bytes
+from anel.data.row import is_deleted
 from anel.doors.resp.element_rows import Element, element_of, element_row, escaped, life_start
 from anel.doors.resp.layout import deletion_row
 
@@ -25,43 +27,32 @@ class Elements:
         life: Likewise.
     """
 
-    __slots__ = ("_changes", "_known", "_new", "_ordered", "_rows", "_start", "life")
+    __slots__ = ("_changes", "_ordered", "_rows", "_start", "life")
 
     def __init__(self, rows: Rows, key: bytes, life: int) -> None:
         self._rows = rows
         self._start = life_start(key, life)
         self._changes: dict[bytes, Element | None] = {}
-        self._known: dict[bytes, Element | None] = {}  # What was read by name, or changed.
-        self._ordered: list[bytes] = []  # All of `_changes` but `_new`.
-        self._new: list[bytes] = []
+        self._ordered: list[bytes] = []  # Those of `_changes` that the last scan saw.
         self.life = life
+
+    def _suffix(self, kind: bytes, name: bytes) -> bytes:
+        return b"".join((self._start, kind, name.replace(b"\0", b"\0\xff"), _END))
 
     def get(self, kind: bytes, name: bytes) -> Element | None:
         """Read an element, None where there is none."""
-        suffix = self._start + kind + escaped(name) + _END
-        if suffix in self._known:
-            return self._known[suffix]
-        element = self._known[suffix] = element_of(self._rows.read(suffix))
-        return element
+        suffix = self._suffix(kind, name)
+        if suffix in self._changes:
+            return self._changes[suffix]
+        return element_of(self._rows.read(suffix))
 
     def put(self, kind: bytes, name: bytes, value: bytes, place: bytes | None = None) -> None:
         """Write an element, whatever is there."""
-        suffix = self._start + kind + escaped(name) + _END
-        if suffix not in self._known:
-            self._rows.read(suffix)  # So that it is stamped above what lies there.
-        self._change(suffix, Element(value, place))
+        self._changes[self._suffix(kind, name)] = Element(value, place)
 
     def delete(self, kind: bytes, name: bytes) -> None:
         """Delete an element."""
-        suffix = self._start + kind + escaped(name) + _END
-        if suffix not in self._known:
-            self._rows.read(suffix)  # As above.
-        self._change(suffix, None)
-
-    def _change(self, suffix: bytes, element: Element | None) -> None:
-        if suffix not in self._changes:
-            self._new.append(suffix)
-        self._changes[suffix] = self._known[suffix] = element
+        self._changes[self._suffix(kind, name)] = None
 
     def _changed(self, start: bytes, end: bytes) -> list[bytes]:
         """List what has changed in a range, in order.
@@ -69,13 +60,13 @@ class Elements:
         A transaction of many pops asks after each: then only what is new is put into its place.
         """
         ordered = self._ordered
-        if len(self._new) > _FEW:
-            ordered += self._new
+        new = list(islice(reversed(self._changes), len(self._changes) - len(ordered)))
+        if len(new) > _FEW:
+            ordered += new
             ordered.sort()
         else:
-            for suffix in self._new:
+            for suffix in new:
                 insort(ordered, suffix)
-        self._new.clear()
         return ordered[bisect_left(ordered, start) : bisect_left(ordered, end)]
 
     def scan(
@@ -132,9 +123,11 @@ class Elements:
 
     def records(self, timestamp: int) -> Iterator[tuple[bytes, bytes]]:
         """Return the rows to write."""
+        rows = self._rows
+        rows.read_all(self._changes)  # So that they are stamped above what lies there.
         deletion = b""
         for suffix, element in self._changes.items():
             if element is not None:
                 yield suffix, element_row(element, timestamp)
-            elif element_of(self._rows[suffix]) is not None:  # Else it came and went here.
+            elif (raw := rows[suffix]) and not is_deleted(raw):  # Else it came and went here.
                 yield suffix, (deletion := deletion or deletion_row(timestamp))

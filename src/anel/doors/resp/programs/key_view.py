@@ -11,7 +11,7 @@ Source: CORRECTNESS 14 and 18.
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from enum import Enum
-from itertools import chain
+from itertools import chain, islice
 from struct import Struct
 
 from msgspec.structs import replace
@@ -45,6 +45,7 @@ from anel.limits import PAXOS_CHANGE_BYTES_MAX, RESP_REQUEST_BYTES_MAX
 
 _VERSION = Struct(">Q?")
 _ABSENT_STAMP = 0
+_AT_ONCE = 16
 _PAST_ROWS = ROW + b"\xff" * (KEY_HASH_SIZE + 1)
 
 
@@ -300,11 +301,11 @@ class KeyView:
         ]
         size = sum(map(len, chain.from_iterable(found)))
         for elements in self._lives.values():
-            for record in elements.records(self._moment.timestamp):
-                size += len(record[0]) + len(record[1])
-                if size > PAXOS_CHANGE_BYTES_MAX:  # Before all of it is in memory.
-                    raise _too_much()
-                found.append(record)
+            records = elements.records(self._moment.timestamp)
+            # Some at a time: too much is refused before all of it is in memory.
+            while size <= PAXOS_CHANGE_BYTES_MAX and (some := list(islice(records, _AT_ONCE))):
+                size += sum(map(len, chain.from_iterable(some)))
+                found += some
         if size > PAXOS_CHANGE_BYTES_MAX:
             raise _too_much()
         return tuple(found)

@@ -44,14 +44,18 @@ class Members(Collection):
     def put(self, member: bytes, value: bytes = b"") -> bool:
         """Write a member; return whether it is new."""
         known = self.elements.get(MEMBER, member)
-        if known is not None:
+        if known is None:
+            self.append(member, value)
+        else:
             self.elements.put(MEMBER, member, value, known.place)
-            return False
+        return known is None
+
+    def append(self, member: bytes, value: bytes) -> None:
+        """Write a member that is not there."""
         place = position(self.length)
         self.elements.put(MEMBER, member, value, place)
         self.elements.put(POSITION, place, member)
         self.length += 1
-        return True
 
     def remove(self, member: bytes) -> Element | None:
         """Remove a member and return what it was; the last one takes its place."""

@@ -73,26 +73,30 @@ class SortedSet(Members):
         value = self.get(member)
         return None if value is None else float(value)
 
-    def add(self, member: bytes, score: float) -> None:
-        """Write a member with a score."""
-        elements, value, name = self.elements, written(score), ordered(score) + member
-        before = elements.get(MEMBER, member)
-        gone = b""
-        if before is None:
-            self.put(member, value)
+    def add(self, member: bytes, score: float) -> float | None:
+        """Write a member with a score, unless it has that one; return the score it had."""
+        elements = self.elements
+        known = elements.get(MEMBER, member)
+        before = None if known is None else float(known.value)
+        if score == before:
+            return before
+        value, name, gone = written(score), ordered(score) + member, b""
+        if known is None or before is None:
+            self.append(member, value)
         else:
-            gone = ordered(float(before.value)) + member
+            gone = ordered(before) + member
             elements.delete(SCORE, gone)
-            elements.put(MEMBER, member, value, before.place)
+            elements.put(MEMBER, member, value, known.place)
         elements.put(SCORE, name, value)
         low, high = self._bounds()
         if self.length == 1:
             self._keep(name, _end(name))
-            return
+            return before
         if not low <= name < high:
             self._keep(min(low, name), max(high, _end(name)))
         if gone and (gone.startswith(low) or _end(gone) == high):
             self._tighten(gone)
+        return before
 
     def discard(self, member: bytes) -> bool:
         """Remove a member; return whether it was there."""

@@ -97,9 +97,8 @@ def zadd(view: KeyView, words: list[bytes]) -> bytes:
 
 
 def _add_one(found: SortedSet, member: bytes, score: float) -> bytes:
-    before = found.score(member)
+    before = found.add(member, score)
     if score != before:
-        found.add(member, score)
         found.save()
     return ONE if before is None else ZERO
 
