@@ -6,6 +6,9 @@
                                                      a difference that stays is real
         exchange the rows of those, both ways        bounded rate, in slices
 
+A leaf that is written all the time differs at every look. Its rows are exchanged all the same, but
+the more it holds the less often: a busy queue of a million elements is not read without pause.
+
 After a start every own range is compared once with every living replica before the node says
 `in_sync`; it serves from the start. A range none of whose other replicas lives cannot be
 compared, so a node alone is not in sync. From then on the same goes on for ever, slowly.
@@ -42,6 +45,8 @@ PAUSE_MS_MIN = 100  # However many tables: comparing one costs about a milliseco
 RETRY_MS = 500  # While not in sync, after a turn that did not succeed.
 LOOK_MS = 1000  # How long a difference must last; any write in flight is over or hinted.
 SURELY_REAL = 1024  # So many differing leaves are no writes in flight.
+BUSY_RECORDS_PER_S = 500  # How fast a leaf is read, on average, while writes to it never pause.
+_NS = 1_000_000_000
 
 _log = logging.getLogger("anel.repair")
 
@@ -83,6 +88,8 @@ class AntiEntropy:
         self._swept: dict[tuple[bytes, NodeId], bool] | None = None
         self._at = 0
         self._beyond: dict[tuple[bytes, NodeId], dict[int, int]] = {}
+        # By turn and leaf: until when a leaf that keeps changing is not exchanged again.
+        self._resting: dict[tuple[bytes, NodeId], dict[int, int]] = {}
         self._spans: dict[Placement, dict[NodeId, list[Span]]] = {}
         self._spans_of: TokenMap | None = None
         self._known: tuple[int, bytes] = (0, b"")
@@ -208,7 +215,7 @@ class AntiEntropy:
         nodes = services.ring.members
         tables = [table.id for table in services.tables.all()]
         kept = {(table, node): True for table in tables for node in nodes}
-        for held in (self._compared, self._swept or {}, self._beyond):
+        for held in (self._compared, self._swept or {}, self._beyond, self._resting):
             for key in [key for key in held if key not in kept]:
                 del held[key]
         self.differing = {
@@ -281,6 +288,7 @@ class AntiEntropy:
             return None
         lasting = [leaf for leaf, delta in second.items() if first[leaf] == delta]
         changing = [leaf for leaf, delta in second.items() if first[leaf] != delta]
+        changing = self._due(turn, changing)
         if changing:
             # A leaf written all the time never shows one difference twice.
             await pause(self._env, LOOK_MS)
@@ -290,6 +298,18 @@ class AntiEntropy:
             lasting += third
         self.differing[turn.peer] = len(lasting)
         return lasting
+
+    def _due(self, turn: Turn, changing: list[int]) -> list[int]:
+        """Return which of the leaves that keep changing are to be exchanged now."""
+        now_ns = self._env.now_ns()
+        before = self._resting.get(turn.key, {})
+        resting = {leaf: until_ns for leaf, until_ns in before.items() if until_ns > now_ns}
+        is_owed = self._swept is not None or turn.key not in self._compared
+        due = [leaf for leaf in changing if is_owed or leaf not in resting]
+        records = self._services.store.summary(turn.table.id).records
+        rests = {leaf: now_ns + records[leaf] * _NS // BUSY_RECORDS_PER_S for leaf in due}
+        self._resting[turn.key] = resting | rests
+        return due
 
     async def _exchange(self, turn: Turn, leaves: list[int]) -> bool:
         exchange = Exchange(

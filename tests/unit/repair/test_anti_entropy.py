@@ -18,6 +18,7 @@ from anel.data.timestamp import HybridClock
 from anel.env import NodeId
 from anel.internode.messages import MUTATE, REPLY, MessageType, pack_control
 from anel.limits import LEAVES, MIB
+from anel.repair.anti_entropy import BUSY_RECORDS_PER_S
 from anel.repair.leaves import Leaves, Verdict, shared_spans, verdict_on_purge
 from anel.repair.purge_bounds import PurgeBounds
 from anel.simulation.world import Weather
@@ -142,30 +143,54 @@ def test_writes_in_flight_are_not_repaired() -> None:
     assert one.anti_entropy.repaired_leaves == 0
 
 
+def keep_writing(ring: RepairRing, stamp: int = 10) -> None:
+    """Write one row all the time, on one node a little earlier."""
+    one, two = ring.nodes
+    mutation = one_row(stamp, prefix(b"hot"), ROW + b"other", _stamped(stamp))
+    one.write(mutation)
+    one.env.set_timer(30, lambda: two.write(mutation))
+    one.env.set_timer(31, lambda: keep_writing(ring, stamp + 1))
+
+
+def hot_rows_are_equal(ring: RepairRing) -> bool:
+    one, two = (node.store.get(prefix(b"hot") + ROW) for node in ring.nodes)
+    return one == two
+
+
 def test_a_leaf_that_never_rests_is_repaired_all_the_same() -> None:
     ring = RepairRing(2)
-    one, two = ring.nodes
+    one, _ = ring.nodes
     for node in ring.nodes:
         node.write(put(b"hot", b"v", 1))
     one.write(put(b"hot", b"missed by two", 2))
-
-    def beat(stamp: int) -> None:
-        # The same leaf is written all the time, on one node a little earlier.
-        one.write(one_row(stamp, prefix(b"hot"), ROW + b"other", _stamped(stamp)))
-        one.env.set_timer(
-            30,
-            lambda: two.write(one_row(stamp, prefix(b"hot"), ROW + b"other", _stamped(stamp))),
-        )
-        one.env.set_timer(31, lambda: beat(stamp + 1))
-
-    beat(10)
+    keep_writing(ring)
     one.anti_entropy.start()
     ring.run(10 * SECOND)
-    assert (
-        dict(records(two.store))[prefix(b"hot") + ROW]
-        == dict(records(one.store))[prefix(b"hot") + ROW]
-    )
+    assert hot_rows_are_equal(ring)
     assert one.is_in_sync()
+
+
+@pytest.mark.parametrize("sweeps", [False, True])
+def test_a_large_leaf_that_never_rests_is_read_seldom_unless_a_purge_waits(
+    sweeps: bool,
+) -> None:
+    ring = RepairRing(2)
+    one, _ = ring.nodes
+    rest_s = 60
+    rows = [(ROW + key(n), _stamped(1)) for n in range(rest_s * BUSY_RECORDS_PER_S)]
+    for node in ring.nodes:
+        node.write(encode(1, prefix(b"hot"), rows))
+    keep_writing(ring)
+    one.anti_entropy.start()
+    ring.run(20 * SECOND)
+    assert one.anti_entropy.repaired_leaves == 1
+    one.write(put(b"hot", b"missed by two", 2))
+    if sweeps:
+        one.anti_entropy.begin_sweep()
+    ring.run(20 * SECOND)
+    assert hot_rows_are_equal(ring) == sweeps
+    ring.run(rest_s * SECOND)
+    assert hot_rows_are_equal(ring)
 
 
 def _stamped(stamp: int) -> bytes:
