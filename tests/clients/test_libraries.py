@@ -1,9 +1,11 @@
 """Under test: the Python libraries that people use Redis through, on a ring of three processes."""
 
 import os
+import re
 import subprocess
 import time
 from collections.abc import Iterator
+from functools import partial
 from itertools import count
 from pathlib import Path
 
@@ -12,10 +14,20 @@ from redis import Redis
 
 from tests.clients.installing import install_python
 from tests.clients.redis_client import SECONDS_MAX
-from tests.clients.task_queue import NODES, TaskQueue, check_every_task_ends
-from tests.process.evidence import IS_LONG, by_length
+from tests.clients.task_queue import (
+    KILLS,
+    NODES,
+    TASKS,
+    WITHIN_MS,
+    TaskQueue,
+    check_every_task_ends,
+    leader_of,
+)
+from tests.process.evidence import IS_LONG, by_length, tell
+from tests.process.kills import kill_and_return
 from tests.process.live_ring import addresses, started
 from tests.process.up_process import UpProcess
+from tests.process.waiting import wait_until
 
 LIBRARIES = Path(__file__).parent / "libraries"
 AT_ONCE = by_length(2, 4)
@@ -53,6 +65,34 @@ def test_caches_sessions_and_limits(ring: UpProcess, programs: Path) -> None:
     ended = subprocess.run(judge, capture_output=True, text=True, check=False)
     steps = ["django_caches", "flask_caches", "rate_limits", "slowapi_limits", "socket_io"]
     assert ended.stdout.splitlines() == steps, ended.stderr[-4000:]
+
+
+def test_caches_and_socket_io_go_on_while_the_leader_dies(
+    ring: UpProcess, programs: Path, tmp_path: Path
+) -> None:
+    leader, output = leader_of(ring), tmp_path / "output"
+    urls = [f"redis://{host}:{port}" for host, port in addresses(ring)]
+    judge = [
+        programs / "python",
+        LIBRARIES / "busy_caches.py",
+        *urls[:leader],
+        *urls[leader + 1 :],
+    ]
+
+    def has_passed(rounds: int) -> bool:
+        time.sleep(0.1)
+        assert process.poll() is None, output.read_text()[-4000:]
+        return output.read_text().count("\n") > rounds
+
+    with (
+        output.open("w") as file,
+        subprocess.Popen(judge, stdin=subprocess.PIPE, stdout=file, stderr=file) as process,
+    ):
+        for kill in range(1, KILLS + 1):
+            wait_until(partial(has_passed, kill * TASKS // KILLS), within_ms=WITHIN_MS)
+            kill_and_return(ring, leader, by_command=False)
+    assert process.returncode == 0, output.read_text()[-4000:]
+    tell(f"caches: {re.findall('.* events heard.*', output.read_text())[0]}; {KILLS} kills")
 
 
 @pytest.fixture
