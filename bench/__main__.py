@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from bench import parts, report
+from bench import parts, report, sizes
 from bench.conditional import conditional
 from bench.indexes import indexes
 from bench.nodes import by_nodes
@@ -109,11 +109,16 @@ def size_line(size: dict[str, Any]) -> str:
     )
 
 
+def set_line(size: dict[str, Any]) -> str:
+    """Return one line: what adding to CQL's sets of one size costs."""
+    return f"sets of {size['elements']:7,} elements  {size['cpu_us']:6.1f} us CPU to add one"
+
+
 def nodes_line(used: dict[str, Any]) -> str:
     """Return one line: what an operation costs in a simulated ring of one size."""
     return (
-        f"{used['nodes']:3} simulated nodes, {used['clients']:2} clients each  {used['operation']} "
-        f"{used['cpu_us']:6.1f} us CPU, {used['messages']:.2f} messages, {used['fsyncs']:.2f} fsyncs"
+        f"{used['nodes']:3} simulated nodes  {used['load']:24} {used['cpu_us']:8.1f} us CPU, "
+        f"{used['messages']:.2f} messages, {used['fsyncs']:.2f} fsyncs"
     )
 
 
@@ -130,9 +135,10 @@ PARTS = {
     "agreement": Part(parts.agreed, agreed_line),
     "indexes": Part(indexes, index_line),
     "judged": Part(parts.judged, judged_line),
-    "collections": Part(parts.by_collections, collection_line),
+    "collections": Part(sizes.by_collections, collection_line),
     "pops": Part(pops, pops_line),
-    "sizes": Part(parts.growing, size_line),
+    "sizes": Part(sizes.by_keys, size_line),
+    "sets": Part(sizes.by_sets, set_line),
     "nodes": Part(by_nodes, nodes_line),
 }
 

@@ -16,6 +16,7 @@ TABLES = {"bench.bench": "", "bench.serial": " WITH serial = true"}
 GROUPED = {"bench.plain": "", "bench.people": "CREATE INDEX ON bench.people (c)"}
 """Tables whose rows have a group besides, and the index on it."""
 GROUP_ROWS = 10
+SETS = "bench.sets"
 LEVELS = {"ONE": 1, "QUORUM": 4}
 STARTUP, QUERY, PREPARE, EXECUTE, RESULT = 0x01, 0x07, 0x09, 0x0A, 0x08
 VALUES, SKIP_METADATA = 0x01, 0x02
@@ -83,6 +84,8 @@ def create(
             if name in GROUPED:
                 texts.append(f"CREATE TABLE {name} (k text PRIMARY KEY, v text, c text)")
                 texts += [GROUPED[name]] if GROUPED[name] else []
+            elif name == SETS:
+                texts.append(f"CREATE TABLE {name} (k int PRIMARY KEY, s set<int>)")
             else:
                 texts.append(f"CREATE TABLE {name} (k text PRIMARY KEY, v text){TABLES[name]}")
         for text in texts:
@@ -94,7 +97,9 @@ def prepare(link: socket.socket, operation: str, table: str) -> bytes:
     text = f"INSERT INTO {table} (k, v) VALUES (?, ?)"
     if table in GROUPED:
         text = f"INSERT INTO {table} (k, v, c) VALUES (?, ?, ?)"
-    if operation == "FIND":
+    if table == SETS:
+        text = f"UPDATE {table} SET s = s + ? WHERE k = ?"
+    elif operation == "FIND":
         text = f"SELECT v FROM {table} WHERE c = ?"
     elif operation == "GET":
         text = f"SELECT v FROM {table} WHERE k = ?"
@@ -149,6 +154,14 @@ def grouped_requests(workload: Workload, prepared: bytes) -> Iterator[bytes]:
         yield b"%s%010d%s%010d" % (head, draw() * keys, between, draw() * groups)
 
 
+def set_requests(workload: Workload, prepared: bytes) -> Iterator[bytes]:
+    """Make requests that add a number each to one set after another."""
+    head = prepared + struct.pack(">HBH", LEVELS[workload.level], VALUES | SKIP_METADATA, 2)
+    for number in range(workload.keys):
+        values = struct.pack(">6i", 12, 1, 4, number, 4, number // workload.elements)
+        yield frame(EXECUTE, head + values)
+
+
 class CqlGenerator(Generator):
     """One run of a workload over connections that have prepared."""
 
@@ -162,7 +175,8 @@ class CqlGenerator(Generator):
         (prepared,) = ids
         self.streams = [struct.pack(">h", each) for each in range(work.pipeline)]
         is_grouped = work.table in GROUPED and work.operation != "GET"
-        made = (grouped_requests if is_grouped else requests)(work, prepared)
+        make = grouped_requests if is_grouped else requests
+        made = (set_requests if work.table == SETS else make)(work, prepared)
         first = next(made)
         link = self.connections[0].socket
         link.sendall(first)

@@ -50,6 +50,8 @@ class Workload:
     """CQL's consistency level; with RESP it is a setting of the ring."""
     table: str = "bench.bench"
     """CQL's table."""
+    elements: int = 1
+    """Of CQL's table of sets: how many of the numbers below `keys` FILL adds to each."""
 
     @property
     def value(self) -> bytes:

@@ -4,6 +4,7 @@ import json
 import subprocess
 import sys
 from dataclasses import asdict, replace
+from statistics import fmean
 
 from bench.load import Load, Workload
 from bench.processes import cpu_s
@@ -38,3 +39,8 @@ def measure(server: Server, workload: Workload) -> dict[str, float]:
 def least(rounds: list[dict[str, float]]) -> dict[str, float]:
     """Take the round that cost the least CPU: what else a machine does only adds to it."""
     return min(rounds, key=lambda figures: figures["cpu_us"])
+
+
+def mean(rounds: list[dict[str, float]]) -> dict[str, float]:
+    """Average rounds: where data is large, the cheapest is the one without a compaction."""
+    return {name: fmean(figures[name] for figures in rounds) for name in rounds[0]}

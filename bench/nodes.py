@@ -1,30 +1,37 @@
 """What SET and GET cost as a ring grows, in the simulation: twenty processes need twenty cores.
 
-Every node has as many clients, each of which waits for its reply: one, whose commands share
-nothing, or twenty, whose commands share log entries where a node leads few groups. What the nodes
-do at rest counts too. CPU is that of the whole simulation, with the store in memory: compare it
-between sizes only.
+Commands go to the nodes in turn, each to one that does not lead its key. One client alone shows
+what an operation costs when it shares nothing. Twenty at every node share entries, frames and
+fsyncs, the more the fewer groups and peers a node has. What nodes do at rest is measured apart,
+and taken off. CPU is that of the whole simulation, with the store in memory: compare it between
+sizes only.
 """
 
 import argparse
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import product
 from pathlib import Path
 from random import Random
 from typing import Any
 
+from anel.agreement.election import BEAT_MS
+from anel.data.schema import REDIS_TABLE_ID
+from anel.doors.resp.layout import prefix_of_tag
 from anel.simulation.paxos_collections import DoorCalls
-from anel.simulation.ring import Machine, SimulatedRing
-from anel.simulation.world import World, uncollected
+from anel.simulation.ring import SYNC_MS_MIN, Machine, SimulatedRing
+from anel.simulation.world import Weather, World, uncollected
+from bench.measuring import least
 
 SIZES = (3, 6, 12, 20)
-CLIENTS = (1, 20)  # Of each node.
+CROWD = 20  # Clients of each node.
 KEYS = 5_000
-OPERATIONS = 300  # For each node.
-SETTLE_MS = 8_000
+OPERATIONS = 3_000
+SETTLE_MS = 11_000  # Until logs have forgotten their entries.
+REST_MS = 2_000
 WAIT_MS = 60_000
+NEAR = Weather(delay_ms_min=0.02, delay_ms_max=0.1)  # One rack.
 
 
 class Crowd:
@@ -34,23 +41,43 @@ class Crowd:
         self.world = World(seed=5)
         self.ring = SimulatedRing(self.world, nodes, vnodes=16)
         self.ring.agreement = "groups"
+        self.ring.sync_ms_max = SYNC_MS_MIN
+        self.world.weather = NEAR
         self.ring.start_all()
         self.world.run(SETTLE_MS)
+        self._keys = [_led_elsewhere(machine) for machine in self.ring.machines]
         self._doors = DoorCalls()
         self._random = Random(5)
         self._unsent = self._unanswered = 0
+        self._at_rest: dict[str, float] = {}
 
-    def measure(self, operation: str, clients: int) -> dict[str, float]:
-        """Send commands; return what each cost over all nodes."""
-        machines = self.ring.machines
-        self._unsent = self._unanswered = count = OPERATIONS * len(machines)
+    def rest(self) -> dict[str, float]:
+        """Return what a node uses in a second without clients."""
+        self.world.run(SETTLE_MS)
         before = self._used()
         with uncollected():  # The collector would charge one ring for the objects of all.
-            for machine in machines * clients:
-                self._send(machine, operation)
+            self.world.run(REST_MS)
+        self._at_rest = {
+            name: (used - before[name]) / REST_MS for name, used in self._used().items()
+        }
+        nodes = len(self.ring.machines)
+        return {name: used * 1000 / nodes for name, used in self._at_rest.items()}
+
+    def measure(self, operation: str, *, is_crowded: bool) -> dict[str, float]:
+        """Send commands; return what each cost over all nodes."""
+        self._unsent = self._unanswered = OPERATIONS
+        before, began_ns = self._used(), self.world.now_ns
+        with uncollected():
+            for _ in range(CROWD * len(self.ring.machines) if is_crowded else 1):
+                self._send(operation)
             if not self.world.run(WAIT_MS, lambda: not self._unanswered):
                 raise TimeoutError(f"{self._unanswered} commands were not answered")
-        return {name: (used - before[name]) / count for name, used in self._used().items()}
+            self.world.run(BEAT_MS)  # Followers apply the last entries.
+        took_ms = (self.world.now_ns - began_ns) / 1e6
+        return {
+            name: max(0, used - before[name] - self._at_rest[name] * took_ms) / OPERATIONS
+            for name, used in self._used().items()
+        }
 
     def _used(self) -> dict[str, float]:
         return {
@@ -59,28 +86,43 @@ class Crowd:
             "cpu_us": time.process_time() * 1e6,
         }
 
-    def _send(self, machine: Machine, operation: str) -> None:
+    def _send(self, operation: str) -> None:
         if self._unsent:
             self._unsent -= 1
-            words = [operation.encode(), b"key:%d" % self._random.randrange(KEYS)]
+            machine = self.ring.machines[self._unsent % len(self.ring.machines)]
+            words = [operation.encode(), self._random.choice(self._keys[machine.index])]
             words += [b"v" * 100] if operation == "SET" else []
-            self._doors.run(machine, words, partial(self._take, machine, operation))
+            self._doors.run(machine, words, partial(self._take, operation))
 
-    def _take(self, machine: Machine, operation: str, reply: bytes) -> None:
+    def _take(self, operation: str, reply: bytes) -> None:
         if reply.startswith(b"-"):
             raise RuntimeError(f"{operation} was answered {reply!r}")
         self._unanswered -= 1
-        self.world.schedule(0, partial(self._send, machine, operation))
+        self.world.schedule(0, partial(self._send, operation))
+
+
+def _led_elsewhere(machine: Machine) -> list[bytes]:
+    """List the keys that a node forwards; else small rings would forward fewer."""
+    node = machine.node
+    assert node is not None
+    keys = (b"key:%d" % number for number in range(KEYS))
+    owners = ((key, node.groups.owner_of(prefix_of_tag(REDIS_TABLE_ID, key))) for key in keys)
+    return [key for key, owner in owners if owner is None or owner.lead is None]
 
 
 def by_nodes(_: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
     """Measure rings of each size in turns; of each the cheapest round counts."""
     crowds = {nodes: Crowd(nodes) for nodes in SIZES}
-    for operation, clients in product(("SET", "GET"), CLIENTS):
+    loads: dict[str, Callable[[Crowd], dict[str, float]]] = {
+        "at rest, a node a second": Crowd.rest
+    }
+    for is_crowded, operation in product((False, True), ("SET", "GET")):
+        name = f"{operation}, {CROWD} clients a node" if is_crowded else f"{operation}, alone"
+        loads[name] = partial(Crowd.measure, operation=operation, is_crowded=is_crowded)
+    for name, load in loads.items():
         rounds = [
-            {nodes: crowd.measure(operation, clients) for nodes, crowd in crowds.items()}
+            {nodes: load(crowd) for nodes, crowd in crowds.items()}
             for _ in range(options.rounds)
         ]
         for nodes in SIZES:
-            least = min((each[nodes] for each in rounds), key=lambda used: used["cpu_us"])
-            yield {"operation": operation, "clients": clients, "nodes": nodes, **least}
+            yield {"load": name, "nodes": nodes, **least([each[nodes] for each in rounds])}

@@ -15,7 +15,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from bench import collection_load, report
+from bench import report
 from bench.cql_load import create
 from bench.load import Operation, Workload
 from bench.measuring import generate, least, measure
@@ -127,43 +127,6 @@ def agreed(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]
                 yield {"what": f"{operation}, {way}", **figures, "ratio": ratio}
 
 
-def by_collections(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
-    """Measure lists, hashes, sorted sets and streams beside a redis-server that keeps them.
-
-    One command is in flight on each connection. One copy syncs each second, as redis-server does,
-    and is measured as they grow; three copies sync before they answer.
-    """
-    for copies, durability in zip(COPIES, DURABILITIES, strict=True):
-        with contextlib.ExitStack() as stack:
-            ours = stack.enter_context(
-                ring(folder, copies, replication=copies, durability=durability)
-            )
-            peer = stack.enter_context(redis_server(folder, is_durable=True))
-            servers = [ours, *([peer] if peer else [])]
-            for power in range(3, options.sizes + 1 if copies == 1 else 4):
-                fill = Workload(
-                    [], "FILL", connections=8, keys=10**power, protocol="collections"
-                )
-                for server in servers:
-                    generate(replace(fill, addresses=server.addresses))
-                for operation in collection_load.OPERATIONS:
-                    work = replace(
-                        fill,
-                        operation=operation,
-                        seconds=options.seconds,
-                        connections=64,
-                    )
-                    found = in_turns(servers, work, options.rounds)
-                    yield {
-                        "copies": copies,
-                        "durability": durability,
-                        "elements": fill.keys,
-                        "operation": operation,
-                        **found[0],
-                        "peer": found[-1] if peer else None,
-                    }
-
-
 def judged(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
     """Measure one node and redis-server with redis-benchmark, so that two generators agree."""
     program = shutil.which("redis-benchmark")
@@ -190,19 +153,6 @@ def judged(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]
                 "cpu_us": min(used[0]),
                 "peer_cpu_us": min(used[1]),
             }
-
-
-def growing(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
-    """Measure one node as it holds more and more keys."""
-    with ring(folder, 1, replication=1, durability="periodic") as ours:
-        for power in range(3, options.sizes + 1):
-            keys = 10**power
-            fill(ours, keys)
-            found: dict[str, dict[str, float]] = {}
-            for operation in OPERATIONS:
-                work = Workload([], operation, options.seconds, 64, 1, keys)
-                found[operation] = in_turns([ours], work, options.rounds)[0]
-            yield {"keys": keys, **found, "resident_mb": resident_mb(ours.pids[0])}
 
 
 def starts(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:

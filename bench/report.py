@@ -234,15 +234,21 @@ def flat_table(sizes: list[dict[str, Any]]) -> str:
     return table(head, rows)
 
 
+def set_table(sizes: list[dict[str, Any]]) -> str:
+    """Write what adding an element costs as CQL's sets grow."""
+    head = ["sets filled up to", *(thousands(size["elements"]) for size in sizes)]
+    return table(head, [["CPU us an element", *(f"{size['cpu_us']:.1f}" for size in sizes)]])
+
+
 def nodes_table(results: list[dict[str, Any]]) -> str:
     """Write what an operation costs as the number of nodes grows."""
     loads: dict[str, list[str]] = {}
     for each in results:
         cell = f"{each['cpu_us']:.0f}, {each['messages']:.1f}, {each['fsyncs']:.1f}"
-        loads.setdefault(f"{each['operation']}, {each['clients']} a node", []).append(cell)
+        loads.setdefault(each["load"], []).append(cell)
     sizes = dict.fromkeys(f"{each['nodes']} nodes" for each in results)
     rows = [[load, *cells] for load, cells in loads.items()]
-    return table(["RF 3, clients: CPU us, messages, fsyncs", *sizes], rows)
+    return table(["RF 3: CPU us, messages, fsyncs", *sizes], rows)
 
 
 def start_table(starts: list[dict[str, Any]]) -> str:
@@ -371,6 +377,7 @@ TABLES: dict[str, tuple[str, Callable[[list[dict[str, Any]]], str]]] = {
     "collections": ("Lists, hashes, sorted sets and streams", collection_table),
     "pops": ("Pushes and pops while a node is dead", pops_table),
     "sizes": ("From a thousand keys on", flat_table),
+    "sets": ("Adding to CQL's sets", set_table),
     "nodes": ("From three nodes on, simulated", nodes_table),
     "starts": ("Start and memory", start_table),
 }
