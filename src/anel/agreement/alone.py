@@ -30,20 +30,15 @@ class Alone:
     Args:
         context: The groups'.
         services: The coordinator's.
-        owner_of: Returns this node's part in the group that has a partition; None for none.
         send: Takes a program to its group's leader, through the log.
     """
 
     def __init__(
-        self,
-        context: GroupContext,
-        services: Services,
-        owner_of: Callable[[bytes], Member | None],
-        send: Callable[[Question], None],
+        self, context: GroupContext, services: Services, send: Callable[[Question], None]
     ) -> None:
         self._context = context
         self._services = services
-        self._owner_of = owner_of
+        self._owner_of = context.owner_of
         self._send = send
         self._gathered: list[Question] = []
         self._unsynced: dict[int, list[tuple[Question, bytes]]] = {}  # Answers, by number.

@@ -11,13 +11,12 @@
 Source: Ongaro (2014), section 6.3; CORRECTNESS 18.
 """
 
-from collections.abc import Callable
 from functools import partial
 
 from anel.agreement.alone import Alone
 from anel.agreement.election import SILENT_MS
 from anel.agreement.frames import ANSWER, Asked, ProgramId, Reply, pack_ask
-from anel.agreement.member import GroupContext, Member
+from anel.agreement.member import GroupContext
 from anel.coordinator.admission import Admission, Place
 from anel.coordinator.paxos.batch import Asked as Question
 from anel.coordinator.paxos.failure_bytes import unpack_failure
@@ -78,28 +77,21 @@ class Asking:
         context: The groups'.
         services: The coordinator's.
         ring: The node's.
-        owner_of: Returns this node's part in the group that has a partition; None for none.
 
     Attributes:
         alone: Programs that need no log.
     """
 
-    def __init__(
-        self,
-        context: GroupContext,
-        services: Services,
-        ring: Ring,
-        owner_of: Callable[[bytes], Member | None],
-    ) -> None:
+    def __init__(self, context: GroupContext, services: Services, ring: Ring) -> None:
         self._context = context
         self._services = services
         self._ring = ring
-        self._owner_of = owner_of
+        self._owner_of = context.owner_of
         self._life = 0  # Drawn with the first program.
         self._asks: dict[int, _Ask] = {}
         self._leaders: dict[tuple[NodeId, ...], NodeId] = {}  # By the replicas.
         self._admission = Admission(context.env, GROUP_RUNNING_MAX)
-        self.alone = Alone(context, services, owner_of, self._enter)
+        self.alone = Alone(context, services, self._enter)
 
     def ring_changed(self) -> None:
         """Forget who led."""

@@ -140,6 +140,7 @@ class Groups:
             services.replica.fences,
             services.replica.bounds,
             self._tables,
+            self.owner_of,
             self._take_ask,
             self._send,
             self._wished_elsewhere,
@@ -161,7 +162,7 @@ class Groups:
         # Groups that others took this node for a member of.
         self._foreign: dict[int, bool] = {}
         self.incoming = Incoming(self._context)
-        self._asking = Asking(self._context, services, ring, self.owner_of)
+        self._asking = Asking(self._context, services, ring)
         self._refusals = Refusals()
         self._behind: list[tuple[GroupLog, int]] = []  # Up to which entry, of one copy.
         self._beat: Timer | None = None

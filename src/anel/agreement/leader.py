@@ -11,7 +11,7 @@ chosen. A leader runs nothing before the first entry of its own term is chosen: 
 that it has every entry of the terms before.
 
 A step by which ranges pass to or from another group (`anel.agreement.holding`) is an entry of
-its own. What was asked for ranges that have left is given back.
+its own. What was asked for ranges that have left is given back, however long it has waited.
 
 A program that changes nothing is answered as a read is. But one that was sent before, and not
 answered, is logged even then: its earlier copy may come late, and must find its answer.
@@ -291,6 +291,9 @@ class Leader:
             peer, asked = queue.popleft()
             id_, _, is_again, program, _ = asked
             prefix, held = program.prefix, program.held
+            if context.owner_of(prefix) is not member:  # It left while the program waited.
+                context.ask(peer, asked)
+                continue
             told = answers.get(id_)
             if told is not None:
                 context.counters.repeated += 1
@@ -641,6 +644,9 @@ class Leader:
         for read in reads:
             peer, asked, told, owed = read
             program = asked.program
+            if told is None and context.owner_of(program.prefix) is not self.member:
+                context.ask(peer, asked)  # It left while a quorum was read for the program.
+                continue
             if program.language is Language.NOTHING:
                 self._awaiting_applied.append((self.member.log.applied, read))
                 continue

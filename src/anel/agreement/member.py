@@ -49,6 +49,7 @@ class GroupContext:
         fences: Tell which tables are being truncated.
         bounds: What the node refuses since purges.
         tables: Lists the tables of some keyspaces, by these keyspaces' numbers.
+        owner_of: Returns this node's part in the group that has a partition; None for none.
         ask: Takes a program to whoever leads the group that has its key.
         send: Sends a message to a node, which may be this one.
         wished: Tells what a group has that the ring wishes for in another one: that one, and the
@@ -75,6 +76,7 @@ class GroupContext:
     fences: Fences
     bounds: PurgeBounds
     tables: Callable[[Iterable[int]], Iterator[tuple[int, bytes]]]
+    owner_of: "Callable[[bytes], Member | None]"
     ask: Callable[[NodeId, Asked], None]
     send: Callable[[NodeId, bytes], None]
     wished: "Callable[[Member], tuple[Group, tuple[Span, ...]] | None]"

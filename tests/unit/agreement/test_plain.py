@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
+from anel.agreement.evaluation import Evaluation
 from anel.agreement.plain import PlainTables
 from anel.coordinator.paxos.program import Held, Program
 from anel.data.consistency import ConsistencyLevel
@@ -172,6 +173,38 @@ def test_nothing_acknowledged_is_missed(
     shop: Shop, schedule: Callable[[Shop], list[object]]
 ) -> None:
     assert schedule(shop) == []
+
+
+@pytest.mark.parametrize("statement", [insert(1, 5, "IF NOT EXISTS"), price(1)])
+def test_a_group_runs_nothing_on_a_range_that_left_while_a_quorum_was_read(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch, statement: str
+) -> None:
+    assert shop.numbers_in(price(1), level=SERIAL) == []
+    late: list[Callable[[], None]] = []
+    read, run = PlainTables.read, Evaluation.run
+
+    def held_back(plain: PlainTables, program: Program, done: Callable[..., None]) -> None:
+        read(plain, program, lambda held: late.append(lambda: done(held)))
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(PlainTables, "read", held_back)
+        answers = shop.begin(statement, level=SERIAL if statement == price(1) else None)
+        assert shop.world.run(10_000, lambda: bool(answers))
+    nodes = [machine.node for machine in shop.ring.machines]
+    old = [each.lead for node in nodes for each in node.groups.members.values() if each.lead]
+    shop.ask(KEYSPACE.replace("CREATE", "ALTER").replace("3", "2"))
+    assert shop.world.run(10_000, shop.is_in_place)
+    by: list[int] = []
+
+    def told(evaluation: Evaluation, *arguments: object) -> object:
+        by.append(evaluation._own_since)
+        return run(evaluation, *arguments)
+
+    monkeypatch.setattr(Evaluation, "run", told)
+    late[0]()
+    shop.world.run(100)
+    assert all(lead.member.lead is lead for lead in old)
+    assert not {lead.own_since for lead in old}.intersection(by)
 
 
 def no_quorum_is_read(patch: pytest.MonkeyPatch) -> None:
