@@ -48,6 +48,15 @@ def test_a_quorum_that_needs_a_damaged_disk_is_a_read_failure_at_any_node() -> N
     assert any_scripted(script).run().complaints == []
 
 
+@pytest.mark.parametrize(("seed", "nodes", "cql"), [(8642, 3, False), (8646, 5, True)])
+def test_storms_of_lost_disks_that_once_complained(seed: int, nodes: int, cql: bool) -> None:
+    faults = (Fault.CRASHES, Fault.DISK)
+    script = draw_conditional_script(
+        seed, agreement="groups", cql=cql, nodes=nodes, duration_ms=4_500, faults=faults
+    )
+    assert any_scripted(script).run().complaints == []
+
+
 def test_a_far_leader_that_answered_late_is_asked_again_at_once() -> None:
     script = draw_conditional_script(
         5333, agreement="groups", cql=True, nodes=4, duration_ms=4_500

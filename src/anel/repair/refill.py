@@ -114,7 +114,9 @@ class Refill:
         while self._is_needed:
             waiting_for = await self._attempt()
             if not waiting_for and not self._has_groups():
-                waiting_for = "Raft groups to take in the new disk"
+                waiting_for = (
+                    "Raft groups to take in the new disk, as the ring's log must decide"
+                )
             tries += services.has_accepted_loss
             if not waiting_for or tries >= ACCEPTED_TRIES:
                 await synced(services.store)

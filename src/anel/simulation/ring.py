@@ -16,13 +16,14 @@ from random import Random
 from anel.config import Agreement, Routing
 from anel.data import mutation, row
 from anel.data.clustering import encode_bytes
+from anel.data.log_entry import decode_snapshot
 from anel.data.purging import purged
 from anel.data.schema import REDIS, REDIS_TABLE, Table
 from anel.data.token import murmur3_token
 from anel.env import NodeId
 from anel.limits import HINTS_BYTES_MAX_PER_NODE, PURGE_INTERVAL_S
 from anel.membership.timing import Timing
-from anel.node.log_book import INCARNATION
+from anel.node.log_book import INCARNATION, META
 from anel.node.node import Node
 from anel.node.settings import NodeSettings
 from anel.ring.allocation import initial_tokens
@@ -423,10 +424,13 @@ class SimulatedRing:
         nodes = [machine.node for machine in self.machines if machine.node is not None]
         return all(node.schema.digest == nodes[0].schema.digest for node in nodes)
 
-    def lost_voters(self) -> list[Machine]:
-        """List the voters of the ring's log whose disk was lost, and who have no vote again."""
-        logs = [machine.node.log for machine in self.machines if machine.node is not None]
-        positions = [log.position for log in logs if log.position is not None]
+    def lost_voters(self, without: Machine | None = None) -> list[Machine]:
+        """List the voters of the ring's log whose disk was lost, and who have no vote again.
+
+        As far as the disks of the present machines know, `without` that of one.
+        """
+        kept = (each.store.get_meta(META) for each in self.present if each is not without)
+        positions = [decode_snapshot(each).position for each in kept if each is not None]
         if not positions:
             return []
         made = max(positions, key=lambda position: position.index).configuration

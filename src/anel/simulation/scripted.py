@@ -292,9 +292,10 @@ class Scripted(Storm):
     def _may_lose(self, step: Step) -> bool:
         """Return whether one more disk may be damaged: one at a time can be refilled.
 
-        Nor may the ring's log lose a majority of its voters, which stops it for good.
+        Nor may the ring's log lose a majority of its voters, which stops it for good: a voter
+        counts again once a node other than this one knows that it does.
         """
-        may = not self.ring.lost_voters() and not any(
+        may = not self.ring.lost_voters(self.ring.machines[step.node]) and not any(
             machine.store.recovering or machine.store.is_rotten
             for machine in self.ring.machines
         )
