@@ -50,6 +50,7 @@ _PASSES = 10  # By then what is left is what clients write in the time of one pa
 _NEAR_MS = 50  # So short a pass is as good as the last one.
 _ROW = Struct(">II")
 _U64 = Struct(">Q")
+_FIRST_KEY_AT = _U64.size + _ROW.size  # In a page of rows.
 _HASH_SIZE = 16
 _MS = 1_000_000
 
@@ -335,12 +336,8 @@ class Incoming:
             coming is None
             or coming.copy != copy
             or number > coming.number + 1
-            or (
-                kind == ROWS
-                and rest
-                and not context.bounds.lets_pass(_U64.unpack_from(rest)[0])
-            )
-        ):  # It has been down since, or forgot them, or a purge has gone past them.
+            or (kind == ROWS and rest and self._is_outdated(rest))
+        ):  # It has been down since, or forgot them, or they have to be read again.
             context.env.send(
                 peer, PAGED.pack(MessageType.GROUP_PAGED, group, term, copy, _LOST)
             )
@@ -365,6 +362,12 @@ class Incoming:
         elif member is not None:
             del self._coming[key]
             _install(member, peer, term, msgspec.msgpack.decode(rest, type=LogEnd))
+
+    def _is_outdated(self, page: bytes) -> bool:
+        """Return whether a purge or their table's truncation came after some rows were read."""
+        context, read_at = self._context, _U64.unpack_from(page)[0]
+        table = page[_FIRST_KEY_AT : _FIRST_KEY_AT + TABLE_SIZE]
+        return not context.bounds.lets_pass(read_at) or read_at <= context.truncated_at(table)
 
     def _merge(self, page: bytes) -> bool:
         """Merge rows; False: not now, and they are sent again."""

@@ -59,6 +59,7 @@ class Journal:
         self._truncated_at = truncated_at
         self._is_awake = False
         self._rows: dict[bytes, tuple[bytes, bytes]] = {}
+        self._truncations: dict[bytes, int] = {}  # Of the tables of rows that are held up.
         self._states: dict[bytes, bytes | None] = {}
         self._waiting: list[Callback] = []
         self._forced: list[Callback] = []  # Those that wait for the disk whatever the setting.
@@ -88,8 +89,10 @@ class Journal:
 
     def row(self, key: bytes) -> bytes:
         """Read a row as it will be; b"" where there is none."""
-        if key in self._rows and (pending := self._pending(key)) is not None:
-            return pending[1]
+        if self.is_held_up:
+            self._drop_truncated()
+        if key in self._rows:
+            return self._rows[key][1]
         return self._store.get(key) or b""
 
     def rows(self, keys: list[bytes]) -> list[bytes]:
@@ -100,22 +103,26 @@ class Journal:
 
     def waiting(self, start: bytes, end: bytes) -> list[bytes]:
         """List the keys from `start` up to `end` of rows that are not written yet."""
-        return [key for key in self._rows if start <= key < end and self._pending(key)]
+        self._drop_truncated()
+        return [key for key in self._rows if start <= key < end]
 
     @property
     def waiting_bytes(self) -> int:
         """The size of the rows that are not written yet."""
         return sum(len(key) + len(merged) for key, (_, merged) in self._rows.items())
 
-    def _pending(self, key: bytes) -> tuple[bytes, bytes] | None:
-        """Return a row that waits; None also where its table was truncated meanwhile."""
-        pending = self._rows.get(key)
-        if pending is None or not self.is_held_up:
-            return pending
-        is_void = stamp_of_record(suffix_in(key), pending[1]) <= self._truncated_at(
-            key[:TABLE_SIZE]
-        )
-        return None if is_void else pending
+    def _hold(self, table: bytes) -> None:
+        """Note that rows of a table wait for the disk, and may be truncated meanwhile."""
+        self._drop_truncated()
+        self._truncations[table] = self._truncated_at(table)
+
+    def _drop_truncated(self) -> None:
+        for table, before in self._truncations.items():
+            if (now := self._truncated_at(table)) != before:
+                self._truncations[table] = now
+                self._rows = {
+                    key: row for key, row in self._rows.items() if not key.startswith(table)
+                }
 
     def merge(
         self, prefix: bytes, records: Iterable[Record], read: Mapping[bytes, bytes] = _NOTHING
@@ -127,13 +134,16 @@ class Journal:
             records: Suffixes and values.
             read: Rows that this call has read already, by suffix.
         """
+        if self.is_held_up:
+            self._hold(prefix[:TABLE_SIZE])
         rows = self._rows
         for suffix, new in records:
             key = prefix + suffix
             if suffix[0] < FIRST_ROW_KIND:
                 self._store.expect_tombstones(key[:TABLE_SIZE])
-            if key in rows and (pending := self._pending(key)) is not None:
-                rows[key] = (pending[0], merge_record(suffix, pending[1], new))
+            if key in rows:
+                old, present = rows[key]
+                rows[key] = (old, merge_record(suffix, present, new))
                 continue
             old = read[suffix] if suffix in read else self._store.get(key) or b""
             merged = merge_record(suffix, old, new) if old else new
@@ -172,11 +182,15 @@ class Journal:
                 self._store.write_rows(self._rows, list(self._states.items()))
             except Overloaded:
                 self.is_held_up = self._is_pausing = True
+                for table in dict.fromkeys(key[:TABLE_SIZE] for key in self._rows):
+                    self._hold(table)
                 self.is_full = self.waiting_bytes > WAITING_BYTES_MAX
                 self.env.set_timer(_AGAIN_MS, self._try_again)
                 return
             self._rows, self._states = {}, {}
-        self.is_held_up = self.is_full = False
+        if self.is_held_up:
+            self.is_held_up = self.is_full = False
+            self._truncations.clear()
         if self._waiting:
             waiting, self._waiting = self._waiting, []
             self._store.when_durable(partial(_call, waiting))
@@ -190,6 +204,7 @@ class Journal:
 
     def _merge_again(self) -> None:
         """Repair may have written the same rows since, or a truncation have removed them."""
+        self._drop_truncated()
         rows, self._rows = self._rows, {}
         self.merge_stored((key, merged) for key, (_, merged) in rows.items())
 

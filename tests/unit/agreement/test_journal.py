@@ -1,7 +1,7 @@
 """Under test: anel.agreement.journal, where the disk cannot keep up."""
 
 from anel.agreement.journal import WAITING_BYTES_MAX
-from anel.doors.resp.layout import prefix_of_tag
+from anel.doors.resp.layout import prefix_of_tag, string_row, suffix_of
 from anel.doors.resp.programs.payload import one_command
 from anel.errors import AnelError
 from anel.simulation.paxos_clients import Workload, partition_of
@@ -95,3 +95,20 @@ def test_what_waits_for_a_disk_is_not_read_once_it_is_truncated() -> None:
     town.node(0).coordinator.truncate(table, truncated)
     assert town.world.run(3_000, lambda: bool(ended))
     assert (ended, answers) == ([None], [])
+
+
+def test_a_row_of_the_future_that_waits_for_a_disk_goes_with_a_truncation() -> None:
+    town = GroupRing()
+    store, table = slow_disk(town, 2), table_of(town.node(2))
+    journal, prefix = town.member(2).context.journal, prefix_of_tag(table.id, b"k")
+    late = string_row(b"v", town.node(2).clock.now() + 60_000_000)
+    journal.merge(prefix, [(suffix_of(b"k"), late)])
+    journal.write()
+    assert journal.row(prefix + suffix_of(b"k")) == late
+    ended: list[AnelError | None] = []
+    town.node(0).coordinator.truncate(table, ended.append)
+    assert town.world.run(3_000, lambda: ended == [None])
+    store.is_slow = False
+    town.world.run(100)
+    assert not journal.is_held_up
+    assert store.get(prefix + suffix_of(b"k")) is None

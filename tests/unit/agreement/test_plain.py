@@ -4,12 +4,15 @@ from collections.abc import Callable
 
 import pytest
 
+from anel.agreement.copying import ROWS
 from anel.agreement.evaluation import Evaluation
+from anel.agreement.frames import PAGE
 from anel.agreement.plain import PlainTables
 from anel.coordinator.paxos.program import Held, Program
 from anel.data.consistency import ConsistencyLevel
 from anel.env import NodeId
 from anel.errors import AnelError, OutcomeUnknown
+from anel.internode.messages import MessageType
 from anel.simulation.ring import Machine
 from anel.simulation.world import SimEnv
 from tests.kit.shop import Shop
@@ -205,6 +208,31 @@ def test_a_group_runs_nothing_on_a_range_that_left_while_a_quorum_was_read(
     shop.world.run(100)
     assert all(lead.member.lead is lead for lead in old)
     assert not {lead.own_since for lead in old}.intersection(by)
+
+
+def test_a_row_of_the_future_that_was_being_copied_does_not_outlive_a_truncation() -> None:
+    shop = Shop()
+    shop.ask(KEYSPACE.replace("3", "1"))
+    shop.ask(TABLE)
+    assert shop.numbers_in(price(1), level=SERIAL) == []
+    node, transmit, pages = shop.ring.machines[0].node, shop.world.transmit, []
+    shop.ask(insert(1, 5, f"USING TIMESTAMP {node.clock.now() + 60_000_000}"))
+    table = node.schema.table("shop", "prices").id
+
+    def lose_rows(source: SimEnv, peer: NodeId, message: bytes) -> None:
+        is_rows = message[0] == MessageType.GROUP_PAGE and PAGE.unpack_from(message)[5] == ROWS
+        if is_rows and table in message:
+            pages.append(message)
+        else:
+            transmit(source, peer, message)
+
+    shop.world.transmit = lose_rows
+    shop.ask(KEYSPACE.replace("CREATE", "ALTER"))
+    assert shop.world.run(5_000, lambda: bool(pages))
+    shop.ask("TRUNCATE shop.prices")
+    shop.world.transmit = transmit
+    assert shop.world.run(10_000, shop.is_in_place)
+    assert shop.numbers_in(price(1), level=ALL) == []
 
 
 def no_quorum_is_read(patch: pytest.MonkeyPatch) -> None:
