@@ -288,7 +288,7 @@ class AntiEntropy:
             return None
         lasting = [leaf for leaf, delta in second.items() if first[leaf] == delta]
         changing = [leaf for leaf, delta in second.items() if first[leaf] != delta]
-        changing = self._due(turn, changing)
+        changing = [leaf for leaf in changing if not self._is_resting(turn, leaf)]
         if changing:
             # A leaf written all the time never shows one difference twice.
             await pause(self._env, LOOK_MS)
@@ -299,17 +299,18 @@ class AntiEntropy:
         self.differing[turn.peer] = len(lasting)
         return lasting
 
-    def _due(self, turn: Turn, changing: list[int]) -> list[int]:
-        """Return which of the leaves that keep changing are to be exchanged now."""
-        now_ns = self._env.now_ns()
-        before = self._resting.get(turn.key, {})
-        resting = {leaf: until_ns for leaf, until_ns in before.items() if until_ns > now_ns}
+    def _is_resting(self, turn: Turn, leaf: int) -> bool:
+        """Return whether a leaf that keeps changing was exchanged not long ago for its size."""
         is_owed = self._swept is not None or turn.key not in self._compared
-        due = [leaf for leaf in changing if is_owed or leaf not in resting]
+        return not is_owed and self._resting.get(turn.key, {}).get(leaf, 0) > self._env.now_ns()
+
+    def _rest(self, turn: Turn, leaves: list[int]) -> None:
+        now_ns = self._env.now_ns()
         records = self._services.store.summary(turn.table.id).records
-        rests = {leaf: now_ns + records[leaf] * _NS // BUSY_RECORDS_PER_S for leaf in due}
-        self._resting[turn.key] = resting | rests
-        return due
+        until = self._resting.get(turn.key, {}) | {
+            leaf: now_ns + records[leaf] * _NS // BUSY_RECORDS_PER_S for leaf in leaves
+        }
+        self._resting[turn.key] = {leaf: ns for leaf, ns in until.items() if ns > now_ns}
 
     async def _exchange(self, turn: Turn, leaves: list[int]) -> bool:
         exchange = Exchange(
@@ -321,6 +322,7 @@ class AntiEntropy:
                 return False
             self.repaired_leaves += span[1] - span[0] + 1
         self.differing[turn.peer] = 0
+        self._rest(turn, leaves)
         return True
 
     # Whose turn it is, and whether all had theirs.
