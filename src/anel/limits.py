@@ -66,6 +66,7 @@ PAXOS_STATES_AT_ONCE = 128  # States read in one slice, of the walk and for othe
 PAXOS_STATES_BYTES = 1 * MIB  # The same in bytes, but at least one state.
 
 # Groups that agree on the rows of the ranges with the same replicas.
+GROUP_ATTEMPTS_MS = 3_000  # A write that others forward is known again for so long, or twice.
 GROUP_LOG_MS = (
     10_000  # An applied entry is kept so long: a program sent again meets its answer.
 )

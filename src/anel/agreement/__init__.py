@@ -10,7 +10,7 @@
     copying     the rows themselves, for a follower that lacks entries the log has no more
     log         entries, votes and applied rows; what a tick changes is one write and one fsync
     answers     what each program was answered, so that one sent again is not run again
-    refusals    what was refused, so that a second copy of its message is not run
+    attempts    which writes came of late, so that a second copy of a message is not taken
     frames      the messages between members
 
 A group never changes its members. It is Raft as Ongaro's thesis has it ("Consensus: Bridging

@@ -1,36 +1,38 @@
-"""The programs of which this node has told their askers that nothing was done.
+"""The attempts of writes that came to this node of late, so that each is taken once.
 
-A message may come twice. If its second copy found this node leading by then, the program would run
-after its client was told that it did not.
+A message may come twice. Until a program is sent again, its asker believes "nothing was done" and
+"the condition failed", which a second copy with another fate would make untrue. Programs that are
+sent again need no such care: of them only the log's answer is believed.
 
 Source: CORRECTNESS 18.
 """
 
-from anel.agreement.frames import Asked, ProgramId
-from anel.limits import PAXOS_REPEAT_MS
-
-_NS = 1_000_000
+from anel.agreement.frames import Asked
+from anel.limits import GROUP_ATTEMPTS_MS
 
 
-class Refusals:
-    """The last attempt that was refused of each program, for as long as a copy may come."""
+class Attempts:
+    """Those of the last seconds. An earlier one may have come already: its asker has to repeat it."""
 
     def __init__(self) -> None:
-        self._of_late: dict[ProgramId, int] = {}
-        self._before: dict[ProgramId, int] = {}
-        self._since_ns = 0
+        self._of_late: set[int] = set()
+        self._before: set[int] = set()
+        self._since = 0  # The clock when `_of_late` began,
+        self._forgotten = 0  # and when `_before` did. What came before has no later stamp.
 
-    def add(self, asked: Asked) -> None:
-        """Note that an attempt was refused."""
-        if not self.has(asked):
-            self._of_late[asked.id] = asked.attempt
+    def admit(self, asked: Asked) -> bool:
+        """Return whether a program may be taken, and remember it."""
+        if asked.is_again or not asked.program.writes:
+            return True
+        stamp, asker = asked.id
+        attempt = (stamp << 8 | asked.attempt) ^ asker  # A third of a tuple's memory.
+        if stamp <= self._forgotten or attempt in self._of_late or attempt in self._before:
+            return False
+        self._of_late.add(attempt)
+        return True
 
-    def has(self, asked: Asked) -> bool:
-        """Return whether an attempt, or a later one, was refused. Their numbers have one byte."""
-        last = self._of_late.get(asked.id, self._before.get(asked.id))
-        return last is not None and (last - asked.attempt) & 0xFF < 0x80
-
-    def beat(self, now_ns: int) -> None:
-        """Forget those of which no copy can come any more."""
-        if now_ns - self._since_ns > PAXOS_REPEAT_MS * _NS:
-            self._before, self._of_late, self._since_ns = self._of_late, {}, now_ns
+    def beat(self, now: int) -> None:
+        """Forget old ones, by the node's hybrid clock."""
+        if now - self._since > GROUP_ATTEMPTS_MS * 1000:
+            self._before, self._of_late = self._of_late, set()
+            self._forgotten, self._since = self._since, now

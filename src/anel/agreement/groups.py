@@ -14,6 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from anel.agreement.asking import Asking
+from anel.agreement.attempts import Attempts
 from anel.agreement.copying import Incoming
 from anel.agreement.election import BEAT_MS, Election
 from anel.agreement.follower import Follower
@@ -47,7 +48,6 @@ from anel.agreement.log import GroupLog
 from anel.agreement.member import GroupContext, Member
 from anel.agreement.plain import PlainTables
 from anel.agreement.ranges import Owners, Wish, Wishes, spans_by_group, wishes_in, within
-from anel.agreement.refusals import Refusals
 from anel.coordinator.paxos.batch import Asked as Question
 from anel.coordinator.paxos.program import Evaluator, Language
 from anel.coordinator.services import Services
@@ -73,7 +73,6 @@ ASK_AGAIN_MS = 2_000
 STRANDED_MS = 2_000  # Without a leader for so long, a group is looked at more closely.
 AT_REST_MS = 20_000
 _MS = 1_000_000
-_NOTHING_DONE = (Reply.ELSEWHERE, Reply.FAILED)
 
 
 class Part:
@@ -163,7 +162,7 @@ class Groups:
         self._foreign: dict[int, bool] = {}
         self.incoming = Incoming(self._context)
         self._asking = Asking(self._context, services, ring)
-        self._refusals = Refusals()
+        self._attempts = Attempts()
         self._behind: list[tuple[GroupLog, int]] = []  # Up to which entry, of one copy.
         self._beat: Timer | None = None
         self._beaten_ns = 0
@@ -682,13 +681,15 @@ class Groups:
 
     def on_ask(self, peer: NodeId, message: bytes) -> None:
         """Take a program, if this node leads the group that has its key."""
-        self._take_ask(peer, unpack_ask(message))
+        asked = unpack_ask(message)
+        if self._attempts.admit(asked):
+            self._take_ask(peer, asked)
 
     def _take_ask(self, peer: NodeId, asked: Asked) -> None:
         if asked.program.held is not None:  # It was read for another leader, or too long ago.
             asked = asked._replace(program=asked.program._replace(held=None))
         member = self.owner_of(asked.program.prefix)
-        if member is not None and member.lead is not None and not self._refusals.has(asked):
+        if member is not None and member.lead is not None:
             member.lead.add(peer, asked)
         else:
             leader = None if member is None else member.leader
@@ -699,8 +700,6 @@ class Groups:
         if peer == self._services.self_id:
             self._asking.take(peer, stamp, asked.attempt, reply, rest)
         else:
-            if reply in _NOTHING_DONE:
-                self._refusals.add(asked)
             kind = MessageType.GROUP_ANSWER
             self._env.send(peer, ANSWER.pack(kind, stamp, asked.attempt, reply) + rest)
 
@@ -737,7 +736,7 @@ class Groups:
         self._judges = judges = not (is_late and self._judges)
         for id_ in self._steps:
             self.members[id_].need()
-        self._refusals.beat(now_ns)
+        self._attempts.beat(self._context.clock.last_us)
         told: dict[NodeId, list[bytes]] = {}
         for part in list(self.parts.values()):
             member = part.member

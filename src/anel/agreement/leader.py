@@ -112,10 +112,6 @@ class Leader:
         self._sent_again = dict.fromkeys(member.others, 0)  # After which question.
         self._yielding_until_ns = 0
         self._turn = 0
-        # Programs answered without an entry: those of late, and those of GROUP_LOG_MS before.
-        self._unlogged: set[ProgramId] = set()
-        self._unlogged_before: set[ProgramId] = set()
-        self._unlogged_ns = now_ns
         member.leader = context.self_id
         self._first = last + 1
         self.own_since = self._stamp()
@@ -247,7 +243,6 @@ class Leader:
         for peer, asked in left:
             self._context.ask(peer, asked)
         for read in reads:
-            self._unlogged.discard(read.asked.id)
             self._context.ask(read.peer, read.asked)
         before, self._spans = self._spans, holding.spans
         if without(before, self._spans):  # Rows that were dropped may go at any time.
@@ -308,8 +303,6 @@ class Leader:
                 context.counters.repeated += 1
                 flying.append(known[id_]._replace(peer=peer, asked=asked))
                 continue
-            if not is_again and (id_ in self._unlogged or id_ in self._unlogged_before):
-                continue  # A second copy of a message that was answered.
             if id_[0] <= answers.forgotten:
                 context.answer(peer, asked, Reply.TOO_OLD, b"")
                 continue
@@ -348,7 +341,6 @@ class Leader:
                 known[id_] = _Flying(peer, asked, answer, Reply.LOGGED, owed)
                 flying.append(known[id_])
                 continue
-            self._unlogged.add(id_)
             if items:  # It may have seen what this entry changes.
                 flying.append(_Flying(peer, asked, answer, Reply.DONE, owed))
             else:
@@ -547,9 +539,6 @@ class Leader:
     def beat(self, now_ns: int) -> None:
         """Begin a beat: the next question, for all members; end the lead if none hears it."""
         self._number += 1
-        if now_ns - self._unlogged_ns > GROUP_LOG_MS * _NS:
-            self._unlogged_before, self._unlogged = self._unlogged, set()
-            self._unlogged_ns = now_ns
         self._sent[self._number] = {
             node: following - 1 for node, following in self._next.items()
         }
