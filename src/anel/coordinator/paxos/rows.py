@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import filterfalse
+from math import inf
 
 from anel.coordinator.paxos.partition_rows import too_large
 from anel.data import row
@@ -12,6 +13,10 @@ _RECORDS_FIRST = 4  # Of the first page: most ranges are short, or are left earl
 _RECORDS_MAX = 1_024
 _PAGE_BYTES = 1 << 20
 _READ_AT_ONCE = 16  # They are in memory before their sizes are known.
+
+
+class ManyDeletedError(Exception):
+    """A scan has met more deleted rows than it was to pass over."""
 
 
 class Rows(dict[bytes, bytes]):
@@ -60,16 +65,21 @@ class Rows(dict[bytes, bytes]):
             for raw in filter(None, found):
                 self._count(raw)
 
-    def scan(self, start: bytes, end: bytes, *, backward: bool = False) -> Iterator[Record]:
+    def scan(
+        self, start: bytes, end: bytes, *, backward: bool = False, deleted_max: float = inf
+    ) -> Iterator[Record]:
         """Read the rows with start <= suffix < end in order, but for deleted ones.
 
         Raises:
             InvalidRequest: The program has read too much.
+            ManyDeletedError: There are more than `deleted_max` of these.
         """
         for suffix, raw in self._scan(start, end, backward):
             if raw and not row.is_deleted(raw):
                 self._count(raw)
                 yield suffix, raw
+            elif (deleted_max := deleted_max - 1) < 0:
+                raise ManyDeletedError
 
     def _count(self, raw: bytes) -> None:
         stamp = row.stamp_of(raw)

@@ -3,6 +3,7 @@
 from bisect import bisect_left, insort
 from collections.abc import Iterator
 from itertools import islice
+from math import inf
 
 from anel.coordinator.paxos.rows import Rows, overlaid
 from anel.data.clustering import decode_bytes
@@ -76,6 +77,7 @@ class Elements:
         last: bytes | None = None,
         *,
         backward: bool = False,
+        deleted_max: float = inf,
     ) -> Iterator[tuple[bytes, Element]]:
         """Read the elements of a kind in order.
 
@@ -84,6 +86,7 @@ class Elements:
             first: The least name.
             last: The least name that is too great; None: there is none.
             backward: From the greatest name down.
+            deleted_max: As for `Rows.scan`.
         """
         prefix = self._start + kind
         start = prefix + escaped(first)
@@ -92,7 +95,7 @@ class Elements:
         else:
             end = self._start + (bytes((kind[0] + 1,)) if kind else _PAST_KINDS)
         changed = self._changed(start, end) if self._changes else []
-        found = self._rows.scan(start, end, backward=backward)
+        found = self._rows.scan(start, end, backward=backward, deleted_max=deleted_max)
         if changed:
             if backward:
                 changed.reverse()

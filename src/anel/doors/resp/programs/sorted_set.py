@@ -2,8 +2,10 @@
 
 from collections.abc import Iterator
 from itertools import dropwhile, islice, takewhile
+from math import inf
 from typing import NamedTuple, TypeAlias
 
+from anel.coordinator.paxos.rows import ManyDeletedError
 from anel.doors.resp.element_rows import MEMBER, SCORE, ordered
 from anel.doors.resp.layout import KeyType
 from anel.doors.resp.programs.members import Members
@@ -14,6 +16,9 @@ Scored: TypeAlias = tuple[bytes, bytes]
 _SCORE_SIZE = 8
 _BOUND_SIZE = 40  # Of a name kept in the head; a longer one is cut.
 _LOW_SIZE = 1
+_FEW_DELETED = 16
+_SORTED_MAX = 4_096  # Members that one walk may read and sort: some 40 ms.
+_SORTED_BYTES_MAX = 2 << 20
 
 
 class ScoreRange(NamedTuple):
@@ -63,7 +68,8 @@ class SortedSet(Members):
     """A sorted set.
 
     Its head keeps the first and the last name, cut to `_BOUND_SIZE`, so that neither a pop nor
-    a walk from an end meets what was removed there.
+    a walk from an end meets what was removed there. Between members lie the rows of former scores
+    until a purge: a walk that meets more of them than there are members sorts the members instead.
     """
 
     TYPE = KeyType.SORTED_SET
@@ -128,10 +134,35 @@ class SortedSet(Members):
         """Return the members between two names in the order of their scores."""
         low, high = self._bounds()
         first, last = max(first, low), high if last is None else min(last, high)
-        if first >= last:
-            return iter(())
-        found = self.elements.scan(SCORE, first, last, backward=backward)
-        return ((name[_SCORE_SIZE:], element.value) for name, element in found)
+        deleted_max = _FEW_DELETED + self.length if self.length <= _SORTED_MAX else inf
+        while first < last:
+            try:
+                for name, element in self.elements.scan(
+                    SCORE, first, last, backward=backward, deleted_max=deleted_max
+                ):
+                    yield name[_SCORE_SIZE:], element.value
+                    first, last = (first, name) if backward else (name + b"\0", last)
+            except ManyDeletedError:
+                names = self._names()
+                if names is None:
+                    deleted_max = inf
+                    continue
+                for name, value in sorted(names, reverse=backward):
+                    if first <= name < last:
+                        yield name[_SCORE_SIZE:], value
+            return
+
+    def _names(self) -> list[tuple[bytes, bytes]] | None:
+        """List all members' names with their scores, by place; None where they are too long."""
+        names, size = [], 0
+        for member in map(self.at, range(self.length)):
+            size += len(member)
+            if size > _SORTED_BYTES_MAX:
+                return None
+            value = self.get(member)
+            assert value is not None
+            names.append((ordered(float(value)) + member, value))
+        return names
 
     def ranked(self, start: int, stop: int, *, backward: bool) -> list[Scored]:
         """Return the members from one rank up to another, walking from the nearer end."""

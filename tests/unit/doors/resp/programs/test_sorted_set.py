@@ -2,6 +2,8 @@
 
 import random
 
+import pytest
+
 from tests.clients.redis_compare import strings_of
 from tests.unit.doors.resp.fake_node import FakeConnection
 
@@ -15,6 +17,30 @@ def test_a_queue_by_time_reads_little_after_many_came_and_went() -> None:
     scanned = connection.node.conditional.rows_scanned
     assert strings_of(connection.send(b"ZPOPMIN k")) == [b"job299", b"299"]
     assert connection.node.conditional.rows_scanned - scanned <= 4
+
+
+@pytest.mark.parametrize("are_long", [False, True])
+def test_a_leaderboard_does_not_read_all_former_scores(
+    monkeypatch: pytest.MonkeyPatch, are_long: bool
+) -> None:
+    if are_long:
+        monkeypatch.setattr("anel.doors.resp.programs.sorted_set._SORTED_BYTES_MAX", 20)
+    seeded, connection = random.Random(3), FakeConnection()
+    model: dict[bytes, int] = {}
+    for _ in range(1_000):
+        name, score = b"player%d" % seeded.randrange(10), seeded.randrange(10**6)
+        model[name] = score
+        connection.send([b"ZADD", b"k", b"%d" % score, name])
+    expected = sorted(model, key=lambda each: model[each])
+    scanned = connection.node.conditional.rows_scanned
+    assert strings_of(connection.send(b"ZRANGE k 0 -1")) == expected
+    assert (connection.node.conditional.rows_scanned - scanned > 40) == are_long
+    assert strings_of(connection.send(b"ZRANGE k 0 -1 REV")) == expected[::-1]
+    between = b"ZRANGEBYSCORE k (%d %d" % (model[expected[1]], model[expected[7]])
+    assert strings_of(connection.send(between)) == expected[2:8]
+    assert connection.send(b"ZREVRANK k " + expected[3]) == b":6\r\n"
+    assert strings_of(connection.send(b"ZPOPMAX k 4"))[::2] == expected[:5:-1]
+    assert strings_of(connection.send(b"ZRANGE k 0 -1")) == expected[:6]
 
 
 def test_bounds_hold_for_long_names_and_any_order_of_removal() -> None:
