@@ -11,7 +11,9 @@
     log         entries, votes and applied rows; what a tick changes is one write and one fsync
     answers     what each program was answered, so that one sent again is not run again
     attempts    which writes came of late, so that a second copy of a message is not taken
-    frames      the messages between members
+    frames      the messages between members, as bytes
+    messages    which part of which group takes each
+    groups      which groups a node is in, and what each has
 
 A group never changes its members. It is Raft as Ongaro's thesis has it ("Consensus: Bridging
 Theory and Practice", 2014), with pre-vote and ReadIndex, without leases.

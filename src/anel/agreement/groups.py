@@ -1,4 +1,4 @@
-"""The groups of one node: which there are, what they have, their beat, and who takes a message.
+"""The groups of one node: which there are, what they have, and their beat.
 
 All ranges that the same replicas hold, with the same first copy, are one group, whatever keyspace
 they belong to, so that each of three nodes leads a third of the keys. When the ring changes,
@@ -8,7 +8,6 @@ until somebody speaks of it.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from functools import partial
 
 import msgspec
 from msgspec.structs import replace
@@ -16,21 +15,15 @@ from msgspec.structs import replace
 from anel.agreement.asking import Asking
 from anel.agreement.attempts import Attempts
 from anel.agreement.copying import Incoming
-from anel.agreement.election import BEAT_MS, Election
-from anel.agreement.follower import Follower
+from anel.agreement.election import BEAT_MS
 from anel.agreement.frames import (
     ANSWER,
     BEAT,
-    BEAT_PART,
-    HEARD_PART,
-    PAGE,
-    YIELD,
     Asked,
     Meet,
     Reply,
     unpack_ask,
 )
-from anel.agreement.handover import Take, Took
 from anel.agreement.holding import (
     Forget,
     Group,
@@ -43,9 +36,9 @@ from anel.agreement.holding import (
 )
 from anel.agreement.journal import Journal
 from anel.agreement.keyspaces import NUMBERS_MAX, Keyspaces
-from anel.agreement.leader import Leader
 from anel.agreement.log import GroupLog
 from anel.agreement.member import GroupContext, Member
+from anel.agreement.messages import Messages, Part
 from anel.agreement.plain import PlainTables
 from anel.agreement.ranges import Owners, Wish, Wishes, spans_by_group, wishes_in, within
 from anel.coordinator.paxos.batch import Asked as Question
@@ -59,7 +52,7 @@ from anel.data.schema import REDIS
 from anel.data.token import TOKEN_MAX, prefix_of
 from anel.env import NodeId, Timer
 from anel.errors import CorruptData, Overloaded, RequestFailed, RequestRefused
-from anel.internode.messages import MessageType, body_of, pack_control, request_of
+from anel.internode.messages import MessageType, pack_control
 from anel.limits import LEAVES
 from anel.ring.growing import REDIS_COPIES
 from anel.ring.ring import Ring
@@ -75,20 +68,6 @@ AT_REST_MS = 20_000
 _MS = 1_000_000
 
 
-class Part:
-    """This node's part in one group, in all its roles."""
-
-    __slots__ = ("election", "follower", "member")
-
-    def __init__(self, member: Member) -> None:
-        self.member = member
-        self.follower = Follower(member)
-        self.election = Election(member, self._lead)
-
-    def _lead(self) -> None:
-        self.member.lead = Leader(self.member)
-
-
 class Groups:
     """All groups of a node.
 
@@ -101,6 +80,7 @@ class Groups:
         members: Its parts, by the groups' ids.
         life: Of its disk: 0 for the first one.
         counters: How often each thing happened.
+        messages: Takes what other members send.
     """
 
     def __init__(
@@ -141,7 +121,7 @@ class Groups:
             self._tables,
             self.owner_of,
             self._take_ask,
-            self._send,
+            lambda node, message: self.messages.send(node, message),
             self._wished_elsewhere,
             self._next_step,
             PlainTables(services),
@@ -177,7 +157,15 @@ class Groups:
         self._accepts_loss = False
         self._after_rounds: tuple[object, list[tuple[Group, tuple[Span, ...]]]] = (None, [])
         self._reborn = reborn
-        self._rows_came = rows_came
+        self.messages = Messages(
+            self._context,
+            self.parts,
+            self.incoming,
+            join=self._join,
+            wake=self._wake,
+            is_on=lambda: self.is_on,
+            rows_came=rows_came,
+        )
 
     # ------------------------------------------------------------------ life
 
@@ -385,6 +373,17 @@ class Groups:
             if self._context.journal.state(name) is None:
                 self._context.journal.put(name, msgspec.msgpack.encode(group))
         return member
+
+    def _wake(self, peer: NodeId, group: int) -> Part | None:
+        """Return this node's part in a group at rest; ask who is in one never heard of."""
+        if not self.is_on or group in self._foreign:
+            return None
+        record = self._context.journal.state(RECORD + group.to_bytes(8, "big"))
+        if record is None:
+            self._env.send(peer, pack_control(MessageType.GROUP_MEET, group, Meet()))
+            return None
+        self._join(msgspec.msgpack.decode(record, type=Group))
+        return self.parts.get(group)
 
     # ------------------------------------------------------------------ who has what
 
@@ -759,141 +758,3 @@ class Groups:
             self._env.send(node, head + b"".join(parts))
         if judges:
             self._asking.beat(now_ns)
-
-    def on_beat(self, peer: NodeId, message: bytes) -> None:
-        """Hear which groups a peer leads."""
-        parts = [BEAT.pack(MessageType.GROUP_HEARD, 0)]
-        for group, term, committed, question in BEAT_PART.iter_unpack(message[BEAT.size :]):
-            part = self._part(peer, group)
-            if part is not None:
-                heard = part.follower.on_beat(peer, term, committed, question)
-                parts.append(HEARD_PART.pack(*heard))
-        self._env.send(peer, b"".join(parts))
-
-    def on_heard(self, peer: NodeId, message: bytes) -> None:
-        """Hear who follows."""
-        for group, term, number, matched, applied in HEARD_PART.iter_unpack(
-            message[BEAT.size :]
-        ):
-            member = self.members.get(group)
-            if member is None or peer not in member.others:
-                continue
-            if term != member.log.term:
-                member.hear_term(term)
-            elif member.lead is not None:
-                member.lead.on_heard(peer, number, matched, applied)
-
-    # ------------------------------------------------------------------ messages of one group
-
-    def _part(self, peer: NodeId, group: int) -> Part | None:
-        """Return this node's part in a group; None where it, or the peer, has none."""
-        part = self.parts.get(group) or self._wake(peer, group)
-        return part if part is not None and peer in part.member.others else None
-
-    def _wake(self, peer: NodeId, group: int) -> Part | None:
-        """Return this node's part in a group at rest; ask who is in one never heard of."""
-        if not self.is_on or group in self._foreign:
-            return None
-        record = self._context.journal.state(RECORD + group.to_bytes(8, "big"))
-        if record is None:
-            self._env.send(peer, pack_control(MessageType.GROUP_MEET, group, Meet()))
-            return None
-        self._join(msgspec.msgpack.decode(record, type=Group))
-        return self.parts.get(group)
-
-    def on_meet(self, peer: NodeId, message: bytes) -> None:
-        """Hear who is in a group, or tell it."""
-        told = body_of(message, Meet).group
-        if told is not None:
-            self._join(told)
-        elif (member := self.members.get(request_of(message))) is not None:
-            kind = MessageType.GROUP_MEET
-            self._env.send(peer, pack_control(kind, member.group.id, Meet(member.group)))
-
-    def on_vote(self, peer: NodeId, message: bytes) -> None:
-        """A member asks for a vote."""
-        part = self._part(peer, request_of(message))
-        if part is not None:
-            part.election.on_vote(peer, message)
-
-    def on_voted(self, peer: NodeId, message: bytes) -> None:
-        """A member voted."""
-        part = self._part(peer, request_of(message))
-        if part is not None:
-            part.election.on_voted(peer, message)
-
-    def on_append(self, peer: NodeId, message: bytes) -> None:
-        """A leader sends an entry."""
-        part = self._part(peer, request_of(message))
-        if part is not None:
-            part.follower.on_append(peer, message)
-
-    def on_appended(self, peer: NodeId, message: bytes) -> None:
-        """A member has an entry on disk, or lacks one before it."""
-        part = self._part(peer, request_of(message))
-        if part is not None and part.member.lead is not None:
-            part.member.lead.on_appended(peer, message)
-
-    def on_yield(self, peer: NodeId, message: bytes) -> None:
-        """The leader would have this node lead."""
-        part = self._part(peer, request_of(message))
-        if part is not None and YIELD.unpack_from(message)[2] == part.member.log.term:
-            part.election.stand()
-
-    # ------------------------------------------------------------------ rows and ranges
-
-    def on_page(self, peer: NodeId, message: bytes) -> None:
-        """A node sends rows that this one lacks."""
-        if self.is_on:
-            part = self.parts.get(request_of(message))
-            term = PAGE.unpack_from(message)[2]
-            follows = (
-                part is not None
-                and peer in part.member.others
-                and part.follower.follow(peer, term)
-            )
-            self.incoming.on_page(
-                peer, message, part.member if part is not None and follows else None
-            )
-            self._rows_came()
-
-    def on_paged(self, peer: NodeId, message: bytes) -> None:
-        """A node took rows."""
-        member = self.members.get(request_of(message))
-        if member is not None and member.lead is not None:
-            member.lead.on_paged(peer, message)
-
-    def _send(self, node: NodeId, message: bytes) -> None:
-        if node == self._services.self_id:
-            handle = self.on_take if message[0] == MessageType.GROUP_TAKE else self.on_took
-            self._env.post(partial(handle, node, message))
-        else:
-            self._env.send(node, message)
-
-    def on_take(self, peer: NodeId, message: bytes) -> None:
-        """A leader would give ranges to a group of this node."""
-        take = body_of(message, Take)
-        member = self._join(take.to)
-        if member is None:
-            return
-        member.need()
-        log = member.log
-        sealed = None
-        if take.sealed and log.holding.taken.get(take.source, 0) >= take.sealed:
-            sealed = take.sealed
-        elif member.lead is not None:
-            if take.sealed:
-                member.lead.log(Open(take.source, take.sealed, take.spans))
-            else:
-                sealed = 0
-        elif not log.term and take.to.members[0] == self._services.self_id:
-            self.parts[take.to.id].election.stand()
-        if sealed is not None:
-            told = pack_control(MessageType.GROUP_TOOK, take.source, Took(sealed))
-            self._send(peer, told)
-
-    def on_took(self, _: NodeId, message: bytes) -> None:
-        """A group can take ranges, or has taken them."""
-        member = self.members.get(request_of(message))
-        if member is not None and member.lead is not None:
-            member.lead.on_took(body_of(message, Took).sealed)

@@ -14,6 +14,7 @@ from anel.agreement.handover import Take
 from anel.agreement.holding import Drop, Group, Holding, Open, Seal, Span, group_of
 from anel.agreement.leader import Leader
 from anel.agreement.member import Member
+from anel.agreement.messages import Messages
 from anel.data.replication import simple
 from anel.data.schema import REDIS
 from anel.env import NodeId
@@ -143,8 +144,8 @@ def who_seals_serves_on(patch: Patch) -> None:
 def the_ring_knows_nothing_of_groups(patch: Patch) -> list[str]:
     """The change ends at once, and former owners remove what they need not have."""
     patch.setattr(Groups, "is_in_place", lambda _: True)
-    on_take, takes_nothing = Groups.on_take, [True]
-    patch.setattr(Groups, "on_take", lambda it, *told: takes_nothing or on_take(it, *told))
+    on_take, takes_nothing = Messages.on_take, [True]
+    patch.setattr(Messages, "on_take", lambda it, *told: takes_nothing or on_take(it, *told))
     town = ChangingTown()
     town.load(200)
     town.ring.add()
