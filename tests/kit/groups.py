@@ -30,14 +30,16 @@ class GroupRing:
     """The ring, with its nodes in the order in which the key's group names them.
 
     Attributes:
-        indexes: The machines of the group's members.
+        indexes: The machines of the group's members, then the others.
+        ids: Their nodes.
+        prefix: The key's partition in a store.
         loses: Tells whether a message from one node to another is lost, by its bytes.
         delays: Likewise whether it is held back until `deliver`.
     """
 
-    def __init__(self, seed: int = 7) -> None:
+    def __init__(self, seed: int = 7, *, nodes: int = 3, copies: int = 3) -> None:
         self.world = World(seed)
-        self.ring = SimulatedRing(self.world, 3)
+        self.ring = SimulatedRing(self.world, nodes, replication=copies)
         self.ring.agreement = "groups"
         self.ring.start_all()
         self.clients = ConditionalClients(self.ring)
@@ -47,18 +49,17 @@ class GroupRing:
         self._delayed: list[tuple[SimEnv, NodeId, bytes]] = []
         self._transmit = self.world.transmit
         self.world.transmit = self._pass_on  # type: ignore[method-assign]
-        node = self.ring.machines[0].node
-        assert node is not None
-        member = node.groups.owner_of(prefix_of_tag(table_of(node).id, self.partition.tag))
-        assert member is not None
-        self.group = member.group
+        running = [machine.node for machine in self.ring.machines if machine.node]
+        self.prefix = prefix_of_tag(table_of(running[0]).id, self.partition.tag)
+        owners = (node.groups.owner_of(self.prefix) for node in running)
+        self.group = next(member.group for member in owners if member is not None)
         ids = [machine.settings.node for machine in self.ring.machines]
-        self.indexes = [ids.index(member) for member in self.group.members]
+        self.ids = [*self.group.members, *(id_ for id_ in ids if id_ not in self.group.members)]
+        self.indexes = [ids.index(id_) for id_ in self.ids]
         assert self.world.run(WAIT_MS, lambda: self.leaders() == [0])
 
     def _pass_on(self, source: SimEnv, peer: NodeId, message: bytes) -> None:
-        members = self.group.members
-        link = members.index(source.node_id), members.index(peer)
+        link = self.ids.index(source.node_id), self.ids.index(peer)
         if self.delays(*link, message):
             self._delayed.append((source, peer, message))
         elif not self.loses(*link, message):
@@ -87,7 +88,7 @@ class GroupRing:
 
     def leaders(self) -> list[int]:
         """List who believes to lead the key's group."""
-        running = [i for i in range(3) if self.ring.machines[self.indexes[i]].node]
+        running = [i for i, at in enumerate(self.indexes) if self.ring.machines[at].node]
         return [index for index in running if self._leads(index)]
 
     def _leads(self, index: int) -> bool:

@@ -82,10 +82,11 @@ def test_entries_taken_behind_others_are_caught(monkeypatch: pytest.MonkeyPatch)
         assert never_chosen() == []
 
 
-def _take_behind_any(follower: Follower, index: int, entry: bytes) -> None:
+def _take_behind_any(follower: Follower, index: int, entry: bytes) -> bool:
     log = follower.member.log
     if index > log.last:
         log.append(entry)
+    return True
 
 
 def away_for_long() -> list[str]:

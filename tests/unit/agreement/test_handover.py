@@ -248,6 +248,32 @@ def old_members_vote(patch: Patch) -> None:
     patch.setattr(Group, "has", lambda group, node, _: node in group.members)
 
 
+def a_newcomer_dies_and_a_disk_is_lost(_: Patch) -> list[str]:
+    """Two whole copies are left, and serve; once the third is back, another one may die."""
+    town = ChangingTown()
+    town.load(200)
+    town.drops = lambda _, peer, message: peer == 3 and message[0] == MessageType.GROUP_PAGE
+    town.ring.add()
+    lead = next(each.lead for each in town.groups_at(0).members.values() if each.lead)
+    assert isinstance(lead, Leader)
+    assert town.world.run(5_000, lambda: bool(lead.handover.copies))
+    town.ring.dismiss(3)
+    town.ring.lose_disk(0)
+    town.load(1_000)
+    town.world.run(2_000)
+    node = town.ring.machines[1].node
+    assert node is not None
+    assert node.ring.view.change is not None
+    assert all(request.result is Result.ANSWER for request in town.requests)
+    node.ring_changes.give_up(lambda _: None)
+    town.settle()
+    town.world.run(200)
+    town.ring.crash(1)
+    complaints = town.wrong()
+    assert all(request.result is Result.ANSWER for request in town.requests)
+    return complaints
+
+
 SCHEDULES: dict[Callable[[Patch], list[str]], tuple[Callable[[Patch], None], ...]] = {
     a_node_joins: (who_seals_serves_on,),
     the_ring_knows_nothing_of_groups: (rows_go_early,),
@@ -255,6 +281,7 @@ SCHEDULES: dict[Callable[[Patch], list[str]], tuple[Callable[[Patch], None], ...
     an_old_take_comes_late: (),
     wishes_change_at_any_moment: (),
     a_disk_is_lost: (old_members_vote,),
+    a_newcomer_dies_and_a_disk_is_lost: (),
 }
 
 

@@ -28,7 +28,7 @@ from anel.simulation import linearizability
 from anel.simulation.paxos_clients import ConditionalClients, Result, Workload, partition_of
 from anel.simulation.ring import SimulatedRing
 from anel.simulation.sequential import Add, CompareAndSet, Get
-from anel.simulation.world import World
+from anel.simulation.world import MS, World
 from tests.kit.groups import GroupRing, Least
 
 Patch = pytest.MonkeyPatch
@@ -153,6 +153,42 @@ def writes_are_answered_early(patch: Patch) -> None:
     patch.setattr(Leader, "_has", lambda leader, _, index: leader.member.commit(index))
 
 
+def deposed_leader_has_a_tail(_: Patch) -> list[str]:
+    """It comes back with an entry that nobody else got, is sent what comes after, and leads."""
+    town = GroupRing()
+    town.add(0)
+    town.cut_off(0)
+    town.ask(0, Add(10))
+    town.world.run(20)
+    town.stop(0)
+    town.loses = lambda source, peer, message: (
+        (source, peer) == (1, 0) and message[0] == MessageType.GROUP_APPEND
+    )
+    town.elect(1)
+    town.get(1)
+    town.start(0)
+    town.elect(2)  # Its first entry comes right after the place of that one.
+    assert town.world.run(3_000, lambda: town.leaders() == [0])
+    town.get(0)
+    town.stop(0)
+    town.get(1)
+    return town.complaints()
+
+
+def logs_are_not_matched(patch: Patch) -> None:
+    real = Follower.on_append
+
+    def on_append(follower: Follower, peer: NodeId, message: bytes) -> None:
+        kind, group, term, before, before_term, committed = APPEND.unpack_from(message)
+        log = follower.member.log
+        if log.applied <= before <= log.last:
+            before_term = log.term_at(before)
+        head = APPEND.pack(kind, group, term, before, before_term, committed)
+        real(follower, peer, head + message[APPEND.size :])
+
+    patch.setattr(Follower, "on_append", on_append)
+
+
 def old_append_comes_late(_: Patch) -> list[str]:
     """A leader's entry comes when the one who gets it has voted for another."""
     town = GroupRing()
@@ -218,6 +254,28 @@ def reads_join_the_present_question(patch: Patch) -> None:
         real(reads)
 
     patch.setattr(Reads, "go", go)
+
+
+def leader_sleeps(_: Patch) -> list[str]:
+    """It stands still while another one takes over, and wakes with a read waiting."""
+    town = GroupRing()
+    town.add(0)
+    town.world.run(100)
+    town.cut_off(0)
+    env = town.ring.machines[town.indexes[0]].env
+    assert env is not None
+    env.stall(200 * MS)
+    town.elect(1)
+    town.add(1)
+    env.post(lambda: town.ask(0, Get()))
+    town.world.run(300)
+    town.heal()
+    town.get(2)
+    return town.complaints()
+
+
+def reads_are_from_memory(patch: Patch) -> None:
+    patch.setattr(Leader, "_ask_for_reads", lambda it: it._answer_reads(it.reads.end()))
 
 
 def new_leader_is_read_at_once(_: Patch) -> list[str]:
@@ -368,8 +426,14 @@ def away_for_long() -> GroupRing:
 
 
 def late_last_page(_: Patch) -> list[str]:
-    """The last page of a snapshot comes again when the log has long gone on."""
-    town = away_for_long()
+    """The last page of a snapshot comes again when the log has long gone on.
+
+    The snapshot has no rows: a late page that is not the first of its copy is refused anyway.
+    """
+    town = GroupRing()
+    town.stop(2)
+    town.elect(0)
+    town.world.run(GROUP_LOG_MS + 1_000)
     pages: list[bytes] = []
 
     def delays(_: int, peer: int, message: bytes) -> bool:
@@ -384,11 +448,13 @@ def late_last_page(_: Patch) -> list[str]:
     log = town.member(0).log
     assert town.world.run(5_000, lambda: len(pages) > 1 and town.member(2).log.last == log.last)
     town.stop(1)
-    for _ in range(3):
+    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_BEAT
+    for _ in range(3):  # Of the last one the third node does not hear that it was chosen.
         town.add(0)
     town.deliver()
     town.world.run(20)
     town.stop(0)
+    town.heal()
     town.start(1)
     town.world.run(1_000)
     town.get(1)
@@ -396,9 +462,12 @@ def late_last_page(_: Patch) -> list[str]:
 
 
 def late_pages_clear_the_log(patch: Patch) -> None:
-    def install(member: Member, _: NodeId, __: int, end: LogEnd) -> None:
+    real = copying._install
+
+    def install(member: Member, peer: NodeId, term: int, end: LogEnd) -> None:
         member.log.begin_after(end.index, end.term, end.stamp, end.holding)
         member.committed = member.matched = end.index
+        real(member, peer, term, end)
 
     patch.setattr(copying, "_install", install)
 
@@ -446,8 +515,10 @@ SCHEDULES: dict[Callable[[Patch], list[str]], tuple[Callable[[Patch], None], ...
     voter_dies_after_its_vote: (votes_are_not_synced, votes_are_given_twice),
     figure_8: (entries_of_old_terms_count,),
     leader_writes_alone: (writes_are_answered_early,),
+    deposed_leader_has_a_tail: (logs_are_not_matched,),
     old_append_comes_late: (old_terms_are_obeyed,),
     answer_to_an_older_question: (reads_join_the_present_question,),
+    leader_sleeps: (reads_are_from_memory,),
     new_leader_is_read_at_once: (leaders_serve_before_their_first_entry,),
     only_copy_is_read_early: (nothing_waits_for_the_fsync,),
     late_no: (any_answer_is_believed,),
