@@ -15,7 +15,6 @@ class Collection:
         length: How many elements there are.
         first: Of a list: the position of the first.
         rest: What else the head keeps.
-        is_new: The key is not there yet.
     """
 
     TYPE: ClassVar[KeyType]
@@ -28,7 +27,6 @@ class Collection:
         self._expire_at_ms = expire_at_ms
         self.elements = view.elements(key, state.life)
         self.length, self.first, self.rest = state.length, state.first, state.rest
-        self.is_new = not state.length
 
     @classmethod
     def find(cls, view: KeyView, key: bytes) -> Self | None:
