@@ -8,6 +8,7 @@ import argparse
 from collections.abc import Iterator
 from contextlib import ExitStack
 from dataclasses import replace
+from itertools import count, islice
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +22,7 @@ from bench.servers import Server, redis_server, ring
 
 FEW = 10
 SET_SIZES = (FEW, 1_000, 100_000)  # A row of CQL has room for some 200,000 numbers.
+_SEEDS = count(1)
 
 
 def folder_in(folder: Path, size: int) -> Path:
@@ -33,10 +35,13 @@ def folder_in(folder: Path, size: int) -> Path:
 def side_by_side(
     servers: list[tuple[Server, int]], work: Workload, rounds: int
 ) -> list[dict[str, float]]:
-    """Measure servers in turns, each on as many keys or elements as it holds."""
+    """Measure servers in turns, each on as many keys or elements as it holds.
+
+    Each round draws other keys: those of the last one would be found in caches.
+    """
     turns = [
-        [measure(server, replace(work, keys=size)) for server, size in servers]
-        for _ in range(rounds)
+        [measure(server, replace(work, keys=size, seed=seed)) for server, size in servers]
+        for seed in islice(_SEEDS, rounds)
     ]
     return [mean(list(own)) for own in zip(*turns, strict=True)]
 
