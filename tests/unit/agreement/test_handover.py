@@ -26,9 +26,9 @@ from anel.simulation.sequential import Add
 from anel.simulation.world import SimEnv
 from anel.storage.memory import MemoryStore
 from tests.kit.groups import GroupRing
+from tests.kit.schedules import Patch, Plant, Schedule, Schedules, each_bug, each_schedule
 
 KEYS = 8
-Patch = pytest.MonkeyPatch
 
 
 class ChangingTown(GroupRing):
@@ -274,7 +274,7 @@ def a_newcomer_dies_and_a_disk_is_lost(_: Patch) -> list[str]:
     return complaints
 
 
-SCHEDULES: dict[Callable[[Patch], list[str]], tuple[Callable[[Patch], None], ...]] = {
+SCHEDULES: Schedules = {
     a_node_joins: (who_seals_serves_on,),
     the_ring_knows_nothing_of_groups: (rows_go_early,),
     a_newcomer_gets_no_rows: (openings_are_taken_without_rows,),
@@ -285,23 +285,13 @@ SCHEDULES: dict[Callable[[Patch], list[str]], tuple[Callable[[Patch], None], ...
 }
 
 
-@pytest.mark.parametrize("schedule", SCHEDULES, ids=lambda each: each.__name__)
-def test_a_schedule_ends_well(
-    monkeypatch: Patch, schedule: Callable[[Patch], list[str]]
-) -> None:
+@each_schedule(SCHEDULES)
+def test_a_schedule_ends_well(monkeypatch: Patch, schedule: Schedule) -> None:
     assert schedule(monkeypatch) == []
 
 
-@pytest.mark.parametrize(
-    ("schedule", "plant"),
-    [(schedule, bug) for schedule, bugs in SCHEDULES.items() for bug in bugs],
-    ids=lambda each: each.__name__,
-)
-def test_it_catches_a_planted_bug(
-    monkeypatch: Patch,
-    schedule: Callable[[Patch], list[str]],
-    plant: Callable[[Patch], None],
-) -> None:
+@each_bug(SCHEDULES)
+def test_it_catches_a_planted_bug(monkeypatch: Patch, schedule: Schedule, plant: Plant) -> None:
     plant(monkeypatch)
     try:
         complaints = schedule(monkeypatch)

@@ -7,7 +7,6 @@ what is wrong after it. It is played twice: as the code is, then with the bug.
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-import pytest
 from msgspec.structs import replace
 
 from anel.agreement.copying import Copy, End
@@ -25,8 +24,8 @@ from anel.repair.anti_entropy import AntiEntropy
 from anel.simulation.sequential import Add
 from anel.storage.summary import LEAF_SHIFT
 from tests.kit.groups import WAIT_MS, GroupRing
+from tests.kit.schedules import Patch, Plant, Schedule, Schedules, each_bug, each_schedule
 
-Patch = pytest.MonkeyPatch
 OF_GROUPS = [kind for kind in MessageType if kind.name.startswith("GROUP_")]
 
 
@@ -246,7 +245,7 @@ def unapplied_openings_are_overlooked(patch: Patch) -> None:
 
 # ------------------------------------------------------------------ the tests
 
-SCHEDULES: dict[Callable[[Patch], list[str]], tuple[Callable[[Patch], None], ...]] = {
+SCHEDULES: Schedules = {
     leader_keeps_only_a_learner: (learners_count,),
     only_copy_is_learned_twice: (what_was_learned_is_not_sent_again,),
     snapshot_between_seal_and_opening: (snapshots_lack_sealed_ranges,),
@@ -258,22 +257,12 @@ SCHEDULES: dict[Callable[[Patch], list[str]], tuple[Callable[[Patch], None], ...
 }
 
 
-@pytest.mark.parametrize("schedule", SCHEDULES, ids=lambda each: each.__name__)
-def test_a_schedule_ends_well(
-    monkeypatch: Patch, schedule: Callable[[Patch], list[str]]
-) -> None:
+@each_schedule(SCHEDULES)
+def test_a_schedule_ends_well(monkeypatch: Patch, schedule: Schedule) -> None:
     assert schedule(monkeypatch) == []
 
 
-@pytest.mark.parametrize(
-    ("schedule", "plant"),
-    [(schedule, bug) for schedule, bugs in SCHEDULES.items() for bug in bugs],
-    ids=lambda each: each.__name__,
-)
-def test_it_catches_a_planted_bug(
-    monkeypatch: Patch,
-    schedule: Callable[[Patch], list[str]],
-    plant: Callable[[Patch], None],
-) -> None:
+@each_bug(SCHEDULES)
+def test_it_catches_a_planted_bug(monkeypatch: Patch, schedule: Schedule, plant: Plant) -> None:
     plant(monkeypatch)
     assert schedule(monkeypatch)

@@ -7,8 +7,6 @@ Source: Ongaro and Ousterhout (2014), figure 8; Ongaro (2014), section 6.4.
 from collections.abc import Callable, Iterator
 from typing import Any
 
-import pytest
-
 from anel.agreement import asking, copying, evaluation
 from anel.agreement.answers import Answers
 from anel.agreement.asking import Asking
@@ -30,8 +28,7 @@ from anel.simulation.ring import SimulatedRing
 from anel.simulation.sequential import Add, CompareAndSet, Get
 from anel.simulation.world import MS, World
 from tests.kit.groups import GroupRing, Least
-
-Patch = pytest.MonkeyPatch
+from tests.kit.schedules import Patch, Plant, Schedule, Schedules, each_bug, each_schedule
 
 
 def entry_in(town: GroupRing, message: bytes) -> bytes:
@@ -511,7 +508,7 @@ def snapshots_are_named_by_their_end(patch: Patch) -> None:
 
 # ------------------------------------------------------------------ the tests
 
-SCHEDULES: dict[Callable[[Patch], list[str]], tuple[Callable[[Patch], None], ...]] = {
+SCHEDULES: Schedules = {
     voter_dies_after_its_vote: (votes_are_not_synced, votes_are_given_twice),
     figure_8: (entries_of_old_terms_count,),
     leader_writes_alone: (writes_are_answered_early,),
@@ -529,23 +526,13 @@ SCHEDULES: dict[Callable[[Patch], list[str]], tuple[Callable[[Patch], None], ...
 }
 
 
-@pytest.mark.parametrize("schedule", SCHEDULES, ids=lambda each: each.__name__)
-def test_a_schedule_ends_well(
-    monkeypatch: Patch, schedule: Callable[[Patch], list[str]]
-) -> None:
+@each_schedule(SCHEDULES)
+def test_a_schedule_ends_well(monkeypatch: Patch, schedule: Schedule) -> None:
     assert schedule(monkeypatch) == []
 
 
-@pytest.mark.parametrize(
-    ("schedule", "plant"),
-    [(schedule, bug) for schedule, bugs in SCHEDULES.items() for bug in bugs],
-    ids=lambda each: each.__name__,
-)
-def test_it_catches_a_planted_bug(
-    monkeypatch: Patch,
-    schedule: Callable[[Patch], list[str]],
-    plant: Callable[[Patch], None],
-) -> None:
+@each_bug(SCHEDULES)
+def test_it_catches_a_planted_bug(monkeypatch: Patch, schedule: Schedule, plant: Plant) -> None:
     plant(monkeypatch)
     try:
         complaints = schedule(monkeypatch)

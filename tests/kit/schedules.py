@@ -1,0 +1,24 @@
+"""Parameters for tests that play each scripted schedule as the code is, then with its bugs."""
+
+from collections.abc import Callable, Mapping
+from operator import attrgetter
+from typing import TypeAlias
+
+import pytest
+
+Patch = pytest.MonkeyPatch
+Schedule: TypeAlias = Callable[[Patch], list[str]]
+"""Returns what is wrong after it."""
+Plant: TypeAlias = Callable[[Patch], None]
+Schedules: TypeAlias = Mapping[Schedule, tuple[Plant, ...]]
+
+
+def each_schedule(schedules: Schedules) -> pytest.MarkDecorator:
+    """Give a test each `schedule`."""
+    return pytest.mark.parametrize("schedule", schedules, ids=attrgetter("__name__"))
+
+
+def each_bug(schedules: Schedules) -> pytest.MarkDecorator:
+    """Give a test each bug to `plant`, with the `schedule` that catches it."""
+    pairs = [(schedule, bug) for schedule, bugs in schedules.items() for bug in bugs]
+    return pytest.mark.parametrize(("schedule", "plant"), pairs, ids=attrgetter("__name__"))
