@@ -308,7 +308,7 @@ class AntiEntropy:
         now_ns = self._env.now_ns()
         records = self._services.store.summary(turn.table.id).records
         until = self._resting.get(turn.key, {}) | {
-            leaf: now_ns + records[leaf] * _NS // BUSY_RECORDS_PER_S for leaf in leaves
+            leaf: now_ns + records[leaf] // BUSY_RECORDS_PER_S * _NS for leaf in leaves
         }
         self._resting[turn.key] = {leaf: ns for leaf, ns in until.items() if ns > now_ns}
 
