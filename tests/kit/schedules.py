@@ -14,11 +14,11 @@ Schedules: TypeAlias = Mapping[Schedule, tuple[Plant, ...]]
 
 
 def each_schedule(schedules: Schedules) -> pytest.MarkDecorator:
-    """Give a test each `schedule`."""
+    """Parametrize a test by `schedule`."""
     return pytest.mark.parametrize("schedule", schedules, ids=attrgetter("__name__"))
 
 
 def each_bug(schedules: Schedules) -> pytest.MarkDecorator:
-    """Give a test each bug to `plant`, with the `schedule` that catches it."""
+    """Parametrize a test by `schedule` and `plant`, one pair for each planted bug."""
     pairs = [(schedule, bug) for schedule, bugs in schedules.items() for bug in bugs]
     return pytest.mark.parametrize(("schedule", "plant"), pairs, ids=attrgetter("__name__"))

@@ -2,7 +2,7 @@
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import chain, islice
+from itertools import islice
 
 from anel.agreement.member import GroupContext
 from anel.coordinator.paxos.partition_rows import too_large
@@ -102,9 +102,8 @@ class AppliedRows(Rows):
         return self if self._covers is None else {}
 
     def _read(self, suffix: bytes) -> bytes:
-        if self._written or self._covers is not None:
-            return self._shown(suffix, self._merged(suffix))
-        return self._context.journal.row(self._prefix + suffix)
+        value = self._merged(suffix)
+        return value if self._covers is None else self._shown(suffix, value)
 
     def _read_many(self, suffixes: list[bytes]) -> list[bytes]:
         keys = [self._prefix + suffix for suffix in suffixes]
@@ -209,7 +208,7 @@ class Evaluation:
         return self.run(program, self._read_us)
 
     def keep(self, prefix: bytes, records: Iterable[Record]) -> None:
-        """Let later programs see what one wrote, which is not in the rows yet."""
+        """Make a program's unapplied writes visible to the programs after it."""
         written = self._written
         for suffix, value in records:
             key = prefix + suffix
@@ -222,9 +221,9 @@ class Evaluation:
 
 def _check(outcome: Outcome, rows: Mapping[bytes, bytes]) -> None:
     """Refuse a change that is too large."""
-    size = sum(map(len, chain.from_iterable(outcome.records)))
-    may_outgrow = size + max(map(len, rows.values()), default=0) > ROW_BYTES_MAX
-    for suffix, value in outcome.records if may_outgrow else ():
+    size = 0
+    for suffix, value in outcome.records:
+        size += len(suffix) + len(value)
         if (
             suffix[0] >= FIRST_ROW_KIND
             and len(value) + len(rows.get(suffix, b"")) > ROW_BYTES_MAX

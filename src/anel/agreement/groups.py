@@ -739,7 +739,7 @@ class Groups:
         told: dict[NodeId, list[bytes]] = {}
         for part in list(self.parts.values()):
             member = part.member
-            member.log.tidy(now_ns)
+            member.log.tidy()
             lead = member.lead
             if lead is None:
                 if now_ns - member.heard_ns > STRANDED_MS * _MS and self._is_stranded(member):

@@ -209,14 +209,12 @@ class GroupLog:
                 self._take(self._steps.pop(index), stamp)
             else:
                 items = self._items.get(index) or items_in(entry)
-                counts = {prefix[:TABLE_SIZE]: False for _, _, prefix, _ in items}
-                for table in counts:
-                    if is_early(table, stamp):
-                        self._keep()
-                        return
-                    counts[table] = stamp > truncated_at(table)
+                tables = dict.fromkeys([prefix[:TABLE_SIZE] for _, _, prefix, _ in items])
+                if any(is_early(table, stamp) for table in tables):
+                    break
+                void = [table for table in tables if stamp <= truncated_at(table)]
                 for _, _, prefix, records in items:
-                    if counts[prefix[:TABLE_SIZE]]:
+                    if prefix[:TABLE_SIZE] not in void:
                         self._journal.merge(prefix, records)
                 self.answers.add(index, items)
             self._fresh.pop(index, None)
@@ -251,11 +249,9 @@ class GroupLog:
         """No row in it has an earlier stamp; above all stamps where it has no entry."""
         return self.cut_stamp + 1 if self._ages else 1 << 63
 
-    def tidy(self, now_ns: int) -> None:
+    def tidy(self) -> None:
         """Forget what is old."""
-        ages = self._ages
-        is_due = ages and ages[0][1] <= now_ns - GROUP_LOG_MS * _NS
-        if (is_due or self._bytes > GROUP_LOG_BYTES_MAX) and self._cut():
+        if self._cut():
             self._keep()
 
     def _cut(self) -> bool:

@@ -365,10 +365,9 @@ def merge(old: bytes, new: bytes) -> bytes:
     if not old:
         return new
     if old[1] == SIMPLE and (before := old[STAMP]) != (after := new[STAMP]):
-        if new[1] == SIMPLE:
-            if _same_simple_shape(old, new):
-                return new if after > before else old
-        elif new[HEADER_SIZE:] == _DELETION and after > before:
+        if _same_simple_shape(old, new):
+            return new if after > before else old
+        if new[HEADER_SIZE:] == _DELETION and after > before:
             return _under_deletion(old, new)
     elif new[STAMP] > old[STAMP] and (known := _after_deletion(old, new)) is not None:
         return known

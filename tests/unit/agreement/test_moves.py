@@ -64,7 +64,7 @@ class MovingTown(GroupRing):
         return bool(store.summary(self.prefix[:TABLE_SIZE]).leaf(self.leaf))
 
     def until(self, holds: Callable[[], object]) -> None:
-        """Let time pass until something holds."""
+        """Run the simulation until a condition holds; fail if it never does."""
         assert self.world.run(WAIT_MS, lambda: bool(holds()))
 
 

@@ -92,11 +92,6 @@ class RequestParser:
         if data and len(data) <= RESP_BULK_BYTES_MAX and self.error is None:
             pieces = data.split(CRLF)
             last = len(pieces) - 1  # What follows the last CRLF: nothing, after a command.
-            if 2 * _COUNTS.get(pieces[0], -1) + 1 == last and not pieces[last]:
-                arguments = pieces[2::2]  # As nearly always: one whole command.
-                if list(map(_sizes, pieces[1:last:2])) == list(map(len, arguments)):
-                    commands.append(arguments)
-                    return commands
             at = 0
             while at < last and (count := _COUNTS.get(pieces[at])) is not None:
                 end = at + 1 + 2 * count

@@ -38,7 +38,7 @@ class Elements:
         self.life = life
 
     def _suffix(self, kind: bytes, name: bytes) -> bytes:
-        return b"".join((self._start, kind, name.replace(b"\0", b"\0\xff"), _END))
+        return self._start + kind + escaped(name) + _END
 
     def get(self, kind: bytes, name: bytes) -> Element | None:
         """Read an element, None where there is none."""
