@@ -57,9 +57,10 @@ def test_storms_of_lost_disks_that_once_complained(seed: int, nodes: int, cql: b
     assert any_scripted(script).run().complaints == []
 
 
-def test_a_far_leader_that_answered_late_is_asked_again_at_once() -> None:
+@pytest.mark.parametrize("seed", [5333, 13241], ids=["answers late", "is deposed too soon"])
+def test_a_far_leader_comes_to_serve(seed: int) -> None:
     script = draw_conditional_script(
-        5333, agreement="groups", cql=True, nodes=4, duration_ms=4_500
+        seed, agreement="groups", cql=True, nodes=4, duration_ms=4_500
     )
     assert any_scripted(with_changes(script)).run().complaints == []
 

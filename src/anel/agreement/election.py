@@ -23,6 +23,7 @@ SILENT_MS = 250  # Five beats: a leader that stands still for less is not depose
 SILENT_MS_MAX = 1_000  # Half of the time that a write has.
 RANK_MS = 40  # Each further member waits so much longer, so that two seldom ask at once.
 _DOUBLINGS_MAX = 2
+_TERMS_IN_VAIN_MAX = 3
 _NS = 1_000_000
 
 
@@ -133,6 +134,9 @@ class Election:
                 member.heard_ns = env.now_ns()  # Others may take as long.
                 voted()
 
+        if term - log.term_at(log.applied) > _TERMS_IN_VAIN_MAX:
+            # Leaders are deposed before they commit, as where round trips are long: give time.
+            member.pause_ns = SILENT_MS_MAX // 2 * _NS
         self._writes = term
         member.heard_ns = env.now_ns()
         log.enter(term, candidate)
