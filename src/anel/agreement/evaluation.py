@@ -2,7 +2,7 @@
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import islice
+from itertools import chain, islice
 
 from anel.agreement.member import GroupContext
 from anel.coordinator.paxos.partition_rows import too_large
@@ -221,13 +221,9 @@ class Evaluation:
 
 def _check(outcome: Outcome, rows: Mapping[bytes, bytes]) -> None:
     """Refuse a change that is too large."""
-    size = 0
-    for suffix, value in outcome.records:
-        size += len(suffix) + len(value)
-        if (
-            suffix[0] >= FIRST_ROW_KIND
-            and len(value) + len(rows.get(suffix, b"")) > ROW_BYTES_MAX
-        ):
+    size = sum(map(len, chain.from_iterable(outcome.records)))
+    if size + max(map(len, rows.values()), default=0) > ROW_BYTES_MAX:
+        for suffix, value in outcome.records:
             merged = merge_record(suffix, rows.get(suffix, b""), value)
             if len(merged) > ROW_BYTES_MAX:
                 raise InvalidRequest(

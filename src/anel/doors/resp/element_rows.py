@@ -40,8 +40,7 @@ MIDDLE = 0x8080808080808080
 _STATE = Struct(">QQQ")
 _U64 = Struct(">Q")
 _DOUBLE = Struct(">d")
-_SIGN = 1 << 63
-_ALL = (1 << 64) - 1
+_INVERTED = bytes(range(255, -1, -1))
 _VALUE_SLOT, _PLACE_SLOT = (VALUE, b""), (PLACE, b"")
 _SHAPES = {
     1: row.shape_of(row.encode([row.cell(VALUE, b"", 1)])),
@@ -123,8 +122,9 @@ def number_of(written: bytes) -> int:
 
 def ordered(score: float) -> bytes:
     """Write a score, so that bytes order as numbers; -0 is 0."""
-    bits: int = _U64.unpack(_DOUBLE.pack(score + 0.0))[0]
-    return _U64.pack(bits ^ (_ALL if bits & _SIGN else _SIGN))
+    if score < 0:
+        return _DOUBLE.pack(score).translate(_INVERTED)
+    return _DOUBLE.pack(-(score + 0.0))  # Its bits, with the sign set.
 
 
 def element_row(element: Element, timestamp: int) -> bytes:
