@@ -32,6 +32,7 @@ from anel.errors import AnelError
 _NOT_A_FLOAT = error("ERR timeout is not a float or out of range")
 _NEGATIVE = error("ERR timeout is negative")
 _LEASED = (b"blpop", b"brpop")
+_MOVES = (b"blmove", b"brpoplpush")
 _SECONDS_MAX = (1 << 63) / 1000  # Beyond it Redis's milliseconds are negative.
 
 
@@ -59,7 +60,9 @@ class Blocked(Operation):
         if plan.writes:
             self.queue = ONLY_QUEUE if group is None else b"group " + group
         self._plan = plan
-        self._names = client.names_of(plan.keys)
+        # In the queue of its destination a move would keep the news from those behind it.
+        is_move = plan.parts[0].words[0] in _MOVES
+        self._names = client.names_of(plan.keys[:1] if is_move else plan.keys)
         self._timeout_ms = timeout_ms
         self._timer: Timer | None = None
         self._is_trying = self._is_told = self._is_waiting = False

@@ -128,3 +128,15 @@ def test_a_write_that_began_before_anybody_waited_wakes(write: list[bytes]) -> N
     slow_write()
     node.settle()
     assert waiter.take() == POPPED % b"a"
+
+
+@pytest.mark.parametrize("move", [b"BLMOVE {k}from k LEFT LEFT 0", b"BRPOPLPUSH {k}from k 0"])
+def test_a_move_does_not_wait_for_its_destination(move: bytes) -> None:
+    mover = FakeConnection()
+    popper, writer = (FakeConnection(mover.node, mover.door) for _ in range(2))
+    assert mover.send(move) == popper.send(b"BLPOP k 0") == b""
+    writer.send(b"RPUSH k a")
+    assert popper.take() == POPPED % b"a"
+    assert popper.send(b"BLPOP k 0") == b""
+    writer.send(b"RPUSH {k}from b")
+    assert [mover.take(), popper.take()] == [b"$1\r\nb\r\n", POPPED % b"b"]
