@@ -65,6 +65,7 @@ class Blocked(Operation):
         self._names = client.names_of(plan.keys[:1] if is_move else plan.keys)
         self._timeout_ms = timeout_ms
         self._timer: Timer | None = None
+        self._news: dict[bytes, None] = {}  # Keys that were written, and not found empty since.
         self._is_trying = self._is_told = self._is_waiting = False
 
     @property
@@ -75,10 +76,12 @@ class Blocked(Operation):
     def begin(self) -> None:
         """Take a place in the queue and try at once; wait only if there is nothing."""
         self.client.door.waiting.enter(self, self._names)
-        self.again()
+        self._is_told = True
+        self._go_on()
 
-    def again(self) -> None:
+    def again(self, key: bytes) -> None:
         """Try once more: a key was written."""
+        self._news[key] = None
         self._is_told = True
         if not self._is_trying:
             self._go_on()
@@ -92,10 +95,13 @@ class Blocked(Operation):
             self._try(0)
 
     def _try(self, at: int) -> None:
-        if at < len(self._plan.parts):
+        is_over = self._is_waiting and self.is_abandoned  # It would take an element with it.
+        if at < len(self._plan.parts) and not is_over:
             take = partial(self._take, at)
             start_in_line(self.client, self._plan, self._plan.parts[at], take)
             return
+        if not (self._is_told or self.is_abandoned):
+            self._news.clear()
         if self._tries_once:
             self._end(NULL_ARRAYS[self.client.protocol])
             return
@@ -135,8 +141,8 @@ class Blocked(Operation):
         if self._timer is not None:
             self._timer.cancel()
         self.client.door.waiting.leave(self, self._names)
-        if self._is_told:  # News that it has not used is for the next in the queue.
-            self.client.door.waiting.tell(self._names)
+        if self.queue is not None:  # News that it has not used is for the next in the queue.
+            self.client.door.waiting.tell(self._news)
         self.finish(reply)
 
 

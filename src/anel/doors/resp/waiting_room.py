@@ -34,7 +34,7 @@ class Waiter(Protocol):
     def is_abandoned(self) -> bool:
         """Its client is gone."""
 
-    def again(self) -> None:
+    def again(self, key: bytes) -> None:
         """Try once more: a key was written."""
 
 
@@ -154,7 +154,7 @@ class WaitingRoom:
             told: set[bytes] = set()
             for waiter in list(self._waiters.get(key, ())):
                 if not waiter.is_abandoned and waiter.queue not in told:
-                    waiter.again()
+                    waiter.again(key)
                     if waiter.queue == ONLY_QUEUE:
                         break
                     if waiter.queue is not None:

@@ -140,3 +140,30 @@ def test_a_move_does_not_wait_for_its_destination(move: bytes) -> None:
     assert popper.send(b"BLPOP k 0") == b""
     writer.send(b"RPUSH {k}from b")
     assert [mover.take(), popper.take()] == [b"$1\r\nb\r\n", POPPED % b"b"]
+
+
+def test_who_is_told_of_one_key_and_served_from_another_passes_the_news_on() -> None:
+    first = FakeConnection()
+    second, third, writer = (FakeConnection(first.node, first.door) for _ in range(3))
+    first.send(b"BLPOP other a 0")
+    second.send(b"BLPOP a k 0")
+    third.send(b"BLPOP k 0")
+    writer.send(b"RPUSH k y", b"RPUSH a x")
+    assert second.take().endswith(b"x\r\n")
+    assert third.take() == POPPED % b"y"
+
+
+def test_who_leaves_between_two_of_its_keys_takes_nothing_and_passes_the_news_on() -> None:
+    first = FakeConnection()
+    second, writer = (FakeConnection(first.node, first.door) for _ in range(2))
+    node = first.node
+    first.send(b"BLPOP other k 0")
+    second.send(b"BLPOP k 0")
+    node.is_slow = True
+    writer.send(b"RPUSH k a")
+    node.answer()
+    while not node.under_way:
+        node.posted.pop(0)()
+    first.session.closed()
+    node.settle()
+    assert second.take() == POPPED % b"a"
