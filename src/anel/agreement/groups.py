@@ -724,6 +724,11 @@ class Groups:
                 member.end_lead()
         self._context.journal.write()
 
+    def _is_at_rest(self, member: Member) -> bool:
+        """Return whether a group has nothing to do, no entries, and all else in the store."""
+        log = member.log
+        return not (member.is_needed or log.cut < log.last or self._context.journal.is_held_up)
+
     def _on_beat(self) -> None:
         self._beat = self._env.set_timer(BEAT_MS, self._on_beat)
         self._look_at_ring()
@@ -746,7 +751,7 @@ class Groups:
                     member.dissolve()
                 if judges:
                     part.election.look(now_ns)
-                if now_ns - member.heard_ns > AT_REST_MS * _MS and not member.is_needed:
+                if now_ns - member.heard_ns > AT_REST_MS * _MS and self._is_at_rest(member):
                     del self.members[member.group.id], self.parts[member.group.id]
                 continue
             lead.beat(now_ns)

@@ -1,9 +1,12 @@
 """Under test: anel.agreement.journal, where the disk cannot keep up."""
 
+from anel.agreement.groups import AT_REST_MS
+from anel.agreement.holding import Forget
 from anel.agreement.journal import WAITING_BYTES_MAX
 from anel.doors.resp.layout import prefix_of_tag, string_row, suffix_of
 from anel.doors.resp.programs.payload import one_command
 from anel.errors import AnelError
+from anel.limits import GROUP_LOG_MS
 from anel.simulation.paxos_clients import Workload, partition_of
 from anel.simulation.ring import table_of
 from anel.storage.memory import MemoryStore
@@ -112,3 +115,24 @@ def test_a_row_of_the_future_that_waits_for_a_disk_goes_with_a_truncation() -> N
     town.world.run(100)
     assert not journal.is_held_up
     assert store.get(prefix + suffix_of(b"k")) is None
+
+
+def test_a_group_stays_in_memory_until_its_log_is_cut_and_written() -> None:
+    """Its entries are read from the store when it wakes, and nobody cuts them while it rests."""
+    town = GroupRing()
+    town.add(0)
+    town.world.run(AT_REST_MS)
+    member, members = town.member(0), town.groups(0).members
+    assert member.lead is not None
+    member.lead.log(Forget(member.log.holding.spans))
+    town.world.run(1_000)
+    assert member.lead is None
+    assert town.group.id in members
+    store, journal = slow_disk(town, 0), member.context.journal
+    journal.merge(town.prefix, [(suffix_of(b"k"), string_row(b"v", 1))])
+    journal.write()
+    town.world.run(GROUP_LOG_MS)
+    assert member.log.cut == member.log.last
+    assert town.group.id in members
+    store.is_slow = False
+    assert town.world.run(200, lambda: town.group.id not in members)
