@@ -554,8 +554,8 @@ class Leader:
             member.end_lead()
             return
         for node, copy in list(self.copies.items()):
-            if copy.is_lost or now_ns - self._heard_ns[node] > GROUP_LOG_MS * _NS:
-                self._end_copy(node)  # It is away again, and the log need not wait for it.
+            if copy.is_lost or now_ns - copy.heard_ns > GROUP_LOG_MS * _NS:
+                self._end_copy(node)  # It takes no pages, and the log need not wait for it.
             else:
                 copy.beat(now_ns)
         if self._awaiting_applied:

@@ -5,6 +5,7 @@ import pytest
 from anel.agreement.copying import Copy
 from anel.agreement.leader import Leader
 from anel.data.mutation import TABLE_SIZE
+from anel.limits import GROUP_LOG_MS
 from anel.storage.memory import MemoryStore
 from tests.kit.groups import GroupRing
 
@@ -47,3 +48,20 @@ def test_a_pass_over_many_tables_lets_others_run(monkeypatch: pytest.MonkeyPatch
     town.world.run(200)
     assert sum(slices) > 2 * TABLES
     assert max(slices) < TABLES
+
+
+def test_the_log_does_not_wait_for_a_member_that_answers_but_takes_no_rows() -> None:
+    town = GroupRing()
+    town.stop(2)
+    town.add(0)
+    town.world.run(GROUP_LOG_MS + 1_000)
+    town.start(2)
+    store = town.ring.machines[town.indexes[2]].store
+    store.is_slow = True
+    lead, log = town.member(0).lead, town.member(0).log
+    assert isinstance(lead, Leader)
+    assert town.world.run(2_000, lambda: bool(lead.copies))
+    town.add(0)
+    assert town.world.run(3 * GROUP_LOG_MS, lambda: log.cut == log.last)
+    store.is_slow = False
+    assert town.world.run(3_000, lambda: town.member(2).log.applied == log.last)
