@@ -66,7 +66,7 @@ from anel.limits import (
 
 _NS = 1_000_000
 _BEATS_KEPT = 40  # Two seconds: an answer from the other side of the world comes sooner.
-_YIELD_AGAIN_MS = 1_000  # To the group's first member; doubled each time that it is in vain,
+_YIELD_AGAIN_MS = 1_000  # To who is to lead; doubled each time that it is in vain,
 _YIELDS_MAX = 6  # up to a minute.
 _CATCH_UP_BYTES = 1 << 20  # Sent at once to a follower that lacks entries.
 
@@ -111,6 +111,7 @@ class Leader:
         self._sent: dict[int, dict[NodeId, int]] = {}  # The last entry sent before each beat.
         self._sent_again = dict.fromkeys(member.others, 0)  # After which question.
         self._yielding_until_ns = 0
+        self._room_ns = dict.fromkeys(member.group.members, now_ns)  # When each disk kept up.
         self._turn = 0
         member.leader = context.self_id
         self._first = last + 1
@@ -563,20 +564,31 @@ class Leader:
         if self._is_ready:
             self.look()
             self.handover.beat(now_ns)
-        first = member.group.members[0]
+        heir = self._heir(now_ns)
         if (
-            first != self._context.self_id
+            heir != self._context.self_id
             and not self._is_flying
-            and self.matched[first] == member.log.last
-            and now_ns - self._heard_ns[first] < SILENT_MS * _NS
+            and self.matched[heir] == member.log.last
+            and now_ns - self._heard_ns[heir] < SILENT_MS * _NS
             and now_ns >= member.may_yield_ns
         ):
             member.may_yield_ns = now_ns + (_YIELD_AGAIN_MS << member.yields) * _NS
             member.yields = min(member.yields + 1, _YIELDS_MAX)
             self._yielding_until_ns = now_ns + 20 * _NS
             message = YIELD.pack(MessageType.GROUP_YIELD, member.group.id, self._term)
-            self._context.env.send(first, message)
+            self._context.env.send(heir, message)
             self._context.env.set_timer(21, member.wake)
+
+    def _heir(self, now_ns: int) -> NodeId:
+        """Return who is to lead: the first member, or another where this disk takes no entries."""
+        member, own, room_ns = self.member, self._context.self_id, self._room_ns
+        if not self._context.journal.is_full:
+            room_ns[own] = now_ns
+        elif now_ns - room_ns[own] > SILENT_MS_MAX * _NS:
+            able = [node for node in member.others if now_ns - room_ns[node] < SILENT_MS * _NS]
+            if len(able) >= member.majority:  # Its own vote would not reach the disk.
+                return max(able, key=self.matched.__getitem__)
+        return member.group.members[0]
 
     def _may_rest(self) -> bool:
         """Return whether the group has nothing to do, and all know it that can come back."""
@@ -593,6 +605,8 @@ class Leader:
         heard = self._heard
         if number > heard[peer]:
             heard[peer] = number
+        if applied:
+            self._room_ns[peer] = now_ns
         if applied > self._applied[peer]:
             self._applied[peer] = applied
         # A disk that cannot keep up; after a power loss it may really have applied nothing.

@@ -156,7 +156,7 @@ class Member:
         heard_ns: When it was last heard, or when this node last asked for votes.
         pause_ns: The longest time of late between two of its messages.
         lead: What this node does as the leader; None while it is not.
-        yields: How often it has asked the group's first member in vain to lead.
+        yields: How often it has asked another member in vain to lead.
         may_yield_ns: When it may do so again.
         needed_ns: When somebody last needed a leader of it, though it has no ranges.
     """

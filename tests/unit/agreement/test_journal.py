@@ -136,3 +136,33 @@ def test_a_group_stays_in_memory_until_its_log_is_cut_and_written() -> None:
     assert town.group.id in members
     store.is_slow = False
     assert town.world.run(200, lambda: town.group.id not in members)
+
+
+def with_a_full_leader(*slow: int) -> GroupRing:
+    """Return a town whose leader has taken no entries for two seconds."""
+    town = GroupRing()
+    town.add(0)
+    slow_disk(town, 0)
+    for _ in range(5):
+        town.run(0, b"append", town.partition.tag, b"x" * (WAITING_BYTES_MAX // 4))
+        town.world.run(20)
+        if town.member(0).context.journal.is_full:
+            break
+    for index in slow:
+        slow_disk(town, index)
+        journal = town.member(index).context.journal
+        journal.merge(town.prefix, [(suffix_of(b"k"), string_row(b"v", 1))])
+        journal.write()
+    town.world.run(2_000)
+    return town
+
+
+def test_a_leader_whose_disk_takes_no_entries_lets_another_one_lead() -> None:
+    town = with_a_full_leader()
+    assert town.run(1, b"del", town.partition.tag) == b":1\r\n"
+    town.ring.machines[town.indexes[0]].store.is_slow = False
+    assert town.world.run(3_000, lambda: town.leaders() == [0])
+
+
+def test_it_goes_on_serving_reads_where_no_other_could_be_elected() -> None:
+    assert with_a_full_leader(1).leaders() == [0]
