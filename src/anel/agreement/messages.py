@@ -181,7 +181,7 @@ class Messages:
         elif member.lead is not None:
             if take.sealed:
                 member.lead.log(Open(take.source, take.sealed, take.spans))
-            else:
+            elif not self._context.journal.is_held_up:  # Else it could not get the last rows.
                 sealed = 0
         elif not log.term and take.to.members[0] == self._context.self_id:
             self._parts[take.to.id].election.stand()

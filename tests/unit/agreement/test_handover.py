@@ -10,7 +10,7 @@ import pytest
 from anel.agreement.copying import HELD, Copy
 from anel.agreement.frames import ENTRY, PAGE, Meet, pack_step
 from anel.agreement.groups import Groups
-from anel.agreement.handover import Take
+from anel.agreement.handover import PATIENCE_MS, Take
 from anel.agreement.holding import Drop, Group, Holding, Open, Seal, Span, group_of
 from anel.agreement.leader import Leader
 from anel.agreement.member import Member
@@ -494,3 +494,26 @@ def test_a_newcomer_keeps_what_it_could_not_give_back_after_its_join_was_given_u
         town.world.run(5_000)
         assert len(newcomer.ring.view.lives or ()) == count
     assert groups.held() == held
+
+
+def test_nothing_is_sealed_for_a_leader_whose_disk_takes_no_rows() -> None:
+    """It could not open the ranges, and nobody would serve them."""
+    town = ChangingTown()
+    town.partitions = [partition_of(index, Workload.COUNT) for index in range(40)]
+
+    def are_all_served() -> bool:
+        machine = town.ring.machines[0]
+        asked = [town.clients.ask(machine, each, Add(1)) for each in town.partitions]
+        return town.world.run(1_000, lambda: all(it.result is Result.ANSWER for it in asked))
+
+    assert are_all_served()
+    town.drops = lambda _, peer, message: peer == 3 and message[0] == MessageType.GROUP_PAGE
+    store = town.ring.machines[town.ring.add()].store
+    assert town.world.run(10_000, lambda: town.groups_at(3).led > 0)
+    town.world.run(300)
+    store.is_slow = True
+    town.drops = lambda *_: False
+    town.world.run(PATIENCE_MS + 5_000)
+    assert are_all_served()
+    store.is_slow = False
+    assert town.world.run(20_000, town.is_in_place)
