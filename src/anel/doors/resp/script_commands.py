@@ -10,7 +10,7 @@ from anel.doors.resp.databases import SPREAD, Database
 from anel.doors.resp.failure import NOT_AN_INTEGER, failure
 from anel.doors.resp.inline import split_words
 from anel.doors.resp.numbers import integer_of
-from anel.doors.resp.plan import Part, Plan, Spread, plan_of
+from anel.doors.resp.plan import Part, Plan, Spread, plan_of, tags_differ
 from anel.doors.resp.programs.known_scripts import SCRIPTS
 from anel.doors.resp.programs.scripts import SCRIPT as RUN_LUA
 from anel.doors.resp.programs.scripts import Script, words_of
@@ -142,7 +142,14 @@ def plan_script(words: list[bytes], database: Database = SPREAD) -> Plan | bytes
     if not keys:
         part = Part(database.tag_of(b""), (), words[:2])
         return Plan((part,), writes=True, spread=Spread.REFUSED, keys=())
+    _check_tags(keys, database)
     return plan_of(words[:2], keys, writes=True, database=database)
+
+
+def _check_tags(keys: list[bytes], database: Database) -> None:
+    """Refuse keys of several tags here: `plan_of` would name a step that no client sent."""
+    if len(keys) > 1 and len(set(map(database.tag_of, keys))) > 1:
+        raise tags_differ("a script, in database 0")
 
 
 def _plan_known(words: list[bytes], keys: list[bytes], database: Database) -> Plan | bytes:
@@ -150,6 +157,7 @@ def _plan_known(words: list[bytes], keys: list[bytes], database: Database) -> Pl
     if len(keys) != count or len(words) - 3 - count < needed:
         wanted = "1 key" if count == 1 else f"{count} keys"
         return error(f"ERR this script needs {wanted} and {needed} arguments")
+    _check_tags(keys, database)
     return plan_of([step, *words[1:]], keys, writes=True, database=database)
 
 

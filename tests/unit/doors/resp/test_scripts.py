@@ -227,6 +227,7 @@ def test_keys_of_database_0_have_one_hash_tag(client: FakeConnection) -> None:
     refusal = run(client, text, b"1", b"{a}x", b"y")
     assert b"must have the same hash tag" in refusal
     assert b"use a database from 1 to 15 (redis://host/1)" in refusal
+    assert run(client, "return 1", b"2", b"a", b"b").startswith(b"-ERR Q3: a script, in ")
 
 
 @pytest.mark.parametrize(
