@@ -4,6 +4,7 @@ Source: redis-server 7.0.15's answers.
 """
 
 from collections.abc import Iterable, Iterator
+from itertools import islice
 
 from anel.doors.resp.element_rows import POSITION, position
 from anel.doors.resp.failure import NOT_AN_INTEGER, SYNTAX
@@ -73,6 +74,15 @@ class List(Collection):
             return map(self.at, range(start, stop))
         first, last = position(self.first + start), position(self.first + stop)
         return (element.value for _, element in self.elements.scan(POSITION, first, last))
+
+    def indexes_of(self, value: bytes, among: int, *, backward: bool) -> Iterator[int]:
+        """Find a value among so many elements at one end; only what is asked for is read."""
+        indexes = range(self.length - among, self.length) if backward else range(among)
+        first, last = position(self.first + indexes.start), position(self.first + indexes.stop)
+        found = self.elements.scan(POSITION, first, last, backward=backward)
+        for index, (_, element) in zip(indexes[:: -1 if backward else 1], found, strict=True):
+            if element.value == value:
+                yield index
 
     def splice(self, start: int, stop: int, kept: list[bytes]) -> None:
         """Replace the elements between two indexes; those on the shorter side move."""
@@ -157,13 +167,8 @@ def lpos(view: KeyView, words: list[bytes]) -> bytes:
 
 def _places(found: List, value: bytes, rank: int, wanted: int | None, length: int) -> list[int]:
     seen = min(length or found.length, found.length)
-    if rank > 0:
-        indexed = list(enumerate(found.values(0, seen)))
-    else:
-        start = found.length - seen
-        indexed = list(enumerate(found.values(start, found.length), start))[::-1]
-    places = [index for index, each in indexed if each == value][abs(rank) - 1 :]
-    return places[: 1 if wanted is None else wanted or None]
+    places = islice(found.indexes_of(value, seen, backward=rank < 0), abs(rank) - 1, None)
+    return list(islice(places, 1 if wanted is None else wanted or None))
 
 
 # ------------------------------------------------------------------ pushing and popping
@@ -368,14 +373,12 @@ def lrem(view: KeyView, words: list[bytes]) -> bytes:
     found = List.find(view, words[1])
     if found is None:
         return ZERO
-    values = list(found.values(0, found.length))
-    gone = [at for at, value in enumerate(values) if value == words[3]]
-    if count:
-        gone = gone[:count] if count > 0 else gone[count:]
+    indexes = found.indexes_of(words[3], found.length, backward=count < 0)
+    gone = sorted(islice(indexes, abs(count) or None))
     if gone:
         start, stop = gone[0], gone[-1] + 1
-        left = set(range(start, stop)) - set(gone)
-        found.splice(start, stop, [values[at] for at in sorted(left)])
+        between = found.values(start, stop)
+        found.splice(start, stop, [value for value in between if value != words[3]])
         found.save()
     return b":%d\r\n" % len(gone)
 

@@ -1,5 +1,7 @@
 """Lists: what is written for each element, and that no pop or walk meets what was removed."""
 
+import pytest
+
 from tests.unit.doors.resp.fake_node import FakeConnection
 
 
@@ -43,3 +45,19 @@ def test_a_pop_reads_as_little_after_many_as_at_first() -> None:
         read.append(len(connection.node.conditional.rows_read))
         assert program.suffixes
     assert set(read) == {2}
+
+
+@pytest.mark.parametrize(
+    ("command", "reply"),
+    [
+        ("LREM k 1 2", b":1\r\n"),
+        ("LREM k -1 497", b":1\r\n"),
+        ("LPOS k 2", b":2\r\n"),
+        ("LPOS k 497 RANK -1", b":497\r\n"),
+    ],
+)
+def test_a_search_ends_at_its_last_match(command: str, reply: bytes) -> None:
+    connection = FakeConnection()
+    connection.send(words("RPUSH k " + " ".join(map(str, range(500)))))
+    assert connection.send(words(command)) == reply
+    assert connection.node.conditional.rows_scanned < 10
