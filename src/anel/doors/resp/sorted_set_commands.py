@@ -21,6 +21,8 @@ _PER_MEMBER = "O(N) for N members"
 _PER_RANK = "O(N) for N members before it"
 _PER_RANGE = "O(N) for N members within it; by rank also for those before it"
 _PER_SET = "O(N) for N members of all sets"
+_PER_LEAST = "O(N) for N members of the smallest set, for each set"
+_PER_FIRST = "O(N) for N members of the first set, for each set"
 
 
 def _inputs(name: str) -> CountedKeys:
@@ -307,7 +309,7 @@ COMMANDS = tuple(
             "Return the members that all sorted sets have.",
             _inputs("zinter"),
             _ONE_TAG,
-            _PER_SET,
+            _PER_LEAST,
         ),
         (
             "zdiff",
@@ -318,7 +320,7 @@ COMMANDS = tuple(
             "Return the members of the first sorted set that no other has.",
             _inputs("zdiff"),
             _ONE_TAG,
-            _PER_SET,
+            _PER_FIRST,
         ),
         (
             "zintercard",
@@ -329,7 +331,7 @@ COMMANDS = tuple(
             "Return how many members all sorted sets have.",
             _inputs("zintercard"),
             _ONE_TAG,
-            _PER_SET,
+            _PER_LEAST,
         ),
         (
             "zunionstore",
@@ -351,7 +353,7 @@ COMMANDS = tuple(
             "Store the members that all sorted sets have.",
             _inputs("zinterstore"),
             _ONE_TAG,
-            _PER_SET,
+            _PER_LEAST,
         ),
         (
             "zdiffstore",
@@ -362,7 +364,7 @@ COMMANDS = tuple(
             "Store the members of the first sorted set that no other has.",
             _inputs("zdiffstore"),
             _ONE_TAG,
-            _PER_SET,
+            _PER_FIRST,
         ),
     )
 )

@@ -10,7 +10,7 @@ from math import isnan
 from typing import TypeAlias
 
 from anel.doors.resp.element_rows import ordered
-from anel.doors.resp.failure import SYNTAX, WRONG_TYPE
+from anel.doors.resp.failure import SYNTAX
 from anel.doors.resp.layout import KeyType
 from anel.doors.resp.numbers import double_of
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
@@ -20,6 +20,7 @@ from anel.doors.resp.programs.sorted_sets import scored_reply, stored
 from anel.doors.resp.reply import error
 
 _WEIGHT = error("ERR weight value is not a float")
+_ROWS_PER_LOOKUP = 4  # A walk passes a few rows in the time that it takes to look one up.
 
 Scores: TypeAlias = dict[bytes, float]
 Aggregate: TypeAlias = Callable[[float, float], float]
@@ -35,6 +36,38 @@ def _sum(one: float, other: float) -> float:
 
 
 _AGGREGATES: dict[bytes, Aggregate] = {b"SUM": _sum, b"MIN": min, b"MAX": max}
+
+
+class _Input:
+    """One of the keys that are combined.
+
+    Attributes:
+        length: How many members it has.
+        weight: What its scores are multiplied by.
+    """
+
+    def __init__(self, view: KeyView, key: bytes) -> None:
+        head = view.find(key)
+        is_plain = head is not None and head.type == KeyType.SET
+        self._found = Set.find(view, key) if is_plain else SortedSet.find(view, key)
+        self.length = 0 if self._found is None else self._found.length
+        self.weight = 1.0
+
+    def scores(self) -> Scores:
+        """Read all members."""
+        if isinstance(self._found, SortedSet):
+            return {member: float(score) * self.weight for member, score in self._found.walk()}
+        return {} if self._found is None else dict.fromkeys(self._found.members(), self.weight)
+
+    def among(self, wanted: Scores) -> Scores:
+        """Read at least the members that are wanted: one by one, where they are few."""
+        if self._found is None or len(wanted) * _ROWS_PER_LOOKUP >= self.length:
+            return self.scores()
+        return {
+            member: float(value or 1) * self.weight
+            for member in wanted
+            if (value := self._found.get(member)) is not None
+        }
 
 
 def zunion(view: KeyView, words: list[bytes]) -> bytes:
@@ -73,11 +106,12 @@ def zintercard(view: KeyView, words: list[bytes]) -> bytes:
     limit = limit_of(words[2 + numkeys :])
     if isinstance(limit, bytes):
         return limit
-    count = len(_inter([_scores(view, key) for key in words[2 : 2 + numkeys]], _sum))
+    inputs = [_Input(view, key) for key in words[2 : 2 + numkeys]]
+    count = len(_inter(sorted(inputs, key=lambda each: each.length), _sum))
     return b":%d\r\n" % (min(count, limit) if limit else count)
 
 
-_Combine: TypeAlias = Callable[[list[Scores], Aggregate], Scores]
+_Combine: TypeAlias = Callable[[list[_Input], Aggregate], Scores]
 
 
 def _shown(view: KeyView, words: list[bytes], combine: _Combine) -> bytes:
@@ -94,17 +128,17 @@ def _combined(
 ) -> tuple[list[Scored], bool]:
     """Return the members in order, and whether scores are wanted."""
     numkeys = int(words[0])
-    inputs = [_scores(view, key) for key in words[1 : 1 + numkeys]]
+    inputs = [_Input(view, key) for key in words[1 : 1 + numkeys]]
     has_scores = False
     aggregate: Aggregate = _sum
-    weights = [1.0] * numkeys
     at = 1 + numkeys
     while at < len(words):
         name, rest = words[at].upper(), words[at + 1 :]
         if name == b"WITHSCORES" and can_score:
             has_scores = True
         elif name == b"WEIGHTS" and len(rest) >= numkeys and combine is not _diff:
-            weights = [_weight(word) for word in rest[:numkeys]]
+            for each, word in zip(inputs, rest, strict=False):
+                each.weight = _weight(word)
             at += numkeys
         elif name == b"AGGREGATE" and rest and combine is not _diff:
             if rest[0].upper() not in _AGGREGATES:
@@ -114,26 +148,11 @@ def _combined(
         else:
             raise RefusalError(SYNTAX)
         at += 1
-    weighted = [
-        {member: score * weight for member, score in scores.items()}
-        for scores, weight in zip(inputs, weights, strict=True)
-    ]
     if combine is not _diff:  # As Redis does: it shows in rounded sums and in the sign of 0.
-        weighted.sort(key=len)
-    found = combine(weighted, aggregate)
+        inputs.sort(key=lambda each: each.length)
+    found = combine(inputs, aggregate)
     in_order = sorted(found.items(), key=lambda each: (ordered(each[1]), each[0]))
     return [(member, written(score)) for member, score in in_order], has_scores
-
-
-def _scores(view: KeyView, key: bytes) -> Scores:
-    head = view.find(key)
-    if head is not None and head.type == KeyType.SET:
-        members = Set.find(view, key)
-        return {} if members is None else dict.fromkeys(members.members(), 1.0)
-    if head is not None and head.type != KeyType.SORTED_SET:
-        raise RefusalError(WRONG_TYPE)
-    found = SortedSet.find(view, key)
-    return {} if found is None else {member: float(score) for member, score in found.walk()}
 
 
 def _weight(word: bytes) -> float:
@@ -143,19 +162,20 @@ def _weight(word: bytes) -> float:
     return weight
 
 
-def _union(inputs: list[Scores], aggregate: Aggregate) -> Scores:
+def _union(inputs: list[_Input], aggregate: Aggregate) -> Scores:
     found: Scores = {}
-    for scores in inputs:
-        for member, score in scores.items():
+    for each in inputs:
+        for member, score in each.scores().items():
             known = found.get(member)
             number = _number(score)
             found[member] = number if known is None else aggregate(known, number)
     return found
 
 
-def _inter(inputs: list[Scores], aggregate: Aggregate) -> Scores:
-    found = {member: _number(score) for member, score in inputs[0].items()}
-    for scores in inputs[1:]:
+def _inter(inputs: list[_Input], aggregate: Aggregate) -> Scores:
+    found = {member: _number(score) for member, score in inputs[0].scores().items()}
+    for each in inputs[1:]:
+        scores = each.among(found)
         found = {
             member: aggregate(score, scores[member])
             for member, score in found.items()
@@ -164,10 +184,9 @@ def _inter(inputs: list[Scores], aggregate: Aggregate) -> Scores:
     return found
 
 
-def _diff(inputs: list[Scores], aggregate: Aggregate) -> Scores:
-    first, *others = inputs
-    return {
-        member: score
-        for member, score in first.items()
-        if not any(member in other for other in others)
-    }
+def _diff(inputs: list[_Input], aggregate: Aggregate) -> Scores:
+    found = inputs[0].scores()
+    for each in inputs[1:]:
+        scores = each.among(found)
+        found = {member: score for member, score in found.items() if member not in scores}
+    return found

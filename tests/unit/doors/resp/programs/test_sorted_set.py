@@ -75,3 +75,14 @@ def test_a_member_that_comes_and_goes_within_a_transaction() -> None:
     came = (b"ZADD k 2 b", b"ZRANGE k 0 -1", b"ZREM k b", b"ZADD k 2 b", b"ZRANGE k 0 -1")
     connection.send(b"MULTI", *came, b"ZPOPMIN k", b"ZPOPMAX k", b"EXEC")
     assert strings_of(connection.send(b"ZRANGE k 0 -1")) == [b"b"]
+
+
+def test_the_scores_of_a_few_friends_are_found_without_reading_the_leaderboard() -> None:
+    connection = FakeConnection()
+    connection.send(b"ZADD {t}all " + b" ".join(b"%d u%d" % (at, at) for at in range(500)))
+    connection.send(b"SADD {t}friends u0 u7 other")
+    inter = connection.send(b"ZINTER 2 {t}all {t}friends WEIGHTS 2 1 WITHSCORES")
+    assert strings_of(inter) == [b"u0", b"1", b"u7", b"15"]
+    assert connection.send(b"ZINTERCARD 2 {t}all {t}friends") == b":2\r\n"
+    assert strings_of(connection.send(b"ZDIFF 2 {t}friends {t}all")) == [b"other"]
+    assert connection.node.conditional.rows_scanned < 20
