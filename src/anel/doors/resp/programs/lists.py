@@ -12,6 +12,7 @@ from anel.doors.resp.layout import KeyType
 from anel.doors.resp.numbers import INTEGER_MAX, integer_of
 from anel.doors.resp.programs.collection import Collection
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
+from anel.doors.resp.programs.trimming import emptied
 from anel.doors.resp.reply import OK, ZERO, array, bulk, bulks, error
 
 OUT_OF_RANGE = error("ERR value is out of range, must be positive")
@@ -392,6 +393,8 @@ def ltrim(view: KeyView, words: list[bytes]) -> bytes:
     start, stop = bounds(first, last, found.length)
     if start == stop:
         view.delete(found.key)
+    elif (rest := emptied(view, found, kept=stop - start)) is not None:
+        _push(rest, list(found.values(start, stop)), RIGHT)
     elif stop - start < found.length:
         found.drop(stop, found.length)
         found.drop(0, start)

@@ -14,6 +14,7 @@ from anel.doors.resp.programs import members
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
 from anel.doors.resp.programs.lists import OUT_OF_RANGE, bounds, pop_options
 from anel.doors.resp.programs.sorted_set import LexRange, Scored, ScoreRange, SortedSet, written
+from anel.doors.resp.programs.trimming import emptied
 from anel.doors.resp.reply import ONE, ZERO, array, bulk, bulks, error
 
 NOT_A_FLOAT = error("ERR value is not a valid float")
@@ -451,4 +452,13 @@ def _remove_range(view: KeyView, key: bytes, query: _Query) -> bytes:
     found = SortedSet.find(view, key)
     if found is None:
         return ZERO
-    return _remove(found, [member for member, _ in query.run(found)])
+    gone = [member for member, _ in query.run(found)]
+    rest = emptied(view, found, kept=found.length - len(gone))
+    if rest is None:
+        return _remove(found, gone)
+    unwanted = set(gone)
+    for member in found.members():  # By place: none may move past the cursor of a ZSCAN.
+        if member not in unwanted and (score := found.score(member)) is not None:
+            rest.add(member, score)
+    rest.save()
+    return b":%d\r\n" % len(gone)

@@ -1,0 +1,55 @@
+"""Removing most of a collection writes what stays, and nothing for what goes."""
+
+import pytest
+
+from tests.clients.redis_compare import strings_of
+from tests.unit.doors.resp.fake_node import FakeConnection
+
+PUSH = b"RPUSH k " + b" ".join(b"%d" % at for at in range(600))
+ADD = b"ZADD k " + b" ".join(b"%d %d" % (at, at) for at in reversed(range(600)))
+TRIMS = pytest.mark.parametrize(
+    ("fill", "trim", "read"),
+    [
+        (PUSH, b"LTRIM k -2 -1", b"LRANGE k 0 -1"),
+        (ADD, b"ZREMRANGEBYRANK k 0 -3", b"ZRANGE k 0 -1"),
+        (ADD, b"ZREMRANGEBYSCORE k -inf 597", b"ZRANGE k 0 -1"),
+    ],
+    ids=["list", "rank", "score"],
+)
+
+
+@TRIMS
+def test_what_stays_is_written_and_keeps_its_expiry(
+    fill: bytes, trim: bytes, read: bytes
+) -> None:
+    connection = FakeConnection()
+    connection.send(fill, b"EXPIRE k 100")
+    before = dict(connection.node.rows)
+    connection.send(trim)
+    assert sum(before.get(key) != row for key, row in connection.node.rows.items()) < 10
+    assert strings_of(connection.send(read)) == [b"598", b"599"]
+    assert connection.send(b"TTL k") == b":100\r\n"
+
+
+@TRIMS
+def test_a_key_is_made_and_trimmed_in_one_transaction(
+    fill: bytes, trim: bytes, read: bytes
+) -> None:
+    connection = FakeConnection()
+    connection.send(b"MULTI", fill, trim, b"EXEC")
+    assert strings_of(connection.send(read)) == [b"598", b"599"]
+
+
+def test_a_scan_under_way_still_finds_all_that_stay() -> None:
+    connection = FakeConnection()
+    connection.send(ADD)
+    connection.send(b"ZSCAN k 0 COUNT 598", b"ZREMRANGEBYRANK k 0 -6")
+    rest = connection.send(b"ZSCAN k 2")
+    assert b"599" in rest
+    assert b"598" in rest
+
+
+def test_a_key_that_loses_all_members_is_gone() -> None:
+    connection = FakeConnection()
+    connection.send(ADD)
+    assert connection.send(b"ZREMRANGEBYSCORE k -inf +inf", b"EXISTS k") == b":600\r\n:0\r\n"
