@@ -27,6 +27,7 @@ from anel.limits import MIB
 from anel.storage.store import Record, Store
 
 _AGAIN_MS = 10
+_STATE_BYTES = 500  # Beside an entry: its name, and the callbacks that wait for it.
 _NOTHING: Mapping[bytes, bytes] = {}
 WAITING_BYTES_MAX = 2 * MIB  # For a disk that cannot keep up; then no entry is taken.
 
@@ -108,8 +109,10 @@ class Journal:
 
     @property
     def waiting_bytes(self) -> int:
-        """The size of the rows that are not written yet."""
-        return sum(len(key) + len(merged) for key, (_, merged) in self._rows.items())
+        """About how much memory all takes that is not written yet."""
+        rows = sum(len(key) + len(merged) for key, (_, merged) in self._rows.items())
+        states = sum(_STATE_BYTES + len(value or b"") for value in self._states.values())
+        return rows + states
 
     def _hold(self, table: bytes) -> None:
         """Note that rows of a table wait for the disk, and may be truncated meanwhile."""

@@ -79,6 +79,18 @@ def test_what_waits_for_a_disk_is_bounded_and_comes_later() -> None:
         assert member.log.applied == leader.log.last
 
 
+def test_entries_on_one_key_that_wait_for_a_disk_are_bounded() -> None:
+    town = GroupRing()
+    town.add(0)
+    slow_disk(town, 2)
+    for _ in range(2 * WAITING_BYTES_MAX // BIG):
+        town.run(0, b"set", town.partition.tag, b"x" * BIG)
+        town.world.run(10)
+    journal = town.member(2).context.journal
+    assert journal.is_full
+    assert journal.waiting_bytes < WAITING_BYTES_MAX + 4 * BIG
+
+
 def test_what_waits_for_a_disk_is_not_read_once_it_is_truncated() -> None:
     town = GroupRing()
     town.add(0)
