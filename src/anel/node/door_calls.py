@@ -60,6 +60,10 @@ class DoorCalls:
         peers = self._membership.live_peers()
         return not nodes_without(Feature.DOOR_CALLS, peers, self._membership)
 
+    def count_peers(self) -> int:
+        """Count the other members, dead or alive."""
+        return len(self._membership.endpoints()) - 1
+
     def on_door(self, peer: NodeId, message: bytes) -> None:
         """Serve DOOR; a door that is not open yet answers nothing."""
         door, question = body_of(message, tuple[str, bytes])

@@ -29,6 +29,9 @@ class DoorCalls(Protocol):
     def reach_all(self) -> bool:
         """Return whether every living node knows of such calls."""
 
+    def count_peers(self) -> int:
+        """Count the other members, dead or alive."""
+
 
 class RingCalls:
     """What one node's door asks the others, and answers them.
@@ -38,12 +41,14 @@ class RingCalls:
             name or a form that a release has sent keeps its meaning; a node answers nothing to a
             name that it does not know.
         reach_all: Returns whether every living node knows of such calls.
+        count_peers: Counts the other members, dead or alive.
     """
 
     def __init__(self, calls: DoorCalls) -> None:
         self._calls = calls
         self.functions: dict[str, Callable[..., Any]] = {}
         self.reach_all = calls.reach_all
+        self.count_peers = calls.count_peers
         calls.answerers[_DOOR] = self._answer
 
     def ask(

@@ -1,8 +1,8 @@
 """Who waits for which keys: the clients here, and the nodes that asked to be told.
 
 What a node tells may be lost, with a link or with the node. Each counts what it told, and answers
-with the count when it is asked again, every few seconds: if more was told than was heard, all that
-wait here try again.
+with the count when it is asked again, every few seconds: if more was told than was heard, or a
+node does not answer, all that wait here try again.
 """
 
 from collections.abc import Iterable, Sequence
@@ -117,7 +117,12 @@ class WaitingRoom:
             self._timer = self._world.set_timer(_RENEWAL_MS, self._renew)
             keys = list(self._waiters)
             self._asked.update(dict.fromkeys(keys, self._world.now_ms()))
-            self._calls.ask(partial(self._agreed, new), "await", keys)
+            self._calls.ask(partial(self._renewal_agreed, new), "await", keys)
+
+    def _renewal_agreed(self, new: list[bytes], counts: dict[NodeId, tuple[int, int]]) -> None:
+        # A node that is cut off from this one may still write.
+        is_anyone_silent = len(counts) <= self._calls.count_peers()
+        self._agreed(list(self._waiters) if is_anyone_silent else new, counts)
 
     def _agreed(self, new: list[bytes], counts: dict[NodeId, tuple[int, int]]) -> None:
         """Take what each node says it told, and let those try again that may have missed some."""

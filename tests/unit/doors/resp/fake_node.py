@@ -74,6 +74,9 @@ class FakeDoorCalls:
     def reach_all(self) -> bool:
         return not self.is_beside_old
 
+    def count_peers(self) -> int:
+        return len(self.ring) - 1
+
     def _call(self, door: str, question: bytes, at: int) -> bytes:
         own = NodeId(b"%d" % self.ring.index(self))
         return self.ring[at].answerers[door](own, question)

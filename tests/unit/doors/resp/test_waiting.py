@@ -79,6 +79,21 @@ def test_a_write_at_another_node_wakes_and_a_time_ends() -> None:
     assert here.take() == POPPED % b"a"
 
 
+def test_a_write_at_a_node_that_stays_cut_off_wakes_within_seconds() -> None:
+    here, there = FakeConnection(), FakeConnection()
+    there.node.rows, there.node.sorted_keys = here.node.rows, here.node.sorted_keys
+    there.node.door_calls.join(here.node.door_calls)
+    here.send(b"BLPOP k 0")
+    here.node.door_calls._call = there.node.door_calls._call = lambda *_: b""
+    for renewal in range(4):
+        if renewal == 3:
+            there.send(b"RPUSH k a")
+        here.node.pass_ms(5_000)
+        here.node.ring_timers(5_000)
+        here.node.settle()
+    assert here.take() == POPPED % b"a"
+
+
 def test_a_write_at_a_node_that_returned_wakes_within_seconds() -> None:
     here, there = FakeConnection(), FakeConnection()
     there.node.rows, there.node.sorted_keys = here.node.rows, here.node.sorted_keys
