@@ -375,7 +375,7 @@ def lrem(view: KeyView, words: list[bytes]) -> bytes:
     if found is None:
         return ZERO
     indexes = found.indexes_of(words[3], found.length, backward=count < 0)
-    gone = sorted(islice(indexes, abs(count) or None))
+    gone = sorted(islice(indexes, min(abs(count), found.length) or None))
     if gone:
         start, stop = gone[0], gone[-1] + 1
         between = found.values(start, stop)

@@ -5,7 +5,7 @@ Source: redis-server 7.0.15's answers.
 
 from collections.abc import Sequence
 from itertools import islice
-from math import isnan
+from math import inf, isnan
 from typing import NamedTuple
 
 from anel.doors.resp.failure import NOT_AN_INTEGER, SYNTAX
@@ -430,6 +430,8 @@ def _count(view: KeyView, key: bytes, wanted: ScoreRange | LexRange) -> bytes:
     found = SortedSet.find(view, key)
     if found is None:
         return ZERO
+    if wanted in (ScoreRange(-inf, inf), LexRange(None, None)):
+        return b":%d\r\n" % found.length
     return b":%d\r\n" % sum(1 for _ in found.within(wanted, backward=False))
 
 
