@@ -56,6 +56,9 @@ class Env(Protocol):
             nothing more than an attempt.
         """
 
+    def flush(self) -> None:
+        """Send what is queued now: the tick will not end soon."""
+
     def learn(self, peer: NodeId, address: Address) -> None:
         """Remember where a peer listens and keep a link to it open from now on."""
 

@@ -3,6 +3,7 @@
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain, islice
+from typing import Any
 
 from anel.agreement.member import GroupContext
 from anel.coordinator.paxos.partition_rows import too_large
@@ -18,8 +19,9 @@ from anel.limits import (
     ROW_BYTES_MAX,
     TOMBSTONES_SCANNED_MAX,
 )
-from anel.storage.store import Record
+from anel.storage.store import Page, Record
 
+FEW_ROWS = 256  # So many are read or written in a millisecond or two.
 _NEVER = 1 << 62
 _PAST_ROWS = b"\xff"
 
@@ -102,10 +104,13 @@ class AppliedRows(Rows):
         return self if self._covers is None else {}
 
     def _read(self, suffix: bytes) -> bytes:
+        if len(self) > FEW_ROWS:
+            self._context.keep_leading()
         value = self._merged(suffix)
         return value if self._covers is None else self._shown(suffix, value)
 
     def _read_many(self, suffixes: list[bytes]) -> list[bytes]:
+        self._context.keep_leading()
         keys = [self._prefix + suffix for suffix in suffixes]
         if self._covers is None and self._written.keys().isdisjoint(keys):
             return self._context.journal.rows(keys)
@@ -139,7 +144,12 @@ class AppliedRows(Rows):
         if backward:
             changed.reverse()
         above = ((key, self._merged(key[size:])) for key in changed)
-        below = pages(store.page_back if backward else store.page, first, last, backward)
+
+        def page(*bounds: Any) -> Page:
+            self._context.keep_leading()
+            return store.page_back(*bounds) if backward else store.page(*bounds)
+
+        below = pages(page, first, last, backward)
         for key, value in overlaid(below, above, backward=backward):
             yield key[size:], value
 

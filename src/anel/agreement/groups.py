@@ -128,6 +128,7 @@ class Groups:
             self._moved,
             self._has_rows,
             self._is_gone,
+            self._keep_leading,
         )
         self.counters = self._context.counters
         self.life = 0
@@ -145,7 +146,7 @@ class Groups:
         self._attempts = Attempts()
         self._behind: list[tuple[GroupLog, int]] = []  # Up to which entry, of one copy.
         self._beat: Timer | None = None
-        self._beaten_ns = 0
+        self._beaten_ns = self._told_ns = 0
         self._judges = True
         self._placed: tuple[int, dict[int, Replication]] | None = None
         self._wishes = Wishes()
@@ -729,6 +730,24 @@ class Groups:
         log = member.log
         return not (member.is_needed or log.cut < log.last or self._context.journal.is_held_up)
 
+    def _send_beats(self, now_ns: int) -> None:
+        self._told_ns = now_ns
+        told: dict[NodeId, list[bytes]] = {}
+        for member in self.members.values():
+            if member.lead is not None:
+                for node in member.others:
+                    told.setdefault(node, []).append(member.lead.part_of_beat())
+        head = BEAT.pack(MessageType.GROUP_BEAT, 0)
+        for node, parts in told.items():
+            self._env.send(node, head + b"".join(parts))
+
+    def _keep_leading(self) -> None:
+        """Repeat the last beat: else each new leader would be deposed over the same program."""
+        now_ns = self._env.now_ns()
+        if now_ns - self._told_ns > 2 * BEAT_MS * _MS:
+            self._send_beats(now_ns)
+            self._env.flush()
+
     def _on_beat(self) -> None:
         self._beat = self._env.set_timer(BEAT_MS, self._on_beat)
         self._look_at_ring()
@@ -741,7 +760,6 @@ class Groups:
         for id_ in self._steps:
             self.members[id_].need()
         self._attempts.beat(self._context.clock.last_us)
-        told: dict[NodeId, list[bytes]] = {}
         for part in list(self.parts.values()):
             member = part.member
             member.log.tidy()
@@ -755,11 +773,6 @@ class Groups:
                     del self.members[member.group.id], self.parts[member.group.id]
                 continue
             lead.beat(now_ns)
-            if member.lead is lead:
-                for node in member.others:
-                    told.setdefault(node, []).append(lead.part_of_beat())
-        head = BEAT.pack(MessageType.GROUP_BEAT, 0)
-        for node, parts in told.items():
-            self._env.send(node, head + b"".join(parts))
+        self._send_beats(now_ns)
         if judges:
             self._asking.beat(now_ns)

@@ -26,7 +26,7 @@ from typing import NamedTuple
 
 from anel.agreement.copying import Copy, held_end, log_end
 from anel.agreement.election import BEAT_MS, SILENT_MS, SILENT_MS_MAX
-from anel.agreement.evaluation import AppliedRows, Evaluation
+from anel.agreement.evaluation import FEW_ROWS, AppliedRows, Evaluation
 from anel.agreement.frames import (
     APPEND,
     APPENDED,
@@ -334,6 +334,8 @@ class Leader:
             owed = None if held is None else Owed.of(held, stamp, records, rows.lacking)
             if records or is_again:
                 evaluation.keep(prefix, records)
+                if len(records) > FEW_ROWS:
+                    context.keep_leading()
                 item = (id_, answer, prefix, records)
                 part = pack_item(item)
                 items.append(item)
@@ -412,6 +414,7 @@ class Leader:
             if self._next[node] == index:
                 self._next[node] = index + 1
                 send(node, message)
+        self._context.keep_leading()
         self._context.journal.when_synced(partial(self._has, self._context.self_id, index))
 
     def on_appended(self, peer: NodeId, message: bytes) -> None:

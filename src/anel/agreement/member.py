@@ -60,6 +60,7 @@ class GroupContext:
         moved: Called when what a group has is not what it was.
         has_rows: Tells whether this node has all rows of an opening.
         is_gone: Tells whether a node never comes back with the disk of one of its lives.
+        keep_leading: Called again and again during long work; it sends the beats that are due.
         over: By node, its latest life whose loss was accepted; see `RingView`.
         due: The members with something to do at the end of this tick.
         unlinked: Peers whose connection broke, as a killed process's does, and since when.
@@ -85,6 +86,7 @@ class GroupContext:
     moved: "Callable[[Member], None]"
     has_rows: Callable[[Open], bool]
     is_gone: Callable[[NodeId, int], bool]
+    keep_leading: Callable[[], None]
     over: dict[NodeId, int] = field(default_factory=dict)
     due: "dict[Member, None]" = field(default_factory=dict)
     unlinked: dict[NodeId | None, int] = field(default_factory=dict)

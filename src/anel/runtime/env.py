@@ -52,6 +52,10 @@ class RuntimeEnv:
         """Return the wall clock in milliseconds: what doors ask for each command."""
         return (self._wall_ns() // 1000 + self.skew_us) // 1000
 
+    def flush(self) -> None:
+        """Send what is queued now."""
+        self._transport.flush()
+
     def learn(self, peer: NodeId, address: Address) -> None:
         """Remember where a peer listens and keep a link to it open from now on."""
         self._transport.learn(peer, address)

@@ -147,7 +147,7 @@ class Transport:
             return False
         if not (to.queue or to.large):
             if not self._dirty:
-                self._loop.call_soon(self._flush)
+                self._loop.call_soon(self.flush)
             self._dirty.append(to)
         if len(message) > FRAME_TARGET_BYTES and message[0] in _ROWS:
             to.large.append(message)
@@ -239,7 +239,7 @@ class Transport:
         self._is_paused = False
         for transport in self._open():
             transport.resume_reading()
-        self._flush()
+        self.flush()
 
     def close(self) -> None:
         """Drop everything at once."""
@@ -260,7 +260,8 @@ class Transport:
 
     # Sending.
 
-    def _flush(self) -> None:
+    def flush(self) -> None:
+        """Send what is queued."""
         if self._is_paused:
             return
         dirty, self._dirty = self._dirty, []

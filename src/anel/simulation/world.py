@@ -378,6 +378,9 @@ class SimEnv:
         self.world.transmit(self, peer, message)
         return True
 
+    def flush(self) -> None:
+        """Do nothing: the world has each message at once."""
+
     def learn(self, peer: NodeId, address: Address) -> None:
         """Remember a peer and connect to it."""
         if peer == self.node_id or self.known.get(peer) == address:

@@ -1,5 +1,7 @@
 """Under test: anel.agreement.leader and what it asks of the others, one behaviour a test."""
 
+from itertools import pairwise
+
 import pytest
 from msgspec.structs import replace
 
@@ -382,3 +384,39 @@ def test_the_second_copy_of_a_refused_program_is_not_run() -> None:
     town.groups(1).on_ask(asker, asks[0])
     town.world.run(500)
     assert town.groups(1).counters.logged == logged
+
+
+@pytest.mark.parametrize("words", [(b"lrange", b"0", b"-1"), (b"rpush", *[b"x"] * 1_000)])
+def test_a_leader_beats_while_a_long_program_runs(words) -> None:
+    town = GroupRing()
+    town.run(0, b"rpush", town.partition.tag, *[b"x"] * 1_000)
+    context = town.member(0).context
+    env, store = context.env, context.store
+    spent_ms, beats_ms = [0], [0]
+
+    def slowed(read):
+        def reading(*args):
+            spent_ms[0] += 100
+            return read(*args)
+
+        return reading
+
+    def note_beats(source, _, message):
+        if source == 0 and message[0] == MessageType.GROUP_BEAT:
+            beats_ms.append(spent_ms[0])
+        return False
+
+    now_ns = env.now_ns
+    env.now_ns = lambda: now_ns() + spent_ms[0] * 1_000_000
+    store.page, store.get_many = slowed(store.page), slowed(store.get_many)
+    town.loses = note_beats
+    town.clients.submit(
+        town.ring.machines[town.indexes[0]],
+        town.partition,
+        one_command([words[0], town.partition.tag, *words[1:]], protocol=2, is_read=False),
+        lambda _: None,
+        writes=True,
+    )
+    assert town.world.run(50, lambda: spent_ms[0] > SILENT_MS)
+    silences = [later - one for one, later in pairwise([*beats_ms, spent_ms[0]])]
+    assert max(silences) < SILENT_MS
