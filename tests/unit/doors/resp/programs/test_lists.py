@@ -61,3 +61,9 @@ def test_a_search_ends_at_its_last_match(command: str, reply: bytes) -> None:
     connection.send(words("RPUSH k " + " ".join(map(str, range(500)))))
     assert connection.send(words(command)) == reply
     assert connection.node.conditional.rows_scanned < 10
+
+
+def test_the_least_count_removes_all() -> None:
+    connection = FakeConnection()
+    connection.send(words("RPUSH k a b a"))
+    assert connection.send(words(f"LREM k {-(1 << 63)} a")) == b":2\r\n"
