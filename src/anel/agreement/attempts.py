@@ -12,13 +12,17 @@ from anel.limits import GROUP_ATTEMPTS_MS
 
 
 class Attempts:
-    """Those of the last seconds. An earlier one may have come already: its asker has to repeat it."""
+    """Those of the last seconds. An earlier one may have come already: its asker has to repeat it.
 
-    def __init__(self) -> None:
+    Args:
+        start: The clock when this process began. An earlier one may have taken what is older.
+    """
+
+    def __init__(self, start: int) -> None:
         self._of_late: set[int] = set()
         self._before: set[int] = set()
-        self._since = 0  # The clock when `_of_late` began,
-        self._forgotten = 0  # and when `_before` did. What came before has no later stamp.
+        self._since = start  # The clock when `_of_late` began,
+        self._forgotten = start  # and when `_before` did. What came before has no later stamp.
 
     def admit(self, asked: Asked) -> bool:
         """Return whether a program may be taken, and remember it."""

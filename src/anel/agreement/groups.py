@@ -143,7 +143,7 @@ class Groups:
         self._foreign: dict[int, bool] = {}
         self.incoming = Incoming(self._context)
         self._asking = Asking(self._context, services, ring)
-        self._attempts = Attempts()
+        self._attempts = Attempts(max(services.clock.last_us, env.wall_us()))
         self._behind: list[tuple[GroupLog, int]] = []  # Up to which entry, of one copy.
         self._beat: Timer | None = None
         self._beaten_ns = self._told_ns = 0

@@ -14,7 +14,10 @@ from anel.env import NodeId
 from anel.errors import ReadTimeout
 from anel.internode.messages import MessageType
 from anel.limits import GROUP_ATTEMPTS_MS
+from anel.simulation.paxos_clients import Result
+from anel.simulation.sequential import Add
 from anel.simulation.world import SimEnv
+from tests.kit.groups import GroupRing
 from tests.kit.shop import Shop
 
 KEYSPACE = (
@@ -24,7 +27,7 @@ SERIAL = ConsistencyLevel.SERIAL
 
 
 def test_an_attempt_that_was_forgotten_is_taken_only_as_a_repeated_one() -> None:
-    attempts, kept_us = Attempts(), GROUP_ATTEMPTS_MS * 1000
+    attempts, kept_us = Attempts(0), GROUP_ATTEMPTS_MS * 1000
     asked = Asked((kept_us + 5, 9), 1, False, Program(Language.RESP, b"", (), b"", True))
     attempts.beat(kept_us + 1)
     assert attempts.admit(asked)
@@ -112,3 +115,31 @@ def test_a_second_copy_changes_nothing(
     if is_planted:
         monkeypatch.setattr(Attempts, "admit", lambda *_: True)
     assert schedule(monkeypatch) != is_planted
+
+
+def test_a_second_copy_is_not_run_by_a_node_that_has_started_anew() -> None:
+    town = GroupRing()
+    town.add(0)
+    town.world.run(200)
+    asks: list[bytes] = []
+
+    def keep(_: int, __: int, message: bytes) -> bool:
+        if message[0] == MessageType.GROUP_ASK:
+            asks.append(message)
+        return False
+
+    town.loses = keep
+    town.member(0).end_lead()
+    request = town.ask(2, Add(1))
+    assert town.world.run(20, lambda: bool(asks))
+    (ask,) = town.groups(2)._asking._asks.values()
+    assert town.world.run(20, lambda: ask.node is None)
+    town.stop(0)
+    town.stop(1)
+    assert town.world.run(3_000, lambda: request.result is Result.REFUSED)
+    town.start(0)
+    assert town.world.run(3_000, lambda: town.leaders() == [0])
+    town.groups(0).on_ask(town.ids[2], asks[0])
+    town.world.run(500)
+    town.get(2)
+    assert town.complaints() == []
