@@ -62,6 +62,7 @@ from anel.storage.summary import LEAF_SHIFT
 
 LIFE = b"agreement-life"
 RECORD = b"agreement-group"
+CHANGE_DONE = b"agreement-change-done"  # The last epoch whose latest change was seen done.
 ASK_AGAIN_MS = 2_000
 STRANDED_MS = 2_000  # Without a leader for so long, a group is looked at more closely.
 AT_REST_MS = 20_000
@@ -201,10 +202,16 @@ class Groups:
 
     def _follow(self, view: RingView) -> None:
         before, self._view = self._view, view
-        if before is None or view.epoch > before.epoch + 1:
+        journal, epoch = self._context.journal, view.epoch.to_bytes(8, "big")
+        if before is None:
+            self._saw_change_done = journal.state(CHANGE_DONE) == epoch
+            return
+        if view.epoch > before.epoch + 1:
             self._saw_change_done = False
         elif before.change is not None:
             self._saw_change_done = view == before.ended()
+        if self._saw_change_done and view.lives is not None:
+            journal.put(CHANGE_DONE, epoch)
 
     def _begin_life(self) -> None:
         """Be a member of no group of before: what this disk knew of them is lost, or outdated."""

@@ -517,3 +517,34 @@ def test_nothing_is_sealed_for_a_leader_whose_disk_takes_no_rows() -> None:
     assert are_all_served()
     store.is_slow = False
     assert town.world.run(20_000, town.is_in_place)
+
+
+@pytest.mark.parametrize("starts_anew", [False, True])
+def test_a_node_leaves_though_its_groups_lose_their_majority(starts_anew: bool) -> None:
+    town = joined(ChangingTown())
+    town.world.run(1_000)
+    groups = set(town.groups_at(3).members)
+
+    def drops(_: int, peer: int, message: bytes) -> bool:
+        if message[0] != MessageType.GROUP_TOOK or request_of(message) not in groups:
+            return False
+        member = town.groups_at(peer).members.get(request_of(message))
+        return member is not None and not member.log.holding.own
+
+    town.drops = drops
+    leaver, node = town.ring.machines[3].settings.node, town.ring.machines[2].node
+    assert node is not None
+    node.ring_wishes.leave(leaver, lambda _: None)
+    town.load(500)
+    town.settle()
+    town.world.run(200)
+    if starts_anew:
+        town.ring.crash(3)
+        town.ring.start(3)
+    for machine in (0, 1):
+        town.world.run(3_000)
+        town.ring.lose_disk(machine)
+        town.load(1_000)
+        town.settle()
+    town.drops = lambda *_: False
+    assert town.world.run(30_000, lambda: leaver not in node.ring.members)
