@@ -125,7 +125,7 @@ class HandOver:
             self._ask(0)
             if now_ns - self._ready_ns < READY_MS * _MS and self._is_copied(now_ns):
                 self._log(Seal(to, spans))
-        elif self._has_majority([copy.is_done for copy in self.copies.values()]):
+        elif self._can_open(to):
             self._ask(leaving.sealed)
 
     def _is_copied(self, now_ns: int) -> bool:
@@ -140,10 +140,15 @@ class HandOver:
         is_over = all(now_ns - copy.heard_ns > patience_ms * _MS for copy in lacking)
         return is_over and having >= to.majority
 
-    def _has_majority(self, have: list[bool]) -> bool:
-        assert self._move is not None
-        to = self._move[0]
-        return len(to.members) - have.count(False) >= to.majority
+    def _can_open(self, to: Group) -> bool:
+        """Return whether so many members of the new group have all rows as decide in it."""
+        over, copies = self._context.over, self.copies
+        have = [
+            node not in copies or copies[node].is_done
+            for node, life in zip(to.members, to.lives, strict=True)
+            if life > over.get(node, -1)
+        ]
+        return sum(have) >= min(to.majority, len(have))
 
     def _ask(self, sealed: int) -> None:
         assert self._move is not None

@@ -266,3 +266,24 @@ def test_a_schedule_ends_well(monkeypatch: Patch, schedule: Schedule) -> None:
 def test_it_catches_a_planted_bug(monkeypatch: Patch, schedule: Schedule, plant: Plant) -> None:
     plant(monkeypatch)
     assert schedule(monkeypatch)
+
+
+def test_a_sealed_range_opens_once_the_loss_of_most_new_members_is_accepted(
+    monkeypatch: Patch,
+) -> None:
+    town = MovingTown(monkeypatch)
+    town.add(0)
+    log, node = town.member(0).log, town.node(0)
+    town.loses = lambda _, peer, __: peer > 2 and log.holding.leaving is not None
+    to = town.wish(0, 3, 4)
+    town.until(lambda: log.holding.leaving)
+    for index in (3, 4):
+        town.stop(index)
+    town.until(lambda: not any(map(node.membership.is_alive, town.ids[3:])))
+    node.ring_wishes.leave(town.ids[3], lambda _: None)
+    town.until(lambda: node.ring.view.change)
+    node.ring_changes.accept_loss(lambda _: None)
+    town.until(lambda: len(node.ring.view.over) == 2)
+    town.until(lambda: town.has(0, to))
+    town.add(0)
+    assert town.complaints() == []
