@@ -144,7 +144,7 @@ class Leader:
 
     def add(self, peer: NodeId, asked: Asked) -> None:
         """Take a program; what comes of it is told at some time, or it is asked again."""
-        if len(self._queue) >= GROUP_QUEUE_MAX:
+        if max(len(self._queue), len(self.reads.gathered)) >= GROUP_QUEUE_MAX:
             self._context.answer(peer, asked, Reply.ELSEWHERE, b"")
         elif asked.program.held is None and self._context.plain.concerns(asked.program):
             self._context.plain.read(asked.program, partial(self._look_up, peer, asked))

@@ -420,3 +420,16 @@ def test_a_leader_beats_while_a_long_program_runs(words) -> None:
     assert town.world.run(50, lambda: spent_ms[0] > SILENT_MS)
     silences = [later - one for one, later in pairwise([*beats_ms, spent_ms[0]])]
     assert max(silences) < SILENT_MS
+
+
+def test_reads_that_wait_for_a_first_entry_are_bounded(monkeypatch) -> None:
+    monkeypatch.setattr("anel.agreement.leader.GROUP_QUEUE_MAX", 8)
+    town = GroupRing()
+    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_APPENDED
+    town.elect(0)
+    for _ in range(20):
+        town.ask(1, Get())
+        town.world.run(200)
+    assert len(town.member(0).lead.reads.gathered) == 8
+    town.heal()
+    town.get(1)
