@@ -34,7 +34,7 @@ class Follower:
         if member.leader != leader:
             member.leader = leader
             member.matched = member.log.applied  # Those every leader has.
-            if leader == member.group.members[0]:
+            if member.group.members[0] in (leader, member.context.self_id):
                 member.yields = 0
         elif leader in member.context.unlinked:
             return True  # It was on its way when the leader was killed, perhaps.

@@ -178,3 +178,17 @@ def test_a_leader_whose_disk_takes_no_entries_lets_another_one_lead() -> None:
 
 def test_it_goes_on_serving_reads_where_no_other_could_be_elected() -> None:
     assert with_a_full_leader(1).leaders() == [0]
+
+
+def test_it_lets_another_one_lead_as_soon_each_time() -> None:
+    town = GroupRing()
+    journal = town.member(0).context.journal
+    for _ in range(5):
+        store = slow_disk(town, 0)
+        while not journal.is_full:
+            town.run(0, b"set", town.partition.tag, b"x" * (WAITING_BYTES_MAX // 4))
+            town.world.run(20)
+        assert town.world.run(1_500, lambda: town.leaders() in ([1], [2]))
+        store.is_slow = False
+        assert town.world.run(5_000, lambda: town.leaders() == [0])
+        town.world.run(1_000)
