@@ -142,7 +142,7 @@ class KeyspaceEvents:
             for set_at, classes, *_ in answers.values():
                 self._adopt(set_at, classes)
             heard = {peer: (since, told) for peer, (_, _, since, told) in answers.items()}
-            if any(heard.get(peer) != known for peer, known in self._heard.items()):
+            if heard != self._heard:  # A node that was silent may have written, too.
                 self._tracking.forget_all()
             self._heard = heard
             done()

@@ -153,3 +153,19 @@ def test_so_many_keys_are_remembered(
 def test_refusals(client: FakeConnection, words: bytes, refusal: bytes) -> None:
     assert SUBCOMMANDS[0].name == "client|tracking"
     assert client.send(b"CLIENT TRACKING " + words) == b"-ERR %b\r\n" % refusal
+
+
+def test_a_node_that_is_heard_again_empties_the_caches(
+    ring: list[FakeConnection], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    reader, writer = ring
+    reader.send(b"CLIENT TRACKING ON")
+    with monkeypatch.context() as cut:
+        for each in ring:
+            cut.setattr(each.node.door_calls, "_call", lambda *_: b"")
+        reader.node.ring_timers(RENEWAL_MS)
+        assert reader.take() == ALL
+        reader.send(b"GET a")
+        writer.send(b"SET a 1")
+    reader.node.ring_timers(RENEWAL_MS)
+    assert reader.take() == ALL
