@@ -36,7 +36,7 @@ from anel.doors.resp.programs.payload import one_command, telling, untold, with_
 from anel.doors.resp.programs.scripts import SCRIPT
 from anel.doors.resp.reply import OK, array
 from anel.doors.resp.waiting_room import NOTHING
-from anel.errors import AnelError, CorruptData
+from anel.errors import AnelError, CorruptData, WriteTimeout
 from anel.limits import RESP_REPLY_BYTES_MAX
 
 T = TypeVar("T")
@@ -279,8 +279,12 @@ def run_program(
     It `is_shared` if it may have other clients' commands, too.
     """
     table = client.table
-    if writes and (client.door.events.are_wanted or SCRIPT in payload):
-        payload, done = telling(payload), partial(_tell_changes, client, is_shared, done)
+    if writes:
+        has_script = SCRIPT in payload
+        tells = has_script or client.door.events.are_wanted
+        if tells:
+            payload, done = telling(payload), partial(_tell_changes, client, is_shared, done)
+        done = partial(_invalidate, client, None if has_script else keys, tells, done)
     if client.database.tag is not None:
         payload = with_ordered_keys(payload)
     suffixes = tuple(map(client.database.suffix_of, keys))
@@ -289,6 +293,25 @@ def run_program(
     serial = ConsistencyLevel.SERIAL
     take = guarded(done, done)
     client.backend.conditional.run(table, program, serial, ConsistencyLevel.QUORUM, take)
+
+
+def _invalidate(
+    client: Client,
+    keys: Sequence[bytes] | None,
+    tells: bool,
+    done: Done,
+    answer: bytes | AnelError,
+) -> None:
+    """Tell caches of a write whose events are not known; `keys` is None if it may write any."""
+    events = client.door.events
+    if events.are_wanted and (
+        not tells if isinstance(answer, bytes) else isinstance(answer, WriteTimeout)
+    ):
+        if keys is None:
+            events.emptied()
+        else:
+            events.may_have_changed(keys)
+    done(answer)
 
 
 def _tell_changes(

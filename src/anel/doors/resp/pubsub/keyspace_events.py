@@ -9,7 +9,7 @@ What is told may be lost, with a link or a node. Each node counts what it told, 
 is asked again: if it is not what was heard, clients are told to forget all they have cached.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import IntFlag
 
@@ -114,6 +114,11 @@ class KeyspaceEvents:
         """Invalidate all keys in client-side caches."""
         self.changed(0, b"", b"")
 
+    def may_have_changed(self, keys: Iterable[bytes]) -> None:
+        """Invalidate some keys in client-side caches, without an event."""
+        for key in keys:
+            self.changed(0, b"", key)
+
     def expires(self, database: int, key: bytes, ends_ms: int) -> None:
         """Publish `expired` when a key ends, unless it is written before."""
         if self.are_wanted:
@@ -208,7 +213,10 @@ class KeyspaceEvents:
 
     def _deliver(self, database: int, event: bytes, key: bytes, by: Client | None) -> None:
         if not event:
-            self._tracking.forget_all()
+            if key:
+                self._tracking.changed(key)
+            else:
+                self._tracking.forget_all()
             return
         if len(self._tracking) and event != b"new":
             self._tracking.changed(key, by)

@@ -2,9 +2,11 @@
 
 import pytest
 
+from anel.data.consistency import ConsistencyLevel
 from anel.doors.resp.pubsub import tracking
 from anel.doors.resp.pubsub.keyspace_events import RENEWAL_MS
 from anel.doors.resp.pubsub.tracking_commands import SUBCOMMANDS
+from anel.errors import OutcomeUnknown, Unavailable
 from tests.unit.doors.resp.fake_node import FakeConnection
 
 ALL = b">2\r\n$10\r\ninvalidate\r\n_\r\n"
@@ -168,4 +170,26 @@ def test_a_node_that_is_heard_again_empties_the_caches(
         reader.send(b"GET a")
         writer.send(b"SET a 1")
     reader.node.ring_timers(RENEWAL_MS)
+    assert reader.take() == ALL
+
+
+def test_a_write_that_began_before_anybody_tracked_is_told_of(
+    ring: list[FakeConnection],
+) -> None:
+    reader, writer = ring
+    writer.node.is_slow = True
+    writer.send(b"INCR a")
+    reader.send(b"CLIENT TRACKING ON", b"MGET a b")
+    writer.node.settle()
+    assert reader.take() == gone(b"a")
+
+
+def test_a_write_whose_outcome_is_unknown_is_told_of(ring: list[FakeConnection]) -> None:
+    reader, writer = ring
+    reader.send(b"CLIENT TRACKING ON", b"MGET a b")
+    writer.node.failure = Unavailable(ConsistencyLevel.QUORUM, 2, 1)
+    assert written(ring, b"INCR a") == b""
+    writer.node.failure = OutcomeUnknown(ConsistencyLevel.SERIAL, 2, 1)
+    assert written(ring, b"INCR a") == gone(b"a")
+    writer.send([b"EVAL", b"return redis.call('INCR', '{a}unnamed')", b"1", b"a"])
     assert reader.take() == ALL
