@@ -67,7 +67,7 @@ class Tracking:
     def __init__(self, clients: Mapping[int, Client], clock: Clock) -> None:
         self._all = clients
         self.expiries = Expiries(clock, lambda key, _: self.changed(key))
-        self._clients: dict[Client, None] = {}
+        self._clients: dict[Client, set[bytes]] = {}  # With the keys that each has read.
         self._readers: dict[bytes, dict[Client, None]] = {}
 
     def __len__(self) -> int:
@@ -77,12 +77,16 @@ class Tracking:
     def begin(self, client: Client, mode: Mode) -> None:
         """Track what a client reads from now on."""
         client.tracking = mode
-        self._clients[client] = None
+        self._clients.setdefault(client, set())
 
     def end(self, client: Client) -> None:
-        """Track no more; what it has read is forgotten as it changes."""
+        """Track no more, and forget what it has read."""
         client.tracking = None
-        self._clients.pop(client, None)
+        for key in self._clients.pop(client, ()):
+            readers = self._readers[key]
+            del readers[client]
+            if not readers:
+                del self._readers[key]
 
     def read(self, client: Client, keys: Iterable[bytes]) -> list[bytes]:
         """Note that a client begins to read some keys, and return those that it may cache."""
@@ -94,6 +98,7 @@ class Tracking:
         if not is_wanted:
             return []
         noted = list(keys)
+        self._clients[client].update(noted)
         for key in noted:
             self._readers.setdefault(key, {})[client] = None
         while len(self._readers) > RESP_TRACKED_KEYS_MAX:
@@ -103,6 +108,8 @@ class Tracking:
     def changed(self, key: bytes, by: Client | None = None) -> None:
         """Invalidate a key for the clients that may have cached it."""
         told = self._readers.pop(key, {})
+        for client in told:
+            self._clients[client].remove(key)
         for client in self._clients:
             mode = client.tracking
             if mode is not None and any(key.startswith(prefix) for prefix in mode.prefixes):
@@ -114,7 +121,8 @@ class Tracking:
     def forget_all(self) -> None:
         """Invalidate everything that clients have cached."""
         self._readers.clear()
-        for client in self._clients:
+        for client, keys in self._clients.items():
+            keys.clear()
             assert client.tracking is not None
             self._tell(client, client.tracking, None)
 

@@ -193,3 +193,18 @@ def test_a_write_whose_outcome_is_unknown_is_told_of(ring: list[FakeConnection])
     assert written(ring, b"INCR a") == gone(b"a")
     writer.send([b"EVAL", b"return redis.call('INCR', '{a}unnamed')", b"1", b"a"])
     assert reader.take() == ALL
+
+
+def test_a_client_that_left_is_not_kept_for_the_keys_it_read(
+    ring: list[FakeConnection],
+) -> None:
+    stays = ring[0]
+    stays.send(b"CLIENT TRACKING ON", b"GET a")
+    for _ in range(3):
+        leaves = FakeConnection(stays.node, stays.door)
+        leaves.send(b"CLIENT TRACKING ON", b"MGET a b", b"CLIENT TRACKING ON NOLOOP")
+        leaves.session.closed()
+    assert [len(readers) for readers in stays.door.tracking._readers.values()] == [1]
+    assert written(ring, b"SET a 1") == gone(b"a")
+    stays.session.closed()
+    assert not stays.door.tracking._readers
