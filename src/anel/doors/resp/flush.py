@@ -27,7 +27,9 @@ class _Flushing(Acknowledgement):
     def done(self, reason: AnelError | None) -> None:
         """Take what came of it."""
         if reason is None:
-            self.client.door.events.emptied()
+            door = self.client.door
+            door.events.emptied()
+            door.waiting.tell(door.waiting.hearers)  # Consumer groups are gone.
         super().done(reason)
 
 

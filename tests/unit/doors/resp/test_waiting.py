@@ -182,3 +182,15 @@ def test_who_leaves_between_two_of_its_keys_takes_nothing_and_passes_the_news_on
     first.session.closed()
     node.settle()
     assert second.take() == POPPED % b"a"
+
+
+@pytest.mark.parametrize("flush", [b"FLUSHALL", b"FLUSHDB"])
+def test_a_flush_ends_the_wait_for_a_group_and_no_other(flush: bytes) -> None:
+    writer = FakeConnection()
+    first, second, popper = (FakeConnection(writer.node, writer.door) for _ in range(3))
+    writer.send(b"XGROUP CREATE s g $ MKSTREAM")
+    for each in (first, second):
+        each.send(b"XREADGROUP GROUP g c BLOCK 0 STREAMS s >")
+    popper.send(b"BLPOP k 0")
+    writer.send(flush)
+    assert [each.take()[:8] for each in (first, second, popper)] == [b"-NOGROUP"] * 2 + [b""]
