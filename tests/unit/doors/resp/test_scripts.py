@@ -256,3 +256,13 @@ def test_setresp_ends_with_its_script(client: FakeConnection) -> None:
     client.send(b"MULTI", [b"EVAL", text, b"0"], b"GET none")
     client.send([b"EVAL", b"return {type(redis.call('GET', 'none')), false}", b"0"])
     assert client.send(b"EXEC") == b"*3\r\n$3\r\nnil\r\n$-1\r\n*2\r\n$7\r\nboolean\r\n$-1\r\n"
+
+
+def test_a_key_that_expired_after_a_script_leaves_no_members(
+    client: FakeConnection, lua: Interpreters
+) -> None:
+    lua.meanwhile = lambda _: client.node.pass_ms(5)
+    script = [b"EVAL", b"redis.call('SADD', 'k', 'a') redis.call('PEXPIRE', 'k', 2)", b"0"]
+    client.send(b"MULTI", script, b"SADD k b", b"SADD k c", b"EXEC")
+    assert client.send(b"SMEMBERS k") == b"*1\r\n$1\r\nc\r\n"
+    assert client.send(b"SMISMEMBER k a b") == b"*2\r\n:0\r\n:0\r\n"

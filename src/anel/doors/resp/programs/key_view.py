@@ -238,6 +238,7 @@ class KeyView:
         known.head = Head(key_type, value, self._moment.timestamp, expire_at_ms)
         if expire_at_ms is not None and expire_at_ms <= self.now_ms:
             known.head = None
+            self._forget(key)
 
     def expire(self, key: bytes, expire_at_ms: int | None) -> None:
         """Say when a key that is there ends; None: never."""
