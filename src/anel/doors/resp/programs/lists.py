@@ -395,7 +395,7 @@ def ltrim(view: KeyView, words: list[bytes]) -> bytes:
         view.delete(found.key)
     elif (rest := emptied(view, found, kept=stop - start)) is not None:
         _push(rest, list(found.values(start, stop)), RIGHT)
-    elif stop - start < found.length:
+    else:
         found.drop(stop, found.length)
         found.drop(0, start)
         found.save()

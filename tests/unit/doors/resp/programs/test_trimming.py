@@ -53,3 +53,12 @@ def test_a_key_that_loses_all_members_is_gone() -> None:
     connection = FakeConnection()
     connection.send(ADD)
     assert connection.send(b"ZREMRANGEBYSCORE k -inf +inf", b"EXISTS k") == b":600\r\n:0\r\n"
+
+
+def test_a_trim_that_removes_nothing_is_seen_by_who_watches() -> None:
+    watcher = FakeConnection()
+    writer = FakeConnection(watcher.node, watcher.door)
+    watcher.send(b"RPUSH k a b", b"WATCH k")
+    writer.send(b"LTRIM k 0 5")
+    assert watcher.send(b"MULTI", b"EXEC") == b"+OK\r\n*-1\r\n"
+    assert strings_of(watcher.send(b"LRANGE k 0 -1")) == [b"a", b"b"]
