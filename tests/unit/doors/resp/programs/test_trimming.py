@@ -2,6 +2,10 @@
 
 import pytest
 
+from anel.data import mutation
+from anel.data.redis_rows import KEY_EXPIRY
+from anel.doors.resp.layout import prefix_of_tag
+from anel.storage.memory import MemoryStore
 from tests.clients.redis_compare import strings_of
 from tests.unit.doors.resp.fake_node import FakeConnection
 
@@ -62,3 +66,29 @@ def test_a_trim_that_removes_nothing_is_seen_by_who_watches() -> None:
     writer.send(b"LTRIM k 0 5")
     assert watcher.send(b"MULTI", b"EXEC") == b"+OK\r\n*-1\r\n"
     assert strings_of(watcher.send(b"LRANGE k 0 -1")) == [b"a", b"b"]
+
+
+@TRIMS
+def test_a_purge_takes_what_went_and_leaves_what_stays(
+    fill: bytes, trim: bytes, read: bytes
+) -> None:
+    connection = FakeConnection()
+    node = connection.node
+    connection.send(fill)
+    before_us = node.now()
+    connection.send(trim)
+    store, prefix = MemoryStore(lambda: 0), prefix_of_tag(b"T" * 16, b"k")
+    records = [(key.removeprefix(prefix), node.rows[key]) for key in node.sorted_keys]
+    store.apply(mutation.encode(node.now(), prefix, records))
+
+    def left_after_purge(instant_us: int) -> list[bytes]:
+        purge = store.purge({b"T" * 16: KEY_EXPIRY}, instant_us)
+        while purge.go_on(100):
+            pass
+        return [key for key in node.sorted_keys if store.get(key)]
+
+    assert left_after_purge(before_us) == node.sorted_keys  # A replica may lack the trim.
+    node.sorted_keys = left_after_purge(node.now())
+    node.rows = {key: node.rows[key] for key in node.sorted_keys}
+    assert len(node.rows) == (3 if fill is PUSH else 7)
+    assert strings_of(connection.send(read)) == [b"598", b"599"]
