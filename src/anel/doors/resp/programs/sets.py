@@ -3,6 +3,9 @@
 Source: redis-server 7.0.15's answers.
 """
 
+from collections.abc import Iterable
+from itertools import islice
+
 from anel.doors.resp.failure import SYNTAX
 from anel.doors.resp.layout import KeyType
 from anel.doors.resp.numbers import integer_of
@@ -157,8 +160,8 @@ def sintercard(view: KeyView, words: list[bytes]) -> bytes:
     limit = limit_of(words[2 + numkeys :])
     if isinstance(limit, bytes):
         return limit
-    count = len(_inter(view, words[2 : 2 + numkeys]))
-    return b":%d\r\n" % (min(count, limit) if limit else count)
+    common = islice(_inter(view, words[2 : 2 + numkeys]), limit or None)
+    return b":%d\r\n" % sum(1 for _ in common)
 
 
 def limit_of(words: list[bytes]) -> int | bytes:
@@ -171,17 +174,17 @@ def limit_of(words: list[bytes]) -> int | bytes:
     return _NEGATIVE_LIMIT if limit is None or limit < 0 else limit
 
 
-def _inter(view: KeyView, keys: list[bytes]) -> list[bytes]:
+def _inter(view: KeyView, keys: list[bytes]) -> Iterable[bytes]:
     found = [Set.find(view, key) for key in keys]
     some = [each for each in found if each is not None]
     if len(some) < len(found):
         return []
     least, *others = sorted(some, key=lambda each: each.length)
-    return [
+    return (
         member
         for member in least.members()
         if all(other.get(member) is not None for other in others)
-    ]
+    )
 
 
 def _union(view: KeyView, keys: list[bytes]) -> dict[bytes, None]:

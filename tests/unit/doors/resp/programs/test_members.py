@@ -49,3 +49,11 @@ def test_a_reply_that_no_memory_would_hold_is_refused_at_once() -> None:
     connection.send(b"SADD k a b", b"HSET h f " + b"v" * 1_000_000)
     for command in (b"SRANDMEMBER k -1000000000000", b"HRANDFIELD h -60 WITHVALUES"):
         assert connection.send(command).startswith(b"-ERR the reply would be too large")
+
+
+def test_counting_common_members_stops_at_the_limit() -> None:
+    connection = FakeConnection()
+    many = b" ".join(b"%d" % at for at in range(300))
+    connection.send(b"SADD {t}a " + many, b"SADD {t}b " + many)
+    assert connection.send(b"SINTERCARD 2 {t}a {t}b LIMIT 2") == b":2\r\n"
+    assert connection.node.conditional.rows_scanned < 10
