@@ -292,4 +292,11 @@ class Group:
             return ZERO_ID
         if id_ <= consumer.link.after:
             return consumer.link.after
-        return next(at for at, entry in self.pending(id_) if entry.consumer == consumer.name)
+        # Up the group's ring and down the consumer's in step: either way may be long.
+        ahead, own = self.pending(id_), consumer.link.before
+        while (before := self._at(own).own.before) >= id_:
+            at, entry = next(ahead)
+            if entry.consumer == consumer.name:
+                return at
+            own = before
+        return own

@@ -99,3 +99,13 @@ def test_a_backlog_comes_in_bounded_parts(client: FakeConnection) -> None:
     read = b"XREADGROUP GROUP g c STREAMS s >"
     assert [client.send(read).count(b"-0\r\n") for _ in range(2)] == [1_000, 501]
     assert client.send(b"XREADGROUP GROUP g c STREAMS s 0").count(b"-0\r\n") == 1_501
+
+
+def test_claiming_does_not_walk_over_what_others_have_pending(client: FakeConnection) -> None:
+    client.send(*(b"XADD s %d f v" % number for number in range(1, 301)))
+    client.send(b"XREADGROUP GROUP g dead COUNT 299 STREAMS s >")
+    client.send(b"XREADGROUP GROUP g alive STREAMS s >")
+    client.send(b"XAUTOCLAIM s g alive 0 0 COUNT 3")
+    assert len(client.node.conditional.rows_read) < 30
+    owned = client.send(b"XPENDING s g 2 + 9 alive").split()
+    assert [word for word in owned if word.endswith(b"-0")] == [b"2-0", b"3-0", b"300-0"]
