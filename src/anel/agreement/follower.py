@@ -11,6 +11,7 @@ Source: Ongaro and Ousterhout (2014), section 5.3.
 
 from functools import partial
 
+from anel.agreement.election import SILENT_MS_MAX
 from anel.agreement.frames import APPEND, APPENDED, ENTRY, LACKS_ROWS, items_in, step_in
 from anel.agreement.holding import Open
 from anel.agreement.member import Member
@@ -38,7 +39,8 @@ class Follower:
                 member.yields = 0
         elif leader in member.context.unlinked:
             return True  # It was on its way when the leader was killed, perhaps.
-        elif now_ns - member.heard_ns > member.pause_ns:
+        elif member.pause_ns < now_ns - member.heard_ns < SILENT_MS_MAX * 1_000_000:
+            # A longer one was this node's own standstill: nobody waits so long for a leader.
             member.pause_ns = now_ns - member.heard_ns
         member.heard_ns = now_ns
         return True

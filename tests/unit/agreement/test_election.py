@@ -74,3 +74,13 @@ def test_votes_of_four_far_sites_do_not_split_again_and_again(seed: int) -> None
     groups = [each.node.groups for each in ring.machines if each.node is not None]
     assert world.run(60_000, lambda: sum(each.led for each in groups) == 4)
     assert max(member.log.term for each in groups for member in each.members.values()) <= 5
+
+
+def test_who_stood_still_itself_does_not_take_its_leader_for_slow() -> None:
+    town = GroupRing()
+    for index in (1, 2):
+        town.member(index).context.env.stall(1_100 * MS)
+        town.world.run(1_200)
+    assert town.leaders() == [0]
+    town.cut_off(0)
+    assert town.world.run(500, lambda: bool({1, 2} & set(town.leaders())))
