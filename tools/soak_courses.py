@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from anel.cli.sim import SimOptions
+from anel.cli.lab.sim import SimOptions
 from anel.simulation.bucket_storm import BucketStorm
 from anel.simulation.paxos_storm import ConditionalVerdict
 from anel.simulation.script import Fault

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from anel.cli.lab_page import INDEX_BEGIN, INDEX_END, prose
+from anel.cli.lab.lab_page import INDEX_BEGIN, INDEX_END, prose
 from anel.lab import catalogue
 
 LAB = Path(__file__).resolve().parents[2] / "docs/lab"

@@ -8,7 +8,7 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any, TypeAlias
 
-from anel.cli.ports import first_taken
+from anel.cli.local.ports import first_taken
 from anel.data.log_entry import LOG_TABLE_ID
 from anel.limits import LEAVES
 from anel.storage.rocks import RocksStore

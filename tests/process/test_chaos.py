@@ -17,7 +17,7 @@ from tests.process.waiting import wait_until
 PATIENCE_S = 600
 REST_MS = 120_000
 CARELESS = (
-    "import anel.cli.node_process as p;"
+    "import anel.cli.local.node_process as p;"
     "p.SHELL = 'from tests.process.careless_node import main; main()';"
 ) + REAL
 

@@ -16,7 +16,7 @@ import redis
 from cassandra.cluster import Cluster
 
 import anel
-from anel.cli import certs
+from anel.cli.admin import certs
 from anel.config import parse_address
 from anel.env import Address, address_text
 from tests.process.up_process import anel as command

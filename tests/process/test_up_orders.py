@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from anel.cli.control import tell
-from anel.cli.data_folder import DataFolder
 from anel.cli.failures import NodeFailed
-from anel.cli.node_process import WATCH_FD
-from anel.cli.ports import port_of
+from anel.cli.local.control import tell
+from anel.cli.local.data_folder import DataFolder
+from anel.cli.local.node_process import WATCH_FD
+from anel.cli.local.ports import port_of
 from tests.process.live_ring import own_offset
 from tests.process.up_process import UpProcess, anel, is_running
 from tests.process.waiting import wait_until

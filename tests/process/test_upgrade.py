@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 import pytest
 
-from anel.cli import data_folder
+from anel.cli.local import data_folder
 from tests.formats.make_ring import HERE, NODES
 from tests.process.cql_client import driver
 from tests.process.kills import PATIENCE_MS

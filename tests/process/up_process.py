@@ -16,7 +16,7 @@ from tests.process.waiting import PATIENCE_MS, wait_until
 ROOT = Path(__file__).resolve().parents[2]
 REAL = "from anel.cli.main import main; main()"
 STAND_IN = (
-    "import anel.cli.node_process as p;"
+    "import anel.cli.local.node_process as p;"
     "p.SHELL = 'from tests.process.stub_node import main; main()';"
 ) + REAL
 

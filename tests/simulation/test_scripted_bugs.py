@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 import pytest
 
-from anel.cli.sim import SimOptions
+from anel.cli.lab.sim import SimOptions
 from anel.simulation.script import Fault, draw_script
 from anel.simulation.scripted import scripted
 from anel.simulation.shrinking import shrink, with_steps

@@ -13,19 +13,12 @@ from typing import Any, TypeVar
 import click
 
 import anel
-from anel.cli import (
-    backup_commands,
-    certs_commands,
-    dht_commands,
-    file_commands,
-    lab_commands,
-    ring_commands,
-    role_commands,
-    trial_commands,
-)
+from anel.cli.admin import certs_commands, dht_commands, ring_commands, role_commands
+from anel.cli.backup import backup_commands
 from anel.cli.failures import EXIT_FAILED, EXIT_USAGE
-from anel.cli.options import contact_option, data_option, json_option, ring_at
-from anel.cli.up_options import (
+from anel.cli.files import file_commands
+from anel.cli.lab import lab_commands, trial_commands
+from anel.cli.local.up_options import (
     AGREEMENTS,
     BITS_MAX,
     BITS_MIN,
@@ -38,6 +31,7 @@ from anel.cli.up_options import (
     ROUTINGS,
     UpOptions,
 )
+from anel.cli.options import contact_option, data_option, json_option, ring_at
 from anel.errors import AnelError
 from anel.printable import printable
 from anel.registry import DOORS, INTERNODE_PORT
@@ -195,7 +189,7 @@ def cli(ca: str | None, user: str | None, password_file: str | None) -> None:
 @click.option("--json", is_flag=True, help="Print the table as one line of JSON.")
 def up(**given: Any) -> int:
     """Start a ring of nodes on this machine and run it until Ctrl-C."""
-    from anel.cli.up import run as run_up
+    from anel.cli.local.up import run as run_up
 
     options = UpOptions()
     for name, value in given.items():
@@ -212,7 +206,7 @@ def up(**given: Any) -> int:
 @json_option
 def down(*, data: str, delete_data: bool, yes: bool, as_json: bool) -> int:
     """Stop the ring that `anel up` runs in a folder."""
-    from anel.cli.down import down as take_down
+    from anel.cli.local.down import down as take_down
 
     return take_down(data, delete_data=delete_data, yes=yes, as_json=as_json)
 
@@ -223,8 +217,8 @@ def _order(name: str, text: str, *, what: str = "") -> None:
     @data_option
     @json_option
     def order(*, node: int, data: str, as_json: bool) -> None:
-        from anel.cli.control import tell
-        from anel.cli.data_folder import DataFolder
+        from anel.cli.local.control import tell
+        from anel.cli.local.data_folder import DataFolder
         from anel.cli.screen import emit
 
         done = tell(DataFolder(data), {"do": what or name, "node": node})
@@ -294,7 +288,7 @@ def status(*, data: str, contact: str | None, as_json: bool) -> int:
 
     Exit code 0 when every node is up, else 1.
     """
-    from anel.cli.status import status as show
+    from anel.cli.admin.status import status as show
 
     return show(*ring_at(data, contact), as_json=as_json)
 
@@ -345,8 +339,8 @@ def lookup(
     With --trace the nodes are asked, one after the other, where their fingers send the key; on
     a ring with `--routing chord`, as a request does that does not know the replicas yet.
     """
-    from anel.cli.lookup import Place
-    from anel.cli.lookup import lookup as look
+    from anel.cli.admin.lookup import Place
+    from anel.cli.admin.lookup import lookup as look
 
     if bool(key) == (identifier is not None):
         raise click.UsageError("give either a KEY or an identifier with --id N")
@@ -379,7 +373,7 @@ def keyspace() -> None:
 @json_option
 def list_keyspaces(*, data: str, contact: str | None, as_json: bool) -> None:
     """List the keyspaces."""
-    from anel.cli.keyspaces import show
+    from anel.cli.admin.keyspaces import show
 
     show(ring_at(data, contact)[0], as_json=as_json)
 
@@ -411,7 +405,7 @@ def create(
     as_json: bool,
 ) -> None:
     """Create keyspace NAME."""
-    from anel.cli.keyspaces import change
+    from anel.cli.admin.keyspaces import change
 
     body = {"replication": replication, "first_copy": first_copy == "on"}
     change(ring_at(data, contact)[0], "create", name, body, as_json=as_json)
@@ -434,7 +428,7 @@ def alter(
     as_json: bool,
 ) -> None:
     """Alter keyspace NAME."""
-    from anel.cli.keyspaces import change
+    from anel.cli.admin.keyspaces import change
 
     body: dict[str, Any] = {}
     if replication is not None:
@@ -454,7 +448,7 @@ def alter(
 @json_option
 def drop(*, name: str, yes: bool, data: str, contact: str | None, as_json: bool) -> None:
     """Drop keyspace NAME and all its data, after confirmation."""
-    from anel.cli.keyspaces import change
+    from anel.cli.admin.keyspaces import change
 
     where, _ = ring_at(data, contact)
     if not yes:

@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from urllib.parse import urlencode
 
 from anel.cli.credentials import CREDENTIALS, check_readable, enter
-from anel.cli.data_folder import DataFolder
 from anel.cli.failures import CommandFailed, NoAnswer, NothingRuns
+from anel.cli.local.data_folder import DataFolder
 from anel.client.tls import context_of
 from anel.errors import (
     AnelError,

@@ -18,11 +18,11 @@ def main() -> None:
             "Anel inside WSL2, as its README says"
         )
     if sys.argv[1:2] == ["up"]:
-        from anel.cli import up_options
+        from anel.cli.local import up_options
 
         options = up_options.read(sys.argv[2:])
         if options is not None:
-            from anel.cli.up import run_or_tell
+            from anel.cli.local.up import run_or_tell
 
             sys.exit(run_or_tell(options, started_at))
     from anel.cli.commands import run

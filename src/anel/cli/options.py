@@ -5,11 +5,11 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
-from anel.cli.up_options import DATA_DEFAULT
+from anel.cli.local.up_options import DATA_DEFAULT
 
 if TYPE_CHECKING:
     from anel.cli.contact import Contact
-    from anel.cli.data_folder import DataFolder
+    from anel.cli.local.data_folder import DataFolder
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -40,7 +40,7 @@ def json_option(function: F) -> F:
 def ring_at(data: str, contact: str | None) -> "tuple[Contact, DataFolder]":
     """Find the ring that --data and --contact mean."""
     from anel.cli.contact import find
-    from anel.cli.data_folder import DataFolder
+    from anel.cli.local.data_folder import DataFolder
 
     folder = DataFolder(data)
     return find(contact, folder), folder

@@ -8,8 +8,10 @@ import pytest
 from click.testing import CliRunner
 
 import anel
-from anel.cli import commands, ring_change, up, up_options
+from anel.cli import commands
+from anel.cli.admin import ring_change
 from anel.cli.failures import EXIT_FAILED, EXIT_USAGE
+from anel.cli.local import up, up_options
 from anel.config import default_text
 
 

@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 
 from anel.cli import contact as under_test
+from anel.cli.admin.lookup import Place, lookup
+from anel.cli.admin.roles import show as show_roles
 from anel.cli.contact import CONTACT_DEFAULT, Contact, find
-from anel.cli.data_folder import FORMAT, DataFolder
 from anel.cli.failures import CommandFailed, NoAnswer, NothingRuns
-from anel.cli.lookup import Place, lookup
-from anel.cli.roles import show as show_roles
+from anel.cli.local.data_folder import FORMAT, DataFolder
 
 Serve = Callable[[str], "Door"]
 

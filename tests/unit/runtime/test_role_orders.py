@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from anel.cli.role_commands import path_of
+from anel.cli.admin.role_commands import path_of
 from anel.config import OPERATOR_SOCKET, NodeConfig
 from anel.runtime import local_socket
 from anel.runtime.loop import new_event_loop

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from anel.cli.certs import make_authority, make_certificate
+from anel.cli.admin.certs import make_authority, make_certificate
 from anel.config import Tls
 from anel.errors import ConfigurationError
 from anel.runtime.certificates import Certificates, Guard, NodeGuard

@@ -14,15 +14,15 @@ from pathlib import Path
 from random import Random, SystemRandom
 from typing import Any
 
+from anel.cli.admin.ring_change import add_nodes, have_leave, replace_dead
 from anel.cli.chaos.strikes import Kind, Strike
 from anel.cli.contact import find
-from anel.cli.control import tell
-from anel.cli.data_folder import DataFolder
-from anel.cli.detach import begin_behind, first_message
 from anel.cli.failures import CommandFailed, NodeFailed, PortTaken
-from anel.cli.ports import OFFSET_STEP, first_taken
-from anel.cli.ring_change import add_nodes, have_leave, replace_dead
-from anel.cli.up_options import DATA_DEFAULT, UpOptions
+from anel.cli.local.control import tell
+from anel.cli.local.data_folder import DataFolder
+from anel.cli.local.detach import begin_behind, first_message
+from anel.cli.local.ports import OFFSET_STEP, first_taken
+from anel.cli.local.up_options import DATA_DEFAULT, UpOptions
 from anel.env import Address
 from anel.errors import AnelError
 from anel.ring.ring_view import Location

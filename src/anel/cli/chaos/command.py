@@ -8,10 +8,10 @@ import click
 from anel.cli.chaos.broken_ring import BrokenRing, OwnRing, find_ring
 from anel.cli.chaos.cql_link import CqlRefusal
 from anel.cli.chaos.run import Run
-from anel.cli.data_folder import DataFolder
 from anel.cli.failures import EXIT_FAILED, EXIT_USAGE, EXIT_WELL
+from anel.cli.lab.sim import Progress
+from anel.cli.local.data_folder import DataFolder
 from anel.cli.screen import emit, facts_text
-from anel.cli.sim import Progress
 from anel.errors import AnelError
 
 COMPLAINTS_SHOWN = 20

@@ -8,8 +8,8 @@ import click
 
 from anel.cli.chaos.programs import ProgramsRun
 from anel.cli.failures import EXIT_FAILED, EXIT_USAGE, EXIT_WELL
+from anel.cli.lab.sim import Progress
 from anel.cli.screen import emit, facts_text, table_text
-from anel.cli.sim import Progress
 from anel.errors import AnelError
 from anel.testing.programs.plan import read_plan
 from anel.testing.programs.running import Services

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from anel.cli.doctor.finding import Finding
-from anel.cli.ports import holder
+from anel.cli.local.ports import holder
 from anel.config import NodeConfig
 from anel.env import Address
 from anel.errors import AnelError, ConfigurationError

@@ -8,7 +8,7 @@ from urllib.request import urlopen
 
 import pytest
 
-from anel.cli.ports import port_of
+from anel.cli.local.ports import port_of
 from anel.config import check, default_text
 from anel.registry import DOORS, Door, register
 from anel.testing import cluster

@@ -1,0 +1,30 @@
+"""`anel accept-loss`: a node whose store had the only copy of rows serves without them."""
+
+from anel.cli.admin.status import gather, named
+from anel.cli.contact import Contact
+from anel.cli.failures import CommandFailed
+from anel.cli.local.data_folder import DataFolder
+from anel.cli.screen import emit
+
+
+def accept_loss(
+    contact: Contact, folder: DataFolder, name: str, *, yes: bool, as_json: bool
+) -> None:
+    """Have one node accept the loss; asks first.
+
+    Raises:
+        CommandFailed: There is no such node, or it cannot be asked.
+        InvalidRequest: Its refill waits for nothing.
+    """
+    import click
+
+    node = named(gather(contact, folder), name)
+    door = node["doors"].get("http")
+    if not door:
+        raise CommandFailed(f"node {name} has no HTTP port")
+    if not yes:
+        click.echo(f"node {name}: {node['damage'] or 'no damage is known'}", err=True)
+        click.confirm("Accept the loss of data that only its damaged store held?", abort=True)
+    Contact([door], "start the node first").change("POST", "/accept-loss", {"node": node["id"]})
+    text = f"node {name} serves again with the data it has; check `anel status`"
+    emit({"node": node["id"]}, as_json=as_json, text=lambda: text)

@@ -1,0 +1,279 @@
+"""`anel add`, `leave`, `remove`, `replace`: a ring changes while it serves, and this looks on.
+
+anel up's ring    `anel up` starts and forgets nodes; the nodes decide who is in the ring
+any other         leave and remove are asked at an HTTP door; a node is added by its settings
+"""
+
+import time
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from anel.cli.admin.status import change_text, gather, named
+from anel.cli.contact import Contact, ask_all
+from anel.cli.failures import CommandFailed, NoAnswer, NodeFailed
+from anel.cli.local.control import tell
+from anel.cli.local.data_folder import DataFolder
+from anel.cli.node_numbers import numbered
+from anel.cli.screen import emit, tell_person
+from anel.errors import NotReady
+
+LOOK_SECONDS = 0.3
+SILENCE_SECONDS_MAX = 30.0  # Of all nodes together: the ring is gone then.
+HEARSAY_SECONDS_MAX = 10.0  # Until whoever answers has heard of a change that has begun.
+
+Node = dict[str, Any]
+
+
+Say = Callable[[str], None]
+
+
+def add_nodes(
+    folder: DataFolder, count: int, capacity: float = 1.0, *, say: Say = tell_person
+) -> str:
+    """Have nodes join, and wait until they hold their part; give their numbers in words."""
+    return _have_in(folder, {"do": "add", "node": count, "capacity": capacity}, say)
+
+
+def replace_dead(folder: DataFolder, number: int, *, say: Say = tell_person) -> str:
+    """Have a node take a dead one's place, and wait until it has; give its number."""
+    heir = _have_in(folder, {"do": "replace", "node": number}, say)
+    tell(folder, {"do": "forget", "node": number})
+    return heir
+
+
+def _have_in(folder: DataFolder, order: Node, say: Say) -> str:
+    """Order nodes that join, and wait until they have; give their numbers in words."""
+    known = _ids(folder)
+    numbers = tell(folder, order)
+    came = [node for node in _ids(folder) if node not in known]
+    Looker(_doors(folder), folder, say).until_in(came)
+    return numbers
+
+
+def _ids(folder: DataFolder) -> list[str]:
+    return [node["node_id"] for node in (folder.read() or {"nodes": []})["nodes"]]
+
+
+def have_leave(
+    contact: Contact, folder: DataFolder, name: str, *, say: Say = tell_person
+) -> Node:
+    """Have a node hand over all that it holds, and wait until it has left."""
+    node = _have_out(contact, folder, "leave", name, say=say)
+    if node["id"] in _ids(folder):
+        _wait_until_forgotten(folder, node["node"])
+    return node
+
+
+def add(folder: DataFolder, count: int, capacity: float, *, as_json: bool) -> None:
+    """Start nodes that join the ring of a folder; return once they hold their part."""
+    numbers = add_nodes(folder, count, capacity)
+    text = (
+        f"node{'s' * (count > 1)} {numbers} joined; `anel status{folder.option}` shows the ring"
+    )
+    emit({"nodes": numbers, "text": text}, as_json=as_json, text=lambda: text)
+
+
+def replace(folder: DataFolder, number: int, *, as_json: bool) -> None:
+    """Start a node that takes a dead one's place."""
+    heir = replace_dead(folder, number)
+    text = f"node {heir} has replaced node {number}, whose folder can be deleted"
+    emit({"node": heir, "replaces": number, "text": text}, as_json=as_json, text=lambda: text)
+
+
+def leave(contact: Contact, folder: DataFolder, name: str, *, as_json: bool) -> None:
+    """Have a node hand over all that it holds, and wait until it has left."""
+    node = have_leave(contact, folder, name)
+    text = f"node {name} has left the ring"
+    emit({"node": node["id"], "text": text}, as_json=as_json, text=lambda: text)
+
+
+def remove(contact: Contact, folder: DataFolder, name: str, *, as_json: bool) -> None:
+    """Take a dead node out of the ring for good."""
+    node = _have_out(contact, folder, "remove", name, say=tell_person)
+    if node["id"] in _ids(folder) and folder.is_locked():
+        tell(folder, {"do": "forget", "node": node["node"]})
+    text = f"node {name} has been removed; its data has been re-replicated"
+    emit({"node": node["id"], "text": text}, as_json=as_json, text=lambda: text)
+
+
+ORDERS = {
+    "give_up": "the ring change was cancelled: the ring is as it was before",
+    "accept_loss": "the ring change continues without the rows that only dead nodes held",
+    "use_groups": "Redis keys are agreed on by Raft groups from now on",
+}
+
+
+def order(contact: Contact, how: str, *, as_json: bool) -> None:
+    """Ask something of the ring as a whole: one of ORDERS."""
+    contact.change("POST", "/ring", {"do": how})
+    text = ORDERS[how]
+    emit({"text": text}, as_json=as_json, text=lambda: text)
+
+
+def begin_log_anew(
+    contact: Contact, folder: DataFolder, without: Sequence[str], *, as_json: bool
+) -> None:
+    """Have the ring's log begin anew, some dead nodes being lost for good."""
+    report = gather(contact, folder)
+    lost = [named(report, name)["id"] for name in without]
+    contact.change("POST", "/ring-log", {"without": lost})
+    text = "a new ring log has started: the schema and the ring can change again"
+    emit({"without": lost, "text": text}, as_json=as_json, text=lambda: text)
+
+
+def _wait_until_forgotten(folder: DataFolder, number: int) -> None:
+    """Wait until the node's process has ended and `anel up` has noticed."""
+    deadline = time.monotonic() + SILENCE_SECONDS_MAX
+    while time.monotonic() < deadline:
+        ring = folder.read() or {"nodes": []}
+        if all(node["node"] != number for node in ring["nodes"]):
+            return
+        time.sleep(LOOK_SECONDS)
+
+
+def _have_out(contact: Contact, folder: DataFolder, do: str, name: str, *, say: Say) -> Node:
+    """Have a node leave or be removed; return once it is out."""
+    report = gather(contact, folder)
+    node = named(report, name)
+    others = [
+        other["doors"]["http"]
+        for other in report["nodes"]
+        if other["id"] != node["id"] and other["doors"].get("http")
+    ]
+    if not others:
+        raise CommandFailed(
+            f"node {name} is the only one available: add another first (`anel add`), or stop "
+            "the ring (`anel down`)"
+        )
+    looker = Looker(others, folder, say)
+    if do == "remove" and node["state"] == "stopped":
+        looker.until_dead(node["id"])  # `anel up` knows it before the other nodes do.
+    while True:
+        try:
+            asked = Contact(others, "start another node of the ring first")
+            asked.change("POST", "/ring", {"do": do, "node": node["id"]})
+        except NotReady as reason:  # Asked again it is the same wish.
+            looker.say(str(reason))
+            time.sleep(LOOK_SECONDS)
+        else:
+            break
+    looker.until_gone(node["id"])
+    return node
+
+
+def _doors(folder: DataFolder) -> list[str]:
+    ring = folder.read() or {"nodes": []}
+    return [node["http"] for node in ring["nodes"] if node.get("pid")]
+
+
+class Looker:
+    """Looks at a changing ring, and says how it goes.
+
+    Args:
+        doors: HTTP doors of nodes that stay.
+        folder: Knows the nodes' numbers, should `anel up` run them.
+        say: Takes each line.
+    """
+
+    def __init__(self, doors: list[str], folder: DataFolder, say: Say) -> None:
+        self._write = say
+        self._doors = doors
+        self._folder = folder
+        self._said = ""
+
+    def say(self, line: str) -> None:
+        """Write a line, unless it is the one that stands there."""
+        if line != self._said:
+            self._said = line
+            self._write(line)
+
+    def until_in(self, nodes: list[str]) -> None:
+        """Wait until the ring has changed, and nodes hold their part of it.
+
+        Raises:
+            NodeFailed: The change was given up.
+        """
+        is_given_up = _Lasting()
+
+        def are_in(reports: list[Node]) -> bool:
+            latest = max(reports, key=lambda report: int(report["epoch"]))
+            holders = [each["id"] for each in latest["nodes"] if each["tokens"]]
+            is_stable = all(report["change"] is None for report in reports)
+            is_done = all(node in holders for node in nodes)
+            if is_given_up(is_stable and not is_done):
+                raise NodeFailed(
+                    "the ring change was cancelled and the ring is as it was before; see "
+                    "the nodes' logs for the reason"
+                )
+            return is_stable and is_done
+
+        self._until(are_in)
+
+    def until_dead(self, node: str) -> None:
+        """Wait until every node has noticed that one has stopped."""
+        self._until(
+            lambda reports: all(
+                each["state"] == "dead"
+                for report in reports
+                for each in report["nodes"]
+                if each["id"] == node
+            )
+        )
+
+    def until_gone(self, node: str) -> None:
+        """Wait until no node counts another one as a member.
+
+        Raises:
+            NodeFailed: The change was given up.
+        """
+        is_given_up = _Lasting()
+
+        def is_gone(reports: list[Node]) -> bool:
+            latest = max(reports, key=lambda report: int(report["epoch"]))
+            found = [each for each in latest["nodes"] if each["id"] == node]
+            is_stable = latest["change"] is None
+            if found and is_stable and not found[0]["tokens"] and found[0]["state"] == "dead":
+                name = numbered(self._folder, found)[0].get("node", node[:8])
+                self.say(
+                    f"node {name} died before it had left the ring: continue with `anel "
+                    f"start {name}`"
+                )
+            if is_given_up(bool(found and is_stable and found[0]["tokens"])):
+                raise NodeFailed(
+                    "the ring change was cancelled and the node is still in the ring; see "
+                    "the nodes' logs for the reason"
+                )
+            return not found and all(report["change"] is None for report in reports)
+
+        self._until(is_gone)
+
+    def _until(self, holds: Callable[[list[Node]], bool]) -> None:
+        heard_at = time.monotonic()
+        while True:
+            reports = [told for told in ask_all(self._doors, "/status").values() if told]
+            if reports:
+                heard_at = time.monotonic()
+                if holds(reports):
+                    return
+                self._tell(reports)
+            elif time.monotonic() - heard_at > SILENCE_SECONDS_MAX:
+                raise NoAnswer("no node of the ring answers any more; check `anel status`")
+            time.sleep(LOOK_SECONDS)
+
+    def _tell(self, reports: list[Node]) -> None:
+        changes = [report["change"] for report in reports if report["change"]]
+        if changes:
+            known = numbered(self._folder, reports[0]["nodes"])
+            self.say(change_text(max(changes, key=lambda each: len(each["nodes"])), known))
+
+
+class _Lasting:
+    """Tells whether something has been so for longer than the news of a change may take."""
+
+    def __init__(self) -> None:
+        self._since: float | None = None
+
+    def __call__(self, is_so: bool) -> bool:
+        now = time.monotonic()
+        self._since = (self._since or now) if is_so else None
+        return self._since is not None and now - self._since > HEARSAY_SECONDS_MAX

@@ -1,0 +1,161 @@
+"""`anel ring`, `add`, `leave` or `decommission`, `remove`, `replace`: options and help."""
+
+import click
+
+from anel.cli.local.up_options import NODES_MAX
+from anel.cli.options import contact_option, data_option, json_option, ring_at
+from anel.limits import CAPACITY_MAX, CAPACITY_MIN
+
+
+@click.command()
+@click.option(
+    "--give-up",
+    is_flag=True,
+    help=("Cancel the ring change in progress and restore the previous ring."),
+)
+@click.option(
+    "--accept-loss",
+    is_flag=True,
+    help="Complete the ring change in progress without rows that only dead nodes held.",
+)
+@click.option(
+    "--use-groups",
+    is_flag=True,
+    help=(
+        "Have replicas agree on Redis keys by Raft groups from now on, in a ring that was made "
+        "without them. This cannot be undone."
+    ),
+)
+@click.option(
+    "--begin-log-anew",
+    is_flag=True,
+    help=(
+        "Start a new ring log after most of its voters were lost for good, so that schema "
+        "and ring can change again."
+    ),
+)
+@click.option(
+    "--without",
+    metavar="NODE",
+    multiple=True,
+    help="With --begin-log-anew: a dead node to continue without; repeat it for each one.",
+)
+@data_option
+@contact_option
+@json_option
+def ring(
+    *,
+    give_up: bool,
+    accept_loss: bool,
+    use_groups: bool,
+    begin_log_anew: bool,
+    without: tuple[str, ...],
+    data: str,
+    contact: str | None,
+    as_json: bool,
+) -> None:
+    """Show which node holds which token range."""
+    if without and not begin_log_anew:
+        raise click.UsageError("--without needs --begin-log-anew")
+    orders = {"give_up": give_up, "accept_loss": accept_loss, "use_groups": use_groups}
+    asked = [order for order, is_asked in orders.items() if is_asked]
+    if len(asked) + begin_log_anew > 1:
+        raise click.UsageError(
+            "--give-up, --accept-loss, --use-groups and --begin-log-anew cannot be combined"
+        )
+    where = ring_at(data, contact)
+    if begin_log_anew:
+        from anel.cli.admin.ring_change import begin_log_anew as begin
+
+        begin(*where, without, as_json=as_json)
+        return
+    if asked:
+        from anel.cli.admin.ring_change import order
+
+        order(where[0], asked[0], as_json=as_json)
+        return
+    from anel.cli.admin.ring_map import ring_map
+
+    ring_map(*where, as_json=as_json)
+
+
+@click.command()
+@click.option(
+    "--nodes", type=click.IntRange(1, NODES_MAX), default=1, show_default=True, help="How many."
+)
+@click.option(
+    "--capacity",
+    type=click.FloatRange(CAPACITY_MIN, CAPACITY_MAX),
+    default=1.0,
+    show_default=True,
+    help=(
+        "Capacity of each new node: at 2 it holds twice as many keys as a node of capacity 1."
+    ),
+)
+@data_option
+@json_option
+def add(*, nodes: int, capacity: float, data: str, as_json: bool) -> None:
+    """Add nodes to the ring of a running `anel up` without interrupting clients.
+
+    Returns when they hold their part of the rows. Ctrl-C ends the command and not the change.
+    """
+    from anel.cli.admin.ring_change import add as add_nodes
+    from anel.cli.local.data_folder import DataFolder
+
+    add_nodes(DataFolder(data), nodes, capacity, as_json=as_json)
+
+
+@click.command()
+@click.argument("node")
+@data_option
+@contact_option
+@json_option
+def leave(*, node: str, data: str, contact: str | None, as_json: bool) -> None:
+    """Move live node NODE's data to the other nodes, remove it from the ring and stop it.
+
+    NODE is a number of `anel up`, or an id's beginning. Clients go on meanwhile.
+    """
+    from anel.cli.admin.ring_change import leave as have_leave
+
+    have_leave(*ring_at(data, contact), node, as_json=as_json)
+
+
+decommission = click.Command(
+    "decommission",
+    callback=leave.callback,
+    params=leave.params,
+    help=(
+        "Same as `anel leave`: move live node NODE's data to the other nodes, remove it "
+        "from the ring and stop it."
+    ),
+)
+
+
+@click.command()
+@click.argument("node")
+@data_option
+@contact_option
+@json_option
+def remove(*, node: str, data: str, contact: str | None, as_json: bool) -> None:
+    """Remove dead node NODE for good; its data is re-replicated from the other nodes.
+
+    NODE is a number of `anel up`, or an id's beginning.
+    """
+    from anel.cli.admin.ring_change import remove as take_out
+
+    take_out(*ring_at(data, contact), node, as_json=as_json)
+
+
+@click.command()
+@click.argument("node", type=click.IntRange(0))
+@data_option
+@json_option
+def replace(*, node: int, data: str, as_json: bool) -> None:
+    """Replace dead node NODE of a running `anel up` with a new node."""
+    from anel.cli.admin.ring_change import replace as put_in_place
+    from anel.cli.local.data_folder import DataFolder
+
+    put_in_place(DataFolder(data), node, as_json=as_json)
+
+
+COMMANDS = (ring, add, leave, decommission, remove, replace)

@@ -1,0 +1,54 @@
+"""`anel ring`: the vnodes in token order, and who holds them."""
+
+from typing import Any
+
+from anel.cli.contact import Contact
+from anel.cli.local.data_folder import DataFolder
+from anel.cli.node_numbers import node_names
+from anel.cli.screen import emit, table_text
+from anel.lab.chord import rules
+from anel.ring.partitioner import arc_of
+
+
+def ring_map(contact: Contact, folder: DataFolder, *, as_json: bool) -> None:
+    """Show which node holds which token range."""
+    report = contact.get("/ring")
+    ring = folder.read() or {"nodes": []}
+    is_own = {piece["node"] for piece in report["ranges"]} <= {
+        node["node_id"] for node in ring["nodes"]
+    }
+    bits = ring.get("bits") if is_own else None
+    emit(report, as_json=as_json, text=lambda: _text(report, node_names(contact, folder), bits))
+
+
+def _text(report: dict[str, Any], names: dict[str, str], bits: int | None) -> str:
+    ranges = report["ranges"]
+    if bits is None:
+        places, kind = _tokens(ranges), ""
+        head: tuple[str, ...] = ("after token", "up to")
+    else:
+        places, head = _identifiers(ranges, bits), ("after", "up to", "fingers")
+        kind = f", identifiers of {bits} bits"
+    rows = [
+        (*place, names.get(piece["node"], "-"), piece["node"][:8])
+        for place, piece in zip(places, ranges, strict=True)
+    ]
+    table = table_text((*head, "node", "id"), rows, right=(0, 1))
+    return (
+        f"{len(ranges)} ranges, epoch {report['epoch']}, {report['partitioner']}{kind}; each "
+        f"node is the first replica of its ranges, the next nodes hold the others\n\n{table}"
+    )
+
+
+def _tokens(ranges: list[dict[str, Any]]) -> list[tuple[str, ...]]:
+    # The first range begins after the last token: a ring has no end.
+    return [(ranges[index - 1]["token"], piece["token"]) for index, piece in enumerate(ranges)]
+
+
+def _identifiers(ranges: list[dict[str, Any]], bits: int) -> list[tuple[str, ...]]:
+    """Tell places as a text book does, each with the finger table of the node there."""
+    nodes = [arc_of(int(piece["token"]), bits) for piece in ranges]
+    return [
+        (str(known.predecessor), str(known.node), " ".join(map(str, known.fingers)))
+        for known in rules.tables(nodes, bits).values()
+    ]

@@ -1,0 +1,214 @@
+"""`anel role`: options and help."""
+
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+import click
+
+from anel.cli.local.up_options import DATA_DEFAULT
+from anel.cli.options import json_option
+from anel.errors import RequestRefused
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+
+def _folder_option(function: F) -> F:
+    return click.option(
+        "--data",
+        default=DATA_DEFAULT,
+        show_default=True,
+        help="Data folder of `anel up` or of one node.",
+    )(function)
+
+
+def _password_option(function: F) -> F:
+    return click.option(
+        "--password-file",
+        type=click.File("rb"),
+        help=(
+            "File whose first line is the password; - reads standard input. Default: prompts."
+        ),
+    )(function)
+
+
+def _superuser_option(function: F) -> F:
+    return click.option(
+        "--superuser/--no-superuser",
+        default=None,
+        help=("Whether the role has all permissions."),
+    )(function)
+
+
+def _login_option(function: F) -> F:
+    return click.option(
+        "--login/--no-login", default=None, help="Whether clients may log in as the role."
+    )(function)
+
+
+@click.group()
+def role() -> None:
+    """Manage roles: who may log in, and with which permissions.
+
+    Talks to a running node over a socket in its folder: run it on the node's machine, as the
+    user that runs the node.
+    """
+
+
+@role.command(name="list")
+@_folder_option
+@json_option
+def list_roles(*, data: str, as_json: bool) -> None:
+    """List the roles with their permissions."""
+    from anel.cli.admin.roles import show
+
+    show(data, as_json=as_json)
+
+
+@role.command()
+@click.argument("name")
+@_superuser_option
+@_login_option
+@_password_option
+@_folder_option
+@json_option
+def add(*, name: str, login: bool | None, **given: Any) -> None:
+    """Create role NAME, which may log in unless --no-login is given."""
+    _order("add", name, needs_password=login is not False, login=login, **given)
+
+
+@role.command()
+@click.argument("name")
+@_superuser_option
+@_login_option
+@_folder_option
+@json_option
+def alter(*, name: str, **given: Any) -> None:
+    """Alter role NAME."""
+    if given["superuser"] is None and given["login"] is None:
+        raise click.UsageError(
+            "nothing to change: set --superuser, --no-superuser, --login or --no-login"
+        )
+    _order("alter", name, **given)
+
+
+@role.command()
+@click.argument("name")
+@_password_option
+@_folder_option
+@json_option
+def password(*, name: str, **given: Any) -> None:
+    """Change the password of role NAME."""
+    _order("alter", name, needs_password=True, **given)
+
+
+@role.command()
+@click.argument("name")
+@click.option("--yes", is_flag=True, help="Skip the confirmation.")
+@_folder_option
+@json_option
+def drop(*, name: str, yes: bool, **given: Any) -> None:
+    """Drop role NAME, after confirmation."""
+    if not yes:
+        click.confirm(f"Drop role {name}?", abort=True)
+    _order("drop", name, **given)
+
+
+@role.command(name="add-key")
+@click.argument("name")
+@_folder_option
+@json_option
+def add_key(*, name: str, **given: Any) -> None:
+    """Create an access key for role NAME, to sign HTTP requests with.
+
+    Prints its id and its secret, which is not shown again, as variables that AWS's tools read.
+    """
+    _order("add-key", name, **given)
+
+
+@role.command(name="drop-key")
+@click.argument("name")
+@click.argument("key")
+@_folder_option
+@json_option
+def drop_key(*, name: str, key: str, **given: Any) -> None:
+    """Drop the access key with the id KEY of role NAME."""
+    _order("drop-key", name, key=key, **given)
+
+
+@role.command(name="encrypt-keys")
+@_folder_option
+@json_option
+def encrypt_keys(**given: Any) -> None:
+    """Encrypt the secrets of all access keys with the newest encryption key."""
+    _order("encrypt-keys", "", **given)
+
+
+def _right(name: str, text: str) -> None:
+    @role.command(name=name, help=text)
+    @click.argument("name")
+    @click.argument("what")
+    @click.option("--on", "resource", help="all, KEYSPACE, KEYSPACE.TABLE, roles or role:NAME.")
+    @_folder_option
+    @json_option
+    def right(*, name: str, what: str, resource: str | None, **given: Any) -> None:
+        if resource is None:
+            try:
+                _order(command, name, group=what, **given)
+            except RequestRefused as error:
+                if not _are_permissions(what):
+                    raise
+                raise click.UsageError(
+                    f"{what} needs a resource: --on KEYSPACE, or another"
+                ) from error
+        else:
+            permissions = what.upper().split(",")
+            _order(command, name, permissions=permissions, resource=path_of(resource), **given)
+
+    command = name
+
+
+_right(
+    "grant", "Grant role NAME the permissions WHAT --on a resource, or membership in role WHAT."
+)
+_right("revoke", "Revoke from role NAME what `anel role grant` granted.")
+
+
+def _are_permissions(what: str) -> bool:
+    from anel.security.permissions import Permission
+
+    return {"ALL", *Permission}.issuperset(what.upper().split(","))
+
+
+def path_of(resource: str) -> str:
+    """Return what a resource is called between nodes (`anel.security.permissions`)."""
+    if resource in {"all", "roles"}:
+        return "data" if resource == "all" else resource
+    if resource.startswith("role:"):
+        return f"roles/{resource.removeprefix('role:')}"
+    return f"data/{resource.replace('.', '/', 1)}"
+
+
+def _order(
+    do: str,
+    name: str,
+    *,
+    data: str,
+    as_json: bool,
+    needs_password: bool = False,
+    password_file: Any = None,
+    **fields: Any,
+) -> None:
+    from anel.cli.admin.roles import change
+
+    if needs_password and password_file is None:
+        fields["password"] = click.prompt(
+            f"Password of {name}", hide_input=True, confirmation_prompt=True
+        )
+    elif needs_password:
+        try:
+            fields["password"] = password_file.readline().rstrip(b"\r\n").decode()
+        except UnicodeDecodeError as error:
+            raise click.UsageError(f"the password file is not UTF-8: {error.reason}") from error
+        if not fields["password"]:
+            raise click.UsageError("the password file is empty")
+    change(data, {"do": do, "name": name, **fields}, as_json=as_json)

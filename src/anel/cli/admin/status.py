@@ -1,0 +1,293 @@
+"""`anel status`: each node's own word, what works now, what lags, what to do next."""
+
+from typing import Any
+
+from anel.cli.contact import Contact, ask_all
+from anel.cli.failures import EXIT_FAILED, EXIT_WELL, CommandFailed
+from anel.cli.local.data_folder import DataFolder
+from anel.cli.node_numbers import by_number, numbered
+from anel.cli.screen import (
+    bytes_text,
+    door_addresses,
+    door_titles,
+    emit,
+    facts_text,
+    share_text,
+    table_text,
+)
+from anel.printable import printable
+
+UP = "up"
+COUNTED = (UP, "suspect")  # What other nodes still count on.
+DOWN = ("stopped", "paused")  # What `anel up` knows before the other nodes do.
+UNKNOWN = -1
+
+
+def status(contact: Contact, folder: DataFolder, *, as_json: bool) -> int:
+    """Show how the ring is; exit 0 only when every node is up and in order."""
+    report = gather(contact, folder)
+    emit(report, as_json=as_json, text=lambda: _text(report))
+    well = all(node["state"] == UP and not node["damage"] for node in report["nodes"])
+    return EXIT_WELL if well else EXIT_FAILED
+
+
+def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
+    """Ask every node of the ring and join what they say.
+
+    Each node is the best witness of its own rows, disk and hints; of a node that does not
+    answer the others' word is kept.
+    """
+    report: dict[str, Any] = contact.get("/status")
+    doors = {node["id"]: node["doors"].get("http", "") for node in report["nodes"]}
+    local = {node["node_id"]: node for node in _local_nodes(folder)}
+    for node, facts in local.items():
+        if not doors.get(node) and node in doors:
+            doors[node] = facts.get("http", "")
+    answers = ask_all([door for door in doors.values() if door], "/status")
+    behind = list(report["behind"])
+    owns = {own.get("node"): own for own in (report, *answers.values())}
+    report["debt"] = sum_of_debts([own["debt"] for own in owns.values() if own.get("debt")])
+    report["chord"] = _added([own["chord"] for own in owns.values() if own.get("chord")])
+    report["asked_all"] = all(answers.values())  # Some may want another login.
+    report["nodes"] = numbered(folder, report["nodes"])
+    for node in report["nodes"]:
+        told = node["state"]
+        _look_at_process(node, local.get(node["id"]))
+        if node["state"] in DOWN and told in COUNTED:
+            behind.append(
+                f"node {node['node']} is {node['state']} and the other nodes have not "
+                "noticed yet: check again in a few seconds"
+            )
+        door = doors[node["id"]]
+        own = answers.get(door)
+        if own is None:
+            # Without a door it could not be asked: it has none, or whoever told us of it has
+            # only just met it. That is no silence.
+            if door and node["state"] == UP:
+                node["state"] = "silent"
+            continue
+        if not own:  # It wants another login: what others say of it is shown.
+            continue
+        behind += [line for line in own["behind"] if line not in behind]
+        for mine in own["nodes"]:
+            if mine["is_self"] and mine["id"] == node["id"]:
+                node.update({name: mine[name] for name in mine if name != "is_self"})
+    report["behind"] = sorted(
+        (by_number(line, report["nodes"]) for line in _without_rumours(behind, report)),
+        key=_naturally,
+    )
+    report["next_step"] = _next_step(report, folder)
+    changes = [own["change"] for own in owns.values() if own.get("change")]
+    # Whoever drives the change knows how far each node is.
+    report["change"] = max(changes, key=lambda each: len(each["nodes"]), default=None)
+    return report
+
+
+def named(report: dict[str, Any], name: str) -> dict[str, Any]:
+    """Find a node by its number of `anel up`, or by the beginning of its id.
+
+    Raises:
+        CommandFailed: None is called so, or several are.
+    """
+    nodes: list[dict[str, Any]] = [
+        node
+        for node in report["nodes"]
+        if name == str(node.get("node")) or (len(name) >= 4 and node["id"].startswith(name))
+    ]
+    if len(nodes) != 1:
+        raise CommandFailed(f"{len(nodes)} nodes are called {name}; `anel status` lists all")
+    return nodes[0]
+
+
+def sum_of_debts(debts: list[dict[str, Any]]) -> dict[str, Any]:
+    """Add up what the nodes owe each other; they mend it side by side."""
+    away = sorted({node for debt in debts for node in debt["waits_for"]})
+    return {
+        "writes": sum(debt["writes"] for debt in debts),
+        "bytes": sum(debt["bytes"] for debt in debts),
+        "heal_seconds": max((debt["heal_seconds"] for debt in debts), default=0.0),
+        "waits_for": away,
+    }
+
+
+def _added(lookups: list[dict[str, int]]) -> dict[str, int] | None:
+    """Add up the look-ups of all nodes that route by Chord; None where none does."""
+    if not lookups:
+        return None
+    return {name: sum(own[name] for own in lookups) for name in lookups[0]}
+
+
+def _without_rumours(behind: list[str], report: dict[str, Any]) -> list[str]:
+    """Leave out what others still say of nodes that have caught up by their own account."""
+    caught_up = [
+        f"node {name} is still"
+        for node in report["nodes"]
+        if node["in_sync"]
+        for name in (node["id"][:8], node.get("node"))
+    ]
+    return [line for line in behind if not line.startswith(tuple(caught_up))]
+
+
+def _naturally(line: str) -> list[tuple[int, str]]:
+    """Order node 2 before node 10."""
+    return [(int(word), "") if word.isdigit() else (-1, word) for word in line.split()]
+
+
+def _local_nodes(folder: DataFolder) -> list[dict[str, Any]]:
+    ring = folder.read()
+    return ring["nodes"] if ring else []
+
+
+def _look_at_process(node: dict[str, Any], facts: dict[str, Any] | None) -> None:
+    """Say `paused` or `stopped` of a node of `anel up` whose process is."""
+    if facts is None:
+        return
+    if facts.get("paused"):
+        node["state"] = "paused"
+    elif not facts.get("pid"):
+        node["state"] = "stopped"
+
+
+def _next_step(report: dict[str, Any], folder: DataFolder) -> str:
+    where = folder.option
+    for node in report["nodes"]:
+        if node["state"] == "stopped":
+            if folder.is_locked():
+                return f"anel start {node['node']}{where}"
+            return f"anel up{where}"
+        if node["state"] == "paused":
+            return f"anel resume {node['node']}{where}"
+    return str(report["next_step"])
+
+
+def _text(report: dict[str, Any]) -> str:
+    nodes = sorted(report["nodes"], key=_place)
+    up = sum(node["state"] == UP for node in nodes)
+    title = f"Ring {printable(report['cluster_name'])}: {up} of {len(nodes)} nodes up, epoch {report['epoch']}"
+    head = ("node", "id", "state", "in sync", "share", "rows", "disk", "hints kept")
+    rows = [
+        (
+            str(node.get("node", "-")),
+            node["id"][:8],
+            node["state"],
+            _sync(node),
+            _share(node),
+            _count(node["rows"]),
+            bytes_text(node["disk_bytes"]),
+            _count(node["hints"]),
+            *door_addresses(node),
+        )
+        for node in nodes
+    ]
+    first = 0 if any("node" in node for node in nodes) else 1  # Only `anel up` gives numbers.
+    table = table_text(
+        (*head, *door_titles())[first:],
+        [row[first:] for row in rows],
+        right=[column - first for column in (0, 4, 5, 6, 7) if column >= first],
+    )
+    return f"{title}\n\n{table}\n\n{facts_text(facts_of(report, nodes))}"
+
+
+def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[str, str]]:
+    behind = report["behind"]
+    if not behind and report["debt"]["writes"]:
+        behind = ["some writes lag: see debt"]
+    elif not behind and report["asked_all"]:
+        behind = ["all writes are fully replicated"]
+    elif not behind:
+        behind = [
+            ("no pending writes on this node; `anel --user NAME status` also checks the others")
+        ]
+    pairs = [("works now", _works(report["keyspaces"])), ("replication", "\n".join(behind))]
+    if report["change"]:
+        pairs.append(("changing", change_text(report["change"], nodes)))
+    if report["chord"]:
+        pairs.append(("by Chord", _lookups(report["chord"])))
+    if report["debt"]["writes"]:
+        pairs.append(("debt", debt_text(report["debt"], nodes)))
+    if report.get("log"):  # A node of an earlier release says nothing of it.
+        pairs.append(("ring log", str(report["log"])))
+    damage = [f"{node['id'][:8]}: {node['damage']}" for node in nodes if node["damage"]]
+    if damage:
+        pairs.append(("damage", "\n".join(damage)))
+    pairs.append(("next", report["next_step"] or "nothing to do"))
+    return pairs
+
+
+def change_text(change: dict[str, Any], nodes: list[dict[str, Any]]) -> str:
+    """Say how a change of the ring goes: what it is, how far who is, what it waits for."""
+    parts = [
+        f"node {part['node'][:8]} {part['percent']} %"
+        for part in change["nodes"]
+        if part["percent"] < 100
+    ]
+    all_done = "all rows are on their replicas" if change["nodes"] else "it begins"
+    line = f"{change['what']}: {', '.join(parts) or all_done}"
+    waited = change["waiting_for"]
+    if waited and "% done" not in waited:
+        line += f"; it waits for {waited}"
+    return by_number(line, nodes)
+
+
+def _lookups(told: dict[str, int]) -> str:
+    lookups, asked = told["lookups"], told["hits"] + told["misses"]
+    hops = f" of {told['hops'] / lookups:.1f} hops" if lookups else ""
+    known = (
+        f"; {share_text(told['hits'] / asked)} of requests found their replicas in the cache"
+        if asked
+        else ""
+    )
+    return f"{lookups:,} look-ups{hops}{known}"
+
+
+def debt_text(debt: dict[str, Any], nodes: list[dict[str, Any]]) -> str:
+    away = ", ".join(f"node {node[:8]}" for node in debt["waits_for"])
+    back = f" once {by_number(away, nodes)} is back" if away else ""
+    size, seconds = bytes_text(debt["bytes"]), debt["heal_seconds"]
+    writes = "1 write" if debt["writes"] == 1 else f"{debt['writes']:,} writes"
+    return f"{writes}, {size}, not fully replicated: about {seconds:,.0f} s{back}"
+
+
+def _place(node: dict[str, Any]) -> tuple[int, str, int]:
+    """Order nodes by number, or else by address."""
+    host, _, port = node["address"].rpartition(":")
+    return node.get("node", 0), host, int(port) if port.isdecimal() else 0
+
+
+def _share(node: dict[str, Any]) -> str:
+    """Say how much a node owns, and its capacity where that is not the usual one."""
+    capacity = node.get("capacity", 1.0)  # A node of an earlier release says nothing of it.
+    weighted = f" (capacity {capacity:g})" if capacity != 1 else ""
+    return share_text(node["share"]) + weighted
+
+
+def _sync(node: dict[str, Any]) -> str:
+    if node["state"] in (*DOWN, "dead"):
+        return "-"  # What it last said is of no use.
+    return "yes" if node["in_sync"] else "not yet"
+
+
+def _works(keyspaces: list[dict[str, Any]]) -> str:
+    """Say what works: one line for keyspaces of which the same is true."""
+    alike: dict[str, list[str]] = {}
+    for keyspace in keyspaces:
+        alike.setdefault(_levels(keyspace), []).append(printable(keyspace["name"]))
+    return "\n".join(f"{', '.join(names)} {levels}" for levels, names in alike.items()) or "-"
+
+
+def _levels(keyspace: dict[str, Any]) -> str:
+    everywhere = [name for name, part in keyspace["levels"].items() if part >= 1]
+    partly = [
+        f"{name} for {share_text(part)} of keys"
+        for name, part in keyspace["levels"].items()
+        if 0 < part < 1
+    ]
+    nowhere = [name for name, part in keyspace["levels"].items() if part <= 0]
+    words = [", ".join(everywhere) or "no level everywhere", *partly]
+    words += [f"not {', '.join(nowhere)}"] if nowhere else []
+    first_copy = ", first copy" if keyspace["first_copy"] else ""
+    return f"(replication {keyspace['replication']}{first_copy}): {'; '.join(words)}"
+
+
+def _count(number: int) -> str:
+    return "-" if number == UNKNOWN else f"{number:,}"

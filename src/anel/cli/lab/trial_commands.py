@@ -1,0 +1,203 @@
+"""`anel sim`, `scenario` and `chaos`, which try what a ring promises: options and help."""
+
+from pathlib import Path
+from typing import Any, TextIO
+
+import click
+
+from anel.cli.local.up_options import ROUTINGS
+from anel.cli.options import json_option
+
+SIM_NODES_MAX = 100
+SIM_MINUTES_MAX = 1440
+SIM_PLAYS = 400
+CHAOS_MINUTES_MAX = 1440
+
+
+def _faults(_context: object, _option: object, text: str | None) -> object:
+    from anel.cli.lab.sim import parse_faults
+
+    try:
+        return None if text is None else parse_faults(text)
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None
+
+
+def _steps(_context: object, _option: object, text: str | None) -> tuple[int, ...] | None:
+    try:
+        found = None if text is None else tuple(sorted({int(word) for word in text.split(",")}))
+    except ValueError:
+        raise click.BadParameter(
+            f"invalid list {text!r}: use numbers such as 3,17,40"
+        ) from None
+    if found is not None and found[0] < 0:
+        raise click.BadParameter("steps are numbered from 0")
+    return found
+
+
+@click.command()
+@click.option("--seed", type=click.IntRange(0), required=True, help="Decides everything.")
+@click.option("--nodes", type=click.IntRange(1, SIM_NODES_MAX), help="How many.")
+@click.option(
+    "--minutes",
+    type=click.FloatRange(0, SIM_MINUTES_MAX, min_open=True),
+    help="Length of the fault phase, in simulated minutes.",
+)
+@click.option(
+    "--faults",
+    callback=_faults,
+    metavar="KINDS",
+    help=(
+        "Faults to inject: storm (all), calm (none), or a list of "
+        "network,crashes,disk,clocks,slowness."
+    ),
+)
+@click.option(
+    "--level",
+    type=click.Choice(("ONE", "QUORUM", "ALL"), case_sensitive=False),
+    help="Consistency level of the clients.",
+)
+@click.option("--cql", is_flag=True, help="Clients use CQL.")
+@click.option(
+    "--conditional",
+    is_flag=True,
+    help="Clients use conditional writes, whose results are checked for linearizability.",
+)
+@click.option(
+    "--agreement",
+    type=click.Choice(("rounds", "groups")),
+    default="rounds",
+    show_default=True,
+    help="How replicas agree on conditional writes: Paxos rounds or Raft groups.",
+)
+@click.option(
+    "--collections",
+    is_flag=True,
+    help="The conditional writes are on Redis's lists, sorted sets and streams.",
+)
+@click.option(
+    "--changes", is_flag=True, help="Nodes also join, leave, fail permanently and are replaced."
+)
+@click.option(
+    "--routing",
+    type=click.Choice(ROUTINGS),
+    default=ROUTINGS[0],
+    show_default=True,
+    help="How nodes find a key's replicas.",
+)
+@click.option(
+    "--purges", is_flag=True, help=("Clients delete many rows, which are purged continuously.")
+)
+@click.option(
+    "--buckets",
+    is_flag=True,
+    help="Clients use buckets, whose replaced values are purged continuously.",
+)
+@click.option(
+    "--shrink",
+    is_flag=True,
+    help=("Shrink a failing run to fewer steps and show what happens in it."),
+)
+@click.option(
+    "--plays",
+    type=click.IntRange(1),
+    default=SIM_PLAYS,
+    show_default=True,
+    help="Maximum number of runs for --shrink.",
+)
+@click.option(
+    "--steps",
+    callback=_steps,
+    metavar="N,N...",
+    help="Run only these steps, as listed by --shrink, and show what happens.",
+)
+def sim(**given: Any) -> int:
+    """Simulate a ring under random faults from a seed, let it recover, and check its guarantees.
+
+    The node's own code runs on a simulated network, disk and clock. Options that you leave out
+    are drawn from the seed. The same arguments give the same output. Exit code 1: a guarantee
+    was broken.
+    """
+    from anel.cli.lab.sim import SimOptions
+    from anel.cli.lab.sim import sim as play
+    from anel.data.consistency import ConsistencyLevel
+
+    level = given.pop("level")
+    return play(SimOptions(**given, level=None if level is None else ConsistencyLevel[level]))
+
+
+@click.command()
+@click.option(
+    "--minutes",
+    type=click.FloatRange(0, CHAOS_MINUTES_MAX, min_open=True),
+    default=1.0,
+    show_default=True,
+    help="Length of the fault phase, in minutes.",
+)
+@click.option(
+    "--seed",
+    type=click.IntRange(0),
+    default=1,
+    show_default=True,
+    help="Random seed for faults and client requests.",
+)
+@click.option(
+    "--data",
+    help=("Folder of a ring started with `anel up --faults`. Default: a temporary ring."),
+)
+@click.option(
+    "--contact",
+    metavar="HOST:PORT",
+    help=("HTTP address of a node of such a ring, instead of its folder."),
+)
+@click.option(
+    "--exec",
+    "programs",
+    metavar="SERVICES.TOML",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="Break the programs that this file describes instead of a ring.",
+)
+@json_option
+def chaos(
+    *,
+    minutes: float,
+    seed: int,
+    data: str | None,
+    contact: str | None,
+    programs: Path | None,
+    as_json: bool,
+) -> int:
+    """Inject random faults into a ring of real nodes under load, and check its guarantees.
+
+    It starts five nodes of its own, on three racks, unless --data or --contact names a ring of
+    this machine. Exit code 0 when every promise was kept, 1 when an acknowledged write was lost
+    or another promise broken, 2 when it could not be tried.
+    """
+    if programs is not None:
+        if data or contact:
+            raise click.UsageError("--exec cannot be combined with --data or --contact")
+        from anel.cli.chaos.programs_command import chaos_programs
+
+        return chaos_programs(minutes, seed, programs, as_json=as_json)
+    from anel.cli.chaos.command import chaos as break_ring
+
+    return break_ring(minutes, seed, data, contact, as_json=as_json)
+
+
+@click.command()
+@click.argument("file", type=click.File(encoding="utf-8", errors="replace"))
+def scenario(file: TextIO) -> None:
+    """Run the steps in FILE, lines that start with >, on a simulated ring and show it.
+
+    FILE is like those of tests/scenarios; the outcomes in it are ignored. An unknown step is
+    refused with a list of the known ones.
+    """
+    import logging
+
+    from anel.lab.scenarios.scenario import replay
+
+    logging.disable(logging.CRITICAL)  # What nodes say as they crash is no news here.
+    click.echo(replay(file.read()), nl=False)
+
+
+COMMANDS = (sim, scenario, chaos)

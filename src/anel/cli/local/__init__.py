@@ -1,0 +1,1 @@
+"""`anel up`: a ring on this machine, and the supervisor of its nodes."""

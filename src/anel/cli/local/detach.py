@@ -1,0 +1,151 @@
+"""`anel up --detach`: the ring goes on behind the terminal, the command returns when it serves.
+
+The command forks; the child leaves the terminal's session and runs the ring, the parent waits
+for the child's one message (what to show, and whether all is well) and ends.
+"""
+
+import contextlib
+import json
+import os
+import signal
+import sys
+import threading
+import time
+import traceback
+from pathlib import Path
+from typing import Any, NamedTuple, NoReturn
+
+from anel.cli.failures import EXIT_FAILED, EXIT_WELL
+from anel.cli.local.foreground import serve
+from anel.cli.local.telling import teller, write
+from anel.cli.local.up_options import UpOptions
+from anel.errors import AnelError
+from anel.printable import printable
+
+
+def run_detached(options: UpOptions, started_at: float) -> int:
+    """Start the ring in a process of its own; give the exit code of the waiting command."""
+    ring = begin_behind(options, started_at)
+    try:
+        message = first_message(ring.reader)
+    except KeyboardInterrupt:
+        os.kill(ring.pid, signal.SIGTERM)
+        write("the ring was told to stop before it was ready")
+        return EXIT_FAILED
+    if message["failed"]:
+        sys.stderr.write(printable(message["text"]) + "\n")
+        return EXIT_FAILED
+    write(message["text"])
+    return EXIT_WELL if message["all_up"] else EXIT_FAILED
+
+
+class Behind(NamedTuple):
+    """A ring in a process of its own.
+
+    Attributes:
+        pid: The process.
+        reader: Where `first_message` reads.
+        holder: Where the ring was to be held: it stops once this descriptor closes, however
+            that comes; else -1.
+    """
+
+    pid: int
+    reader: int
+    holder: int
+
+
+def begin_behind(options: UpOptions, started_at: float, *, is_held: bool = False) -> Behind:
+    """Fork the process that runs the ring.
+
+    Args:
+        options: What was asked.
+        started_at: The monotonic time in seconds at which the command began.
+        is_held: The ring ends with this process.
+    """
+    reader, writer = os.pipe()
+    watched, holder = os.pipe() if is_held else (-1, -1)
+    child = os.fork()
+    if child == 0:
+        os.close(reader)
+        if is_held:
+            os.close(holder)
+        _be_the_ring(options, started_at, writer, watched)
+    os.close(writer)
+    if is_held:
+        os.close(watched)
+    return Behind(child, reader, holder)
+
+
+def first_message(reader: int) -> dict[str, Any]:
+    """Wait until the ring serves or has failed; `failed`, `all_up` and `text` say so."""
+    with os.fdopen(reader, "rb") as pipe:
+        received = pipe.read()
+    if not received:
+        text = "the ring stopped before it was ready; run `anel up` without --detach to see why"
+        return {"failed": True, "all_up": False, "text": text}
+    message: dict[str, Any] = json.loads(received)
+    return message
+
+
+def _be_the_ring(options: UpOptions, started_at: float, writer: int, watched: int) -> NoReturn:
+    code = EXIT_FAILED
+    try:
+        os.setsid()
+        _point_to_nowhere(0)
+        if watched >= 0:
+            threading.Thread(target=_stop_after, args=(watched,), daemon=True).start()
+        code = _run_ring(options, started_at, writer)
+    finally:
+        os._exit(code)
+
+
+def _run_ring(options: UpOptions, started_at: float, writer: int) -> int:
+    log = Path(options.data) / "up.log"
+    served = False
+    tell = teller(options)
+
+    def show(text: str, all_up: bool) -> None:
+        nonlocal served
+        served = True
+        # Whoever reads the command's output must see its end when the command ends.
+        _point_to_nowhere(1)
+        _point_to_nowhere(2)
+        _send(writer, text, all_up=all_up)
+
+    def say(line: str) -> None:
+        if not served:
+            tell(line)
+        with contextlib.suppress(OSError), log.open("a", encoding="utf-8") as file:
+            file.write(f"{time.strftime('%Y-%m-%d %H:%M:%S')}  {printable(line)}\n")
+
+    try:
+        return serve(options, started_at, show=show, say=say)
+    except AnelError as error:
+        if served:
+            say(str(error))
+        else:
+            _send(writer, str(error), failed=True)
+        return EXIT_FAILED
+    except Exception:  # The top of this process, which ends without a word.
+        for line in traceback.format_exc().splitlines():
+            say(line)
+        raise
+
+
+def _send(writer: int, text: str, *, all_up: bool = False, failed: bool = False) -> None:
+    message = json.dumps({"text": text, "all_up": all_up, "failed": failed}).encode()
+    with contextlib.suppress(BrokenPipeError), os.fdopen(writer, "wb") as pipe:
+        pipe.write(message)
+
+
+def _stop_after(watched: int) -> None:
+    """Stop this ring once the other end of a pipe is closed."""
+    while os.read(watched, 64):
+        pass
+    os.kill(os.getpid(), signal.SIGTERM)
+
+
+def _point_to_nowhere(descriptor: int) -> None:
+    nowhere = os.open(os.devnull, os.O_RDWR)
+    os.dup2(nowhere, descriptor)
+    os.close(nowhere)

@@ -1,0 +1,116 @@
+"""How a ring of `anel up` grows and shrinks: what ring.json says of nodes that come and go.
+
+The nodes themselves decide who is in the ring; here they get a number, a folder and ports.
+"""
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+from uuid import uuid4
+
+from anel.cli.failures import CommandFailed, PortTaken
+from anel.cli.local.data_folder import (
+    REPLICATION_DEFAULT_MAX,
+    DataFolder,
+    capacity_of,
+    give_addresses,
+)
+from anel.cli.local.ports import holder, is_free
+from anel.cli.local.up_options import NODES_MAX
+from anel.errors import ConfigurationError, UnknownFormat
+from anel.registry import base_ports
+
+
+def add_node(
+    folder: DataFolder,
+    ring: dict[str, Any],
+    replaces: dict[str, Any] | None = None,
+    *,
+    capacity: float = 1.0,
+) -> dict[str, Any]:
+    """Draw up one more node, and its folder; a ring joins it when it starts.
+
+    Args:
+        folder: The ring's.
+        ring: What ring.json says; the node is added there.
+        replaces: The dead node whose place it takes, and whose capacity.
+        capacity: Its share of the keys beside the others'.
+
+    Raises:
+        CommandFailed: The ring cannot have one more.
+        PortTaken: One of its ports is in use.
+    """
+    if ring.get("bits") is not None:
+        raise CommandFailed("a ring created with --bits cannot grow or shrink")
+    taken = [node["node"] for node in ring["nodes"]]
+    free = (
+        number
+        for number in range(NODES_MAX)
+        if number not in taken and not folder.node_folder(number).exists()
+    )
+    number = next(free, None)
+    if number is None:
+        raise CommandFailed(
+            f"all {NODES_MAX} node numbers are taken; delete the folders of nodes that have "
+            "left the ring"
+        )
+    node: dict[str, Any] = {
+        "node": number,
+        "node_id": uuid4().hex,
+        "tokens": [],  # The ring chooses.
+        **_place_for(ring, replaces),
+        **capacity_of(replaces.get("capacity", 1.0) if replaces else capacity),
+    }
+    if replaces is not None:
+        node["replaces"] = replaces["node_id"]
+    give_addresses(ring, node)
+    for door in base_ports():
+        port = int(node[door].rpartition(":")[2])
+        if not is_free(port):
+            raise PortTaken(f"port {port} of node {number} is taken by {holder(port)}; stop it")
+    ring["nodes"].append(node)
+    ring["left"] = [each for each in ring.get("left", []) if each != number]
+    _has_changed(ring)
+    return node
+
+
+def drop_node(ring: dict[str, Any], node: dict[str, Any]) -> None:
+    """Forget a node that the ring goes on without; its folder stays."""
+    ring["nodes"].remove(node)
+    ring["left"] = sorted({node["node"], *ring.get("left", [])})
+    _has_changed(ring)
+
+
+def _has_changed(ring: dict[str, Any]) -> None:
+    ring["has_changed"] = True
+    if ring.get("grows"):
+        ring["replication"] = min(REPLICATION_DEFAULT_MAX, len(ring["nodes"]))
+
+
+def _place_for(ring: dict[str, Any], replaces: dict[str, Any] | None) -> dict[str, str]:
+    """Choose the datacenter and rack that have the fewest nodes, or those of the dead one."""
+    places = [
+        {name: node[name] for name in ("datacenter", "rack")}
+        for node in ring["nodes"]
+        if "rack" in node
+    ]
+    if replaces is not None:
+        return {name: replaces[name] for name in ("datacenter", "rack") if name in replaces}
+    return min(places, key=places.count, default={})
+
+
+def has_left(own: Path) -> bool:
+    """Return whether the node of a folder has noted that its ring goes on without it."""
+    from anel.runtime.identity import has_left as noted  # Only when a node has ended.
+
+    try:
+        return noted(own)
+    except (ConfigurationError, UnknownFormat):
+        return False  # The node itself has said what is wrong with its folder.
+
+
+def numbers_text(numbers: Sequence[int]) -> str:
+    """Write numbers of nodes: 0 to 4, or 0, 2 and 5."""
+    if len(numbers) > 1 and list(numbers) == list(range(numbers[0], numbers[-1] + 1)):
+        return f"{numbers[0]} to {numbers[-1]}"
+    return ", ".join(str(number) for number in numbers)

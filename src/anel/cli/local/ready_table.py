@@ -1,0 +1,87 @@
+"""What `anel up` shows once its ring has started: addresses, how to connect, how to stop."""
+
+import json
+from typing import Any
+
+import anel
+from anel.cli.local.data_folder import DataFolder
+from anel.cli.local.member import SERVING
+from anel.cli.local.supervisor import Supervisor
+from anel.cli.screen import door_titles, facts_text, table_text
+from anel.registry import base_ports, data_doors
+
+ACKNOWLEDGED = {
+    "group": "acknowledged after fsync",
+    "periodic": "acknowledged before fsync, which runs about once a second",
+    "none": "acknowledged before fsync, which is left to the operating system",
+}
+
+
+def ready_text(folder: DataFolder, ring: dict[str, Any], supervisor: Supervisor) -> str:
+    """Write the table of a ring that has started."""
+    members = supervisor.members
+    up = sum(member.state == SERVING for member in members)
+    count = f"{len(members)} node{'s' * (len(members) > 1)}"
+    how_many = f"{count} up" if up == len(members) else f"{up} of {count} up"
+    rows = [
+        (
+            str(member.number),
+            *(member.facts[door.name] for door in data_doors()),
+            f"http://{member.facts['http']}/",
+            "-" if member.ready_after is None else f"{member.ready_after:.2f} s",
+            "stopped" if member.engine.pid is None else str(member.engine.pid),
+        )
+        for member in members
+    ]
+    head = ("node", *door_titles(), "status page", "ready", "process")
+    first = next((m.facts for m in members if m.state == SERVING), members[0].facts)
+    table = table_text(head, rows, right=(0, len(head) - 2, len(head) - 1))
+    return (
+        f"Anel {anel.__version__}: {how_many} in {supervisor.ready_after or 0:.2f} s\n\n"
+        f"{table}\n\n{facts_text(_hints(folder, ring, first))}\n"
+    )
+
+
+def _hints(
+    folder: DataFolder, ring: dict[str, Any], first: dict[str, Any]
+) -> list[tuple[str, str]]:
+    port = first["resp"].rpartition(":")[2]
+    host, _, cql_port = first["cql"].rpartition(":")
+    where = folder.option
+    connect = (
+        f"redis-cli -p {port}    or in Python: redis.Redis(port={port})",
+        f"cqlsh {host} {cql_port}    or cassandra.cluster.Cluster(port={cql_port})",
+    )
+    return [
+        ("connect", "\n".join(connect)),
+        ("look", f"anel status{where}    or open http://{first['http']}/"),
+        ("data", f"{folder.path}    logs: {folder.path}/nodeK/anel.log"),
+        ("writes", ACKNOWLEDGED[ring["durability"]]),
+        ("break it", f"anel kill 0{where}    likewise start, stop, pause, resume"),
+        ("stop", f"Ctrl-C here, or anel down{where}"),
+    ]
+
+
+def ready_json(folder: DataFolder, ring: dict[str, Any], supervisor: Supervisor) -> str:
+    """Write the same for programs, on one line."""
+    nodes = [
+        {
+            "node": member.number,
+            "node_id": member.facts["node_id"],
+            "state": member.state,
+            "pid": member.engine.pid,
+            "ready_seconds": member.ready_after,
+            **{door: member.facts[door] for door in base_ports()},
+        }
+        for member in supervisor.members
+    ]
+    return json.dumps(
+        {
+            "version": anel.__version__,
+            "data": str(folder.path),
+            "ready_seconds": supervisor.ready_after,
+            "port_offset": ring["port_offset"],
+            "durability": ring["durability"],
+            "nodes": nodes,
+        }
+    )

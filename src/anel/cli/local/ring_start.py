@@ -1,0 +1,114 @@
+"""Brings the ring of one data folder up and says so: the second half of `anel up`."""
+
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from anel.cli.failures import EXIT_FAILED, EXIT_WELL, DataInUse
+from anel.cli.local import leftovers
+from anel.cli.local.data_folder import DataFolder, make_ring, place
+from anel.cli.local.member import SERVING, Engine, Member
+from anel.cli.local.node_process import NodeProcess
+from anel.cli.local.ports import choose_offset, claim_ring, release
+from anel.cli.local.ready_table import ready_json, ready_text
+from anel.cli.local.supervisor import Supervisor
+from anel.cli.local.telling import Say, Show
+from anel.cli.local.up_options import UpOptions
+from anel.errors import ConfigurationError
+
+if TYPE_CHECKING:
+    from anel.cli.local.node_thread import InProcess
+
+
+def start_ring(
+    options: UpOptions, engines: list[NodeProcess], started_at: float, *, show: Show, say: Say
+) -> int:
+    """Start the ring, serve until told to stop, give the exit code.
+
+    Args:
+        options: What was asked.
+        engines: Node processes that load already, from node 0 on.
+        started_at: The monotonic time in seconds at which the command began.
+        show: Takes the table once every node serves or has ended.
+        say: Takes each line that tells what happened.
+    """
+    if options.faults and options.in_process:
+        raise ConfigurationError("--faults cannot be combined with --in-process")
+    folder = DataFolder(options.data)
+    folder.lock()
+    try:
+        ring = make_ring(folder, options)
+        _refuse_copy(folder, ring)
+        leftovers.clear(ring, folder, say)
+        places = 1 + max(node["node"] for node in ring["nodes"])
+        offset, moved = choose_offset(places, options.port_offset)
+        place(folder, ring, offset, options)
+        shared = _in_process(folder) if options.in_process else None
+        hire = partial(_member, folder, engines, shared)
+        members = [hire(node) for node in ring["nodes"]]
+        for engine in engines[:]:
+            if all(engine is not member.engine for member in members):
+                engine.let_go()  # It loaded for a node that has left.
+        supervisor = Supervisor(
+            folder, ring, members, hire=hire, say=say, started_at=started_at
+        )
+    except BaseException:
+        release()
+        folder.unlock()
+        raise
+    if moved:
+        say(moved)
+
+    def started() -> None:
+        text = ready_json if options.json else ready_text
+        all_up = all(member.state == SERVING for member in members)
+        show(text(folder, ring, supervisor), all_up)
+
+    if shared is None:
+        return EXIT_WELL if supervisor.run(started) else EXIT_FAILED
+    shared.wake = supervisor.wake
+    try:
+        return EXIT_WELL if supervisor.run(started) else EXIT_FAILED
+    finally:
+        shared.close()
+
+
+def _refuse_copy(folder: DataFolder, ring: dict[str, Any]) -> None:
+    if not claim_ring(ring["cluster_name"]):
+        raise DataInUse(
+            f"{folder.path} is a copy of the folder of a running ring: nodes with duplicate "
+            "ids would mix their rows. Stop that ring first; to create a second ring with "
+            "the same rows, use `anel backup` and `anel restore`"
+        )
+
+
+def _in_process(folder: DataFolder) -> "InProcess":
+    from anel.cli.local.node_thread import InProcess
+
+    return InProcess(folder.node_folder)
+
+
+def _member(
+    folder: DataFolder,
+    engines: list[NodeProcess],
+    shared: "InProcess | None",
+    facts: dict[str, Any],
+) -> Member:
+    """Make a member, with the process that loads for it already where there is one."""
+    number = facts["node"]
+    own = folder.node_folder(number)
+    engine: Engine
+    if shared is not None:
+        from anel.cli.local.node_thread import NodeThread
+
+        engine = NodeThread(number, own, shared)
+    else:
+        # An earlier one may have been let go, for `anel add` was refused.
+        loading = next(
+            (each for each in engines if each.folder == str(own) and each.waits), None
+        )
+        if loading is None:
+            loading = NodeProcess(str(own))
+            loading.load()
+            engines.append(loading)
+        engine = loading
+    return Member(number, facts, engine, where=folder.option)

@@ -1,0 +1,383 @@
+"""The loop of `anel up`: starts the nodes, watches them, takes orders, and stops them all.
+
+One thread around one selector; signals and ends of children wake it through a socket pair.
+"""
+
+import contextlib
+import os
+import signal
+import socket
+import time
+from collections.abc import Callable
+from selectors import EVENT_READ, DefaultSelector
+from typing import Any
+
+from anel.cli.failures import CommandFailed
+from anel.cli.local.control import Answer, ControlSocket
+from anel.cli.local.data_folder import DataFolder, write_settings
+from anel.cli.local.growth import add_node, drop_node, has_left, numbers_text
+from anel.cli.local.member import PAUSED, STARTING, STOPPED, STOPPING, Member
+from anel.cli.local.ports import release
+from anel.cli.local.probe import Probe
+from anel.errors import AnelError
+
+PROBE_SECONDS = 0.004
+SLOW_START_SECONDS = 10.0
+SLOW_STOP_SECONDS = 5.0  # Requests have three seconds to end, and most disks need less.
+STOP_SECONDS_MAX = 60.0  # A store closes slowly on a busy machine; one that hangs never does.
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+
+_GROWS = ("add", "replace")
+_OF_A_NODE = ("start", "drain", "kill", "pause", "resume", "replace", "forget")
+
+STOPS = "the ring is stopping; start it again with `anel up`"
+
+Say = Callable[[str], None]
+
+
+class Supervisor:
+    """Runs the nodes of one ring until it is told to stop."""
+
+    def __init__(
+        self,
+        folder: DataFolder,
+        ring: dict[str, Any],
+        members: list[Member],
+        *,
+        hire: Callable[[dict[str, Any]], Member],
+        say: Say,
+        started_at: float,
+    ) -> None:
+        self._folder = folder
+        self._hire = hire
+        self._ring = ring
+        self.members = members
+        self._say = say
+        self._started_at = started_at
+        self._selector = DefaultSelector()
+        self.probes: dict[int, Probe] = {}
+        self._slow_told: set[int] = set()
+        self._stopping_since: float | None = None
+        self._is_stop_slow = False
+        self._stop_answers: list[Answer] = []
+        self._early: list[tuple[dict[str, Any], Answer]] = []
+        self._forced = False
+        self._all_drained = True
+        self._is_unwritten = False
+        self.ready_after: float | None = None
+        self._wake_reader, self._wake_writer = socket.socketpair()
+        for end in (self._wake_reader, self._wake_writer):
+            end.setblocking(False)
+        self._selector.register(self._wake_reader, EVENT_READ, self._woken)
+        self._control = ControlSocket(self._selector, folder, self.order)
+
+    def wake(self) -> None:
+        """Let the loop look around; safe from any thread."""
+        with contextlib.suppress(BlockingIOError):
+            self._wake_writer.send(b"\0")
+
+    def run(self, when_started: Callable[[], None]) -> bool:
+        """Start every node and serve until told to stop and every node has ended.
+
+        Args:
+            when_started: Called once when each node serves or has ended.
+
+        Returns:
+            True when at least one node served and all stopped in good order.
+        """
+        before = {number: signal.signal(number, _noted) for number in STOP_SIGNALS}
+        before[signal.SIGCHLD] = signal.signal(signal.SIGCHLD, _noted)
+        signal.set_wakeup_fd(self._wake_writer.fileno(), warn_on_full_buffer=False)
+        try:
+            for member in self.members:
+                self._begin(member)
+            self._note()
+            self._serve(when_started)
+        finally:
+            signal.set_wakeup_fd(-1)
+            for number, handler in before.items():
+                signal.signal(number, handler)
+            self.end()
+        return self._all_drained and self.ready_after is not None
+
+    def _serve(self, when_started: Callable[[], None]) -> None:
+        while self._stopping_since is None or any(m.state != STOPPED for m in self.members):
+            for key, _ in self._selector.select(self._patience()):
+                key.data()
+            self.reap()
+            self._probe()
+            if self._stopping_since is not None:
+                self.check_stop(time.monotonic() - self._stopping_since)
+            elif self.ready_after is None:
+                self.check_start(when_started)
+
+    def check_start(self, when_started: Callable[[], None]) -> None:
+        if any(member.state == STARTING for member in self.members):
+            return
+        if all(member.state == STOPPED for member in self.members):
+            self._say("no node has started")
+            self._stopping_since = time.monotonic()
+            return
+        self.ready_after = time.monotonic() - self._started_at
+        when_started()
+        early, self._early = self._early, []
+        for order, answer in early:
+            self.order(order, answer)
+
+    def check_stop(self, seconds: float) -> None:
+        """Wait for nodes that still stop after so many seconds; in the end kill them."""
+        if seconds > STOP_SECONDS_MAX:
+            self._force(f" has not stopped after {STOP_SECONDS_MAX:.0f} s: it")
+        elif seconds > SLOW_STOP_SECONDS and not self._is_stop_slow:
+            self._is_stop_slow = True
+            late = [member.number for member in self.members if member.state != STOPPED]
+            self._say(
+                f"still stopping: node {numbers_text(late)}; acknowledged writes are safe, a "
+                "busy machine takes longer; press Ctrl-C again to stop at once"
+            )
+
+    def _patience(self) -> float | None:
+        if any(member.state == STARTING for member in self.members):
+            return PROBE_SECONDS
+        return None if self._stopping_since is None else 0.05
+
+    def _begin(self, member: Member) -> None:
+        member.begin(self._started_at)
+        self._watch(member)
+
+    def _watch(self, member: Member) -> None:
+        number = member.number
+        self._slow_told.discard(number)
+        self.probes[number] = Probe(
+            self._selector, member.address, lambda: self._is_ready(member)
+        )
+
+    def _watch_no_more(self, member: Member) -> None:
+        probe = self.probes.pop(member.number, None)
+        if probe is not None:
+            probe.close()
+
+    def _is_ready(self, member: Member) -> None:
+        del self.probes[member.number]
+        member.serves(time.monotonic())
+        member.facts["has_served"] = True
+        self._note()
+        if self.ready_after is not None:
+            self._say(f"{member.name} serves at {member.facts['resp']}")
+
+    def _probe(self) -> None:
+        for probe in list(self.probes.values()):
+            probe.attempt()
+        late = time.monotonic() - SLOW_START_SECONDS
+        slow = [
+            member.number
+            for member in self.members
+            if member.number in self.probes
+            and member.started_at < late
+            and member.number not in self._slow_told
+        ]
+        if slow:
+            self._slow_told.update(slow)
+            self._say(
+                f"still starting: node {numbers_text(slow)}; a busy machine takes longer; logs: "
+                f"{self._folder.path}/nodeK/anel.log"
+            )
+
+    def reap(self) -> None:
+        for member in list(self.members):
+            how = member.engine.ended()
+            if how is None:
+                continue
+            self._watch_no_more(member)
+            line = member.has_ended(how, self._last_words(member.number))
+            if has_left(self._folder.node_folder(member.number)):
+                line = self._forget(member)
+            self._note()
+            if self._stopping_since is None:
+                self._say(line)
+
+    def _last_words(self, number: int) -> str:
+        log = self._folder.node_log(number)
+        with contextlib.suppress(OSError), log.open("rb") as file:
+            file.seek(max(0, log.stat().st_size - 4096))
+            lines = file.read().decode("utf-8", "replace").split("\n")
+            words = [line.strip() for line in lines if line.strip()]
+            if words:
+                return f" ({words[-1][:200]}; log: {log})"
+        return f" (log: {log})"
+
+    def order(self, order: dict[str, Any], answer: Answer) -> None:
+        self.reap()  # Whoever saw a node die may order its start before we have looked.
+        what, number = order.get("do"), order.get("node")
+        if what == "stop":
+            self._stop_answers.append(answer)
+            self._stop("`anel down`")
+        elif self._stopping_since is not None:
+            answer(False, STOPS)
+        elif what in _GROWS and self.ready_after is None:
+            self._early.append((order, answer))  # A ring that changes is not founded any more.
+        elif what == "add" and isinstance(number, int):
+            self._add(number, answer, capacity=float(order.get("capacity", 1)))
+        elif what in _OF_A_NODE and isinstance(number, int):
+            member = next((each for each in self.members if each.number == number), None)
+            if member is None:
+                known = numbers_text([each.number for each in self.members])
+                answer(False, f"there is no node {number}; accepted: {known}")
+            elif what == "replace":
+                self._add(1, answer, dead=member)
+            elif what == "forget":
+                self._forget_if_stopped(member, answer)
+            else:
+                self._order_node(member, what, answer)
+        else:
+            answer(
+                False,
+                f"unknown command {what!r}: `anel` and the running `anel up` are "
+                "different releases",
+            )
+
+    def _order_node(self, member: Member, what: str, answer: Answer) -> None:
+        def noted(ok: bool, text: str) -> None:
+            self._note()  # Who has the answer may look at ring.json next.
+            answer(ok, text)
+
+        if what == "start" and not self._folder.node_settings(member.number).exists():
+            self._write(settings=True)  # Its disk was lost, and this is a new one.
+        line = member.obey(what, noted, time.monotonic())
+        if member.state == STARTING and member.number not in self.probes:
+            self._watch(member)
+        elif member.state == STOPPING:
+            self._watch_no_more(member)
+        if line:
+            self._say(line)
+        self._note()
+
+    # ------------------------------------------------------------------ who comes and goes
+
+    def _add(
+        self, count: int, answer: Answer, *, dead: Member | None = None, capacity: float = 1.0
+    ) -> None:
+        """Start nodes that nobody knows yet; answer once all of them serve, or one cannot."""
+        if dead is not None and dead.state != STOPPED:
+            answer(False, f"{dead.name} is running: only a dead node can be replaced")
+            return
+        added: list[Member] = []
+        before = list(self._ring["nodes"])
+        try:
+            for _ in range(count):
+                facts = add_node(
+                    self._folder, self._ring, dead.facts if dead else None, capacity=capacity
+                )
+                added.append(self._hire(facts))
+            write_settings(self._folder, self._ring)
+            self._folder.write(self._ring)
+        except AnelError as error:
+            for facts in [each for each in self._ring["nodes"] if each not in before]:
+                drop_node(self._ring, facts)
+            for member in added:
+                member.engine.let_go()
+            answer(False, str(error))
+            return
+        self.members += added
+        waited = len(added)
+
+        def one_is_done(ok: bool, text: str) -> None:
+            nonlocal waited
+            waited = waited - 1 if ok else -1
+            if not ok or waited == 0:
+                answer(ok, text if not ok else numbers_text([each.number for each in added]))
+
+        for member in added:
+            self._say(member.obey("start", one_is_done, time.monotonic()))
+            self._watch(member)
+        self._note()
+
+    def _forget_if_stopped(self, member: Member, answer: Answer) -> None:
+        if member.state != STOPPED:
+            answer(False, f"{member.name} is running: only a stopped node can be forgotten")
+            return
+        line = self._forget(member)
+        self._note()
+        self._say(line)
+        answer(True, line)
+
+    def _forget(self, member: Member) -> str:
+        self.members.remove(member)
+        drop_node(self._ring, member.facts)
+        self._write(settings=True)
+        own = self._folder.node_folder(member.number)
+        return f"{member.name} has left the ring; {own} can be deleted"
+
+    def _woken(self) -> None:
+        with contextlib.suppress(BlockingIOError):
+            for number in self._wake_reader.recv(4096):
+                if number in STOP_SIGNALS:
+                    self._stop(signal.Signals(number).name)
+
+    def _stop(self, why: str) -> None:
+        if self._stopping_since is not None:
+            if why.startswith("SIG"):
+                self._force("")
+            return
+        self._stopping_since = time.monotonic()
+        self._say(f"stopping ({why}); press Ctrl-C again to stop at once")
+        for _, answer in self._early:
+            answer(False, STOPS)
+        for member in self.members:
+            if member.state != STOPPED:
+                member.drain()
+            else:
+                member.engine.let_go()
+
+    def _force(self, why: str) -> None:
+        if self._forced:
+            return
+        self._forced = True
+        for member in self.members:
+            if member.state != STOPPED:
+                self._all_drained = False
+                self._say(f"{member.name}{why} was killed; nothing acknowledged is lost")
+                member.engine.kill()
+
+    def _note(self) -> None:
+        """Keep ring.json as things are, for other commands and for the next `anel up`."""
+        self._ring["up"] = {"pid": os.getpid(), "control": self._control.path}
+        for member in self.members:
+            member.facts["paused"] = member.state == PAUSED
+        self._write()
+
+    def _write(self, *, settings: bool = False) -> None:
+        """Write ring.json; where that fails say so once, for the nodes may serve all the same.
+
+        Args:
+            settings: Write those of each node, too.
+        """
+        try:
+            if settings:
+                write_settings(self._folder, self._ring)
+            self._folder.write(self._ring)
+        except CommandFailed as error:
+            if not self._is_unwritten:
+                self._say(f"{error}; until it is written, other commands see outdated state")
+            self._is_unwritten = True
+        else:
+            self._is_unwritten = False
+
+    def end(self) -> None:
+        for member in self.members:
+            if member.state != STOPPED:  # Only when something broke here.
+                member.engine.kill()
+        self._control.close()
+        self._ring["up"] = None
+        self._write()
+        self._selector.close()
+        release()
+        self._folder.unlock()
+        for answer in self._stop_answers:
+            answer(self._all_drained, "stopped" if self._all_drained else "stopped by force")
+        self._wake_reader.close()
+        self._wake_writer.close()
+
+
+def _noted(_number: int, _frame: object) -> None:
+    """Do nothing: the wakeup descriptor has told the loop."""

@@ -1,0 +1,36 @@
+"""What a ring tells the people who started it: lines with their time, and a table at the start."""
+
+import contextlib
+import os
+import sys
+from collections.abc import Callable
+
+from anel.cli.local.up_options import UpOptions
+from anel.printable import printable
+
+Say = Callable[[str], None]
+Show = Callable[[str, bool], None]
+
+
+def write(text: str) -> None:
+    """Write to standard output, which may be a terminal that has been closed."""
+    try:
+        sys.stdout.write(text + "\n")
+        sys.stdout.flush()
+    except OSError:
+        sys.stdout = open(os.devnull, "w")  # noqa: SIM115
+
+
+def teller(options: UpOptions) -> Say:
+    """Return what writes a line with its time: to standard error where the output is JSON."""
+    import time
+
+    def say(line: str) -> None:
+        text = f"{time.strftime('%H:%M:%S')}  {printable(line)}"
+        if options.json:
+            with contextlib.suppress(OSError):
+                sys.stderr.write(text + "\n")
+        else:
+            write(text)
+
+    return say

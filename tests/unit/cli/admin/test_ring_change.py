@@ -1,0 +1,109 @@
+"""Under test: anel.cli.admin.ring_change: what is made of a change that ends otherwise than asked."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from anel.cli.admin import ring_change
+from anel.cli.contact import Contact
+from anel.cli.failures import CommandFailed, NodeFailed
+from anel.cli.local.data_folder import DataFolder
+
+
+class FakeRing:
+    """An `anel up` of two nodes that takes orders, and what its nodes tell."""
+
+    def __init__(self, path: Path) -> None:
+        self.folder = DataFolder(str(path))
+        self.orders: list[str] = []
+        self.reports: list[dict[str, Any]] = []
+        self.nodes = [self._node(0), self._node(1)]
+        self._write()
+
+    @staticmethod
+    def _node(number: int) -> dict[str, Any]:
+        return {"node": number, "node_id": f"id{number}", "http": f"h:{number}", "pid": 7}
+
+    def _write(self) -> None:
+        self.folder.write({"format": 1, "nodes": self.nodes})
+
+    def tell(self, _: DataFolder, order: dict[str, Any]) -> str:
+        self.orders.append(order["do"])
+        if order["do"] in ("add", "replace"):
+            self.nodes.append(self._node(2))
+            self._write()
+        return "2"
+
+    def ask_all(self, *_: object) -> dict[str, Any]:
+        """Each look gets the next report; the last one stays."""
+        report = self.reports[0] if len(self.reports) == 1 else self.reports.pop(0)
+        return {"h:0": report}
+
+    def will_tell(self, epoch: int, *members: int, change: bool = False) -> None:
+        nodes = [{"id": f"id{number}", "tokens": 16, "state": "up"} for number in members]
+        under_way = {"what": "", "nodes": [], "waiting_for": ""} if change else None
+        self.reports.append({"epoch": epoch, "nodes": nodes, "change": under_way})
+
+
+@pytest.fixture
+def ring(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeRing:
+    made = FakeRing(tmp_path)
+    monkeypatch.setattr(ring_change, "tell", made.tell)
+    monkeypatch.setattr(ring_change, "ask_all", made.ask_all)
+    monkeypatch.setattr(ring_change, "LOOK_SECONDS", 0.001)
+    monkeypatch.setattr(ring_change, "HEARSAY_SECONDS_MAX", 0.01)
+    return made
+
+
+def test_a_node_is_forgotten_once_another_has_its_place(ring: FakeRing) -> None:
+    ring.will_tell(1, 0, 1)  # Has not heard of the change yet.
+    ring.will_tell(2, 0, 1, change=True)
+    ring.will_tell(3, 0, 2)
+    assert ring_change.replace_dead(ring.folder, 1) == "2"
+    assert ring.orders == ["replace", "forget"]
+
+
+def test_a_node_whose_replacing_was_given_up_is_not_forgotten(ring: FakeRing) -> None:
+    ring.will_tell(2, 0, 1, change=True)
+    ring.will_tell(3, 0, 1)
+    with pytest.raises(NodeFailed, match="was cancelled"):
+        ring_change.replace_dead(ring.folder, 1)
+    assert ring.orders == ["replace"]
+
+
+def test_a_join_that_was_given_up_is_told(ring: FakeRing) -> None:
+    ring.will_tell(2, 0, 1, change=True)
+    ring.will_tell(3, 0, 1)
+    with pytest.raises(NodeFailed, match="was cancelled"):
+        ring_change.add_nodes(ring.folder, 1)
+
+
+def test_the_only_node_of_a_ring_cannot_leave_it(
+    ring: FakeRing, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    only = {"id": "id0", "node": 0, "state": "up", "doors": {"http": "h:0"}}
+    monkeypatch.setattr(ring_change, "gather", lambda *_: {"nodes": [only]})
+    monkeypatch.setattr(ring_change, "SILENCE_SECONDS_MAX", 0)  # What it used to wait for.
+    with pytest.raises(CommandFailed, match="add another first"):
+        ring_change.have_leave(Contact([], ""), ring.folder, "0")
+
+
+def test_who_dies_on_its_way_out_is_named(ring: FakeRing) -> None:
+    said: list[str] = []
+    ring.will_tell(5, 0, 1)
+    ring.reports[0]["nodes"][1] |= {"tokens": 0, "state": "dead"}
+    ring.will_tell(6, 0)
+    ring_change.Looker(["h:0"], ring.folder, said.append).until_gone("id1")
+    assert said == ["node 1 died before it had left the ring: continue with `anel start 1`"]
+
+
+def test_a_leaving_that_not_all_have_heard_of_is_not_given_up(ring: FakeRing) -> None:
+    ring.will_tell(1, 0, 1)
+    ring.will_tell(2, 0, 1, change=True)
+    ring.will_tell(4, 0)
+    ring_change.Looker(["h:0"], ring.folder, lambda _: None).until_gone("id1")
+    ring.reports.clear()
+    ring.will_tell(5, 0, 1)
+    with pytest.raises(NodeFailed, match="was cancelled"):
+        ring_change.Looker(["h:0"], ring.folder, lambda _: None).until_gone("id1")

@@ -1,0 +1,226 @@
+"""Under test: anel.cli.admin.status joins what the nodes say, and names the next step."""
+
+import json
+from pathlib import Path
+from typing import Any, TypeAlias
+
+import pytest
+
+from anel.cli.admin import status
+from anel.cli.local.data_folder import DataFolder
+from tests.kit.contact import FixedContact
+
+Json: TypeAlias = Any
+
+LEVELS = {"ONE": 1.0, "QUORUM": 1.0, "ALL": 0.0}
+
+
+def node(letter: str, state: str = "up", *, rows: int = 0, is_self: bool = False) -> Json:
+    return {
+        "id": letter * 32,
+        "address": "127.0.0.1:7000",
+        "doors": {"http": f"{letter}:1", "resp": f"{letter}:2"},
+        "state": state,
+        "is_self": is_self,
+        "share": 0.5,
+        "rows": rows,
+        "disk_bytes": 1024,
+        "hints": 0,
+        "in_sync": True,
+        "damage": "",
+    }
+
+
+def report(*nodes: Json, behind: tuple[str, ...] = ()) -> Json:
+    return {
+        "cluster_name": "c",
+        "epoch": 1,
+        "nodes": list(nodes),
+        "keyspaces": [
+            {"name": "redis", "replication": 3, "first_copy": False, "levels": LEVELS}
+        ],
+        "behind": list(behind),
+        "next_step": "",
+    }
+
+
+def contact_of(answer: Json) -> FixedContact:
+    return FixedContact({"/status": answer})
+
+
+@pytest.fixture
+def folder(tmp_path: Path) -> DataFolder:
+    return DataFolder(str(tmp_path))
+
+
+def test_each_node_is_believed_about_itself(
+    monkeypatch: pytest.MonkeyPatch, folder: DataFolder
+) -> None:
+    own = report(node("b", rows=7, is_self=True), behind=("b lags",))
+    monkeypatch.setattr(status, "ask_all", lambda *_: {"b:1": own})
+    seen = report(node("a", is_self=True), node("b", rows=3), behind=("a lags",))
+    joined = status.gather(contact_of(seen), folder)
+    assert [each["rows"] for each in joined["nodes"]] == [0, 7]
+    assert joined["behind"] == ["a lags", "b lags"]
+    assert joined["nodes"][0]["state"] == "silent"
+
+
+def test_only_who_has_heard_all_nodes_says_that_all_writes_are_everywhere(
+    monkeypatch: pytest.MonkeyPatch, folder: DataFolder, capsys: pytest.CaptureFixture[str]
+) -> None:
+    seen = report(node("a", is_self=True), node("b"))
+    for other, said in (
+        ({}, "`anel --user NAME status` also checks"),
+        (seen, "all writes are fully"),
+    ):
+        monkeypatch.setattr(status, "ask_all", lambda *_, b=other: {"a:1": seen, "b:1": b})
+        status.status(contact_of(json.loads(json.dumps(seen))), folder, as_json=False)
+        text = capsys.readouterr().out
+        assert said in text
+        assert "\n  id        state" in text  # No column of numbers that nobody gave.
+
+
+def test_a_node_whose_door_is_not_known_yet_is_not_called_silent(
+    monkeypatch: pytest.MonkeyPatch, folder: DataFolder
+) -> None:
+    monkeypatch.setattr(status, "ask_all", lambda *_: {})
+    seen = report(node("a", is_self=True), node("b") | {"doors": {}})
+    joined = status.gather(contact_of(seen), folder)
+    assert [each["state"] for each in joined["nodes"]] == ["silent", "up"]
+
+
+def test_what_others_still_say_of_a_node_that_has_caught_up_is_left_out(
+    monkeypatch: pytest.MonkeyPatch, folder: DataFolder
+) -> None:
+    lines = ["node 10 lags", "node 2 lags", f"node {'b' * 8} is still comparing its ranges"]
+    own = report(node("b", is_self=True))
+    monkeypatch.setattr(status, "ask_all", lambda *_: {"b:1": own})
+    for is_in_sync, shown in ((True, []), (False, [lines[2]])):
+        own["nodes"][0]["in_sync"] = is_in_sync
+        seen = report(node("a", is_self=True), node("b"), behind=tuple(lines))
+        joined = status.gather(contact_of(seen), folder)
+        assert joined["behind"] == [*shown, "node 2 lags", "node 10 lags"]
+
+
+def test_a_stopped_node_of_anel_up_is_numbered_and_its_start_is_the_next_step(
+    monkeypatch: pytest.MonkeyPatch,
+    folder: DataFolder,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    facts = {"node": 1, "node_id": "b" * 32, "pid": None, "http": "b:1"}
+    folder.write({"format": 1, "nodes": [facts], "up": None})
+    folder.lock()
+    seen = report(node("a", is_self=True), node("b", "dead"))
+    monkeypatch.setattr(status, "ask_all", lambda *_: {"a:1": seen})
+    assert status.status(contact_of(seen), folder, as_json=False) == 1
+    text = capsys.readouterr().out
+    assert "1 of 2 nodes up" in text
+    assert "stopped" in text
+    assert f"anel start 1 --data {folder.path}" in text
+    assert "redis (replication 3): ONE, QUORUM; not ALL" in text
+
+
+def test_look_ups_by_chord_are_added_up(
+    monkeypatch: pytest.MonkeyPatch,
+    folder: DataFolder,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    told = {"lookups": 2, "hops": 3, "failed": 0, "hits": 97, "misses": 3, "ranges": 9}
+    seen = report(node("a", is_self=True), node("b")) | {"node": "a", "chord": told}
+    other = report(node("b", is_self=True)) | {"node": "b", "chord": told}
+    monkeypatch.setattr(status, "ask_all", lambda *_: {"a:1": seen, "b:1": other})
+    status.status(contact_of(seen), folder, as_json=False)
+    text = capsys.readouterr().out
+    assert (
+        "4 look-ups of 1.5 hops; 97.0 % of requests found their replicas in the cache" in text
+    )
+
+
+def test_all_well_ends_with_0_and_json_holds_everything(
+    monkeypatch: pytest.MonkeyPatch,
+    folder: DataFolder,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    seen = report(node("a", is_self=True))
+    monkeypatch.setattr(status, "ask_all", lambda *_: {"a:1": seen})
+    assert status.status(contact_of(seen), folder, as_json=True) == 0
+    assert json.loads(capsys.readouterr().out)["nodes"][0]["disk_bytes"] == 1024
+
+
+def test_levels_are_doubted_while_the_others_still_count_on_a_stopped_node(
+    monkeypatch: pytest.MonkeyPatch,
+    folder: DataFolder,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    facts = {"node": 1, "node_id": "b" * 32, "pid": None, "http": "b:1"}
+    folder.write({"format": 1, "nodes": [facts], "up": None})
+    seen = report(node("a", is_self=True), node("b"), behind=("5 wait for node bbbbbbbb",))
+    monkeypatch.setattr(status, "ask_all", lambda *_: {"a:1": seen})
+    status.status(contact_of(seen), folder, as_json=False)
+    text = capsys.readouterr().out
+    assert "node 1 is stopped and the other nodes have not noticed yet" in text
+    assert "5 wait for node 1\n" in text
+
+
+def test_keyspaces_of_which_the_same_is_true_share_a_line(
+    monkeypatch: pytest.MonkeyPatch,
+    folder: DataFolder,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    seen = report(node("a", is_self=True))
+    seen["keyspaces"].append({**seen["keyspaces"][0], "name": "shop"})
+    monkeypatch.setattr(status, "ask_all", lambda *_: {"a:1": seen})
+    status.status(contact_of(seen), folder, as_json=False)
+    assert "redis, shop (replication 3): ONE, QUORUM; not ALL" in capsys.readouterr().out
+
+
+def test_a_name_drives_no_terminal(
+    monkeypatch: pytest.MonkeyPatch, folder: DataFolder, capsys: pytest.CaptureFixture[str]
+) -> None:
+    seen = report(node("a", is_self=True)) | {"cluster_name": "c\n\x1b[2J"}
+    monkeypatch.setattr(status, "ask_all", lambda *_: {"a:1": seen})
+    status.status(contact_of(seen), folder, as_json=False)
+    assert capsys.readouterr().out.startswith(r"Ring c\n\x1b[2J: 1 of 1 nodes up")
+
+
+def test_what_all_nodes_owe_is_added_up_and_the_absent_are_named() -> None:
+    debts = [
+        {"writes": 1200, "bytes": 2048, "heal_seconds": 3.0, "waits_for": ["b" * 32]},
+        {"writes": 34, "bytes": 0, "heal_seconds": 8.2, "waits_for": []},
+    ]
+    debt = status.sum_of_debts(debts)
+    text = status.debt_text(debt, [node("b") | {"node": 2}])
+    assert text == "1,234 writes, 2.0 KiB, not fully replicated: about 8 s once node 2 is back"
+    assert status.debt_text({**debt, "writes": 1}, []).startswith("1 write, ")
+    assert status.sum_of_debts([]) == {
+        "writes": 0,
+        "bytes": 0,
+        "heal_seconds": 0.0,
+        "waits_for": [],
+    }
+
+
+@pytest.mark.parametrize(
+    ("writes", "said"),
+    [(0, "all writes are fully replicated"), (5, "some writes lag: see debt")],
+)
+def test_nothing_lacks_only_where_nothing_is_owed(writes: int, said: str) -> None:
+    debt = {"writes": writes, "bytes": 9, "heal_seconds": 1.0, "waits_for": []}
+    told = report(node("a")) | {"change": None, "chord": None, "debt": debt, "asked_all": True}
+    assert dict(status.facts_of(told, told["nodes"]))["replication"] == said
+
+
+def test_a_change_is_told_with_who_lacks_how_much() -> None:
+    nodes: list[Json] = [{"id": "c" * 32, "node": 3}, {"id": "d" * 32}]
+    parts: list[Json] = [
+        {"node": "c" * 32, "percent": 62, "waiting_for": ""},
+        {"node": "d" * 32, "percent": 100, "waiting_for": ""},
+    ]
+    change: Json = {"what": "node cccccccc joins", "waiting_for": "", "nodes": parts}
+    assert status.change_text(change, nodes) == "node 3 joins: node 3 62 %"
+    parts[0]["percent"] = 100
+    change["waiting_for"] = "node dddddddd to hear of the change"
+    told = status.change_text(change, nodes)
+    assert told.endswith(
+        "all rows are on their replicas; it waits for " + change["waiting_for"]
+    )

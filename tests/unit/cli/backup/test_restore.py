@@ -1,0 +1,147 @@
+"""A restore that was stopped goes on; what was emptied since begins anew."""
+
+import json
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from anel.cli.backup import restore as under_test
+from anel.cli.backup.restore import RestoreOptions, restore
+from anel.cli.contact import Contact
+from anel.cli.failures import CommandFailed
+from anel.data.consistency import ConsistencyLevel
+from anel.errors import InvalidRequest, Unavailable
+from anel.storage.store import Record
+from tests.unit.cli.backup.test_backup_set import PLAIN, SERIAL, Kept, made, put
+
+ROWS = 1_200
+TABLES = ("shop.plain", "shop.serial")
+
+
+class FakeRing(Contact):
+    """A ring that takes so many batches before it is gone."""
+
+    def __init__(self) -> None:
+        super().__init__(["127.0.0.1:1"], "")
+        self.lives = dict.fromkeys(TABLES, "first")
+        self.rows: dict[str, dict[bytes, bytes]] = {name: {} for name in TABLES}
+        self.patience = 1 << 30
+        self.puts = 0
+
+    def get(self, path: str, **_: str | Sequence[str]) -> Any:
+        assert path == "/status"
+        return {"ring_id": "ab" * 16}
+
+    def begin(self, schema: bytes, may_hold: Sequence[str]) -> dict[str, Any]:
+        assert schema
+        for name, rows in self.rows.items():
+            if rows and name not in may_hold and "*" not in may_hold:
+                raise InvalidRequest(f"table {name} holds rows")
+        facts = {name: {"life": life, "is_serial": False} for name, life in self.lives.items()}
+        return {"ring_id": "ab" * 16, "tables": facts}
+
+    def put(self, table: str, records: Sequence[Record]) -> dict[str, int]:
+        if not self.patience:
+            raise Unavailable(ConsistencyLevel.QUORUM, 2, 1)
+        self.patience -= 1
+        self.puts += 1
+        self.rows[table].update(records)
+        return {"written": len(records), "same": 0, "kept": 0}
+
+
+@pytest.fixture
+def ring(monkeypatch: pytest.MonkeyPatch) -> FakeRing:
+    ring = FakeRing()
+    monkeypatch.setattr(under_test, "RestoreLink", lambda _: ring)
+    return ring
+
+
+@pytest.fixture
+def backup(tmp_path: Path) -> Path:
+    rows = [put(PLAIN, b"key%d" % number, b"v", 1) for number in range(ROWS)]
+    made(tmp_path, *([Kept([*rows, put(SERIAL, b"s", b"v", 1)])] * 2)).close()
+    return tmp_path / "backup"
+
+
+def options(backup: Path, **changed: Any) -> RestoreOptions:
+    given = RestoreOptions(backup, (), merge=False, partial=False, check=False, mib_per_s=None)
+    return given._replace(**changed)
+
+
+def test_the_same_command_goes_on_where_it_was_stopped(ring: FakeRing, backup: Path) -> None:
+    ring.patience = 2
+    with pytest.raises(Unavailable):
+        restore(ring, options(backup), as_json=True)
+    assert len(ring.rows["shop.plain"]) == 1_000
+    ring.patience = 1 << 30
+    restore(ring, options(backup), as_json=True)
+    assert len(ring.rows["shop.plain"]) == ROWS
+    assert len(ring.rows["shop.serial"]) == 1
+    assert ring.puts == 4  # Two, then one for the rest of each table.
+    assert not list(backup.glob("restoring-*"))
+    with pytest.raises(InvalidRequest, match="holds rows"):
+        restore(ring, options(backup), as_json=True)
+
+
+@pytest.mark.parametrize("puts", [1, 4])  # In the first table, and in the second.
+def test_it_goes_on_after_a_kill_too(ring: FakeRing, backup: Path, puts: int) -> None:
+    class Killed(BaseException):
+        """Nobody sees the end of a process that is killed."""
+
+    take = ring.put
+
+    def be_killed(table: str, records: Sequence[Record]) -> dict[str, int]:
+        take(table, records)
+        if ring.puts == puts:
+            raise Killed
+        return {"written": len(records), "same": 0, "kept": 0}
+
+    ring.put = be_killed  # type: ignore[method-assign]
+    with pytest.raises(Killed):
+        restore(ring, options(backup), as_json=True)
+    restore(ring, options(backup), as_json=True)
+    assert [len(ring.rows[name]) for name in TABLES] == [ROWS, 1]
+
+
+def test_a_table_emptied_in_between_begins_anew(ring: FakeRing, backup: Path) -> None:
+    ring.patience = 2
+    with pytest.raises(Unavailable):
+        restore(ring, options(backup), as_json=True)
+    ring.lives["shop.plain"] = "second"
+    ring.rows["shop.plain"].clear()
+    ring.patience = 1 << 30
+    restore(ring, options(backup), as_json=True)
+    assert len(ring.rows["shop.plain"]) == ROWS
+
+
+def test_what_was_stopped_goes_on_though_another_keyspace_came_between(
+    ring: FakeRing, backup: Path
+) -> None:
+    stopped = {"other.table": ["first", "00"]}
+    kept = backup / f"restoring-{'ab' * 8}.json"
+    kept.write_text(json.dumps(stopped))
+    restore(ring, options(backup, keyspaces=("shop",)), as_json=True)
+    assert len(ring.rows["shop.plain"]) == ROWS
+    assert json.loads(kept.read_text()) == stopped
+
+
+def test_a_check_writes_nothing_and_counts(
+    ring: FakeRing, backup: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    capsys.readouterr()
+    restore(ring, options(backup, check=True), as_json=True)
+    assert json.loads(capsys.readouterr().out)["tables"]["shop.plain"] == {"rows": ROWS}
+    assert ring.puts == 0
+
+
+def test_a_keyspace_that_is_not_there_and_missing_copies_are_refused(
+    ring: FakeRing, backup: Path
+) -> None:
+    with pytest.raises(CommandFailed, match="no keyspace other"):
+        restore(ring, options(backup, keyspaces=("other",)), as_json=True)
+    with pytest.raises(CommandFailed, match="--partial"):
+        restore(ring, options(backup / "home0"), as_json=True)
+    restore(ring, options(backup / "home0", partial=True), as_json=True)
+    assert len(ring.rows["shop.plain"]) == ROWS

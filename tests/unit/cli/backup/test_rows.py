@@ -1,0 +1,78 @@
+"""What is left of a row on its way into a serial table."""
+
+from anel.cli.backup.rows import living
+from anel.data import row
+from anel.data.keyspace import Table
+from anel.data.mutation import (
+    PARTITION_DELETION,
+    ROW,
+    TABLE_SIZE,
+    Deletion,
+    encode_deletion,
+    prefix_of,
+)
+from anel.data.redis_rows import TYPE, VALUE
+from anel.data.row_expiry import EXPIRY
+from anel.data.schema_state import DroppedColumn
+from anel.doors.resp.layout import (
+    expiring_row,
+    lasting_head_of,
+    later_expiry_row,
+    place,
+    string_row,
+)
+from anel.storage.store import Record
+
+ID = bytes(16)
+REDIS = Table(ID, "redis", "data", serial=True)
+STOCK = Table(
+    ID, "shop", "stock", serial=True, dropped={"gone": DroppedColumn("int", dropped_at=50)}
+)
+
+
+def key(name: bytes) -> bytes:
+    return b"".join(place(ID, name))[TABLE_SIZE:]
+
+
+def one(table: Table, *records: Record, now_ms: int = 1_000) -> bytes | None:
+    found = [value for _, value in living(table, records, now_ms)]
+    assert len(found) <= 1
+    return found[0] if found else None
+
+
+def test_an_expiry_set_later_joins_the_value() -> None:
+    merged = row.merge(string_row(b"v", 10), later_expiry_row(10, 20, 9_000))
+    found = one(REDIS, (key(b"k"), merged))
+    assert found is not None
+    assert {entry.name for entry in row.decode(found)} == {EXPIRY, TYPE, VALUE}
+    assert {entry.timestamp for entry in row.decode(found)} == {1}
+    head = lasting_head_of(found)
+    assert head is not None
+    assert (head.value, head.expire_at_ms) == (b"v", 9_000)
+
+
+def test_an_expiry_of_a_value_that_was_replaced_is_void() -> None:
+    merged = row.merge(string_row(b"new", 30), later_expiry_row(10, 20, 500))
+    found = one(REDIS, (key(b"k"), merged))
+    assert found is not None
+    head = lasting_head_of(found)
+    assert head is not None
+    assert (head.value, head.expire_at_ms) == (b"new", None)
+
+
+def test_what_ended_or_was_deleted_stays_behind() -> None:
+    assert one(REDIS, (key(b"k"), expiring_row(b"v", 10, 900))) is None
+    prefix = prefix_of(ID, 0, b"p")[TABLE_SIZE:]
+    cells = row.encode([row.liveness(10), row.cell(b"v", b"1", 10)])
+    tombstone = (prefix + PARTITION_DELETION, encode_deletion(Deletion(20, 20)))
+    assert one(STOCK, tombstone, (prefix + ROW, cells)) is None
+    later = row.merge(cells, row.encode([row.cell(b"v", b"2", 30)]))
+    found = one(STOCK, tombstone, (prefix + ROW, later))
+    assert found == row.encode([row.cell(b"v", b"2", 1)])  # The row's marker was deleted.
+
+
+def test_cells_of_dropped_columns_stay_behind() -> None:
+    prefix = prefix_of(ID, 0, b"p")[TABLE_SIZE:]
+    cells = [row.cell(b"gone", b"1", 40), row.cell(b"v", b"1", 40), row.liveness(40)]
+    found = one(STOCK, (prefix + ROW, row.encode(cells)))
+    assert found == row.encode([row.cell(b"v", b"1", 1), row.liveness(1)])
