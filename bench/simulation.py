@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
-from anel.lab.swim_ring import SwimRing
+from anel.lab.experiments.dynamo.swim_ring import SwimRing
 from anel.simulation.clients import Clients
 from anel.simulation.ring import SimulatedRing
 from anel.simulation.world import World, uncollected

@@ -54,8 +54,10 @@ class Door(NamedTuple):
 
 
 # For learning: imported when a setting or a keyspace asks for it.
-CHORD = "anel.lab.on_node:ChordOnNode"  # The port is `anel.node.chord_port`.
-FIRST_COPY = "anel.lab.first_copy:FirstCopyWrite"  # As `anel.coordinator.write.WriteOperation`.
+CHORD = "anel.lab.modes.on_node:ChordOnNode"  # The port is `anel.node.chord_port`.
+FIRST_COPY = (
+    "anel.lab.modes.first_copy:FirstCopyWrite"  # As `anel.coordinator.write.WriteOperation`.
+)
 
 DOORS: dict[str, Door] = {}  # In the order in which they open, and stand in tables.
 

@@ -6,7 +6,7 @@ With ANEL_REWRITE=1 in the environment it is written anew; read the difference f
 import os
 from pathlib import Path
 
-from anel.lab.chord_story import JoinStory
+from anel.lab.experiments.chord.chord_story import JoinStory
 
 WRITTEN = Path(__file__).parent / "chord" / "join.txt"
 

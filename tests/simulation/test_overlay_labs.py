@@ -2,8 +2,8 @@
 
 import pytest
 
-from anel.lab import hypercube, hypercube_exact, ring, torus, torus_3d
 from anel.lab.experiment import Bench, Experiment, Findings
+from anel.lab.experiments.overlay import hypercube, hypercube_exact, ring, torus, torus_3d
 
 EXPERIMENTS = [lab.EXPERIMENT for lab in (torus, torus_3d, hypercube, hypercube_exact, ring)]
 

@@ -1,7 +1,7 @@
 """Every experiment by name, in the chapter's order. One is imported only when it is asked for.
 
 `NAMES` is the whole plan; an experiment is there once its module is: "chord-load" is EXPERIMENT
-in `anel.lab.chord_load`.
+in `anel.lab.experiments.chord.chord_load`.
 """
 
 from functools import cache
@@ -10,40 +10,41 @@ from importlib.util import find_spec
 
 from anel.lab.experiment import Experiment
 
-NAMES: tuple[str, ...] = (
+_FOLDERS = {
     # Overlays: the logical network beside the physical one, unstructured and structured.
-    "underlay",
-    "joining",
-    "copies",
-    "search-flood",
-    "search-dfs",
-    "search-random-walk",
-    "zones",
-    "structured-unstructured",
+    "underlay": "overlay",
+    "joining": "overlay",
+    "copies": "overlay",
+    "search-flood": "overlay",
+    "search-dfs": "overlay",
+    "search-random-walk": "overlay",
+    "zones": "overlay",
+    "structured-unstructured": "overlay",
     # From the one to the other.
-    "torus",
-    "torus-3d",
-    "hypercube",
-    "hypercube-exact",
-    "ring",
+    "torus": "overlay",
+    "torus-3d": "overlay",
+    "hypercube": "overlay",
+    "hypercube-exact": "overlay",
+    "ring": "overlay",
     # Distributed hash tables: identification, load division.
-    "identification",
-    "load-division",
+    "identification": "dynamo",
+    "load-division": "dynamo",
     # Chord.
-    "chord-path-length",
-    "chord-rules",
-    "chord-load",
-    "chord-failures",
-    "chord-churn",
+    "chord-path-length": "chord",
+    "chord-rules": "chord",
+    "chord-load": "chord",
+    "chord-failures": "chord",
+    "chord-churn": "chord",
     # Dynamo and Cassandra.
-    "dynamo-strategies",
-    "siblings",
-    "onehop",
-    "scale",
-    "swim",
-    "lifeguard",
-    "cap",
-)
+    "dynamo-strategies": "dynamo",
+    "siblings": "dynamo",
+    "onehop": "dynamo",
+    "scale": "dynamo",
+    "swim": "dynamo",
+    "lifeguard": "dynamo",
+    "cap": "dynamo",
+}
+NAMES: tuple[str, ...] = tuple(_FOLDERS)
 
 
 @cache
@@ -67,4 +68,4 @@ def load(name: str) -> Experiment:
 
 
 def _module_of(name: str) -> str:
-    return f"anel.lab.{name.replace('-', '_')}"
+    return f"anel.lab.experiments.{_FOLDERS[name]}.{name.replace('-', '_')}"

@@ -19,7 +19,8 @@ from anel.lab.chord.machine import ChordMachine
 from anel.lab.chord.messages import Contact
 from anel.lab.chord.rules import Tables, route, tables
 from anel.lab.experiment import Bench, Estimate
-from anel.lab.organising import START_LINKS
+from anel.lab.experiments.overlay.organising import START_LINKS
+from anel.lab.experiments.overlay.searching import Search
 from anel.lab.overlay.messages import Peer
 from anel.lab.overlay.organiser import Manner, Organiser
 from anel.lab.overlay.search import Hit
@@ -28,7 +29,6 @@ from anel.lab.overlay.unstructured import LINKS_WANTED, UnstructuredNode
 from anel.lab.overlay.zone import Point
 from anel.lab.overlay.zone_messages import Reply
 from anel.lab.overlay.zone_node import ZoneNode
-from anel.lab.searching import Search
 from anel.testing.tcp_machines import Place, TcpMachines
 
 WAIT_S = 30  # Two or three seconds, where nothing else runs.

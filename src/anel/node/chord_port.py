@@ -1,4 +1,4 @@
-"""What a node asks of Chord (`anel.lab.on_node`), which only some nodes ever need."""
+"""What a node asks of Chord (`anel.lab.modes.on_node`), which only some nodes ever need."""
 
 from collections.abc import Callable, Iterator
 from typing import Any, Protocol

@@ -35,7 +35,7 @@ from anel.errors import AnelError
 from anel.internode.messages import REPLY, MessageType, request_of
 from anel.internode.requests import Requests
 from anel.lab.fingers.router import Router
-from anel.lab.own_place import OwnPlace
+from anel.lab.modes.own_place import OwnPlace
 from anel.repair.batch_log import BatchLog
 from anel.repair.services import RepairServices, RepairTable, Tables
 from anel.ring.allocation import initial_tokens

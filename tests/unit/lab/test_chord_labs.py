@@ -4,12 +4,17 @@ from random import Random
 
 import pytest
 
-from anel.lab import chord_failures, chord_load, chord_path_length, chord_rules
 from anel.lab.chord.rules import Rule, route, successor
-from anel.lab.chord_arrays import draw_ring, percentile, walk, walk_by_tables
-from anel.lab.chord_omissions import Omission, flawed_owner
-from anel.lab.chord_survivors import Survivors
 from anel.lab.experiment import Bench, Estimate, Findings, Table
+from anel.lab.experiments.chord import (
+    chord_failures,
+    chord_load,
+    chord_path_length,
+    chord_rules,
+)
+from anel.lab.experiments.chord.chord_arrays import draw_ring, percentile, walk, walk_by_tables
+from anel.lab.experiments.chord.chord_omissions import Omission, flawed_owner
+from anel.lab.experiments.chord.chord_survivors import Survivors
 from tests.unit.lab.chord.golden import BITS, EXTRA, OWNER, PAIRS, RING
 
 

@@ -4,12 +4,12 @@ from random import Random
 
 import pytest
 
-from anel.lab import dynamo_strategies, identification, load_division
 from anel.lab.experiment import Bench, Findings, Table
+from anel.lab.experiments.dynamo import dynamo_strategies, identification, load_division
+from anel.lab.experiments.dynamo.people import people
 from anel.lab.overlay.division.buckets import BucketPerHost
 from anel.lab.overlay.division.consistent import consistent_hashing
 from anel.lab.overlay.hashing import POLYNOMIAL
-from anel.lab.people import people
 
 POPULATION = people(1500, Random("people"))
 

@@ -4,9 +4,9 @@ from random import Random
 
 import pytest
 
-from anel.lab import lifeguard
-from anel.lab.lifeguard import Trouble, storm
-from anel.lab.swim_ring import PlainSwim
+from anel.lab.experiments.dynamo import lifeguard
+from anel.lab.experiments.dynamo.lifeguard import Trouble, storm
+from anel.lab.experiments.dynamo.swim_ring import PlainSwim
 from anel.membership.membership import Membership
 from anel.membership.timing import Timing
 

@@ -4,10 +4,10 @@ from random import Random
 
 import pytest
 
-from anel.lab import onehop
-from anel.lab.chord_arrays import draw_ring
 from anel.lab.experiment import Bench, Findings
-from anel.lab.spreading import Spreading
+from anel.lab.experiments.chord.chord_arrays import draw_ring
+from anel.lab.experiments.dynamo import onehop
+from anel.lab.experiments.dynamo.spreading import Spreading
 
 
 def test_news_reach_everybody_in_a_few_periods() -> None:

@@ -1,7 +1,7 @@
 """The labs of self-organisation and of routes on the cube; all of each in tests/simulation."""
 
-from anel.lab import hypercube, hypercube_exact, ring, torus, torus_3d
 from anel.lab.experiment import Bench, Findings
+from anel.lab.experiments.overlay import hypercube, hypercube_exact, ring, torus, torus_3d
 from anel.lab.overlay.hypercube import exact_on_plain, exact_with_chord
 from anel.lab.overlay.peer_sampling import SamplingSize
 from anel.lab.overlay.shapes import Torus

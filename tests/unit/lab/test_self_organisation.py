@@ -4,18 +4,14 @@ from random import Random
 
 import pytest
 
-from anel.lab.convergence import Setting, converge, machines_beside_player
-from anel.lab.cycle_player import Conditions, Player
 from anel.lab.experiment import Bench, Findings
-from anel.lab.half_formed import cost_now, walk_cost
-from anel.lab.holes_and_churn import HOLES, report_churn, report_holes
-from anel.lab.mending import report_examples
-from anel.lab.organising import Network
-from anel.lab.overlay.organiser import Manner, as_printed
-from anel.lab.overlay.peer_sampling import SamplingSize
-from anel.lab.overlay.selection import Closest, PerDirection
-from anel.lab.overlay.shapes import Torus, ring
-from anel.lab.stalls import (
+from anel.lab.experiments.overlay.convergence import Setting, converge, machines_beside_player
+from anel.lab.experiments.overlay.cycle_player import Conditions, Player
+from anel.lab.experiments.overlay.half_formed import cost_now, walk_cost
+from anel.lab.experiments.overlay.holes_and_churn import HOLES, report_churn, report_holes
+from anel.lab.experiments.overlay.mending import report_examples
+from anel.lab.experiments.overlay.organising import Network
+from anel.lab.experiments.overlay.stalls import (
     TwoWay,
     one_way,
     smallest_crowded,
@@ -23,6 +19,10 @@ from anel.lab.stalls import (
     smallest_wound,
     two_ways,
 )  # fmt: skip
+from anel.lab.overlay.organiser import Manner, as_printed
+from anel.lab.overlay.peer_sampling import SamplingSize
+from anel.lab.overlay.selection import Closest, PerDirection
+from anel.lab.overlay.shapes import Torus, ring
 from anel.simulation.world import Weather
 
 TORUS = Torus(8, 2)

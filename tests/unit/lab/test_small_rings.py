@@ -6,8 +6,8 @@ from anel.coordinator.paxos.program import Moment
 from anel.data.consistency import ConsistencyLevel
 from anel.errors import Unavailable
 from anel.internode.messages import MessageType
-from anel.lab import cap, scale
 from anel.lab.experiment import Bench, Findings
+from anel.lab.experiments.dynamo import cap, scale
 from anel.lab.small_rings import (
     ImaginedRing,
     SmallRing,

@@ -2,9 +2,9 @@
 
 import pytest
 
-from anel.lab import swim
 from anel.lab.experiment import Bench, Findings
-from anel.lab.swim_ring import PlainSwim, SwimRing
+from anel.lab.experiments.dynamo import swim
+from anel.lab.experiments.dynamo.swim_ring import PlainSwim, SwimRing
 from anel.membership.membership import Membership
 from anel.membership.timing import Timing
 from anel.ring import ring_view

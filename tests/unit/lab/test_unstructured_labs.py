@@ -2,8 +2,8 @@
 
 import pytest
 
-from anel.lab import copies, joining
 from anel.lab.experiment import Bench, Experiment, Findings
+from anel.lab.experiments.overlay import copies, joining
 
 
 @pytest.mark.parametrize("experiment", [joining.EXPERIMENT, copies.EXPERIMENT])

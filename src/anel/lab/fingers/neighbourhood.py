@@ -60,7 +60,7 @@ class FoundRange(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Neighbourhood(Protocol):
-    """A node's own place in the present ring view (`anel.lab.own_place.OwnPlace`)."""
+    """A node's own place in the present ring view (`anel.lab.modes.own_place.OwnPlace`)."""
 
     @property
     def node(self) -> NodeId:

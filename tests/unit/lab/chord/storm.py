@@ -5,7 +5,7 @@ from random import Random
 
 from anel.lab.chord.core import Settings
 from anel.lab.chord.machine import ChordMachine
-from anel.lab.chord_world import ChordRing, contact_of, flaws
+from anel.lab.experiments.chord.chord_world import ChordRing, contact_of, flaws
 from anel.simulation.world import CALM, MS, Weather, World
 
 BRISK = Settings(

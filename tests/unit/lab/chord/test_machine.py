@@ -12,7 +12,7 @@ from anel.lab.chord.lookup import Outcome
 from anel.lab.chord.machine import ChordMachine
 from anel.lab.chord.messages import Contact, Keys
 from anel.lab.chord.rules import Rule, successor
-from anel.lab.chord_world import ChordRing, contact_of, flaws
+from anel.lab.experiments.chord.chord_world import ChordRing, contact_of, flaws
 from anel.limits import CHORD_CALLS_MAX
 from anel.simulation.world import World
 from tests.unit.lab.chord.golden import (

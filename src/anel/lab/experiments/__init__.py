@@ -1,0 +1,1 @@
+"""Experiments on the papers behind Anel; `anel.lab.catalogue` lists them."""

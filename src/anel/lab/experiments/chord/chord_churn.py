@@ -1,0 +1,232 @@
+"""chord-churn: nodes join and leave all the time; do look-ups still find their owners?
+
+About 1,000 Chord machines in the imagined world, r = 20 successors, messages of 50 ms on
+average, a time-out of 500 ms, a round of upkeep every 15 to 45 s with one finger looked up in
+each. Nodes join and leave, so many a second each, as Poisson processes. First all who leave
+say so (as in the paper's table III), then all die without a word. After 300 s of churn, a
+hundred look-ups a second from random members for random keys; they mend no tables, so that
+they measure and do not help. A look-up fails when the node it names is not, at the moment it
+ends, the first member at or after the key. The paper's failures are counts out of 10,000
+look-ups; its interval is that of such a count.
+
+Three things differ from the rules of the paper. A joiner brings its successor's whole list
+and is followed only after it has answered (Zave's corrections); joins and deaths are acted on
+when they are heard of, and a newcomer looks all its fingers up, not in the next rounds; and
+the look-up ends with the owner's own word, where the paper takes its predecessor's. The last
+table takes the last two away one by one.
+
+Source: Stoica et al. (IEEE/ACM ToN 2003), section V.E, table III.
+"""
+
+from dataclasses import dataclass
+from math import sqrt
+
+from anel.lab.chord.core import Settings
+from anel.lab.experiment import Bench, Curve, Estimate, Experiment, estimate
+from anel.lab.experiments.chord.chord_weather import ChurningRing, Tally
+
+ANSWER = """
+With the corrections hardly any look-up fails, gracefully or not: the node that is asked as
+the owner knows of a nearer predecessor before anybody else does, and whoever finds the owner
+dead asks once more for the next. What is left of churn is its price in time: a time-out for
+each dead finger met.
+"""
+
+PAPER = "Chord (ToN 2003), table III"
+PUBLISHED = {  # Joins and leaves a second: path length, time-outs, failures out of 10,000.
+    0.05: (3.90, 0.05, 0), 0.10: (3.83, 0.11, 0), 0.15: (3.84, 0.16, 2),
+    0.20: (3.81, 0.23, 5), 0.25: (3.83, 0.30, 6), 0.30: (3.91, 0.34, 8),
+    0.35: (3.94, 0.42, 16), 0.40: (4.06, 0.46, 15),
+}  # fmt: skip
+ABRUPT = (0.05, 0.10, 0.20, 0.40)
+VARIANTS = {
+    "the owner's word": Settings(),
+    "the predecessor's word": Settings(asks_owner=False),
+    "and in the next rounds": Settings(
+        asks_owner=False, rectifies_at_once=False, fills_fingers=False
+    ),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Size:
+    """How much is run.
+
+    Attributes:
+        rates: With graceful leaves.
+        abrupt: With deaths.
+        variants: Which of them, at the greatest rate, with deaths.
+        seeds: Of each rate.
+        abrupt_seeds: Of each rate with deaths, and of each variant.
+        warm_s: Before look-ups begin.
+        measured_s: Of look-ups.
+    """
+
+    rates: tuple[float, ...] = tuple(PUBLISHED)
+    abrupt: tuple[float, ...] = ABRUPT
+    variants: tuple[str, ...] = tuple(VARIANTS)
+    seeds: int = 10
+    abrupt_seeds: int = 3
+    warm_s: int = 300
+    measured_s: int = 102  # 10,000 look-ups a seed and more: 100,000 of each rate.
+
+
+QUICK = Size(
+    rates=(0.40,),
+    abrupt=(0.40,),
+    variants=(),
+    seeds=1,
+    abrupt_seeds=1,
+    warm_s=40,
+    measured_s=15,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Measured:
+    """Of all seeds: means and 95 % intervals.
+
+    Attributes:
+        hops: Path length.
+        timeouts: A look-up.
+        failures: Out of 10,000 look-ups.
+        lookups: How many in all.
+    """
+
+    hops: Estimate
+    timeouts: Estimate
+    failures: Estimate
+    lookups: int
+
+
+def run(bench: Bench) -> None:
+    """Measure."""
+    size = QUICK if bench.quick else Size()
+    graceful = _measure_all(bench, size, size.rates, is_graceful=True)
+    for rate, measured in graceful.items():
+        _compare(bench, rate, measured)
+    _tabulate(bench, "Everybody who leaves says so (table III)", graceful)
+    abrupt = _measure_all(bench, size, size.abrupt, is_graceful=False)
+    _tabulate(bench, "Everybody who leaves dies without a word", abrupt)
+    _plot(bench, graceful, abrupt)
+    if size.variants:
+        _variants(bench, size)
+
+
+def _measure_all(
+    bench: Bench, size: Size, rates: tuple[float, ...], *, is_graceful: bool
+) -> dict[float, Measured]:
+    what = "graceful" if is_graceful else "abrupt"
+    seeds = size.seeds if is_graceful else size.abrupt_seeds
+    found = {}
+    for done, rate in enumerate(rates):
+        tallies = []
+        for seed in range(seeds):
+            bench.report.progress(
+                done * seeds + seed, len(rates) * seeds, f"{what}, {rate:g} a second"
+            )
+            chance = bench.random(what, f"{rate}", seed).getrandbits(32)
+            ring = ChurningRing(chance, rate, is_graceful=is_graceful, settings=Settings())
+            tallies.append(ring.run(size.warm_s, size.measured_s))
+        found[rate] = _sum(tallies)
+    return found
+
+
+def _sum(tallies: list[Tally]) -> Measured:
+    failures = estimate([1e4 * each.failed / each.lookups for each in tallies])
+    lookups = sum(each.lookups for each in tallies)
+    # Of rare events the seeds say little: the interval is at least that of a count.
+    spread = 1.96 * sqrt(sum(each.failed for each in tallies)) * 1e4 / lookups
+    return Measured(
+        estimate([each.hops / each.lookups for each in tallies]),
+        estimate([each.timeouts / each.lookups for each in tallies]),
+        Estimate(failures.mean, max(failures.half_width, spread)),
+        lookups,
+    )
+
+
+def greatest_of_count(count: int) -> float:
+    """Give the upper end of the 95 % interval of a Poisson count (Wilson and Hilferty)."""
+    more = count + 1
+    return more * (1 - 1 / (9 * more) + 1.96 / (3 * sqrt(more))) ** 3
+
+
+def _compare(bench: Bench, rate: float, measured: Measured) -> None:
+    path, timeouts, failures = PUBLISHED[rate]
+    for what, published, ours, most in (
+        ("failed look-ups of 10,000", failures, measured.failures, greatest_of_count(failures)),
+        ("path length", path, measured.hops, path),
+        ("time-outs a look-up", timeouts, measured.timeouts, timeouts),
+    ):
+        bench.report.compare(
+            f"{what}, {rate:.2f} joins and leaves a second",
+            f"{published:g}",
+            ours,
+            PAPER,
+            holds=ours.mean - ours.half_width <= most,
+        )
+
+
+def _tabulate(bench: Bench, title: str, found: dict[float, Measured]) -> None:
+    rows = []
+    for rate, measured in found.items():
+        path, timeouts, failures = PUBLISHED[rate]
+        rows.append(
+            (rate, path, measured.hops.mean, timeouts, measured.timeouts.mean, failures,
+             measured.failures.mean, measured.failures.half_width, measured.lookups)
+        )  # fmt: skip
+    bench.report.table(
+        title,
+        ("joins and leaves a second", "path, paper", "path", "time-outs, paper",
+         "time-outs", "failed of 10,000, paper", "failed of 10,000", "+- (95 %)",
+         "look-ups"),
+        tuple(rows),
+    )  # fmt: skip
+
+
+def _variants(bench: Bench, size: Size) -> None:
+    rate = max(size.rates)
+    rows = []
+    for done, name in enumerate(size.variants):
+        tallies = []
+        for seed in range(size.abrupt_seeds):
+            bench.report.progress(
+                done * size.abrupt_seeds + seed, len(size.variants) * size.abrupt_seeds, name
+            )
+            chance = bench.random("variant", seed).getrandbits(32)
+            ring = ChurningRing(chance, rate, is_graceful=False, settings=VARIANTS[name])
+            tallies.append(ring.run(size.warm_s, size.measured_s))
+        measured = _sum(tallies)
+        rows.append(
+            (name, measured.failures.mean, measured.failures.half_width,
+             measured.hops.mean, measured.timeouts.mean, measured.lookups)
+        )  # fmt: skip
+    bench.report.table(
+        f"What each correction is worth: {rate:g} joins and deaths a second",
+        ("look-ups end with", "failed of 10,000", "+- (95 %)", "path", "time-outs",
+         "look-ups"),
+        tuple(rows),
+    )  # fmt: skip
+
+
+def _plot(bench: Bench, graceful: dict[float, Measured], abrupt: dict[float, Measured]) -> None:
+    curves = [Curve("paper", tuple(PUBLISHED), tuple(each[1] for each in PUBLISHED.values()))]
+    for name, found in (("leaves are told", graceful), ("nodes die", abrupt)):
+        curves.append(Curve.of(name, tuple(found), [each.timeouts for each in found.values()]))
+    bench.report.plot(
+        "chord-churn",
+        "Time-outs of a look-up under churn",
+        "joins a second, and as many leaves",
+        "time-outs a look-up",
+        tuple(curves),
+    )
+
+
+EXPERIMENT = Experiment(
+    "chord-churn",
+    "When nodes keep joining and leaving, do look-ups still find their owners?",
+    "Chord (ToN 2003), table III; chapter, Churn",
+    run,
+    about=__doc__,
+    answer=ANSWER,
+)

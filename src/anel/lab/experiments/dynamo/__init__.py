@@ -1,0 +1,1 @@
+"""Experiments on hashing, membership and replication in Dynamo and Cassandra."""

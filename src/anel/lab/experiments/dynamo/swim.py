@@ -1,0 +1,318 @@
+"""`anel lab swim`: how soon a silent member is suspected, and what watching costs each node.
+
+The membership that Anel's nodes run (`anel.membership`), and nothing else of them, in the
+imagined world: 10 to 1,000 members in steady state. From an instant chosen by chance on a
+member answers no probe; the sample is the period, counted from 1, in which another first probes
+it. (One in ten is silent at a time; they go on probing, so that each is watched as if it were
+the only one.) That is how the paper counts: in each period each member probes one, so that the
+silent one is missed by all with chance 1/e, and the first to notice takes e/(e-1) periods on
+average, whatever the size. (For few members the expectation is a little lower, and the
+round-robin order of section 4.3 lowers it once more; the promise is for 100 members and more.)
+To this comes the wait for the answer, 0.9 s with Anel's settings; where the process died
+instead, its connections break and the others probe it at once.
+
+*Messages a period and node* are probes and their answers. Anel gossips besides, once a period,
+with digests of at most 64 members, so that bytes grow up to that size and are flat from there
+on.
+"""
+
+from bisect import insort
+from collections.abc import Callable
+from functools import partial
+from math import ceil, e
+from random import Random
+
+from anel.env import NodeId
+from anel.lab.experiment import Bench, Curve, Estimate, Experiment
+from anel.lab.experiment import estimate as estimated
+from anel.lab.experiments.dynamo.swim_ring import PlainSwim, SwimNode, SwimRing, WithoutGossip
+from anel.membership.membership import Membership
+from anel.membership.timing import Timing
+from anel.simulation.bare import bare_id
+from anel.simulation.world import MS, Weather, uncollected
+
+SOURCE = "SWIM, DSN 2002"
+PERIODS = e / (e - 1)
+VICTIMS_PART = 10  # One member in so many is silent at a time, at least one.
+LOSSY_MEMBERS = 17
+LARGE = 100  # From so many members on the paper's limit for large n is within the bound.
+
+
+def run(bench: Bench) -> None:
+    """Measure detection and load by size, then a lossy network."""
+    sizes = (10, 100) if bench.quick else (10, 30, 100, 300, 1000)
+    samples = 1500 if bench.quick else 3000
+    rows = []
+    found: dict[int, Estimate] = {}
+    loads: dict[int, Estimate] = {}
+    for size in sizes:
+        with uncollected():
+            watch = _Watch(size, bench)
+            load, gossip, size_bytes = watch.load(5 if bench.quick else 10)
+            first = _Silences(size, bench).take(samples)
+            spread = watch.spread(2 if bench.quick else 5)
+        found[size], loads[size] = estimated(first), load
+        rows.append(
+            (
+                size,
+                found[size].mean,
+                found[size].half_width,
+                expected_periods(size),
+                load.mean,
+                gossip,
+                size_bytes,
+                *spread,
+            )
+        )
+    bench.report.table(
+        "By size of the ring (a period is a second)",
+        (
+            "members",
+            "first detection, periods",
+            "±",
+            "expected for n",
+            "messages a period and node",
+            "gossip besides",
+            "bytes a period and node",
+            "half know of a death after, periods",
+            "all after",
+        ),
+        tuple(rows),
+    )
+    _promise(bench, found, loads)
+    _plot(bench, found, loads)
+    _loss(bench)
+
+
+def expected_periods(count: int) -> float:
+    """Give SWIM's expected periods to first detection: each of n - 1 picks one of n - 1."""
+    others = count - 1
+    return 1 / (1 - (1 - 1 / others) ** others)
+
+
+class _Silences:
+    """Silences members; takes the period in which somebody first probes each, from 1.
+
+    A silent member answers no probe, but goes on probing, so that many can be silent at once
+    and each is watched as if it were the only one. Once it is probed it answers again, so that
+    nobody comes to suspect it, and another falls silent. Gossip, which has no part in this, is
+    left out.
+    """
+
+    def __init__(self, size: int, bench: Bench) -> None:
+        self.size = size
+        self.report = bench.report
+        self.random: Random = bench.random("victims", size)
+        self.ring = SwimRing(
+            size, bench.random("ring", size).getrandbits(32), make=WithoutGossip
+        )
+        self.samples: list[float] = []
+        self._began: dict[NodeId, int] = {}
+        self._seen: list[NodeId] = []
+        for node in self.ring.nodes:
+            node.detector.when_probed = self._probed
+
+    def take(self, wanted: int) -> list[float]:
+        """Give so many samples."""
+        ring = self.ring
+        ring.run(2 * ring.timing.period_ms)
+        for _ in range(max(1, self.size // VICTIMS_PART)):
+            self._silence_one()
+        while len(self.samples) < wanted:
+            self.report.progress(len(self.samples), wanted, f"{self.size} members, silences")
+            ring.run(ring.timing.period_ms)
+        return self.samples
+
+    def _probed(self, target: NodeId) -> None:
+        began_ns = self._began.get(target)
+        world = self.ring.world
+        if began_ns is None or world.now_ns < began_ns:
+            return
+        del self._began[target]
+        period_ns = self.ring.timing.period_ms * MS
+        self.samples.append(float(max(1, ceil((world.now_ns - began_ns) / period_ns))))
+        world.schedule(0, partial(self._wake, target))
+
+    def _wake(self, target: NodeId) -> None:
+        self.ring.silence(target, is_silent=False)
+        self._silence_one()
+
+    def _silence_one(self) -> None:
+        victim = bare_id(self.random.randrange(self.size))
+        if victim in self._began:
+            victim = next(
+                n.env.node_id for n in self.ring.nodes if n.env.node_id not in self._began
+            )
+        wait_ns = self.random.randrange(self.ring.timing.period_ms) * MS
+        self._began[victim] = self.ring.world.now_ns + wait_ns
+        self.ring.world.schedule(wait_ns, partial(self.ring.silence, victim, is_silent=True))
+
+
+class _Watch:
+    """One ring at rest, and one whose members die."""
+
+    def __init__(self, size: int, bench: Bench) -> None:
+        self.size = size
+        self.report = bench.report
+        self.random: Random = bench.random("deaths", size)
+        self.ring = SwimRing(size, bench.random("ring", size).getrandbits(32))
+        self.period_ms = self.ring.timing.period_ms
+        self.ring.run(2 * self.period_ms)
+
+    def load(self, periods: int) -> tuple[Estimate, float, float]:
+        """Count what is sent while all is well: a sample a period."""
+        samples = []
+        before = self.ring.sent()
+        gossips = size_bytes = 0
+        for done in range(periods):
+            self.report.progress(done, periods, f"{self.size} members at rest")
+            self.ring.run(self.period_ms)
+            now = self.ring.sent()
+            samples.append((now[0] - before[0]) / self.size)
+            gossips += now[1] - before[1]
+            size_bytes += now[2] - before[2]
+            before = now
+        per_node = periods * self.size
+        return estimated(samples), gossips / per_node, size_bytes / per_node
+
+    def spread(self, deaths: int) -> tuple[float, float]:
+        """Let members die; give when half and all others know, from the first that does."""
+        halves, alls = [], []
+        for number in self.random.sample(range(self.size), min(deaths, self.size // 3)):
+            heard = self._die(number)
+            halves.append((heard[len(heard) // 2] - heard[0]) / (self.period_ms * MS))
+            alls.append((heard[-1] - heard[0]) / (self.period_ms * MS))
+        return sum(halves) / len(halves), sum(alls) / len(alls)
+
+    def _die(self, number: int) -> list[int]:
+        world = self.ring.world
+        victim = bare_id(number)
+        heard: list[int] = []
+
+        def down(node: NodeId) -> None:
+            if node == victim:
+                insort(heard, world.now_ns)
+
+        living = [
+            node for node in self.ring.nodes if node.env.is_alive and node.number != number
+        ]
+        for node in living:
+            node.membership.when_down.append(down)
+        _stand_still(self.ring.nodes[number], world.now_ns + 10**6 * MS)
+        world.run(60_000, until=lambda: len(heard) == len(living))
+        assert len(heard) == len(living), "a death was not heard by all within a minute"
+        self.ring.nodes[number].env.is_alive = False
+        for node in living:
+            node.membership.when_down.remove(down)
+        return heard
+
+
+def _stand_still(node: SwimNode, until_ns: int) -> None:
+    node.env.stall(until_ns - node.env.now_ns())
+
+
+def _promise(bench: Bench, found: dict[int, Estimate], loads: dict[int, Estimate]) -> None:
+    for size, ours in found.items():
+        bound = 0.05 * PERIODS + (ours.half_width if bench.quick else 0)
+        bench.report.compare(
+            f"{size} members: periods until somebody probes the silent one",
+            "e/(e-1) = 1.582 for large n",
+            ours,
+            f"{SOURCE}, section 3.1",
+            holds=abs(ours.mean - PERIODS) <= bound if size >= LARGE else None,
+        )
+    means = [load.mean for load in loads.values()]
+    least, most = min(loads), max(loads)
+    bench.report.compare(
+        f"messages a period and node, {least} to {most} members: greatest by least",
+        "flat (2.0 a period whatever n, answers included)",
+        Estimate(max(means) / min(means)),
+        SOURCE,
+        holds=max(means) / min(means) < 1.05,
+    )
+    bench.report.compare(
+        f"messages a period and node, {most} members",
+        "2.0",
+        loads[most],
+        SOURCE,
+        holds=abs(loads[most].mean - 2) < 0.1,
+    )
+
+
+def _plot(bench: Bench, found: dict[int, Estimate], loads: dict[int, Estimate]) -> None:
+    xs = tuple(float(size) for size in found)
+    bench.report.plot(
+        "swim-by-size",
+        "SWIM in Anel's membership: flat in the size of the ring",
+        "members",
+        "",
+        (
+            Curve.of("first detection, periods", xs, found.values()),
+            Curve("e/(e-1)", xs, (PERIODS,) * len(xs)),
+            Curve.of("messages a period and node", xs, loads.values()),
+        ),
+        log_x=True,
+    )
+
+
+def _loss(bench: Bench) -> None:
+    """Count false deaths where a tenth of all messages is lost."""
+    minutes = 2 if bench.quick else 10
+    fixed = Timing(suspect_ms_min=3000, suspect_ms_max=3000)
+    bare = Timing(suspect_ms_min=1, suspect_ms_max=1, helpers=0)
+    ways: tuple[tuple[str, Callable[[], SwimRing]], ...] = (
+        (
+            "no suspicion, no helpers",
+            lambda: SwimRing(LOSSY_MEMBERS, bench.seed, bare, PlainSwim),
+        ),
+        ("SWIM with suspicion", lambda: SwimRing(LOSSY_MEMBERS, bench.seed, fixed, PlainSwim)),
+        ("as Anel runs it", lambda: SwimRing(LOSSY_MEMBERS, bench.seed, Timing(), Membership)),
+    )
+    rows = []
+    for name, make in ways:
+        ring = make()
+        ring.world.weather = Weather(drop=0.1)
+        dead: dict[NodeId, None] = {}
+        for node in ring.nodes:
+            node.membership.when_down.append(lambda node, dead=dead: dead.update({node: None}))  # type: ignore[misc]
+        for minute in range(minutes):
+            bench.report.progress(minute, minutes, f"a tenth lost, {name}")
+            ring.run(60_000)
+        rows.append(
+            (
+                name,
+                LOSSY_MEMBERS - len(dead),
+                sum(node.membership.suspicions for node in ring.nodes),
+                sum(node.membership.deaths for node in ring.nodes),
+            )
+        )
+    bench.report.table(
+        f"{LOSSY_MEMBERS} members, a tenth of all messages lost, {minutes} minutes",
+        ("", "never called dead", "suspicions", "deaths heard of living members"),
+        tuple(rows),
+    )
+    bench.report.compare(
+        f"of {LOSSY_MEMBERS} members at 10 % loss, as Anel runs it: never called dead",
+        "basic 2, with suspicion 12 (another duration)",
+        Estimate(rows[-1][1]),
+        f"{SOURCE}, section 5",
+        holds=rows[-1][1] == LOSSY_MEMBERS,
+    )
+
+
+EXPERIMENT = Experiment(
+    "swim",
+    "How soon does a ring notice that a member is gone, and what does watching cost each node?",
+    "SWIM, DSN 2002; the chapter, Churn",
+    run,
+    about=__doc__,
+    answer="""
+"Each node must watch those that stand in its table": with SWIM it need not watch them all. The
+time to the first suspicion and the load of a node do not depend on the size of the ring; only
+the time until *all* know grows, with its logarithm.
+
+What the chapter warns of, "should the suspicion be undue", is the second table: with a tenth of
+all messages lost, members that are alive are called dead unless they are suspected first, may
+refute, and others are asked to try.
+""",
+)

@@ -1,0 +1,1 @@
+"""Experiments on unstructured and self-organising overlays."""

@@ -1,0 +1,74 @@
+"""hypercube: from a random graph to the cube, and routes in the order of dimensions.
+
+The same machine as for the [torus](torus.md), with the number of differing bits as distance. A
+direction is a bit; the nearest in a direction is, in the end, the one that differs in that bit
+alone. On the finished cube a message is routed by flipping the bits that differ, the lowest
+first: the order of dimensions.
+"""
+
+from anel.lab.experiment import Bench, Estimate, Experiment
+from anel.lab.experiments.overlay.convergence import (
+    converge_all,
+    growth,
+    machines_beside_player,
+)
+from anel.lab.experiments.overlay.cycle_player import Player
+from anel.lab.experiments.overlay.half_formed import report_costs
+from anel.lab.experiments.overlay.torus import CYCLON, PERFECT, ways
+from anel.lab.over_tcp import organise
+from anel.lab.overlay.hypercube import dimension_order
+from anel.lab.overlay.shapes import Hypercube
+
+
+def run(bench: Bench) -> None:
+    """Count cycles and messages to the exact cube, and hops on it."""
+    if bench.real:
+        organise(bench, Hypercube(4))
+        return
+    quick = bench.quick
+    sizes = ((Hypercube(9), 2),) if quick else ((Hypercube(10), 100), (Hypercube(14), 10))
+    converge_all(bench, [each for size in sizes for each in ways(*size)])
+    shapes = [Hypercube(bits) for bits in ((6, 8) if quick else (6, 8, 10, 12))]
+    seeds = 2 if quick else 3
+    curves = (
+        growth(bench, "perfect sampling", shapes, PERFECT, loss=0.0, seeds=seeds),
+        growth(bench, "Cyclon, 20 % lost", shapes, CYCLON, loss=0.2, seeds=seeds),
+    )
+    title = "Cycles to the exact hypercube"
+    bench.report.plot("hypercube-growth", title, "nodes", "cycles", curves, log_x=True)
+    machines_beside_player(bench, Hypercube(6 if quick else 8), CYCLON, loss=0.2, seeds=seeds)
+    shape = Hypercube(8 if quick else 10)
+    player = Player(shape, list(shape.positions()), CYCLON, bench.random("costs"))
+    report_costs(bench, player, "hypercube", 40 if quick else 200)
+    for bits in (8,) if quick else (8, 10, 14):
+        _dimension_order(bench, bits)
+
+
+def _dimension_order(bench: Bench, bits: int) -> None:
+    """Count hops in the order of dimensions; the cube looks the same from every node."""
+    total = sum(len(dimension_order(0, each)) - 1 for each in range(1 << bits))
+    mean = total / (1 << bits)
+    bench.report.compare(
+        f"mean hops in the order of dimensions, all destinations, n = {bits}",
+        f"n / 2 = {bits / 2:g}",
+        Estimate(mean),
+        "each bit differs for half of all nodes",
+        holds=mean == bits / 2,
+    )
+
+
+EXPERIMENT = Experiment(
+    name="hypercube",
+    question="Does Hamming's distance in place of dx + dy make a hypercube?",
+    source="chapter: from unstructured to structured, hypercubes",
+    run=run,
+    can_be_real=True,
+    about=__doc__,
+    answer=(
+        "It does, and soonest of all shapes: a node of a cube of n dimensions hears from n "
+        "neighbours about n others each, so that a handful of cycles is enough for thousands "
+        "of nodes. The price is messages: each cycle costs a node 2n of them. Routes have n "
+        "/ 2 hops on average, n at most. Whether a message could always travel exactly n: "
+        "[hypercube-exact](hypercube-exact.md)."
+    ),
+)

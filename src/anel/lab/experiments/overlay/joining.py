@@ -1,0 +1,146 @@
+"""joining: whom a newcomer without structure is linked to, and what graph that gives.
+
+Every newcomer enters at a random node. As printed it is linked to the neighbours of that node
+and to nobody else; or it asks neighbours for their neighbours until it knows enough of them,
+and picks 4; or it knows its entry alone, and all trade the 4 links that each holds with one
+another, two messages a node in every period (Cyclon). A link counts at both of its ends.
+"""
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping
+from statistics import fmean
+from typing import Any
+
+from anel.lab.experiment import Bench, Cell, Curve, Experiment, estimate
+from anel.lab.experiments.overlay.cycle_player import shuffle
+from anel.lab.experiments.overlay.searching import K, grow, hops_from
+from anel.lab.overlay.peer_sampling import SampleView, SamplingSize
+from anel.lab.overlay.unstructured import LINKS_WANTED, Joining
+
+CYCLON = SamplingSize(view=LINKS_WANTED, shuffle=LINKS_WANTED - 1)
+NEWCOMERS_A_CYCLE = 10
+CALM_CYCLES = 20
+CYCLON_NAME = "shuffled for ever: Cyclon"
+
+
+def run(bench: Bench) -> None:
+    """Grow some overlays by each rule and look at their degrees."""
+    size, networks = (300, 1) if bench.quick else (1_000, 5)
+    shapes: dict[str, list[tuple[float, ...]]] = {}
+    degrees: dict[str, list[int]] = {}
+    for turn in range(networks):
+        for name, links, messages in _grown(bench.again(turn), size):
+            shapes.setdefault(name, []).append((*_shape_of(links), messages))
+            degrees.setdefault(name, []).extend(map(len, links.values()))
+    most = {name: [float(shape[3]) for shape in found] for name, found in shapes.items()}
+    rows: list[tuple[Cell, ...]] = []
+    for name, found in shapes.items():
+        means = [fmean(each) for each in zip(*found, strict=True)]
+        sent = None if name == CYCLON_NAME else means[-1]
+        rows.append((name, *means[:4], estimate(most[name]).half_width, *means[4:-1], sent))
+    columns = (
+        "neighbours are",
+        "mean degree",
+        "median",
+        "99 %",
+        "most",
+        "+- most",
+        "reached %",
+        "hops to the farthest",
+        "messages a join",
+    )
+    title = f"{size} nodes; means, networks: {networks}"
+    bench.report.table(title, columns, tuple(rows))
+    pairs = zip(most[Joining.ENTRY.value], most[Joining.DISCOVERY.value], strict=True)
+    times = estimate([entry / discovery for entry, discovery in pairs])
+    bench.report.compare(
+        "most links of one node by its entry's neighbours, as a multiple of discovery's",
+        "more than 3: as printed nothing bounds it",
+        times,
+        "chapter: unstructured networks",
+        holds=times.mean - times.half_width > 3,
+    )
+    bench.report.plot(
+        "joining",
+        "Degrees of unstructured overlays",
+        "links",
+        "nodes with at least so many, %",
+        tuple(_beyond(name, found) for name, found in degrees.items()),
+        log_x=True,
+        log_y=True,
+    )
+
+
+def _grown(
+    bench: Bench, size: int
+) -> Iterator[tuple[str, Mapping[Any, Collection[Any]], float]]:
+    """Give a network of each kind: its name, who is linked, and the messages of a join."""
+    for joining in Joining:
+        grown = grow(bench, size, joining, what=f"nodes join by {joining.value}")
+        links = {node.name: node.links for node in grown.nodes}
+        yield joining.value, links, sum(node.sent for node in grown.nodes) / size
+    yield CYCLON_NAME, _shuffled(bench, size), 0.0
+
+
+def _shape_of(links: Mapping[K, Collection[K]]) -> tuple[float, int, int, int, float, int]:
+    """Give mean, median, 99th percentile and maximum of the degrees, reach in %, and depth."""
+    degrees, size = sorted(map(len, links.values())), len(links)
+    hops = hops_from(links, next(iter(links)))
+    return (
+        sum(degrees) / size,
+        degrees[size // 2],
+        degrees[size * 99 // 100],
+        degrees[-1],
+        100 * len(hops) / size,
+        max(hops.values()),
+    )
+
+
+def _beyond(name: str, degrees: Collection[int]) -> Curve:
+    """Give for each degree the share of nodes, in %, with at least that many links."""
+    counts, left, shares = Counter(degrees), len(degrees), {}
+    for degree in sorted(counts):
+        shares[float(degree)] = 100 * left / len(degrees)
+        left -= counts[degree]
+    return Curve(name, tuple(shares), tuple(shares.values()))
+
+
+def _shuffled(bench: Bench, size: int) -> dict[int, dict[int, None]]:
+    """Let newcomers that know one node trade links with everybody, and give who is linked."""
+    random = bench.random("shuffled", size)
+    views: dict[int, SampleView] = {0: SampleView(0, CYCLON)}
+    calm = cycle = 0
+    while calm < CALM_CYCLES:
+        cycle += 1
+        calm += len(views) == size
+        for newcomer in range(len(views), min(size, len(views) + NEWCOMERS_A_CYCLE)):
+            view = SampleView(newcomer, CYCLON)
+            view.merge([(random.randrange(newcomer), cycle)], [])
+            views[newcomer] = view
+        order = list(views)
+        random.shuffle(order)
+        for node in order:
+            shuffle(views, node, cycle, random=random)
+    links: dict[int, dict[int, None]] = {node: {} for node in views}
+    for node, view in views.items():
+        for other in view.entries:
+            links[node][other] = links[other][node] = None
+    return links
+
+
+EXPERIMENT = Experiment(
+    name="joining",
+    question="What graph grows when a newcomer is linked only to its entry's neighbours?",
+    source="chapter: unstructured networks",
+    run=run,
+    about=__doc__,
+    answer=(
+        "As printed nothing bounds the links. A newcomer copies all the neighbours of its "
+        "entry, so two camps grow, and each node is linked to everybody in the other one and "
+        "to nobody in its own: a network has two degrees. Any two are close, at the price of a "
+        "table that no large network could keep. Discovery gives every newcomer a few links, "
+        "whatever the size, and joins for fewer messages; those that came first still gather "
+        "many. Only links that never stop moving spread evenly, at the price of messages that "
+        "never stop either."
+    ),
+)

@@ -1,0 +1,73 @@
+"""search-dfs: one neighbour after the other, back when there is none left.
+
+A dive asks one neighbour, who asks one of its own, and turns back where all have been asked.
+Only one message is ever under way; steps back count as hops, and nobody carries a list of who
+has been asked: nodes know that themselves.
+
+`--real` lets twelve machines over TCP search for what each of them has.
+"""
+
+from anel.lab.experiment import Bench, Curve, Estimate, Experiment
+from anel.lab.experiments.overlay.searching import COLUMNS, grow, measure, objects
+from anel.lab.over_tcp import search_all
+from anel.lab.overlay.search import Done
+from anel.lab.overlay.unstructured import UnstructuredNode
+
+
+def run(bench: Bench) -> None:
+    """Dive for rare and for common objects, in small and large overlays."""
+    if bench.real:
+        search_all(bench, _dive)
+        return
+    sizes, count = ((100, 1_000), 15) if bench.quick else ((100, 1_000, 10_000), 60)
+    rows = []
+    messages: dict[str, list[Estimate]] = {"one node has it": [], "one in a hundred": []}
+    for size in sizes:
+        grown = grow(bench, size)
+        links = sum(len(node.links) for node in grown.nodes) // 2
+        for name, copies in zip(messages, (1, max(2, size // 100)), strict=True):
+            keys = objects(grown, bench, count, copies)
+            cost = measure(grown, keys, bench.random("from", size, copies), _dive)
+            rows.append((size, links, copies, *cost.cells()))
+            messages[name].append(cost.messages)
+            bench.report.progress(len(rows), 2 * len(sizes), f"dives among {size} nodes")
+            bench.report.compare(
+                f"found by dives, {copies} of {size} nodes have it, %",
+                "100: a graph in one piece",
+                Estimate(100 * cost.found),
+                "the chapter: depth-first search",
+                holds=cost.found == 1,
+            )
+            bench.report.compare(
+                f"messages a dive, {copies} of {size} nodes have it",
+                f"at most 4 a link and the answer: {4 * links + 1}",
+                cost.messages,
+                "every link at most twice from each end",
+                holds=cost.messages.mean <= 4 * links + 1,
+            )
+    columns = ("nodes", "links", "copies", *COLUMNS)
+    bench.report.table("dives", columns, tuple(rows))
+    xs = tuple(map(float, sizes))
+    curves = tuple(Curve.of(name, xs, found) for name, found in messages.items())
+    title = "Messages of a search in depth"
+    bench.report.plot("search-dfs", title, "nodes", "messages", curves, log_x=True, log_y=True)
+
+
+def _dive(node: UnstructuredNode, key: bytes, done: Done) -> None:
+    node.searcher.dive(key, done)
+
+
+EXPERIMENT = Experiment(
+    name="search-dfs",
+    question="What does a search in depth cost, and how far does it wander?",
+    source="chapter: unstructured networks",
+    run=run,
+    can_be_real=True,
+    about=__doc__,
+    answer=(
+        "It always finds what can be reached, and for a rare object visits half of the "
+        "network, one hop after the other: few messages beside a flood, and by far the "
+        "longest wait. "
+        "Where one node in a hundred has the object, some hundreds of hops do."
+    ),
+)
