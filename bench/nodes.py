@@ -19,8 +19,8 @@ from typing import Any
 from anel.agreement.election import BEAT_MS
 from anel.data.schema import REDIS_TABLE_ID
 from anel.doors.resp.layout import prefix_of_tag
-from anel.simulation.paxos_collections import DoorCalls
 from anel.simulation.ring import SYNC_MS_MIN, Machine, SimulatedRing
+from anel.simulation.workloads.conditional_collections import DoorCalls
 from anel.simulation.world import Weather, World, uncollected
 from bench.measuring import least
 

@@ -21,8 +21,8 @@ from pathlib import Path
 from random import Random
 
 from anel.lab.experiments.dynamo.swim_ring import SwimRing
-from anel.simulation.clients import Clients
 from anel.simulation.ring import SimulatedRing
+from anel.simulation.workloads.clients import Clients
 from anel.simulation.world import World, uncollected
 
 SEED = 5

@@ -23,7 +23,7 @@ from itertools import count, islice
 from pathlib import Path
 from types import FrameType
 
-from anel.simulation.paxos_storm import any_scripted
+from anel.simulation.storms.conditional_storm import any_scripted
 from tools.soak_courses import COURSES
 from tools.soak_state import BAD, HOURS, Played, State, added, load, save
 from tools.source import ROOT

@@ -4,11 +4,11 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from anel.cli.lab.sim import SimOptions
-from anel.simulation.bucket_storm import BucketStorm
-from anel.simulation.paxos_storm import ConditionalVerdict
 from anel.simulation.script import Fault
 from anel.simulation.scripted import Scripted
 from anel.simulation.storm import Verdict
+from anel.simulation.storms.bucket_storm import BucketStorm
+from anel.simulation.storms.conditional_storm import ConditionalVerdict
 from tools.soak_state import Counts
 
 # Mostly small rings: they cost less, and have more of their nodes in trouble.

@@ -10,10 +10,15 @@ from anel.doors.resp.programs.payload import one_command
 from anel.env import NodeId
 from anel.errors import AnelError
 from anel.node.node import Node
-from anel.simulation import linearizability
-from anel.simulation.paxos_clients import ConditionalClients, Request, Workload, partition_of
+from anel.simulation.checkers import linearizability
+from anel.simulation.checkers.sequential import Action, Add, Get
 from anel.simulation.ring import SimulatedRing, table_of
-from anel.simulation.sequential import Action, Add, Get
+from anel.simulation.workloads.conditional_clients import (
+    ConditionalClients,
+    Request,
+    Workload,
+    partition_of,
+)
 from anel.simulation.world import SimEnv, World
 
 WAIT_MS = 5_000

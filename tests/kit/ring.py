@@ -8,8 +8,8 @@ from anel.env import NodeId
 from anel.errors import AnelError
 from anel.node.node import Node
 from anel.ring.ring_view import RingView
-from anel.simulation.clients import Clients
 from anel.simulation.ring import Parts, SimulatedRing, suffix_of, table_of, value_of
+from anel.simulation.workloads.clients import Clients
 from anel.simulation.world import World
 
 QUORUM = ConsistencyLevel.QUORUM

@@ -5,9 +5,9 @@ from anel.data.consistency import ConsistencyLevel
 from anel.doors.cql.call import Outcome, Rows
 from anel.errors import AnelError
 from anel.limits import LEAVES
-from anel.simulation.cql_clients import CqlClients, decode_rows
-from anel.simulation.cql_clients import number as number_of
 from anel.simulation.ring import SimulatedRing
+from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
+from anel.simulation.workloads.cql_clients import number as number_of
 from anel.simulation.world import World
 
 

@@ -7,8 +7,13 @@ import pytest
 
 from anel.env import NodeId
 from anel.errors import InvalidRequest
-from anel.simulation.paxos_clients import ConditionalClients, Result, Workload, partition_of
-from anel.simulation.sequential import Add
+from anel.simulation.checkers.sequential import Add
+from anel.simulation.workloads.conditional_clients import (
+    ConditionalClients,
+    Result,
+    Workload,
+    partition_of,
+)
 from tests.kit.ring import WAIT_MS, WholeRing
 
 LOST = (2, 3, 4)

@@ -13,7 +13,7 @@ import pytest
 from anel.doors.http.buckets import buckets
 from anel.doors.http.buckets.buckets import Buckets
 from anel.doors.http.buckets.context import NOTHING
-from anel.simulation.bucket_storm import BucketStorm
+from anel.simulation.storms.bucket_storm import BucketStorm
 from tools.soak_courses import COURSES
 
 SEEDS = 20

@@ -19,9 +19,9 @@ from anel.env import NodeId
 from anel.repair.range_transfer import RangeTransfer
 from anel.ring.ring_view import Change, RingView
 from anel.ring.sources import Move, sources_of
-from anel.simulation.paxos_script import draw_conditional_script
-from anel.simulation.paxos_storm import any_scripted
 from anel.simulation.script import Script, draw_script, with_changes, with_purges
+from anel.simulation.storms.conditional_script import draw_conditional_script
+from anel.simulation.storms.conditional_storm import any_scripted
 from tests.simulation.test_one_copy_storms import with_one_copy
 from tools.soak_courses import COURSES
 

@@ -13,9 +13,9 @@ import pytest
 from anel.lab.fingers.known_ranges import KnownRanges
 from anel.lab.fingers.router import Router
 from anel.limits import KNOWN_RANGES_MAX
-from anel.simulation.paxos_script import draw_conditional_script
-from anel.simulation.paxos_storm import any_scripted
 from anel.simulation.script import Script, draw_script, with_changes
+from anel.simulation.storms.conditional_script import draw_conditional_script
+from anel.simulation.storms.conditional_storm import any_scripted
 
 NODES = 8
 SEEDS = 8  # Of each kind.

@@ -17,10 +17,10 @@ from anel.doors.resp.programs.scripts import Run
 from anel.doors.resp.script_runs import _Running
 from anel.doors.resp.waiting import Blocked
 from anel.errors import AnelError, InvalidRequest, OutcomeUnknown
-from anel.simulation.paxos_clients import COLLECTIONS, Workload
-from anel.simulation.paxos_script import draw_conditional_script
-from anel.simulation.paxos_storm import ConditionalVerdict, any_scripted
 from anel.simulation.script import Fault
+from anel.simulation.storms.conditional_script import draw_conditional_script
+from anel.simulation.storms.conditional_storm import ConditionalVerdict, any_scripted
+from anel.simulation.workloads.conditional_clients import COLLECTIONS, Workload
 from tests.simulation.test_long_storms import first_fresh_seed
 
 FRESH = 3

@@ -21,8 +21,8 @@ from anel.doors.cql.call import Outcome, Rows
 from anel.env import NodeId
 from anel.internode.messages import MessageType, PageRequest
 from anel.node.node import Node
-from anel.simulation.cql_clients import CqlClients, decode_rows
 from anel.simulation.ring import Parts, SimulatedRing
+from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
 from anel.simulation.world import World
 from anel.storage.store import Record
 

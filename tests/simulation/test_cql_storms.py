@@ -17,7 +17,7 @@ from anel.doors.cql.statements.changes import Changes
 from anel.doors.cql.statements.writing import Writing
 from anel.repair.batch_log import BatchLog
 from anel.runtime.cql_backend import CqlNode
-from anel.simulation.cql_storm import play_cql
+from anel.simulation.storms.cql_storm import play_cql
 
 SEEDS = 32
 BUG_SEEDS = 200  # In so many a planted bug is noticed.

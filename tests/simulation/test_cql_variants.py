@@ -20,8 +20,9 @@ from anel.doors.cql.statements.assignments import RemoveElements
 from anel.doors.cql.statements.writing import Run
 from anel.env import NodeId
 from anel.repair import hint_replay
-from anel.simulation.cql_storm import CqlStorm
-from anel.simulation.cql_variants import (
+from anel.simulation.storm import Verdict
+from anel.simulation.storms.cql_storm import CqlStorm
+from anel.simulation.storms.cql_variants import (
     VARIANTS,
     CollectionStorm,
     DatacenterStorm,
@@ -29,7 +30,6 @@ from anel.simulation.cql_variants import (
     TieStorm,
     play_variant,
 )
-from anel.simulation.storm import Verdict
 
 SEEDS = 10
 PLANTED_SEEDS = 60

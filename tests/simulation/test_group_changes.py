@@ -9,10 +9,10 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from anel.simulation.paxos_clients import COLLECTIONS
-from anel.simulation.paxos_script import ConditionalScript, draw_conditional_script
-from anel.simulation.paxos_storm import any_scripted
 from anel.simulation.script import with_changes, with_purges
+from anel.simulation.storms.conditional_script import ConditionalScript, draw_conditional_script
+from anel.simulation.storms.conditional_storm import any_scripted
+from anel.simulation.workloads.conditional_clients import COLLECTIONS
 from tests.kit.ring import WAIT_MS, WholeRing
 from tests.simulation.test_long_storms import first_fresh_seed
 

@@ -10,10 +10,10 @@ from anel.agreement.evaluation import AppliedRows
 from anel.agreement.frames import VOTE
 from anel.agreement.journal import Journal
 from anel.env import NodeId
-from anel.simulation.paxos_clients import Workload
-from anel.simulation.paxos_script import draw_conditional_script
-from anel.simulation.paxos_storm import any_scripted
 from anel.simulation.script import Fault, with_changes
+from anel.simulation.storms.conditional_script import draw_conditional_script
+from anel.simulation.storms.conditional_storm import any_scripted
+from anel.simulation.workloads.conditional_clients import Workload
 from tests.simulation.test_long_storms import first_fresh_seed
 
 FRESH = 2

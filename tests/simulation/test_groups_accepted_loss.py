@@ -5,8 +5,13 @@ from collections.abc import Iterator
 
 import pytest
 
-from anel.simulation.paxos_clients import ConditionalClients, Result, Workload, partition_of
-from anel.simulation.sequential import Add
+from anel.simulation.checkers.sequential import Add
+from anel.simulation.workloads.conditional_clients import (
+    ConditionalClients,
+    Result,
+    Workload,
+    partition_of,
+)
 from tests.kit.ring import WAIT_MS, WholeRing
 from tests.simulation.test_accepted_loss import lose, waits
 

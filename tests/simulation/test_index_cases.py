@@ -10,7 +10,7 @@ import pytest
 
 from anel.doors.cql.call import Outcome, Rows
 from anel.errors import AnelError, ReadFailed
-from anel.simulation.cql_clients import decode_rows
+from anel.simulation.workloads.cql_clients import decode_rows
 from tests.simulation.test_cql_gaps import ANSWER_MS, SETTLE_MS, Played
 from tests.simulation.test_index_gaps import strays
 

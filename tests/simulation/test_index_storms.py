@@ -22,13 +22,13 @@ import pytest
 from anel.coordinator import index_page
 from anel.doors.cql.call import Outcome, Rows
 from anel.errors import AnelError
-from anel.simulation import cql_storm
-from anel.simulation.cql_clients import PARTITIONS, ROWS, Extent, decode_rows, text
-from anel.simulation.cql_storm import CqlStorm
-from anel.simulation.history import HistoryChecker
+from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.ring import Machine
 from anel.simulation.script import Script, draw_script, with_changes, with_purges
 from anel.simulation.scripted import scripted
+from anel.simulation.storms import cql_storm
+from anel.simulation.storms.cql_storm import CqlStorm
+from anel.simulation.workloads.cql_clients import PARTITIONS, ROWS, Extent, decode_rows, text
 from tests.simulation.test_index_gaps import strays
 
 SEEDS = 3  # Of each kind.

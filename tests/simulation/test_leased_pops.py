@@ -14,7 +14,7 @@ from anel.doors.resp.programs.leased_pops import LEASES
 from anel.doors.resp.reply import OK, bulks
 from anel.runtime.door_backend import DoorBackend
 from anel.security.logins import Logins
-from anel.simulation.paxos_collections import strings_in
+from anel.simulation.workloads.conditional_collections import strings_in
 from anel.storage.syncer import ImmediateSyncer
 from tests.kit.groups import GroupRing
 from tests.unit.doors.resp.fake_node import FakeConnection, pack

@@ -8,8 +8,12 @@ from dataclasses import replace
 
 import pytest
 
-from anel.simulation.paxos_script import DAMAGE, ConditionalScript, draw_conditional_script
-from anel.simulation.paxos_storm import ConditionalVerdict, any_scripted
+from anel.simulation.storms.conditional_script import (
+    DAMAGE,
+    ConditionalScript,
+    draw_conditional_script,
+)
+from anel.simulation.storms.conditional_storm import ConditionalVerdict, any_scripted
 
 
 def with_one_copy(script: ConditionalScript) -> ConditionalScript:

@@ -8,9 +8,9 @@ import pytest
 from anel.agreement.evaluation import AppliedRows
 from anel.agreement.journal import Journal
 from anel.coordinator.paxos import overwrites
-from anel.simulation.paxos_script import draw_conditional_script
-from anel.simulation.paxos_storm import any_scripted
 from anel.simulation.script import with_changes
+from anel.simulation.storms.conditional_script import draw_conditional_script
+from anel.simulation.storms.conditional_storm import any_scripted
 from tests.simulation.test_long_storms import first_fresh_seed
 
 SEEDS = 5

@@ -26,10 +26,10 @@ from anel.coordinator.paxos.value import noted, pack_value, records_of
 from anel.env import NodeId
 from anel.errors import Overloaded
 from anel.internode.paxos_messages import Report
-from anel.simulation.paxos_clients import Workload
-from anel.simulation.paxos_script import ConditionalScript, draw_conditional_script
-from anel.simulation.paxos_storm import any_scripted
 from anel.simulation.script import Kind, Step, draw_step
+from anel.simulation.storms.conditional_script import ConditionalScript, draw_conditional_script
+from anel.simulation.storms.conditional_storm import any_scripted
+from anel.simulation.workloads.conditional_clients import Workload
 from anel.simulation.world import CALM, Weather
 
 Patch = pytest.MonkeyPatch

@@ -18,17 +18,17 @@ from anel.doors.resp.layout import prefix_of_tag
 from anel.doors.resp.programs.payload import one_command
 from anel.internode.paxos_messages import Accept, Ask
 from anel.node.node import Node
-from anel.simulation.linearizability import check
-from anel.simulation.paxos_actions import Step, Together
-from anel.simulation.paxos_clients import (
+from anel.simulation.checkers.linearizability import check
+from anel.simulation.checkers.sequential import Action, Add, Get, Outcome
+from anel.simulation.ring import Machine, Parts, SimulatedRing, table_of
+from anel.simulation.workloads.conditional_actions import Step, Together
+from anel.simulation.workloads.conditional_clients import (
     ConditionalClients,
     Request,
     Result,
     Workload,
     partition_of,
 )
-from anel.simulation.ring import Machine, Parts, SimulatedRing, table_of
-from anel.simulation.sequential import Action, Add, Get, Outcome
 from anel.simulation.world import MS, World
 
 Patch = pytest.MonkeyPatch

@@ -12,12 +12,12 @@ from typing import NamedTuple
 import pytest
 
 from anel.coordinator.paxos.acceptor import Acceptor
-from anel.simulation.paxos_actions import Step, Together
-from anel.simulation.paxos_clients import Request, Result, Workload
-from anel.simulation.paxos_script import draw_conditional_script
-from anel.simulation.paxos_storm import ScriptedConditional, any_scripted
+from anel.simulation.checkers.sequential import Add, CompareAndSet, Get, Put
 from anel.simulation.script import Kind, with_changes
-from anel.simulation.sequential import Add, CompareAndSet, Get, Put
+from anel.simulation.storms.conditional_script import draw_conditional_script
+from anel.simulation.storms.conditional_storm import ScriptedConditional, any_scripted
+from anel.simulation.workloads.conditional_actions import Step, Together
+from anel.simulation.workloads.conditional_clients import Request, Result, Workload
 from anel.simulation.world import Weather
 from tests.simulation.test_paxos_bugs import Storm, read_of_replicas_that_disagree
 from tests.simulation.test_paxos_cases import GROUP, Case

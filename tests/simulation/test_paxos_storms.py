@@ -8,8 +8,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from anel.simulation.paxos_script import draw_conditional_script
-from anel.simulation.paxos_storm import ConditionalVerdict, any_scripted
+from anel.simulation.storms.conditional_script import draw_conditional_script
+from anel.simulation.storms.conditional_storm import ConditionalVerdict, any_scripted
 from tests.simulation.test_long_storms import first_fresh_seed
 
 FRESH = 4

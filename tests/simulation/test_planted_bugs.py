@@ -33,7 +33,7 @@ from anel.repair.hint_store import Hint, HintStore
 from anel.repair.refill import Refill
 from anel.ring.ring import Ring
 from anel.ring.ring_view import ring_view
-from anel.simulation.promises import Promises
+from anel.simulation.checkers.promises import Promises
 from anel.simulation.script import TROUBLE, Fault, Kind, draw_script
 from anel.simulation.scripted import Scripted, scripted
 from anel.simulation.storm import Storm, draw_options, play

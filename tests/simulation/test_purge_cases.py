@@ -19,8 +19,8 @@ from anel.repair import anti_entropy, leaves
 from anel.repair.batch_log import pack_batch
 from anel.repair.purge_bounds import PurgeBounds
 from anel.repair.purging import Phase, Purging
-from anel.simulation.clients import Clients
 from anel.simulation.ring import COLUMN, SimulatedRing, suffix_of, table_of
+from anel.simulation.workloads.clients import Clients
 from anel.simulation.world import World
 from anel.storage.sorted_map import SortedMap
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 import pytest
 
 from anel.repair.purging import Purging
-from anel.simulation.purge_storm import PurgeStorm
+from anel.simulation.storms.purge_storm import PurgeStorm
 
 SEEDS = 20
 PARTS = 4

@@ -20,7 +20,7 @@ from anel.node.log_book import LogBook
 from anel.node.log_program import Asked, Head, Verdict
 from anel.node.log_spread import LogReport, LogSpread
 from anel.node.ring_log import RingLog
-from anel.simulation.log_storm import LogStorm, play_log
+from anel.simulation.storms.log_storm import LogStorm, play_log
 from tests.kit.ring import WholeRing
 
 SEEDS = 16

@@ -18,17 +18,17 @@ from anel.internode.messages import MessageType
 from anel.node.node import Node
 from anel.ring.ring import META, Ring
 from anel.ring.ring_view import Location, RingView
-from anel.simulation.cql_clients import CqlClients
-from anel.simulation.linearizability import check
-from anel.simulation.paxos_clients import (
+from anel.simulation.checkers.linearizability import check
+from anel.simulation.checkers.sequential import Action, Add, Get, Outcome
+from anel.simulation.ring import Machine, Parts, SimulatedRing, view_of
+from anel.simulation.workloads.conditional_clients import (
     ConditionalClients,
     Request,
     Result,
     Workload,
     partition_of,
 )
-from anel.simulation.ring import Machine, Parts, SimulatedRing, view_of
-from anel.simulation.sequential import Action, Add, Get, Outcome
+from anel.simulation.workloads.cql_clients import CqlClients
 from anel.simulation.world import SimEnv, World
 
 Patch = pytest.MonkeyPatch

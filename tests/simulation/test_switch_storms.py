@@ -9,9 +9,9 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from anel.simulation.paxos_script import ConditionalScript, draw_conditional_script
-from anel.simulation.paxos_storm import any_scripted
 from anel.simulation.script import with_changes, with_purges, with_switch
+from anel.simulation.storms.conditional_script import ConditionalScript, draw_conditional_script
+from anel.simulation.storms.conditional_storm import any_scripted
 from tests.simulation.test_long_storms import first_fresh_seed
 
 SEEDS = int(os.environ.get("ANEL_STORMS", "1"))

@@ -5,9 +5,9 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from anel.simulation.cql_storm import play_cql
-from anel.simulation.purge_storm import PurgeStorm
 from anel.simulation.storm import Verdict, play
+from anel.simulation.storms.cql_storm import play_cql
+from anel.simulation.storms.purge_storm import PurgeStorm
 from anel.storage import large_rows
 
 SEEDS = 6

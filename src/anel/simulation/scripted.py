@@ -17,13 +17,13 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.schema import REDIS
 from anel.errors import AnelError, DiskFailed, StorageError, Unconfirmed
 from anel.ring.ring_view import Location, RingView
-from anel.simulation.changing import Changing
-from anel.simulation.cql_storm import CqlStorm
-from anel.simulation.promises import Promises
-from anel.simulation.purge_storm import Purged
+from anel.simulation.checkers.promises import Promises
 from anel.simulation.ring import Machine, Parts, view_of
 from anel.simulation.script import CHANGES, WAN_MS, Kind, Script, Step
 from anel.simulation.storm import Storm, Verdict
+from anel.simulation.storms.cql_storm import CqlStorm
+from anel.simulation.storms.purge_storm import Purged
+from anel.simulation.workloads.changing import Changing
 from anel.simulation.world import CALM, MS, uncollected
 
 DDL_MS_MAX = 20_000

@@ -9,10 +9,10 @@ from random import Random
 
 from anel.data.consistency import ConsistencyLevel
 from anel.ring.ring_view import RingView
-from anel.simulation.clients import Clients
-from anel.simulation.history import HistoryChecker
-from anel.simulation.inspection import asked, leftovers, strangers, strays, toiling
+from anel.simulation.checkers.history import HistoryChecker
+from anel.simulation.checkers.inspection import asked, leftovers, strangers, strays, toiling
 from anel.simulation.ring import Machine, Parts, SimulatedRing
+from anel.simulation.workloads.clients import Clients
 from anel.simulation.world import CALM, MS, Weather, World
 
 CALM_MS_MAX = 120_000  # Hints, suspicion and anti-entropy all have had their turn by then.

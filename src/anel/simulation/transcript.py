@@ -9,12 +9,12 @@ import re
 from ast import literal_eval
 from collections.abc import Iterator
 
-from anel.simulation.cql_clients import CqlClients
-from anel.simulation.history import History, Read, Write
-from anel.simulation.paxos_clients import ConditionalClients, Result
-from anel.simulation.paxos_storm import ScriptedConditional
+from anel.simulation.checkers.history import History, Read, Write
 from anel.simulation.scripted import Scripted, ScriptedCql
 from anel.simulation.storm import Verdict
+from anel.simulation.storms.conditional_storm import ScriptedConditional
+from anel.simulation.workloads.conditional_clients import ConditionalClients, Result
+from anel.simulation.workloads.cql_clients import CqlClients
 from anel.simulation.world import MS
 
 ABSENT_MAX = 3  # More keys without a value than these are counted, not named.

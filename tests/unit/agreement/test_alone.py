@@ -6,15 +6,15 @@ from anel.agreement.member import Member
 from anel.coordinator.fence import Stage, TruncateStep
 from anel.doors.resp.layout import prefix_of_tag
 from anel.errors import Overloaded
-from anel.simulation.paxos_clients import (
+from anel.simulation.checkers.sequential import UNKNOWN, Action, Add, Get
+from anel.simulation.ring import SimulatedRing, table_of
+from anel.simulation.workloads.conditional_clients import (
     ConditionalClients,
     Request,
     Result,
     Workload,
     partition_of,
 )
-from anel.simulation.ring import SimulatedRing, table_of
-from anel.simulation.sequential import UNKNOWN, Action, Add, Get
 from anel.simulation.world import World
 
 

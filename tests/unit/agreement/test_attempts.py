@@ -14,8 +14,8 @@ from anel.env import NodeId
 from anel.errors import ReadTimeout
 from anel.internode.messages import MessageType
 from anel.limits import GROUP_ATTEMPTS_MS
-from anel.simulation.paxos_clients import Result
-from anel.simulation.sequential import Add
+from anel.simulation.checkers.sequential import Add
+from anel.simulation.workloads.conditional_clients import Result
 from anel.simulation.world import SimEnv
 from tests.kit.groups import GroupRing
 from tests.kit.shop import Shop

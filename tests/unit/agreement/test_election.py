@@ -3,9 +3,9 @@
 import pytest
 
 from anel.internode.messages import MessageType
+from anel.simulation.checkers.sequential import Add
 from anel.simulation.ring import SimulatedRing
 from anel.simulation.script import WAN_MS
-from anel.simulation.sequential import Add
 from anel.simulation.world import MS, World
 from tests.kit.groups import GroupRing
 

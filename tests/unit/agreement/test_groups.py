@@ -10,9 +10,9 @@ from anel.data.row import stamp_of
 from anel.env import Callback
 from anel.internode.messages import MessageType
 from anel.limits import GROUP_LOG_MS
-from anel.simulation.paxos_clients import Result
+from anel.simulation.checkers.sequential import Add, Get
 from anel.simulation.ring import table_of
-from anel.simulation.sequential import Add, Get
+from anel.simulation.workloads.conditional_clients import Result
 from tests.kit.groups import GroupRing
 
 

@@ -20,9 +20,15 @@ from anel.data.schema import REDIS
 from anel.env import NodeId
 from anel.internode.messages import MessageType, body_of, pack_control, request_of
 from anel.limits import LEAVES
-from anel.simulation.paxos_clients import Partition, Request, Result, Workload, partition_of
+from anel.simulation.checkers.sequential import Add
 from anel.simulation.ring import Machine, table_of
-from anel.simulation.sequential import Add
+from anel.simulation.workloads.conditional_clients import (
+    Partition,
+    Request,
+    Result,
+    Workload,
+    partition_of,
+)
 from anel.simulation.world import SimEnv
 from anel.storage.memory import MemoryStore
 from tests.kit.groups import GroupRing

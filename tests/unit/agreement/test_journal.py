@@ -7,8 +7,8 @@ from anel.doors.resp.layout import prefix_of_tag, string_row, suffix_of
 from anel.doors.resp.programs.payload import one_command
 from anel.errors import AnelError
 from anel.limits import GROUP_LOG_MS
-from anel.simulation.paxos_clients import Workload, partition_of
 from anel.simulation.ring import table_of
+from anel.simulation.workloads.conditional_clients import Workload, partition_of
 from anel.storage.memory import MemoryStore
 from tests.kit.groups import GroupRing
 

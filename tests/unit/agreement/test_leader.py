@@ -18,9 +18,9 @@ from anel.doors.resp.programs.payload import one_command
 from anel.errors import AnelError
 from anel.internode.messages import MessageType, body_of, request_of
 from anel.limits import GROUP_ENTRY_PROGRAMS_MAX, GROUP_LOG_MS, LEAVES
-from anel.simulation.paxos_clients import Result
+from anel.simulation.checkers.sequential import Add, Get
 from anel.simulation.ring import table_of
-from anel.simulation.sequential import Add, Get
+from anel.simulation.workloads.conditional_clients import Result
 from tests.kit.groups import GroupRing
 
 

@@ -21,7 +21,7 @@ from anel.data.mutation import TABLE_SIZE
 from anel.env import NodeId
 from anel.internode.messages import MessageType, body_of, request_of
 from anel.repair.anti_entropy import AntiEntropy
-from anel.simulation.sequential import Add
+from anel.simulation.checkers.sequential import Add
 from anel.storage.summary import LEAF_SHIFT
 from tests.kit.groups import WAIT_MS, GroupRing
 from tests.kit.schedules import Patch, Plant, Schedule, Schedules, each_bug, each_schedule

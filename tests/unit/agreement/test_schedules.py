@@ -22,10 +22,15 @@ from anel.coordinator.paxos.program import Moment
 from anel.env import NodeId
 from anel.internode.messages import MessageType, request_of
 from anel.limits import GROUP_LOG_MS
-from anel.simulation import linearizability
-from anel.simulation.paxos_clients import ConditionalClients, Result, Workload, partition_of
+from anel.simulation.checkers import linearizability
+from anel.simulation.checkers.sequential import Add, CompareAndSet, Get
 from anel.simulation.ring import SimulatedRing
-from anel.simulation.sequential import Add, CompareAndSet, Get
+from anel.simulation.workloads.conditional_clients import (
+    ConditionalClients,
+    Result,
+    Workload,
+    partition_of,
+)
 from anel.simulation.world import MS, World
 from tests.kit.groups import GroupRing, Least
 from tests.kit.schedules import Patch, Plant, Schedule, Schedules, each_bug, each_schedule

@@ -10,8 +10,8 @@ from anel.errors import DiskFailed
 from anel.node.node import Node
 from anel.node.settings import NodeSettings
 from anel.node.shared_traces import TIMEOUT_MS
-from anel.simulation.clients import Clients
 from anel.simulation.ring import SimulatedRing
+from anel.simulation.workloads.clients import Clients
 from anel.simulation.world import MS, SimEnv, World
 from anel.storage.memory import MemoryStore
 

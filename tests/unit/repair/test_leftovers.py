@@ -18,7 +18,7 @@ from anel.limits import LEAVES
 from anel.node.ring_log import Decided, Make
 from anel.repair.exchange import Exchange
 from anel.repair.leftovers import Leftovers
-from anel.simulation.inspection import strays
+from anel.simulation.checkers.inspection import strays
 from anel.simulation.ring import suffix_of, table_of
 from tests.kit.ring import WholeRing
 

@@ -22,8 +22,8 @@ from anel.client.asynchronous import AsyncClient
 from anel.client.contacts import NoNodeAnswers
 from anel.env import Address
 from anel.errors import AnelError, NotReady, Overloaded, RequestRefused, Unavailable
-from anel.simulation.history import History, Read, Write
-from anel.simulation.sequential import (
+from anel.simulation.checkers.history import History, Read, Write
+from anel.simulation.checkers.sequential import (
     Action,
     Get,
     GetAndDelete,

@@ -1,8 +1,8 @@
 """Whether a broken ring kept its promises, from what its clients did and read at the end.
 
-    plain        `anel.simulation.history`: no acknowledged write is lost, no read is stale or
+    plain        `anel.simulation.checkers.history`: no acknowledged write is lost, no read is stale or
                  goes back, no value comes from nowhere
-    conditional  `anel.simulation.linearizability`: one order, true to real time, explains all
+    conditional  `anel.simulation.checkers.linearizability`: one order, true to real time, explains all
 
 The last reads come after the ring was mended, through a quorum, and belong to the histories: a
 write that was acknowledged and is not there explains nothing.
@@ -19,10 +19,10 @@ from anel.cli.chaos.cql_link import CqlLink, CqlRefusal
 from anel.client.asynchronous import AsyncClient
 from anel.env import Address
 from anel.errors import AnelError
-from anel.simulation.history import History, HistoryChecker
-from anel.simulation.linearizability import check_key
-from anel.simulation.paxos_judging import simplified
-from anel.simulation.sequential import Get, Operation, Outcome
+from anel.simulation.checkers.conditional_judging import simplified
+from anel.simulation.checkers.history import History, HistoryChecker
+from anel.simulation.checkers.linearizability import check_key
+from anel.simulation.checkers.sequential import Get, Operation, Outcome
 
 LAST_READS_S = 60.0  # A ring that has been mended serves within seconds.
 RETRY_S = 0.2

@@ -14,8 +14,8 @@ from anel.cli.chaos.seen import Seen
 from anel.cli.chaos.storm import Say, Storm
 from anel.cli.chaos.strikes import draw_strikes, ring_kinds
 from anel.ring.placement import spread
-from anel.simulation.history import History
-from anel.simulation.sequential import NEVER, Operation
+from anel.simulation.checkers.history import History
+from anel.simulation.checkers.sequential import NEVER, Operation
 
 REPLICATION = 3
 SCHEMA_PATIENCE_S = 30.0

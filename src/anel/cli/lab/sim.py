@@ -16,9 +16,6 @@ import click
 from anel.cli.failures import EXIT_FAILED, EXIT_USAGE
 from anel.config import Agreement, Routing
 from anel.data.consistency import ConsistencyLevel
-from anel.simulation.paxos_clients import COLLECTIONS
-from anel.simulation.paxos_script import draw_conditional_script
-from anel.simulation.paxos_storm import ConditionalVerdict, any_scripted
 from anel.simulation.script import (
     Fault,
     Kind,
@@ -30,7 +27,10 @@ from anel.simulation.script import (
 )
 from anel.simulation.shrinking import PLAYS_MAX, shrink, with_steps
 from anel.simulation.storm import Verdict
+from anel.simulation.storms.conditional_script import draw_conditional_script
+from anel.simulation.storms.conditional_storm import ConditionalVerdict, any_scripted
 from anel.simulation.transcript import transcript
+from anel.simulation.workloads.conditional_clients import COLLECTIONS
 
 SAY_EVERY_S = 0.5  # On a terminal, where a line is written over the last one.
 SAY_SELDOM_S = 10.0

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import cast
 
 from anel.env import Address
-from anel.simulation.history import History, Read, Write
+from anel.simulation.checkers.history import History, Read, Write
 from anel.simulation.streams.connection import Endpoint
 from anel.simulation.streams.loop import MS
 from anel.simulation.streams.network import Network

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from random import Random
 
-from anel.simulation.history import NEVER, History, HistoryChecker
+from anel.simulation.checkers.history import NEVER, History, HistoryChecker
 from anel.simulation.streams.client import StreamClient
 from anel.simulation.streams.faults import STREAM_CALM, StreamWeather
 from anel.simulation.streams.loop import MS

@@ -4,8 +4,13 @@ import pytest
 
 from anel.coordinator.paxos.acceptor_move import AcceptorMove
 from anel.repair.exchange import Exchange
-from anel.simulation.paxos_clients import ConditionalClients, Result, Workload, partition_of
-from anel.simulation.sequential import Add
+from anel.simulation.checkers.sequential import Add
+from anel.simulation.workloads.conditional_clients import (
+    ConditionalClients,
+    Result,
+    Workload,
+    partition_of,
+)
 from tests.kit.ring import WholeRing
 
 

@@ -7,8 +7,8 @@ from anel.env import NodeId
 from anel.errors import NotReady, RequestFailed
 from anel.lab.modes.on_node import ChordOnNode
 from anel.node.node import Node
-from anel.simulation.clients import Clients
 from anel.simulation.ring import SimulatedRing
+from anel.simulation.workloads.clients import Clients
 from anel.simulation.world import World
 
 NODES = 24

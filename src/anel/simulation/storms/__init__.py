@@ -1,0 +1,1 @@
+"""Storms: a workload, random faults from a seed, a calm, and a verdict."""

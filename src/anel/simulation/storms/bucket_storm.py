@@ -1,0 +1,225 @@
+"""Storms over buckets: what is acknowledged stays until somebody replaces it, and then stays away.
+
+Customers read keys, and write with what they have seen or without. A value is looked for by what
+was written, never by its dot, which the product alone makes. Judged after the calm, through every
+node, and again after the purges::
+
+    a value that was acknowledged     is there, unless a write named it as seen
+    one that such a write replaced    is not there, once that write was acknowledged
+    one whose write was refused       never
+
+Disks are lost, and machines die for good, only while everything is on all replicas: what one node
+alone has taken is gone with its disk, and rightly so.
+
+Source: Dynamo (DeCandia et al., SOSP 2007), section 4.4; decision 0027.
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import TypeAlias
+
+from anel.doors.http.buckets.buckets import Buckets, Content, Found, Place
+from anel.doors.http.buckets.context import NOTHING, Context
+from anel.errors import AnelError, RequestRefused
+from anel.node.node import Node
+from anel.runtime.bucket_backend import BucketNode
+from anel.simulation.checkers.history import HistoryChecker
+from anel.simulation.ring import Machine, Parts
+from anel.simulation.script import Kind, Script, Step
+from anel.simulation.scripted import Progress, Scripted
+from anel.simulation.storm import Verdict
+from anel.simulation.storms.purge_storm import Purged
+
+CUSTOMERS = 3
+KEYS = 4
+ANSWER_MS_MAX = 15_000
+LOSSES = (Kind.REPLACE, Kind.REMOVE)
+Values: TypeAlias = frozenset[bytes]
+
+
+@dataclass(slots=True)
+class Put:
+    """One write, and what it was told.
+
+    Attributes:
+        value: What it wrote; None: it only removed.
+        replaced: The values that its context names.
+        is_acknowledged: It holds.
+        is_refused: Nothing was done.
+    """
+
+    place: Place
+    value: bytes | None
+    replaced: Values
+    is_acknowledged: bool = False
+    is_refused: bool = False
+
+
+@dataclass(slots=True)
+class Seen:
+    """What a customer knows of a key."""
+
+    context: Context = NOTHING
+    values: Values = frozenset()
+
+
+@dataclass(slots=True)
+class Record:
+    """What was asked and answered in one run."""
+
+    puts: list[Put] = field(default_factory=list)
+    reads: int = 0
+    siblings: int = 0
+    refused: int = 0
+
+
+class BucketStorm(Purged, Scripted):
+    """One run. Arguments as `Scripted`'s.
+
+    Attributes:
+        record: What customers did.
+    """
+
+    def __init__(
+        self, script: Script, *, parts: Parts | None = None, progress: Progress | None = None
+    ) -> None:
+        given = parts or Parts()
+        self.record = Record()
+        self._buckets: dict[bytes, Buckets] = {}
+
+        def prepare(node: Node) -> None:
+            self._buckets[node.settings.node] = Buckets(BucketNode(node))
+            given.prepare(node)
+
+        super().__init__(script, parts=Parts(given.store, prepare), progress=progress)
+        self._places = [Place("carts", f"k{number}") for number in range(KEYS)]
+        self._known: dict[tuple[int, Place], Seen] = {}
+
+    # ------------------------------------------------------------------ the storm
+
+    def _client(self) -> None:
+        living = self.ring.living()
+        if not living:
+            return
+        random = self._random
+        machine, place = random.choice(living), random.choice(self._places)
+        who = random.randrange(CUSTOMERS), place
+        if random.random() < 0.4:
+            self._read(machine, place, partial(self._learn, who))
+        else:
+            self._put(machine, who, knows=random.random() < 0.8)
+
+    def _learn(self, who: tuple[int, Place], found: Found | AnelError) -> None:
+        if isinstance(found, AnelError):
+            self.record.refused += 1
+            return
+        self.record.reads += 1
+        self.record.siblings += len(found.versions) > 1
+        self._known[who] = Seen(found.context, _values(found))
+
+    def _put(self, machine: Machine, who: tuple[int, Place], *, knows: bool) -> None:
+        seen = self._known.get(who, Seen()) if knows else Seen()
+        is_removal = bool(seen.values) and self._random.random() < self.options.delete / 2
+        value = None if is_removal else b"v%d" % len(self.record.puts)
+        put = Put(who[1], value, seen.values)
+        self.record.puts.append(put)
+
+        def written(outcome: Context | AnelError) -> None:
+            if isinstance(outcome, AnelError):
+                put.is_refused = isinstance(outcome, RequestRefused)
+                self.record.refused += 1
+                return
+            put.is_acknowledged = True
+            if knows:
+                mine = frozenset() if value is None else frozenset([value])
+                self._known[who] = Seen(outcome, mine)
+
+        content = None if value is None else Content(value, "text/plain")
+        self._of(machine).write(put.place, content, seen.context, written)
+
+    def _read(
+        self, machine: Machine, place: Place, done: Callable[[Found | AnelError], None]
+    ) -> None:
+        self._of(machine).read(place, done)
+
+    def _of(self, machine: Machine) -> Buckets:
+        return self._buckets[machine.settings.node]
+
+    # ------------------------------------------------------------------ what may be lost
+
+    def _play(self, step: Step) -> None:
+        # A datacenter's only copy may have what LOCAL_QUORUM promised: an operator gives it up.
+        is_only = self.script.datacenters > 1
+        if step.kind in LOSSES and (is_only or not self._is_everywhere()):
+            self.played.append((self.world.now_ns, "nobody dies, for not all is everywhere"))
+            return
+        super()._play(step)
+
+    def _may_lose(self, step: Step) -> bool:
+        return self._is_everywhere() and super()._may_lose(step)
+
+    def _is_everywhere(self) -> bool:
+        """Return whether each write is on all its replicas, and none under way."""
+        return (
+            len(self.ring.living()) == len(self.ring.present)
+            and not any(machine.store.recovering for machine in self.ring.present)
+            and self.ring.hints() == 0
+            and self._serves_nobody()
+            and not self.ring.differences()
+        )
+
+    # ------------------------------------------------------------------ the judgement
+
+    def _judge(self, healed_ms: float) -> Verdict:
+        verdict = super()._judge(healed_ms)
+        verdict.complaints += [f"after the purge, {each}" for each in self._judge_values()]
+        record = self.record
+        return replace(
+            verdict,
+            acknowledged=sum(put.is_acknowledged for put in record.puts),
+            reads=record.reads,
+            refused=record.refused,
+        )
+
+    def judge_history(self, checker: HistoryChecker) -> list[str]:
+        del checker  # Nobody uses other tables.
+        return self._judge_values()
+
+    def _judge_values(self) -> list[str]:
+        complaints = []
+        for place in self._places:
+            for machine in self.ring.living():
+                found: list[Found | AnelError] = []
+                self._read(machine, place, found.append)
+                self.world.run(ANSWER_MS_MAX, lambda found=found: bool(found))  # type: ignore[misc]
+                if not found or isinstance(found[0], AnelError):
+                    complaints.append(f"{place.key} through node {machine.index}: {found}")
+                    continue
+                puts = [put for put in self.record.puts if put.place == place]
+                complaints += [
+                    f"{place.key} through node {machine.index}: {flaw}"
+                    for flaw in flaws(puts, _values(found[0]))
+                ]
+        return complaints
+
+
+def flaws(puts: Sequence[Put], there: Values) -> list[str]:
+    """Compare the values of a key with all that was asked of it."""
+    found = []
+    named = frozenset().union(*(put.replaced for put in puts))
+    replaced = frozenset().union(*(put.replaced for put in puts if put.is_acknowledged))
+    for put in puts:
+        if put.value is None:
+            continue
+        if put.is_acknowledged and put.value not in there and put.value not in named:
+            found.append(f"{put.value!r} was acknowledged, never replaced, and is gone")
+        if put.value in replaced and put.value in there:
+            found.append(f"{put.value!r} was replaced and is there")
+        if put.is_refused and put.value in there:
+            found.append(f"{put.value!r} was refused and is there")
+    return found
+
+
+def _values(found: Found) -> Values:
+    return frozenset(version.value for version in found.versions)

@@ -1,0 +1,292 @@
+"""A long run whose clients write conditionally, judged by the linearizability checker.
+
+    ScriptedConditional   plays a script of `paxos_script.py`
+    any_scripted          sets up whatever run a script is of
+
+After the calm every partition is read, written and read again through different nodes: all of
+it must be answered, and then the replicas' rows must hold what was read last. Those requests
+end the history, so an acknowledged change that is gone is found even if nobody looked before.
+
+Source: Herlihy and Wing, "Linearizability" (TOPLAS 1990); CORRECTNESS 15 to 19.
+"""
+
+from dataclasses import asdict, dataclass, field
+from functools import partial
+
+from anel.coordinator.paxos.conditional import Conditional
+from anel.doors.resp.layout import lasting_head_of, prefix_of_tag, suffix_of
+from anel.doors.resp.reply import OK
+from anel.node.node import Node
+from anel.ring.ring_view import RingView
+from anel.simulation.checkers import linearizability
+from anel.simulation.checkers.conditional_judging import simplified
+from anel.simulation.checkers.conservation import unconserved
+from anel.simulation.checkers.history import HistoryChecker
+from anel.simulation.checkers.sequential import Outcome, Put
+from anel.simulation.ring import Machine, Parts, table_of, view_of
+from anel.simulation.script import Script
+from anel.simulation.scripted import DDL_MS_MAX, Progress, Scripted, scripted
+from anel.simulation.storm import LONGEST_WAIT_MS, Verdict
+from anel.simulation.storms.bucket_storm import BucketStorm
+from anel.simulation.storms.conditional_script import ConditionalScript
+from anel.simulation.storms.purge_storm import Purged
+from anel.simulation.workloads.conditional_actions import bulk
+from anel.simulation.workloads.conditional_clients import (
+    COLLECTIONS,
+    TABLES,
+    ConditionalClients,
+    Partition,
+    Request,
+    Result,
+    Workload,
+)
+from anel.simulation.workloads.conditional_collections import GROUP, open_scripts
+from anel.simulation.workloads.conditional_wishes import (
+    action_of,
+    looking,
+    transaction_of,
+    writing,
+)
+
+STEPS_MAX = 10_000  # Of the checker, for each partition: two seconds; some hundred are usual.
+ANSWER_MS_MAX = 10_000  # For each of the last requests, in good weather.
+SETUP_TRIES = 5
+CLOCKS_MS = 3_000  # A clock that was ahead by two seconds has been caught up with by then.
+COMMITS_MS = 2_000  # The last commits have arrived by then,
+REPAIR_MS_MAX = 8_000  # and repair has brought them to who refused an acceptance too late.
+
+
+@dataclass(slots=True)
+class ConditionalVerdict(Verdict):
+    """How a run ended.
+
+    Attributes:
+        counts: How many requests ended how, of how many partitions the checker could not tell,
+            and how often what happened in the rounds.
+    """
+
+    counts: dict[str, int] = field(default_factory=dict)
+
+
+class ScriptedConditional(Scripted):
+    """One run.
+
+    Args:
+        script: What happens.
+        parts: Planted bugs.
+        progress: Told now and then how far the storm is, from 0 to 1.
+
+    Attributes:
+        asked: Who asks, and what they were told.
+        partitions: What they fight over.
+    """
+
+    def __init__(
+        self,
+        script: ConditionalScript,
+        *,
+        parts: Parts | None = None,
+        progress: Progress | None = None,
+    ) -> None:
+        given = parts or Parts()
+        self._lives: list[Conditional] = []
+        self._undecided = 0
+
+        def prepare(node: Node) -> None:
+            self._lives.append(node.conditional)
+            if script.duel:
+                node.conditional.pass_on = node.conditional.propose  # type: ignore[method-assign]
+            open_scripts(node)
+            given.prepare(node)
+
+        super().__init__(script, parts=Parts(given.store, prepare), progress=progress)
+        self.asked = ConditionalClients(self.ring)
+        self.partitions = script.partitions
+        self._home_chance = script.home
+
+    def _ring_view(self) -> RingView:
+        # Few ranges: what they cost is anti-entropy's, and partitions are few anyhow.
+        return view_of(self.world, self.options.nodes, 1, locations=self._locations())
+
+    def _begin(self) -> None:
+        if any(partition.workload in TABLES for partition in self.partitions):
+            self.ring.complaints += self.asked.cql.create(DDL_MS_MAX)
+        for partition in self.partitions:
+            if partition.workload is Workload.STREAM:
+                self._make_stream(partition)
+
+    def _make_stream(self, partition: Partition) -> None:
+        """Make a stream with a group; between far sites the first leader may take seconds."""
+        make = [b"XGROUP", b"CREATE", partition.tag, GROUP, b"0", b"MKSTREAM"]
+        replies: list[bytes] = []
+        for _ in range(SETUP_TRIES):
+            replies = []
+            self.asked.door.run(self.ring.machines[0], make, replies.append)
+            self.world.run(DDL_MS_MAX, partial(bool, replies))
+            if replies and replies[0].startswith((OK, b"-BUSYGROUP")):
+                return
+        self.ring.complaints.append(f"{make}: {replies}")
+
+    # ------------------------------------------------------------------ the storm
+
+    def _client(self) -> None:
+        living = self.ring.living()
+        if not living:
+            return
+        random = self._random
+        partition = random.choice(self.partitions)
+        machine = random.choice(living)
+        if random.random() < self._home_chance:
+            machine = self._home(partition, living)
+        if partition.workload is Workload.GROUP:
+            change = transaction_of(random, self.asked)
+            if random.random() < 0.2:
+                self.asked.watch_and(machine, partition, change)
+            else:
+                self.asked.ask(machine, partition, change)
+            return
+        action = action_of(random, self.asked, partition)
+        is_cql = partition.workload in TABLES
+        if isinstance(action, Put) and not is_cql and random.random() < 0.3:
+            self.asked.watch_and(machine, partition, action)
+        else:
+            self.asked.ask(machine, partition, action)
+
+    def _home(self, partition: Partition, living: list[Machine]) -> Machine:
+        return next((m for m in self.ring.replicas(partition.tag) if m in living), living[0])
+
+    # ------------------------------------------------------------------ afterwards
+
+    def judge_history(self, checker: HistoryChecker) -> list[str]:
+        complaints = list(self.asked.complaints)
+        if len(self.ring.living()) == len(self.ring.present):
+            complaints += self._last_requests()
+        for partition in self.partitions:
+            complaints += self._judge_partition(partition)
+        return complaints
+
+    def _judge_partition(self, partition: Partition) -> list[str]:
+        history = simplified(self.asked.operations(partition))
+        if partition.workload in COLLECTIONS and (complaints := unconserved(history)):
+            return [f"key {partition.tag!r}: {complaint}" for complaint in complaints]
+        judged = linearizability.check(history, initial=partition.initial, steps_max=STEPS_MAX)
+        if judged.outcome is Outcome.GAVE_UP:  # Most outcomes are unknown: told, not guessed.
+            self._undecided += 1
+            return []
+        return judged.complaints
+
+    def _last_requests(self) -> list[str]:
+        """Read, write and read every partition, through different nodes."""
+        self.asked.is_open = False
+        self.world.run(CLOCKS_MS)  # Peers refuse what comes from a clock too far ahead.
+        self.world.run(LONGEST_WAIT_MS, lambda: not self._unanswered())
+        complaints = [
+            f"key {r.partition.tag!r}: {r.action} through node {r.through} was never answered"
+            for r in self._unanswered()
+        ]
+        machines = self.ring.present
+        now: list[Request] = []
+        for turn in range(3):
+            now = []
+            for index, partition in enumerate(self.partitions):
+                machine = machines[(index + 2 * turn) % len(machines)]
+                action = looking(partition) if turn != 1 else writing(self.asked, partition)
+                now.append(self.asked.ask(machine, partition, action))
+            self.world.run(ANSWER_MS_MAX, lambda: not self._unanswered())
+            complaints += [
+                f"key {r.partition.tag!r}: after the calm, {r.action} through node "
+                f"{r.through}: {r.result.value}"
+                for r in now
+                if r.result is not Result.ANSWER
+            ]
+        if not complaints:
+            self.world.run(COMMITS_MS)
+            self.world.run(REPAIR_MS_MAX, lambda: not self._rows(now))
+            complaints = self._rows(now)
+        return complaints
+
+    def _unanswered(self) -> list[Request]:
+        """List what was asked of a node that still lives, and not answered."""
+        machines = self.ring.machines
+        return [
+            r
+            for r in self.asked.requests
+            if r.result is Result.NOTHING
+            and r.life == machines[r.through].generation
+            and not machines[r.through].is_gone
+        ]
+
+    def _rows(self, reads: list[Request]) -> list[str]:
+        """Compare what all replicas' stores hold with what was read last."""
+        complaints = []
+        for read in reads:
+            partition = read.partition
+            if partition.workload in TABLES or partition.workload in COLLECTIONS:
+                continue  # Other rows than a key's head; of a counter no answer says the value.
+            for machine in self.ring.replicas(partition.tag):
+                held = _held(machine, partition)
+                if held != read.answer:
+                    complaints.append(
+                        f"key {partition.tag!r}: {read.answer!r} was read, and node "
+                        f"{machine.index} holds {held!r}"
+                    )
+        return complaints
+
+    def _judge(self, healed_ms: float) -> Verdict:
+        return self._counted(super()._judge(healed_ms))
+
+    def _broken_off(self, error: Exception) -> Verdict:
+        return self._counted(super()._broken_off(error))
+
+    def _counted(self, verdict: Verdict) -> ConditionalVerdict:
+        asked = self.asked
+        counts = {result.value: asked.count(result) for result in Result}
+        counts["undecided"] = self._undecided
+        for life in self._lives:
+            happened = asdict(life.counters)
+            happened |= {"outbid": life.acceptor.outbid, "pruned": life.acceptor.pruned}
+            for name, value in happened.items():
+                counts[name] = counts.get(name, 0) + value
+        return ConditionalVerdict(
+            verdict.seed,
+            verdict.options,
+            verdict.complaints,
+            verdict.digest,
+            acknowledged=asked.count(Result.ANSWER, writes=True),
+            reads=asked.count(Result.ANSWER, writes=False),
+            refused=asked.count(Result.REFUSED),
+            healed_ms=verdict.healed_ms,
+            counts=counts,
+        )
+
+
+class ScriptedConditionalPurges(Purged, ScriptedConditional):
+    """The same with purges."""
+
+
+def any_scripted(
+    script: Script, *, parts: Parts | None = None, progress: Progress | None = None
+) -> Scripted:
+    """Set up a script's run, with the clients it asks for. Arguments as `Scripted`'s."""
+    if isinstance(script, ConditionalScript):
+        kind = ScriptedConditionalPurges if script.purges else ScriptedConditional
+        return kind(script, parts=parts, progress=progress)
+    if script.buckets:
+        return BucketStorm(script, parts=parts, progress=progress)
+    return scripted(script, parts=parts, progress=progress)
+
+
+def _held(machine: Machine, partition: Partition) -> object:
+    """Return what a machine's store holds, as the last read of the partition answers it."""
+    node = machine.node
+    assert node is not None
+    prefix = prefix_of_tag(table_of(node).id, partition.tag)
+    heads = [
+        lasting_head_of(machine.store.get(prefix + suffix_of(key)) or b"")
+        for key in partition.keys
+    ]
+    held = [None if head is None else head.value for head in heads]
+    if partition.workload is Workload.GROUP:
+        return tuple(map(bulk, held))
+    value = held[0]
+    return int(value) if value is not None and partition.is_number else value

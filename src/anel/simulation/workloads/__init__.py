@@ -1,0 +1,1 @@
+"""What simulated clients and operators do during a storm."""

@@ -1,0 +1,212 @@
+"""What simulated clients ask of a partition by conditional requests, and a Redis in ten lines.
+
+    words_of       the command of the Redis door that asks for an action on one key
+    read_answer    what its reply says, as the checker has it
+    Together       MULTI on the keys of one hash tag, with or without WATCH: one action
+
+The replies of `Together` are judged as bytes, so that their kind is judged too.
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple, TypeAlias
+
+from anel.errors import RemoteProtocolError
+from anel.simulation.checkers.sequential import (
+    UNKNOWN,
+    Action,
+    Add,
+    Answer,
+    CompareAndSet,
+    Get,
+    GetAndDelete,
+    Put,
+    PutIfAbsent,
+    PutIfPresent,
+    State,
+)
+
+RELEASE = b"c3f8721cbb97f72bc19e972846bd7aaf91901658"  # redis-py's: delete if it holds this.
+_NIL = b"$-1\r\n"
+_OK = b"+OK\r\n"
+_NO_SUCH_KEY = b"-ERR no such key\r\n"
+
+Held: TypeAlias = list[bytes | None]
+"""What the keys of a tag hold."""
+
+
+class Step(NamedTuple):
+    """One command of a transaction.
+
+    Attributes:
+        word: get, set, setnx, incr, del or renamenx.
+        key: Which key of the tag.
+        value: What to write.
+        other: The key that renamenx moves to.
+    """
+
+    word: bytes
+    key: int
+    value: bytes = b""
+    other: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Together:
+    """Commands that happen at one instant, if each watched key holds what it did.
+
+    Attributes:
+        steps: In order.
+        watched: (key, what it held); the answer is None if one holds something else.
+    """
+
+    steps: tuple[Step, ...]
+    watched: tuple[tuple[int, bytes | None], ...] = ()
+
+    def apply(self, state: State) -> tuple[State, Answer]:
+        """Do them all, or nothing."""
+        assert isinstance(state, tuple)
+        if any(state[key] != value for key, value in self.watched):
+            return state, None
+        held = list(state)
+        replies = tuple(_DONE[step.word](held, step) for step in self.steps)
+        return tuple(held), replies
+
+    def only_looks(self, answer: Answer) -> bool:
+        """Nothing was done, or there was nothing to do."""
+        return answer is None or all(step.word == b"get" for step in self.steps)
+
+
+# What Redis would do, and reply.
+
+
+def bulk(value: bytes | None) -> bytes:
+    """Write a reply that is a value."""
+    return _NIL if value is None else b"$%d\r\n%b\r\n" % (len(value), value)
+
+
+def _get(held: Held, step: Step) -> bytes:
+    return bulk(held[step.key])
+
+
+def _set(held: Held, step: Step) -> bytes:
+    held[step.key] = step.value
+    return _OK
+
+
+def _setnx(held: Held, step: Step) -> bytes:
+    if held[step.key] is not None:
+        return b":0\r\n"
+    held[step.key] = step.value
+    return b":1\r\n"
+
+
+def _incr(held: Held, step: Step) -> bytes:
+    held[step.key] = after = b"%d" % (int(held[step.key] or b"0") + 1)
+    return b":%b\r\n" % after
+
+
+def _del(held: Held, step: Step) -> bytes:
+    before, held[step.key] = held[step.key], None
+    return b":%d\r\n" % (before is not None)
+
+
+def _renamenx(held: Held, step: Step) -> bytes:
+    before = held[step.key]
+    if before is None:
+        return _NO_SUCH_KEY
+    if held[step.other] is not None:
+        return b":0\r\n"
+    held[step.key], held[step.other] = None, before
+    return b":1\r\n"
+
+
+_DONE: dict[bytes, Callable[[Held, Step], bytes]] = {
+    b"get": _get,
+    b"set": _set,
+    b"setnx": _setnx,
+    b"incr": _incr,
+    b"del": _del,
+    b"renamenx": _renamenx,
+}
+
+
+def words_of_step(step: Step, keys: Sequence[bytes]) -> list[bytes]:
+    """Return the command that a step is."""
+    words = [step.word, keys[step.key]]
+    if step.word in (b"set", b"setnx"):
+        words.append(step.value)
+    elif step.word == b"renamenx":
+        words.append(keys[step.other])
+    return words
+
+
+def words_of(action: Action, key: bytes) -> list[bytes]:
+    """Return the command that asks for an action on one key."""
+    words: list[bytes]
+    match action:
+        case Get():
+            words = [b"get", key]
+        case GetAndDelete():
+            words = [b"getdel", key]
+        case Put(value=value):
+            words = [b"set", key, written(value)]
+        case PutIfAbsent(value=value):
+            words = [b"set", key, written(value), b"NX", b"GET"]
+        case PutIfPresent(value=value):
+            words = [b"set", key, written(value), b"XX", b"GET"]
+        case CompareAndSet(expected=expected, value=value):
+            words = _compare(key, expected, value)
+        case Add(amount=amount):
+            words = [b"incr", key] if amount == 1 else [b"incrby", key, b"%d" % amount]
+        case _:
+            raise AssertionError(f"no command asks for {action}")
+    return words
+
+
+def _compare(key: bytes, expected: State, value: State) -> list[bytes]:
+    if expected is None:
+        return [b"set", key, written(value), b"NX"]
+    if value is None:
+        return [b"evalsha", RELEASE, b"1", key, written(expected)]
+    return [b"set", key, written(value), b"IFEQ", written(expected)]
+
+
+def written(value: State) -> bytes:
+    """Write a value as clients send it."""
+    assert isinstance(value, bytes | int)
+    return value if isinstance(value, bytes) else b"%d" % value
+
+
+def read_answer(action: Action, reply: bytes, *, is_number: bool) -> Answer:
+    """Read what a reply says.
+
+    Args:
+        action: What was asked.
+        reply: Of one command on one key.
+        is_number: The key holds numbers: they are told as such.
+
+    Raises:
+        RemoteProtocolError: No reply to this command looks so.
+    """
+    kind, body = reply[:1], reply[1:-2]
+    if isinstance(action, CompareAndSet):
+        answers = {_OK: True, _NIL: False, b":1\r\n": True, b":0\r\n": False}
+        if reply in answers:
+            return answers[reply]
+    elif isinstance(action, Put) and reply == _OK:
+        return None
+    elif isinstance(action, Add) and kind == b":":
+        return int(body)
+    elif isinstance(action, Get | GetAndDelete | PutIfAbsent | PutIfPresent):
+        if reply == _NIL:
+            return None
+        if kind == b"$":
+            value = body.partition(b"\r\n")[2]
+            return int(value) if is_number else value
+    raise RemoteProtocolError(f"{action} was answered {reply!r}")
+
+
+def may_write(action: Action) -> bool:
+    """Return whether an action may change something."""
+    return not action.only_looks(UNKNOWN)

@@ -1,0 +1,306 @@
+"""Lists, sorted sets and streams of simulated clients, who wait for what others push.
+
+    QUEUE      both ends of a list are pushed, popped and waited for; a script turns it round
+    PRIORITY   a sorted set whose first member is popped and waited for
+    STREAM     entries that one consumer group reads, each of them once
+
+Clients speak to the Redis door of a node, as they would on a socket. What a key holds is a tuple
+of values; of a stream the first one counts the entries that the group was given.
+
+Source: redis-server 7.0.15's answers.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from itertools import pairwise
+from random import Random
+from typing import TypeAlias
+
+from anel.data.consistency import ConsistencyLevel
+from anel.doors.resp.acl.users import AclUsers
+from anel.doors.resp.client import RespDoor
+from anel.doors.resp.command_table import BY_NAME
+from anel.doors.resp.programs.scripts import Script
+from anel.doors.resp.reply import bulks
+from anel.doors.resp.script_runs import run_script
+from anel.doors.resp.session import RespSession
+from anel.errors import AnelError, OutcomeUnknown, Overloaded, RemoteProtocolError
+from anel.node.node import Node
+from anel.runtime.door_backend import DoorBackend
+from anel.runtime.languages import teach
+from anel.security.logins import Logins
+from anel.simulation.checkers.sequential import Action, Answer, State
+from anel.simulation.ring import Machine
+from anel.storage.syncer import ImmediateSyncer
+
+QUEUE, PRIORITY, STREAM = "queue", "priority", "stream"
+_WAITS_S = (b"0.05", b"0.4", b"2")
+_TURN = b"return redis.call('RPOPLPUSH', KEYS[1], KEYS[1])"
+_SCRIPT_MS_MAX = 20  # A script runs for so long, and others may change its keys meanwhile.
+_REFUSED = (b"-NOREPLICAS", b"-LOADING", b"-ERR X3")
+GROUP = b"group"
+
+Made: TypeAlias = tuple[bytes, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Push:
+    """Add a value; answers how many there are then, of a stream nothing that is foreseen."""
+
+    kind: str
+    value: bytes
+    is_first: bool = False
+
+    def words(self, key: bytes) -> list[bytes]:
+        """Return the command."""
+        if self.kind == QUEUE:
+            return [b"LPUSH" if self.is_first else b"RPUSH", key, self.value]
+        if self.kind == PRIORITY:
+            return [b"ZADD", key, self.value.partition(b":")[0], self.value]
+        return [b"XADD", key, b"*", b"value", self.value]
+
+    def read(self, reply: bytes) -> Answer:
+        """Read its reply."""
+        return None if self.kind == STREAM else int(reply[1:-2])
+
+    def apply(self, state: State) -> tuple[State, Answer]:
+        """Put the value where it belongs."""
+        assert isinstance(state, tuple)
+        if self.kind == PRIORITY:
+            return tuple(sorted((*state, self.value))), 1  # type: ignore[type-var]
+        after = (self.value, *state) if self.is_first else (*state, self.value)
+        return after, None if self.kind == STREAM else len(after)
+
+    def only_looks(self, answer: Answer) -> bool:
+        """It always writes."""
+        return False
+
+
+@dataclass(frozen=True, slots=True)
+class Take:
+    """Take the first value, or the last, and answer it; None if there is none in time."""
+
+    kind: str
+    wait_s: bytes = b""
+    is_last: bool = False
+
+    def words(self, key: bytes) -> list[bytes]:
+        """Return the command."""
+        if self.kind == STREAM:
+            wait = [b"BLOCK", b"%d" % (float(self.wait_s) * 1000)] if self.wait_s else []
+            group = [b"XREADGROUP", b"GROUP", GROUP, b"consumer", b"COUNT", b"1"]
+            return [*group, *wait, b"STREAMS", key, b">"]
+        if self.kind == PRIORITY:
+            return [b"BZPOPMIN", key, self.wait_s] if self.wait_s else [b"ZPOPMIN", key]
+        end = b"RPOP" if self.is_last else b"LPOP"
+        return [b"B" + end, key, self.wait_s] if self.wait_s else [end, key]
+
+    def read(self, reply: bytes) -> Answer:
+        """Read its reply: the value is last but for a sorted set's score."""
+        found = strings_in(reply)
+        if not found:
+            return None
+        return found[-2] if self.kind == PRIORITY else found[-1]
+
+    def apply(self, state: State) -> tuple[State, Answer]:
+        """Take a value."""
+        assert isinstance(state, tuple)
+        if self.kind == STREAM:
+            given = int(state[0] or 0)
+            if given + 1 == len(state):
+                return state, None
+            return (b"%d" % (given + 1), *state[1:]), state[given + 1]
+        if not state:
+            return state, None
+        return (state[:-1], state[-1]) if self.is_last else (state[1:], state[0])
+
+    def only_looks(self, answer: Answer) -> bool:
+        """There was nothing to take."""
+        return answer is None
+
+
+@dataclass(frozen=True, slots=True)
+class Turn:
+    """Move a list's last value to its front by a script, and answer it."""
+
+    def words(self, key: bytes) -> list[bytes]:
+        """Return the command."""
+        return [b"EVAL", _TURN, b"1", key]
+
+    def read(self, reply: bytes) -> Answer:
+        """Read its reply."""
+        return (*strings_in(reply), None)[0]
+
+    def apply(self, state: State) -> tuple[State, Answer]:
+        """Turn the list round."""
+        assert isinstance(state, tuple)
+        return ((state[-1], *state[:-1]), state[-1]) if state else (state, None)
+
+    def only_looks(self, answer: Answer) -> bool:
+        """There was nothing to move."""
+        return answer is None
+
+
+@dataclass(frozen=True, slots=True)
+class Look:
+    """Read all values."""
+
+    kind: str
+
+    def words(self, key: bytes) -> list[bytes]:
+        """Return the command."""
+        if self.kind == STREAM:
+            return [b"XRANGE", key, b"-", b"+"]
+        return [b"ZRANGE" if self.kind == PRIORITY else b"LRANGE", key, b"0", b"-1"]
+
+    def read(self, reply: bytes) -> Answer:
+        """Read its reply; a stream's entries are each an id, a field and a value."""
+        return strings_in(reply)[2::3] if self.kind == STREAM else strings_in(reply)
+
+    def apply(self, state: State) -> tuple[State, Answer]:
+        """Answer the values."""
+        assert isinstance(state, tuple)
+        return state, state[1:] if self.kind == STREAM else state
+
+    def only_looks(self, answer: Answer) -> bool:
+        """It never changes anything."""
+        return True
+
+
+KINDS = (Push, Take, Turn, Look)
+
+
+def strings_in(reply: bytes) -> Made:
+    """Return all strings of a reply, in order; they hold neither line ends nor dollars."""
+    lines = reply.split(b"\r\n")
+    pairs = pairwise(lines)
+    return tuple(text for head, text in pairs if head[:1] == b"$" and head != b"$-1")
+
+
+# ------------------------------------------------------------------ what clients want
+
+
+def initial_of(kind: str) -> Made:
+    """Return what a key holds before anybody wrote."""
+    return (b"0",) if kind == STREAM else ()
+
+
+def pushing(kind: str, random: Random, new_value: Callable[[], bytes]) -> Push:
+    """Return what adds a value."""
+    value = new_value()
+    if kind == PRIORITY:
+        return Push(kind, b"%d:%b" % (random.randint(1, 3), value))
+    return Push(kind, value, kind == QUEUE and random.random() < 0.5)
+
+
+def action_of(kind: str, random: Random, new_value: Callable[[], bytes]) -> Action:
+    """Draw what a client wants."""
+    draw = random.random()
+    if draw < 0.4:
+        return pushing(kind, random, new_value)
+    if draw < 0.8:
+        wait_s = random.choice((b"", *_WAITS_S))
+        return Take(kind, wait_s, kind == QUEUE and random.random() < 0.5)
+    return Turn() if draw < 0.9 and kind == QUEUE else Look(kind)
+
+
+# ------------------------------------------------------------------ the door
+
+
+class _Connection:
+    """A client's connection, for one command."""
+
+    client = "storm"
+    buffer_bytes = 0
+
+    def __init__(self, write: Callable[[bytes], None]) -> None:
+        self.write = write
+
+    def is_secure(self) -> bool:
+        """It uses no TLS."""
+        return False
+
+    def close(self) -> None:
+        """Nothing is to be closed."""
+
+    abort = close
+
+
+class DoorCalls:
+    """Sends commands to the Redis doors of simulated nodes."""
+
+    def __init__(self) -> None:
+        self._doors: dict[int, tuple[object, RespDoor]] = {}
+
+    def _door(self, machine: Machine) -> RespDoor:
+        """Return the door of a machine's present node."""
+        node, env = machine.node, machine.env
+        assert node is not None
+        assert env is not None
+        known = self._doors.get(machine.index)
+        if known is None or known[0] is not node:
+            logins = Logins(env, node.roles, ImmediateSyncer())
+            users = AclUsers(logins, BY_NAME, env.random.randbytes)
+            backend = DoorBackend(node, env, logins)
+            door = RespDoor(backend, users, consistency=ConsistencyLevel.SERIAL)
+            known = self._doors[machine.index] = (node, door)
+        return known[1]
+
+    def run(self, machine: Machine, words: list[bytes], done: Callable[[bytes], None]) -> None:
+        """Run a command through a node; `done` takes its reply."""
+        session = RespSession(self._door(machine), _Connection(done))
+        session.receive(bulks(words))
+
+    def ask(
+        self,
+        machine: Machine,
+        key: bytes,
+        action: Push | Take | Turn | Look,
+        done: Callable[[Answer | AnelError], None],
+    ) -> None:
+        """Send an action; `done` is told the answer, or why there is none."""
+
+        def take(reply: bytes) -> None:
+            done(_error_in(reply) or action.read(reply))
+
+        self.run(machine, action.words(key), take)
+
+
+def _error_in(reply: bytes) -> AnelError | None:
+    if reply[:1] != b"-":
+        return None
+    if reply.startswith(b"-UNKNOWN"):
+        return OutcomeUnknown(ConsistencyLevel.SERIAL, 0, 0)
+    if reply.startswith(_REFUSED):
+        return Overloaded(reply.decode())
+    return RemoteProtocolError(reply.decode())
+
+
+def open_scripts(node: Node) -> None:
+    """Register the one script that clients send with a simulated node."""
+    teach(node.conditional.register_evaluator, partial(run_script, _Interpreter(node)))
+
+
+class _Interpreter:
+    """Runs the script that turns a list round, as a process with Lua would."""
+
+    def __init__(self, node: Node) -> None:
+        self._env = node.env
+
+    def run(
+        self,
+        script: Script,
+        null: bytes,
+        call: Callable[[list[bytes]], bytes],
+        done: Callable[[bytes | AnelError], None],
+    ) -> None:
+        """Run it a little later, and have its program wait for as long again."""
+        assert script.text == _TURN
+        key, env = script.keys[0], self._env
+
+        def begin() -> None:
+            reply = call([b"RPOPLPUSH", key, key])
+            env.set_timer(env.random.randint(1, _SCRIPT_MS_MAX), lambda: done(reply))
+
+        env.set_timer(env.random.randint(1, _SCRIPT_MS_MAX), begin)

@@ -1,0 +1,164 @@
+"""Conditional writes of simulated clients that speak CQL: statements, and what they answer.
+
+    PLAIN      IF NOT EXISTS, IF v = x, on a table that nothing else writes to; reads at SERIAL,
+               in rings of groups through every other node at QUORUM
+    SERIAL     the same beside writes without a condition, on a table WITH serial = true
+    COUNTER    n = n + 1, and reads
+
+In rings of groups every other node is asked for SERIAL's and COUNTER's values by a scan.
+
+Source: Cassandra's documentation of lightweight transactions; docs/reference/cql.md.
+"""
+
+from collections.abc import Callable
+from random import Random
+
+from anel.data.consistency import ConsistencyLevel
+from anel.doors.cql.call import Outcome, Rows
+from anel.errors import AnelError, RemoteProtocolError
+from anel.simulation.checkers.sequential import (
+    UNKNOWN,
+    Action,
+    Add,
+    Answer,
+    CompareAndSet,
+    Get,
+    Put,
+)
+from anel.simulation.ring import Machine, SimulatedRing
+from anel.simulation.workloads.cql_clients import CqlClients, decode_rows, number
+
+SERIAL = ConsistencyLevel.SERIAL
+CREATE = (
+    """CREATE KEYSPACE IF NOT EXISTS conditions WITH replication =
+       {'class': 'SimpleStrategy', 'replication_factor': %d}""",
+    "CREATE TABLE IF NOT EXISTS conditions.plain (p text PRIMARY KEY, v bigint)",
+    """CREATE TABLE IF NOT EXISTS conditions.serial (p text PRIMARY KEY, v bigint)
+       WITH serial = true""",
+    "CREATE TABLE IF NOT EXISTS conditions.counts (p text PRIMARY KEY, v counter)",
+)
+
+
+class CqlCalls:
+    """Sends actions as statements.
+
+    Args:
+        ring: Where to.
+    """
+
+    def __init__(self, ring: SimulatedRing) -> None:
+        self._ring = ring
+        self._clients = CqlClients(ring, ConsistencyLevel.QUORUM)
+
+    def create(self, within_ms: float) -> list[str]:
+        """Create the tables, and wait until all nodes know them; complain where it failed."""
+        ring = self._ring
+        complaints = []
+        for statement in CREATE:
+            text = statement % ring.replication if "%d" in statement else statement
+            answers: list[Outcome] = []
+            self._clients.run(ring.machines[0], text, answers.append)
+            ring.world.run(within_ms, lambda answers=answers: bool(answers))  # type: ignore[misc]
+            complaints += [f"{text}: {a}" for a in answers if isinstance(a, AnelError)]
+        if not ring.world.run(within_ms, ring.has_one_schema):
+            complaints.append("nodes know different schemas before the storm")
+        return complaints
+
+    def ask(
+        self,
+        machine: Machine,
+        where: tuple[str, bytes],
+        action: Action,
+        done: Callable[[Answer | AnelError], None],
+    ) -> None:
+        """Send an action.
+
+        Args:
+            machine: Through its node.
+            where: The table and the partition.
+            action: What to do.
+            done: Told the answer, or why there is none.
+        """
+
+        table, key = where
+        text = statement_of(action, table, key)
+        level = SERIAL if isinstance(action, Get) and table == "plain" else None
+        if isinstance(action, Get) and self._ring.agreement == "groups":
+            if table != "plain" and machine.index % 2:
+                text = f"SELECT p, v FROM conditions.{table}"
+            elif machine.index % 2:  # It sees what was answered before it, too.
+                level = ConsistencyLevel.QUORUM
+
+        def take(outcome: Outcome) -> None:
+            if isinstance(outcome, AnelError):
+                done(outcome)
+            else:
+                done(read_outcome(action, outcome, key))
+
+        self._clients.run(machine, text, take, level=level)
+
+
+def statement_of(action: Action, table: str, key: bytes) -> str:
+    """Return the statement that asks for an action."""
+    name, row = f"conditions.{table}", f"p = '{key.decode()}'"
+    match action:
+        case Get():
+            text = f"SELECT v FROM {name} WHERE {row}"
+        case Add(amount=amount):
+            text = f"UPDATE {name} SET v = v + {amount} WHERE {row}"
+        case Put(value=value):
+            text = f"INSERT INTO {name} (p, v) VALUES ('{key.decode()}', {value!r})"
+        case CompareAndSet(expected=None, value=value):
+            text = statement_of(Put(value), table, key) + " IF NOT EXISTS"
+        case CompareAndSet(expected=expected, value=None):
+            text = f"DELETE FROM {name} WHERE {row} IF v = {expected!r}"
+        case CompareAndSet(expected=expected, value=value):
+            text = f"UPDATE {name} SET v = {value!r} WHERE {row} IF v = {expected!r}"
+        case _:
+            raise AssertionError(f"no statement asks for {action}")
+    return text
+
+
+def read_outcome(action: Action, outcome: Outcome, key: bytes) -> Answer:
+    """Read what a result says of a partition.
+
+    Raises:
+        RemoteProtocolError: No result of this statement looks so.
+    """
+    if not isinstance(outcome, Rows):
+        if isinstance(action, Put):
+            return None
+        if isinstance(action, Add):
+            return UNKNOWN  # A counter's new value is not told.
+    else:
+        rows = decode_rows(outcome)
+        if isinstance(action, Get):
+            return next((number(row["v"]) for row in rows if row.get("p", key) == key), None)
+        if isinstance(action, CompareAndSet) and len(rows) == 1:
+            return rows[0]["[applied]"] == b"\1"
+    raise RemoteProtocolError(f"{action} was answered {outcome}")
+
+
+def action_of(
+    random: Random, table: str, seen: int | None, new_number: Callable[[], int]
+) -> Action:
+    """Draw what a client wants.
+
+    Args:
+        random: What to draw from.
+        table: Of CREATE.
+        seen: What a client last saw.
+        new_number: Gives a value that was never written.
+    """
+    draw = random.random()
+    if table == "counts":
+        return Add(1) if draw < 0.7 else Get()
+    if draw < 0.5:
+        return CompareAndSet(seen, new_number())
+    if draw < 0.6:
+        return CompareAndSet(None, new_number())
+    if draw < 0.7 and seen is not None:
+        return CompareAndSet(seen, None)
+    if draw < 0.8 and table == "serial":
+        return Put(new_number())
+    return Get()

@@ -1,0 +1,67 @@
+"""A run of conditional writes is judged, counted, told, and never ends without an answer."""
+
+from anel.coordinator.paxos.proposer import Proposer
+from anel.node.node import Node
+from anel.simulation.ring import Parts
+from anel.simulation.script import draw_script
+from anel.simulation.storms.conditional_script import (
+    CQL,
+    WORKLOADS,
+    ConditionalScript,
+    draw_conditional_script,
+)
+from anel.simulation.storms.conditional_storm import (
+    ConditionalVerdict,
+    ScriptedConditional,
+    any_scripted,
+)
+from anel.simulation.transcript import transcript
+from anel.simulation.workloads.conditional_clients import Workload
+
+
+def calm(*workloads: Workload) -> ConditionalScript:
+    return draw_conditional_script(1, duration_ms=500, faults=(), workloads=workloads)
+
+
+def test_a_calm_run_is_good_and_everything_is_answered() -> None:
+    verdict = any_scripted(calm(*WORKLOADS, *CQL)).run()
+    assert verdict.complaints == []
+    assert isinstance(verdict, ConditionalVerdict)
+    assert verdict.counts["no answer"] == 0
+    assert verdict.counts["answered"] == verdict.acknowledged + verdict.reads
+    assert verdict.counts["programs"] > 0
+
+
+def test_a_script_says_of_which_kind_its_run_is() -> None:
+    assert isinstance(any_scripted(calm(Workload.COUNT)), ScriptedConditional)
+    assert not isinstance(any_scripted(draw_script(1)), ScriptedConditional)
+
+
+class Silent(Proposer):
+    def add(self, asked: object) -> None:
+        """Never answer."""
+
+
+def test_a_request_that_is_never_answered_is_complained_of() -> None:
+    def silence(node: Node) -> None:
+        node.conditional.proposer = Silent
+
+    run = any_scripted(calm(Workload.COUNT), parts=Parts(prepare=silence))
+    assert "after the calm" in " ".join(run.run().complaints)
+
+
+def test_what_a_node_raises_is_a_complaint_with_counts() -> None:
+    def broken(node: Node) -> None:
+        node.conditional.proposer = lambda *_: 1 / 0  # type: ignore[assignment]
+
+    run = any_scripted(calm(Workload.COUNT), parts=Parts(prepare=broken))
+    verdict = run.run()
+    assert "ZeroDivisionError" in verdict.complaints[0]
+    assert isinstance(verdict, ConditionalVerdict)
+
+
+def test_the_transcript_tells_what_clients_asked_and_heard() -> None:
+    run = any_scripted(calm(Workload.COUNT))
+    told = transcript(run, run.run())
+    assert "client at node" in told
+    assert "Add(amount=1): 1 after" in told
