@@ -117,7 +117,7 @@ class Machine:
 
     def _health(self) -> bytes:
         """Return what the node says of its readiness; empty when it is not there."""
-        is_first = not (self.sources / "anel/runtime/readiness.py").exists()
+        is_first = not (self.sources / "anel/runtime/admin/readiness.py").exists()
         path = "/healthz" if is_first else "/readyz"
         where = "{}:{}".format(*self.addresses["http"])
         has_tls = "[tls]" in (self.folder / "anel.toml").read_text()

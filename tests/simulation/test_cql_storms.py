@@ -16,7 +16,7 @@ from anel.data.schema import Table
 from anel.doors.cql.statements.changes import Changes
 from anel.doors.cql.statements.writing import Writing
 from anel.repair.batch_log import BatchLog
-from anel.runtime.cql_backend import CqlNode
+from anel.runtime.host.cql_backend import CqlNode
 from anel.simulation.storms.cql_storm import play_cql
 
 SEEDS = 32

@@ -12,7 +12,7 @@ from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.databases import SINGLE
 from anel.doors.resp.programs.leased_pops import LEASES
 from anel.doors.resp.reply import OK, bulks
-from anel.runtime.door_backend import DoorBackend
+from anel.runtime.host.door_backend import DoorBackend
 from anel.security.logins import Logins
 from anel.simulation.workloads.conditional_collections import strings_in
 from anel.storage.syncer import ImmediateSyncer

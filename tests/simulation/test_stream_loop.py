@@ -13,8 +13,8 @@ from dataclasses import replace
 import pytest
 
 from anel.limits import CQL_BYTES_UNDER_WAY_MAX, MIB
-from anel.runtime import listener
-from anel.runtime.listener import OUTPUT_BYTES_HIGH, Connection
+from anel.runtime.net import listener
+from anel.runtime.net.listener import OUTPUT_BYTES_HIGH, Connection
 from anel.simulation.checkers.history import History
 from anel.simulation.streams.client import StreamClient
 from anel.simulation.streams.connection import Chunk, Endpoint

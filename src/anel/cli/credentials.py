@@ -67,7 +67,7 @@ def enter(folder: Path) -> tuple[Login, str] | None:
     path = folder / OPERATOR_SOCKET
     if not path.exists():
         return None
-    from anel.runtime.local_socket import ask  # With asyncio, which takes its time.
+    from anel.runtime.net.local_socket import ask  # With asyncio, which takes its time.
 
     try:
         answer = json.loads(ask(path, b'{"do": "enter"}', _PATIENCE_S))

@@ -10,7 +10,7 @@ from random import Random
 
 from anel.env import Address, Callback, NodeId, Timer
 from anel.runtime.machine import THIS_MACHINE, Machine
-from anel.runtime.transport import Transport
+from anel.runtime.net.transport import Transport
 
 
 class RuntimeEnv:

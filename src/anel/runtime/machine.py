@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Protocol, TypeAlias
 
 from anel.env import Address
-from anel.runtime.sockets import bind
+from anel.runtime.net.sockets import bind
 
 MemorySync: TypeAlias = Callable[[Callable[[], None]], None]
 """Called to begin a sync of a store in memory; it must call what it is given at the end."""
@@ -36,7 +36,7 @@ class Machine(Protocol):
         """Give so many random bytes."""
 
     def bind(self, setting: str, address: Address) -> socket.socket:
-        """Take an address as `anel.runtime.sockets.bind` does."""
+        """Take an address as `anel.runtime.net.sockets.bind` does."""
 
 
 class RealMachine:

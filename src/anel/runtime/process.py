@@ -26,13 +26,13 @@ from anel.env import address_text
 from anel.errors import AnelError, CorruptData, StorageError
 from anel.registry import DOORS
 from anel.runtime.leaving import Departure
-from anel.runtime.listener import Connection
 from anel.runtime.log_lines import FewTraces, LineFormatter
 from anel.runtime.loop import new_event_loop
+from anel.runtime.net.listener import Connection
+from anel.runtime.net.tls_link import beneath_tls
 from anel.runtime.open_files import raise_limit
 from anel.runtime.server import NodeServer
 from anel.runtime.service_manager import BEAT_S, ServiceManager
-from anel.runtime.tls_link import beneath_tls
 
 DRAIN_S = 3.0  # How long requests under way have to end.
 PARENT_PERIOD_S = 0.5
@@ -63,7 +63,7 @@ class NodeProcess:
     def _make_server(self, config: NodeConfig, settings: Path | None) -> NodeServer:
         kind: type[NodeServer] = NodeServer
         if config.faults:
-            from anel.runtime.faults import FaultyServer
+            from anel.runtime.net.faults import FaultyServer
 
             kind = FaultyServer
         server = kind(config, self._loop, on_fatal=self._cannot_go_on, settings=settings)
@@ -148,8 +148,8 @@ class NodeProcess:
     async def _take_faults(self) -> None:
         if not self.server.config.faults:
             return
-        from anel.runtime.fault_socket import take_faults
-        from anel.runtime.faults import FaultyServer
+        from anel.runtime.net.fault_socket import take_faults
+        from anel.runtime.net.faults import FaultyServer
 
         assert isinstance(self.server, FaultyServer)
         log.warning("faults=on: fault injection is enabled, use this node for tests only")

@@ -26,30 +26,30 @@ from anel.errors import ConfigurationError, CorruptData
 from anel.internode.handshake import Hello
 from anel.node.node import Node
 from anel.registry import DOORS, INTERNODE
-from anel.runtime.admin import NodeAdmin
+from anel.runtime.admin.admin import NodeAdmin
+from anel.runtime.admin.measures import door_measures, link_measures, login_measures
+from anel.runtime.admin.readiness import Readiness
+from anel.runtime.admin.role_orders import RoleOrders
 from anel.runtime.born import settings_of
-from anel.runtime.certificates import Certificates, Guard, NodeGuard
-from anel.runtime.client_quota import ClientQuota
-from anel.runtime.door_backend import DoorBackend
-from anel.runtime.door_host import DoorHost
 from anel.runtime.encryption_file import read_encryption_keys
 from anel.runtime.env import RuntimeEnv
+from anel.runtime.host.door_backend import DoorBackend
+from anel.runtime.host.door_host import DoorHost
+from anel.runtime.host.languages import teach
 from anel.runtime.identity import Identity, begin_life, next_life, outlive
-from anel.runtime.languages import teach
 from anel.runtime.leaving import Departure, leave
-from anel.runtime.listener import Listener
 from anel.runtime.loading import load
 from anel.runtime.lua.processes import LuaProcesses
 from anel.runtime.machine import THIS_MACHINE, Machine
-from anel.runtime.measures import door_measures, link_measures, login_measures
+from anel.runtime.net.certificates import Certificates, Guard, NodeGuard
+from anel.runtime.net.client_quota import ClientQuota
+from anel.runtime.net.listener import Listener
+from anel.runtime.net.reached import reached
+from anel.runtime.net.sockets import address_of
+from anel.runtime.net.transport import Transport
 from anel.runtime.open_files import clients_max
 from anel.runtime.own_store import OwnStore, StoreKind
 from anel.runtime.password_threads import PasswordThreads
-from anel.runtime.reached import reached
-from anel.runtime.readiness import Readiness
-from anel.runtime.role_orders import RoleOrders
-from anel.runtime.sockets import address_of
-from anel.runtime.transport import Transport
 from anel.runtime.upkeep import Upkeep
 from anel.security.encryption import EncryptionKeys
 from anel.security.logins import Logins

@@ -28,7 +28,7 @@ from anel.node.node import Node
 from anel.node.settings import NodeSettings
 from anel.ring.allocation import initial_tokens
 from anel.ring.ring_view import Location, Member, RingView, ring_view
-from anel.runtime.languages import teach
+from anel.runtime.host.languages import teach
 from anel.simulation.world import EPOCH_US, MS, SimEnv, World
 from anel.storage.memory import MemoryStore
 

@@ -26,9 +26,9 @@ from anel.doors.resp.layout import key_of
 from anel.errors import AnelError
 from anel.internode.paxos_messages import Accept
 from anel.node.node import Node
-from anel.runtime.cql_backend import CqlNode
-from anel.runtime.door_backend import DoorBackend
-from anel.runtime.faults import FaultyServer
+from anel.runtime.host.cql_backend import CqlNode
+from anel.runtime.host.door_backend import DoorBackend
+from anel.runtime.net.faults import FaultyServer
 from anel.storage.store import Record
 from anel.testing.recording import Recording
 from anel.testing.rules import Doing, Request, Rules

@@ -10,7 +10,7 @@ from anel.config import NodeConfig
 from anel.env import Address, NodeId
 from anel.errors import AnelError, NotReady
 from anel.registry import DOORS, INTERNODE
-from anel.runtime.faults import NO_FAULTS
+from anel.runtime.net.faults import NO_FAULTS
 from anel.testing.between import WatchedServer
 from anel.testing.log_tap import LogTap
 from anel.testing.loop_thread import LoopThread
@@ -138,7 +138,7 @@ class LocalNode:
             raise refusal
 
     def suffer(self, **changes: Any) -> None:
-        """Change what it suffers (`anel.runtime.faults.Faults`); lasts through restarts."""
+        """Change what it suffers (`anel.runtime.net.faults.Faults`); lasts through restarts."""
         faults = replace(self.server.faults, **changes)
         if faults != self.server.faults:
             self._call(lambda: self.server.suffer(faults))

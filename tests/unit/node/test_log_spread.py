@@ -15,7 +15,7 @@ from anel.node.node import Node
 from anel.node.settings import NodeSettings
 from anel.ring.allocation import initial_tokens
 from anel.ring.ring_view import Location, Member, RingView, encode, ring_view
-from anel.runtime.languages import teach
+from anel.runtime.host.languages import teach
 from anel.simulation.ring import Machine, SimulatedRing
 from anel.simulation.world import MS, SimEnv, World
 from anel.storage.memory import MemoryStore

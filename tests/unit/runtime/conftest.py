@@ -5,8 +5,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from anel.runtime.certificates import NodeGuard
 from anel.runtime.loop import new_event_loop
+from anel.runtime.net.certificates import NodeGuard
 from anel.testing.free_ports import FreePorts
 from tests.unit.runtime.world import MakePeer, Peer
 

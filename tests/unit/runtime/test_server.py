@@ -17,7 +17,7 @@ from anel.doors.http.metrics import METRICS
 from anel.errors import ConfigurationError, UnknownFormat
 from anel.node.durable_clock import CEILING_META
 from anel.ring.allocation import initial_tokens
-from anel.runtime import readiness
+from anel.runtime.admin import readiness
 from anel.runtime.loop import new_event_loop
 from anel.runtime.server import NodeServer
 from anel.storage.rocks import RocksStore

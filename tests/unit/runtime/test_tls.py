@@ -10,10 +10,10 @@ import pytest
 from anel.cli.admin.certs import make_authority, make_certificate
 from anel.config import Tls
 from anel.errors import ConfigurationError
-from anel.runtime.certificates import Certificates, Guard, NodeGuard
-from anel.runtime.listener import Connection
-from anel.runtime.tls_link import beneath_tls
-from tests.unit.runtime.test_listener import Door, Echo
+from anel.runtime.net.certificates import Certificates, Guard, NodeGuard
+from anel.runtime.net.listener import Connection
+from anel.runtime.net.tls_link import beneath_tls
+from tests.unit.runtime.net.test_listener import Door, Echo
 from tests.unit.runtime.world import MakePeer, Peer, until
 
 LARGE = bytes(range(256)) * 4_000  # Many records.

@@ -9,10 +9,10 @@ from msgspec.structs import replace
 
 from anel.env import Address, NodeId
 from anel.internode.handshake import Hello
-from anel.runtime.certificates import NodeGuard
 from anel.runtime.env import RuntimeEnv
-from anel.runtime.sockets import address_of, bind
-from anel.runtime.transport import Transport
+from anel.runtime.net.certificates import NodeGuard
+from anel.runtime.net.sockets import address_of, bind
+from anel.runtime.net.transport import Transport
 
 WALL_US = 10**15
 PATIENCE_S = 60.0  # Far above what is needed: machines that test are slow and shared.

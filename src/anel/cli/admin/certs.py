@@ -16,7 +16,7 @@ from ipaddress import ip_address
 from pathlib import Path
 
 from anel.cli.failures import CommandFailed
-from anel.runtime.certificates import NODE_NAME, WARNING_DAYS
+from anel.runtime.net.certificates import NODE_NAME, WARNING_DAYS
 
 try:
     from cryptography import x509

@@ -9,7 +9,7 @@ from anel.cli.credentials import check_readable
 from anel.cli.failures import NoAnswer, NothingRuns
 from anel.cli.screen import emit, table_text
 from anel.config import OPERATOR_SOCKET
-from anel.runtime.local_socket import ask
+from anel.runtime.net.local_socket import ask
 from anel.security.permissions import shown
 
 

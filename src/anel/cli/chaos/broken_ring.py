@@ -1,7 +1,7 @@
 """The ring that `anel chaos` breaks: its own, or one that `anel up --faults` runs in a folder.
 
 Processes are killed, paused and started by the running `anel up`; links, clocks and disks fail
-inside each node, which is told so (`anel.runtime.fault_socket`): no root, no firewall. A node
+inside each node, which is told so (`anel.runtime.net.fault_socket`): no root, no firewall. A node
 that leaves for good has its place taken by another, so that places keep their numbers.
 """
 
@@ -26,8 +26,8 @@ from anel.cli.local.up_options import DATA_DEFAULT, UpOptions
 from anel.env import Address
 from anel.errors import AnelError
 from anel.ring.ring_view import Location
-from anel.runtime.fault_socket import tell_faults
-from anel.runtime.faults import NO_FAULTS, Faults
+from anel.runtime.net.fault_socket import tell_faults
+from anel.runtime.net.faults import NO_FAULTS, Faults
 
 NODES = 5
 RACKS = 3

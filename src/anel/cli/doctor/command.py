@@ -11,8 +11,8 @@ from anel.cli.failures import EXIT_FAILED, EXIT_WELL
 from anel.cli.screen import emit, table_text
 from anel.config import Tls, load
 from anel.errors import ConfigurationError
-from anel.runtime.certificates import DAY_S, WARNING_DAYS, read_credentials
 from anel.runtime.encryption_file import read_encryption_keys
+from anel.runtime.net.certificates import DAY_S, WARNING_DAYS, read_credentials
 
 
 def doctor(path: Path, variables: dict[str, str], *, as_json: bool) -> int:

@@ -13,9 +13,9 @@ from anel.env import Address
 from anel.errors import AnelError, ConfigurationError
 from anel.internode.handshake import QUESTION, GreetingDecoder, Hello, Refusal, encode_hello
 from anel.limits import CLOCK_DRIFT_MS_MAX
-from anel.runtime.certificates import NODE_NAME, read_credentials
 from anel.runtime.identity import node_of
-from anel.runtime.sockets import bind
+from anel.runtime.net.certificates import NODE_NAME, read_credentials
+from anel.runtime.net.sockets import bind
 
 PATIENCE_S = 3.0
 

@@ -61,7 +61,7 @@ class Outcome(msgspec.Struct):
 
 
 class RestorePort(Protocol):
-    """A node that takes a backup's rows (`anel.runtime.restoring`)."""
+    """A node that takes a backup's rows (`anel.runtime.admin.restoring`)."""
 
     def begin(
         self, schema: bytes, may_hold: Sequence[str], done: Callable[[Begun | AnelError], None]

@@ -23,7 +23,7 @@ from anel.doors.http.buckets.buckets import Buckets, Content, Found, Place
 from anel.doors.http.buckets.context import NOTHING, Context
 from anel.errors import AnelError, RequestRefused
 from anel.node.node import Node
-from anel.runtime.bucket_backend import BucketNode
+from anel.runtime.host.bucket_backend import BucketNode
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.ring import Machine, Parts
 from anel.simulation.script import Kind, Script, Step

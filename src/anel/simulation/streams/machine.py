@@ -12,7 +12,7 @@ import mmh3
 
 from anel.env import Address
 from anel.runtime.machine import MemorySync
-from anel.runtime.sockets import Bound
+from anel.runtime.net.sockets import Bound
 from anel.simulation.streams.disk import SimulatedDisk
 from anel.simulation.streams.network import Network, Port, ProtocolFactory
 from anel.simulation.world import EPOCH_US

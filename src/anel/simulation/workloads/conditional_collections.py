@@ -27,8 +27,8 @@ from anel.doors.resp.script_runs import run_script
 from anel.doors.resp.session import RespSession
 from anel.errors import AnelError, OutcomeUnknown, Overloaded, RemoteProtocolError
 from anel.node.node import Node
-from anel.runtime.door_backend import DoorBackend
-from anel.runtime.languages import teach
+from anel.runtime.host.door_backend import DoorBackend
+from anel.runtime.host.languages import teach
 from anel.security.logins import Logins
 from anel.simulation.checkers.sequential import Action, Answer, State
 from anel.simulation.ring import Machine

@@ -17,7 +17,7 @@ from anel.doors.cql.door import CqlDoor
 from anel.doors.cql.grammar.parser import parse
 from anel.doors.cql.statements.planner import plan
 from anel.errors import AnelError, Overloaded, RequestFailed, RequestRefused, Unavailable
-from anel.runtime.cql_backend import CqlNode
+from anel.runtime.host.cql_backend import CqlNode
 from anel.security.logins import Logins
 from anel.simulation.checkers.history import History, Read, Write
 from anel.simulation.ring import Machine, SimulatedRing

@@ -9,9 +9,9 @@ from typing import Any
 
 from anel.errors import NotReady
 from anel.registry import DOORS
-from anel.runtime import local_socket
-from anel.runtime.fault_socket import tell_faults
-from anel.runtime.faults import NO_FAULTS, Faults
+from anel.runtime.net import local_socket
+from anel.runtime.net.fault_socket import tell_faults
+from anel.runtime.net.faults import NO_FAULTS, Faults
 from anel.testing.programs.health import is_answering
 from anel.testing.programs.program import Program
 

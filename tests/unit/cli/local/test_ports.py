@@ -10,7 +10,7 @@ import pytest
 
 from anel.cli.failures import PortTaken
 from anel.cli.local import ports
-from anel.runtime.sockets import bind
+from anel.runtime.net.sockets import bind
 from anel.testing.free_ports import HOST, FreePorts
 
 

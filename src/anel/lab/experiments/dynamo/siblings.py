@@ -21,7 +21,7 @@ from anel.doors.http.buckets.context import Context
 from anel.errors import AnelError
 from anel.lab.experiment import Bench, Cell, Curve, Estimate, Experiment
 from anel.lab.small_rings import ImaginedRing
-from anel.runtime.bucket_backend import BucketNode
+from anel.runtime.host.bucket_backend import BucketNode
 from anel.simulation.world import MS
 
 NODES = 5

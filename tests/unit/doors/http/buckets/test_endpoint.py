@@ -9,7 +9,7 @@ import pytest
 from anel.doors.http.buckets.buckets import Buckets
 from anel.doors.http.buckets.endpoint import ROOT
 from anel.limits import BUCKET_ANSWER_BYTES_MAX, BUCKET_VALUE_BYTES_MAX, SIBLINGS_MAX
-from anel.runtime.bucket_backend import BucketNode
+from anel.runtime.host.bucket_backend import BucketNode
 from tests.kit.ring import WholeRing
 from tests.unit.doors.http.node import Browser, body_of, status_of
 

@@ -12,7 +12,7 @@ from anel.doors.http.files.endpoint import ROOT
 from anel.doors.http.files.store import FileStore
 from anel.errors import RequestFailed
 from anel.files.rows import PART_BYTES
-from anel.runtime.file_backend import FileNode
+from anel.runtime.host.file_backend import FileNode
 from tests.kit.ring import WholeRing
 from tests.unit.doors.http.node import Browser, body_of, status_of
 

@@ -18,9 +18,9 @@ from anel.doors.kit.door import OpenDoor, Session
 from anel.env import address_text
 from anel.errors import AnelError, TlsNeeded
 from anel.limits import CLIENT_UPLOAD_BYTES
-from anel.runtime.client_quota import ClientQuota
 from anel.runtime.complaints import Complaints
-from anel.runtime.tls_link import Entrance, Guard, TlsLink
+from anel.runtime.net.client_quota import ClientQuota
+from anel.runtime.net.tls_link import Entrance, Guard, TlsLink
 from anel.storage.log_buffer import LogBuffer
 
 _log = logging.getLogger("anel.listener")

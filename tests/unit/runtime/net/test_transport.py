@@ -14,7 +14,7 @@ from anel.internode.frame import encode_frame
 from anel.internode.handshake import Hello, encode_hello
 from anel.internode.messages import REPLY, MessageType
 from anel.limits import PEER_QUEUE_BYTES_MAX
-from anel.runtime.transport import ACCEPTED_PER_PEER_MAX
+from anel.runtime.net.transport import ACCEPTED_PER_PEER_MAX
 from tests.unit.runtime.world import MakePeer, Peer, until
 
 MESSAGE = b"\x10" + bytes(8)
@@ -151,8 +151,8 @@ def test_a_restarted_peer_is_linked_again_at_once(
         await until(lambda: again.received)
 
     # Whoever waited for the next attempt would wait for an hour.
-    monkeypatch.setattr("anel.runtime.transport.BACKOFF_MIN_S", 3_600)
-    monkeypatch.setattr("anel.runtime.transport.BACKOFF_MAX_S", 3_600)
+    monkeypatch.setattr("anel.runtime.net.transport.BACKOFF_MIN_S", 3_600)
+    monkeypatch.setattr("anel.runtime.net.transport.BACKOFF_MAX_S", 3_600)
     loop.run_until_complete(story())
 
 
@@ -384,7 +384,7 @@ def test_a_stranger_that_never_greets_is_closed(
         assert await reader.read() == b""
         writer.close()
 
-    monkeypatch.setattr("anel.runtime.link.GREETING_TIMEOUT_S", 0.05)
+    monkeypatch.setattr("anel.runtime.net.link.GREETING_TIMEOUT_S", 0.05)
     loop.run_until_complete(story())
 
 
@@ -457,7 +457,7 @@ def test_a_dial_that_times_out_just_as_it_connects_is_repeated(
         await until(lambda: one.env.send(two.id, MESSAGE) and two.received)
         await until(lambda: len(one.transport.dialled) == 1)
 
-    monkeypatch.setattr("anel.runtime.transport.DIAL_TIMEOUT_S", 0.1)
+    monkeypatch.setattr("anel.runtime.net.transport.DIAL_TIMEOUT_S", 0.1)
     loop.run_until_complete(story())
 
 

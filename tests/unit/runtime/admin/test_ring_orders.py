@@ -1,10 +1,10 @@
-"""Under test: anel.runtime.ring_orders: who may leave, who is removed, and how it is told."""
+"""Under test: anel.runtime.admin.ring_orders: who may leave, who is removed, and how it is told."""
 
 import pytest
 
 from anel.errors import AnelError, InvalidRequest
+from anel.runtime.admin.ring_orders import begin_log_anew, change_report, change_ring, way_of
 from anel.runtime.leaving import departure_of
-from anel.runtime.ring_orders import begin_log_anew, change_report, change_ring, way_of
 from tests.kit.ring import WholeRing
 
 

@@ -1,6 +1,6 @@
-"""Under test: anel.runtime.cql_backend: what CQL clients are told of nodes that come and go."""
+"""Under test: anel.runtime.host.cql_backend: what CQL clients are told of nodes that come and go."""
 
-from anel.runtime.cql_backend import CqlNode
+from anel.runtime.host.cql_backend import CqlNode
 from tests.kit.logins import logins
 from tests.kit.ring import WholeRing
 

@@ -1,6 +1,6 @@
 """Where a node takes faults from `anel chaos`: a socket in its folder.
 
-    {"delay_ms": 50, "skew_ms": -200}   ->   ok            see `anel.runtime.faults.Faults`
+    {"delay_ms": 50, "skew_ms": -200}   ->   ok            see `anel.runtime.net.faults.Faults`
 
 It exists only where the setting `faults` is on, which no node that serves people has.
 """
@@ -12,8 +12,8 @@ from pathlib import Path
 import msgspec
 
 from anel.errors import ConfigurationError
-from anel.runtime import local_socket
-from anel.runtime.faults import Faults, FaultyServer, read_faults
+from anel.runtime.net import local_socket
+from anel.runtime.net.faults import Faults, FaultyServer, read_faults
 
 NAME = "faults.sock"
 PATIENCE_S = 5.0

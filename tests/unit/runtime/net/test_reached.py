@@ -1,4 +1,4 @@
-"""Under test: anel.runtime.reached: what others are told of a node's ports."""
+"""Under test: anel.runtime.net.reached: what others are told of a node's ports."""
 
 import asyncio
 
@@ -7,7 +7,7 @@ import pytest
 from anel.config import NodeConfig
 from anel.env import Address
 from anel.errors import ConfigurationError
-from anel.runtime.reached import reached
+from anel.runtime.net.reached import reached
 
 PORTS = {"internode": ("0.0.0.0", 7000), "resp": ("::", 6379), "cql": ("127.0.0.3", 9042)}
 

@@ -8,14 +8,14 @@ from anel.config import NodeConfig
 from anel.doors.resp.client import Usage
 from anel.env import Address
 from anel.node.node import Node
-from anel.runtime.admin import NodeAdmin
-from anel.runtime.door_backend import DoorBackend
+from anel.runtime.admin.admin import NodeAdmin
 from anel.runtime.env import RuntimeEnv
+from anel.runtime.host.door_backend import DoorBackend
 from anel.runtime.usage import usage
 from anel.security.logins import Logins
 
 if TYPE_CHECKING:
-    from anel.runtime.cql_backend import CqlNode
+    from anel.runtime.host.cql_backend import CqlNode
 
 
 class DoorHost:
@@ -65,7 +65,7 @@ class DoorHost:
     @cached_property
     def ring_backend(self) -> "CqlNode":
         """What the door reads and writes through, and asks about the ring."""
-        from anel.runtime.cql_backend import CqlNode  # Imports more than other doors need.
+        from anel.runtime.host.cql_backend import CqlNode  # Imports more than other doors need.
 
         backend = CqlNode(self._node, self._env, self.config.cluster_name, self.logins)
         self._opens(backend)

@@ -25,11 +25,11 @@ from anel.internode.frame import encode_frame, split_messages
 from anel.internode.handshake import Hello, Refusal, check_hello, is_own
 from anel.internode.messages import REPLY, MessageType
 from anel.limits import FRAME_TARGET_BYTES, NODES_MAX, PEER_QUEUE_BYTES_MAX
-from anel.runtime.certificates import NODE_NAME, NodeGuard
 from anel.runtime.complaints import Complaints
-from anel.runtime.link import Accepted, Dialled
+from anel.runtime.net.certificates import NODE_NAME, NodeGuard
+from anel.runtime.net.link import Accepted, Dialled
+from anel.runtime.net.tls_link import Entrance, reason_of
 from anel.runtime.port import NodePort
-from anel.runtime.tls_link import Entrance, reason_of
 from anel.storage.log_buffer import LogBuffer
 
 _log = logging.getLogger("anel.transport")

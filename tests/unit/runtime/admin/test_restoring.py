@@ -11,7 +11,7 @@ from anel.data.schema_state import Column, KeyspaceDefinition, TableDefinition
 from anel.data.token import murmur3_token
 from anel.doors.http.restore import Begun, Outcome, Put, TableFacts
 from anel.errors import AnelError, InvalidRequest, UnknownTable
-from anel.runtime.restoring import Restoring
+from anel.runtime.admin.restoring import Restoring
 from tests.kit.ring import WholeRing
 
 STAMP = Stamp(5, bytes(16))

@@ -15,8 +15,8 @@ from anel.errors import (
 )
 from anel.membership.endpoint import Standing
 from anel.node.node import Node
-from anel.runtime.listener import Listener
-from anel.runtime.transport import Transport
+from anel.runtime.net.listener import Listener
+from anel.runtime.net.transport import Transport
 from anel.security.logins import Logins
 
 

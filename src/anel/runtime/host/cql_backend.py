@@ -14,7 +14,7 @@ from anel.errors import AnelError
 from anel.limits import LEAVES, LOG_SLOTS
 from anel.node.node import Node
 from anel.ring.ring_view import RingView
-from anel.runtime.door_backend import DoorBackend, DoorWorld, holders_in, reached_at
+from anel.runtime.host.door_backend import DoorBackend, DoorWorld, holders_in, reached_at
 from anel.security.logins import Logins
 
 _DOOR = "cql"

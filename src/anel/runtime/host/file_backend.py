@@ -5,7 +5,7 @@ from collections.abc import Callable
 from anel.coordinator.paxos.port import ConditionalPort
 from anel.node.node import Node
 from anel.node.own_states import Feature, nodes_without
-from anel.runtime.bucket_backend import BucketNode
+from anel.runtime.host.bucket_backend import BucketNode
 
 
 class FileNode(BucketNode):

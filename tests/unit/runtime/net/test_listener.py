@@ -9,11 +9,11 @@ import pytest
 from anel.doors.kit.door import OpenDoor
 from anel.env import Address
 from anel.errors import AnelError
-from anel.runtime import listener
-from anel.runtime.client_quota import ClientQuota
-from anel.runtime.listener import OUTPUT_BYTES_HIGH, Connection, Listener
-from anel.runtime.sockets import address_of, bind
-from anel.runtime.tls_link import Guard
+from anel.runtime.net import listener
+from anel.runtime.net.client_quota import ClientQuota
+from anel.runtime.net.listener import OUTPUT_BYTES_HIGH, Connection, Listener
+from anel.runtime.net.sockets import address_of, bind
+from anel.runtime.net.tls_link import Guard
 from tests.unit.runtime.world import PATIENCE_S, until
 
 

@@ -34,18 +34,18 @@ from anel.membership.endpoint import Endpoint, Standing
 from anel.node.node import Node
 from anel.registry import DOORS
 from anel.ring.partitioner import Murmur3Partitioner, arc_end
-from anel.runtime.bucket_backend import BucketNode
-from anel.runtime.file_backend import FileNode
-from anel.runtime.key_lookup import REDIS, partition_key
-from anel.runtime.measures import node_measures
-from anel.runtime.restoring import Restoring
-from anel.runtime.ring_orders import (
+from anel.runtime.admin.key_lookup import REDIS, partition_key
+from anel.runtime.admin.measures import node_measures
+from anel.runtime.admin.restoring import Restoring
+from anel.runtime.admin.ring_orders import (
     about_to_be,
     begin_log_anew,
     change_report,
     change_ring,
     way_of,
 )
+from anel.runtime.host.bucket_backend import BucketNode
+from anel.runtime.host.file_backend import FileNode
 from anel.security.changes import assign_owner
 from anel.security.permissions import keyspace_path
 

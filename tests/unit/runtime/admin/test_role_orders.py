@@ -11,8 +11,8 @@ import pytest
 
 from anel.cli.admin.role_commands import path_of
 from anel.config import OPERATOR_SOCKET, NodeConfig
-from anel.runtime import local_socket
 from anel.runtime.loop import new_event_loop
+from anel.runtime.net import local_socket
 from anel.runtime.server import NodeServer
 from anel.security.password import digest_of, opens
 

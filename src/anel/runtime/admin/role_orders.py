@@ -25,8 +25,8 @@ from anel.env import short
 from anel.errors import AnelError, InvalidRequest, RequestFailed, RequestRefused
 from anel.node.node import Node
 from anel.node.own_states import nodes_without_key
-from anel.runtime import local_socket
-from anel.runtime.certificates import Certificates
+from anel.runtime.net import local_socket
+from anel.runtime.net.certificates import Certificates
 from anel.security import access_keys, changes
 from anel.security.encryption import EncryptionKeys
 from anel.security.logins import Logins

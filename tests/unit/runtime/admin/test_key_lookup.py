@@ -1,4 +1,4 @@
-"""Under test: anel.runtime.key_lookup makes the key that clients' statements have."""
+"""Under test: anel.runtime.admin.key_lookup makes the key that clients' statements have."""
 
 import struct
 
@@ -7,7 +7,7 @@ import pytest
 from anel.data.replication import simple
 from anel.data.schema import Column, Keyspace, Table, UserType
 from anel.errors import InvalidRequest
-from anel.runtime.key_lookup import partition_key
+from anel.runtime.admin.key_lookup import partition_key
 
 U16 = struct.Struct(">H").pack
 

@@ -17,7 +17,7 @@ from typing import Any
 from anel.config import Tls, load
 from anel.errors import ConfigurationError
 from anel.runtime.complaints import Complaints
-from anel.runtime.tls_link import reason_of
+from anel.runtime.net.tls_link import reason_of
 
 NODE_NAME = "node.anel.internal"  # .internal is reserved for private use: nobody can own it.
 LOOK_S = 5.0
@@ -180,7 +180,7 @@ def _ports(tls: Tls) -> tuple[bool, bool]:
 
 
 class Guard:
-    """Who may enter a port (`anel.runtime.tls_link.Guard`)."""
+    """Who may enter a port (`anel.runtime.net.tls_link.Guard`)."""
 
     def __init__(self, certificates: Certificates, door: str) -> None:
         self._certificates = certificates

@@ -18,8 +18,8 @@ from anel.env import NodeId
 from anel.errors import DiskFailed
 from anel.limits import PEER_QUEUE_BYTES_MAX
 from anel.node.node import Node
+from anel.runtime.net.transport import Transport
 from anel.runtime.server import NodeServer
-from anel.runtime.transport import Transport
 
 
 class Faults(Strict, frozen=True):

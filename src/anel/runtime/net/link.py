@@ -1,7 +1,7 @@
 """One TCP connection between two nodes: `Dialled` carries our messages, `Accepted` a peer's.
 
 Each side dials its own connection and sends only there; after the greetings nothing flows back.
-Both report to `anel.runtime.transport.Transport`, which decides who may talk.
+Both report to `anel.runtime.net.transport.Transport`, which decides who may talk.
 """
 
 import asyncio

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 from random import Random
 
 from anel.runtime.env import RuntimeEnv
-from anel.runtime.faults import Faults, FaultyTransport, read_faults
+from anel.runtime.net.faults import Faults, FaultyTransport, read_faults
 from tests.unit.runtime.world import Peer, until
 
 MESSAGE = b"\x10" + bytes(8)

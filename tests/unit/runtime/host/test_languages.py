@@ -5,7 +5,7 @@ from anel.coordinator.paxos.program import Language
 from anel.doors.cql.conditional import evaluator as cql
 from anel.doors.http.files import naming
 from anel.doors.resp.programs import evaluator as resp
-from anel.runtime.languages import teach
+from anel.runtime.host.languages import teach
 from anel.simulation.ring import SimulatedRing
 from anel.simulation.world import World
 

@@ -1,9 +1,9 @@
-"""Under test: anel.runtime.measures: how a change of the ring goes, for whoever scrapes."""
+"""Under test: anel.runtime.admin.measures: how a change of the ring goes, for whoever scrapes."""
 
 from anel.errors import AnelError
 from anel.node.node import Node
-from anel.runtime.measures import node_measures
-from anel.runtime.ring_orders import change_ring
+from anel.runtime.admin.measures import node_measures
+from anel.runtime.admin.ring_orders import change_ring
 from tests.kit.ring import WholeRing
 
 

@@ -1,0 +1,1 @@
+"""The node as doors see it: the backends behind each protocol."""

@@ -1,0 +1,1 @@
+"""Sockets: the listener for clients, the links between nodes, and TLS."""
