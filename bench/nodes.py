@@ -17,7 +17,7 @@ from random import Random
 from typing import Any
 
 from anel.agreement.election import BEAT_MS
-from anel.data.schema import REDIS_TABLE_ID
+from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.layout import prefix_of_tag
 from anel.simulation.ring import SYNC_MS_MIN, Machine, SimulatedRing
 from anel.simulation.workloads.conditional_collections import DoorCalls

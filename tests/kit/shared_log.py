@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from anel.data.log_entry import EntryKind
-from anel.data.schema_state import Stamp
+from anel.data.schema.schema_state import Stamp
 from anel.env import Env, NodeId
 from anel.errors import RequestRefused
 from anel.node.log_spread import LogReport

@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 
 from anel.data.mutation import one_row
-from anel.data.schema import REDIS_TABLE_ID
+from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.layout import place, string_row
 from anel.storage.rocks import RocksStore
 from anel.storage.syncer import ImmediateSyncer

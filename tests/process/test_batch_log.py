@@ -11,7 +11,7 @@ from anel.coordinator import batch
 from anel.coordinator.batch_replay import BatchReplay
 from anel.data import mutation, row
 from anel.data.consistency import ConsistencyLevel
-from anel.data.schema import REDIS, REDIS_TABLE
+from anel.data.schema.schema import REDIS, REDIS_TABLE
 from anel.data.token import murmur3_token
 from anel.testing import cluster
 from anel.testing.local_node import LocalNode

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from anel.data.mutation import RANGE_DELETION, Deletion
-from anel.data.schema import Table
+from anel.data.schema.schema import Table
 from anel.doors.cql.statements.changes import Changes
 from anel.doors.cql.statements.writing import Writing
 from anel.repair.batch_log import BatchLog

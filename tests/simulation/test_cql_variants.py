@@ -94,7 +94,7 @@ def rows_of_a_table_dropped_seen_in_the_next(patch: Patch) -> None:
     real = CqlStorm.run
 
     def one_name_for_life(self: CqlStorm) -> Verdict:
-        from anel.data import schema_state
+        from anel.data.schema import schema_state
 
         table_id = schema_state.table_id
         for module in list(sys.modules.values()):

@@ -5,7 +5,7 @@ import dataclasses
 import pytest
 
 from anel.data.consistency import ConsistencyLevel
-from anel.data.schema import REDIS
+from anel.data.schema.schema import REDIS
 from anel.errors import AnelError
 from anel.simulation.storm import Storm, draw_options
 

@@ -16,7 +16,7 @@ from random import Random
 import pytest
 
 from anel.coordinator import index_page
-from anel.data.table_shape import shape_of
+from anel.data.schema.table_shape import shape_of
 from anel.derived import index_search
 from anel.derived.index_entries import IndexEntries
 from anel.simulation.ring import SimulatedRing

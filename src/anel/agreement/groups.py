@@ -44,11 +44,11 @@ from anel.agreement.ranges import Owners, Wish, Wishes, spans_by_group, wishes_i
 from anel.coordinator.paxos.batch import Asked as Question
 from anel.coordinator.paxos.program import Evaluator, Language
 from anel.coordinator.services import Services
-from anel.data.keyspace import Table
 from anel.data.log_entry import LOG_TABLE_ID
 from anel.data.mutation import PREFIX_HEAD_SIZE, TABLE_SIZE, token_of_key
 from anel.data.replication import Replication, simple
-from anel.data.schema import REDIS
+from anel.data.schema.keyspace import Table
+from anel.data.schema.schema import REDIS
 from anel.data.token import TOKEN_MAX, prefix_of
 from anel.env import NodeId, Timer
 from anel.errors import CorruptData, Overloaded, RequestFailed, RequestRefused

@@ -15,11 +15,11 @@ from typing import NamedTuple, Protocol
 import msgspec
 
 from anel.agreement.holding import Span
-from anel.data.keyspace import Keyspace
 from anel.data.log_entry import EntryKind
 from anel.data.replication import Replication
-from anel.data.schema import REDIS
-from anel.data.schema_state import Stamp
+from anel.data.schema.keyspace import Keyspace
+from anel.data.schema.schema import REDIS
+from anel.data.schema.schema_state import Stamp
 from anel.env import Callback
 from anel.errors import CorruptData, RequestFailed, RequestRefused
 from anel.limits import LEAVES

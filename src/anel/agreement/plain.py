@@ -22,8 +22,8 @@ from anel.coordinator.read import ReadOperation
 from anel.coordinator.services import Failure, Services
 from anel.coordinator.write import WriteOperation
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Keyspace, Table
 from anel.data.mutation import TABLE_SIZE, encode, merge_record
+from anel.data.schema.keyspace import Keyspace, Table
 from anel.errors import AnelError, OutcomeUnknown, ReadTimeout, Unavailable, UnknownTable
 from anel.storage.store import Record
 

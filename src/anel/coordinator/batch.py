@@ -22,7 +22,7 @@ from anel.coordinator.services import Failure, Services
 from anel.coordinator.write import Written
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import token_of
-from anel.data.schema import Keyspace
+from anel.data.schema.schema import Keyspace
 from anel.env import Callback, NodeId
 from anel.errors import Overloaded, Unavailable, WriteFailed, WriteTimeout
 from anel.internode.messages import (

@@ -16,7 +16,7 @@ from anel.coordinator.batch_write import BatchWrite, Delivery
 from anel.coordinator.services import Services
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import issued_of, table_of
-from anel.data.schema import Keyspace
+from anel.data.schema.schema import Keyspace
 from anel.env import Timer
 from anel.errors import StorageError
 from anel.flow import Flow, Signal

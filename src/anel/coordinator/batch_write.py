@@ -10,7 +10,7 @@ from typing import NamedTuple, TypeAlias
 from anel.coordinator.services import Services
 from anel.coordinator.write import WriteOperation, Written
 from anel.data.consistency import ConsistencyLevel
-from anel.data.schema import Keyspace
+from anel.data.schema.schema import Keyspace
 from anel.env import NodeId
 from anel.internode.messages import Status
 

@@ -39,7 +39,7 @@ from anel.coordinator.truncate import TruncateOperation
 from anel.coordinator.write import SingleCopyWrite, WriteOperation, Written
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import KEY_TOKEN, MUTATION_TOKEN, TOKEN_BIAS, token_of_key
-from anel.data.schema import Keyspace, Table
+from anel.data.schema.schema import Keyspace, Table
 from anel.data.timestamp import HybridClock
 from anel.derived.index_search import Lookup
 from anel.env import Env, NodeId

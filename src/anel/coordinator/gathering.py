@@ -29,7 +29,7 @@ from anel.coordinator.read_repair import ReadRepair
 from anel.coordinator.refusals import refusal_text
 from anel.coordinator.services import Services
 from anel.data.consistency import ConsistencyLevel, Joint, Quorum
-from anel.data.schema import Keyspace, Table
+from anel.data.schema.schema import Keyspace, Table
 from anel.env import NodeId
 from anel.errors import ReadFailed, ReadTimeout, RequestFailed, Unavailable
 from anel.internode.messages import REPLY, MessageType, Status, request_of

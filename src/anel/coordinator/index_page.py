@@ -22,7 +22,7 @@ from anel.coordinator.page import Extent, PageDone, PageOperation, biased_token
 from anel.coordinator.services import Failure, Services
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import PREFIX_HEAD_SIZE, STATIC, TABLE_SIZE, TOKEN_BIAS, prefix_of_key
-from anel.data.schema import Keyspace, Table
+from anel.data.schema.schema import Keyspace, Table
 from anel.data.token import TOKEN_MAX
 from anel.derived.index_search import Lookup
 from anel.errors import AnelError

@@ -26,7 +26,7 @@ from anel.coordinator.merged_page import (
 from anel.coordinator.services import Failure, Services
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import KEY_TOKEN, TOKEN_BIAS
-from anel.data.schema import Keyspace, Table
+from anel.data.schema.schema import Keyspace, Table
 from anel.env import NodeId
 from anel.errors import RequestFailed
 from anel.internode.messages import PageRequest, Status, pack_read_page, unpack_read_page_reply

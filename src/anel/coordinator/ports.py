@@ -6,7 +6,7 @@ Each is a small protocol, so that the coordinator is tested without the machines
 from collections.abc import Mapping
 from typing import Protocol
 
-from anel.data.schema import Keyspace, Table
+from anel.data.schema.schema import Keyspace, Table
 from anel.env import Callback, NodeId
 from anel.ring.token_map import Placement
 from anel.ring.token_range import Sides

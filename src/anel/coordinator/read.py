@@ -17,7 +17,7 @@ from anel.coordinator.page import Extent, PageOperation
 from anel.coordinator.services import Failure, Services
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import merge_record, one_row, prefix_of_key, token_of_key
-from anel.data.schema import Keyspace, Table
+from anel.data.schema.schema import Keyspace, Table
 from anel.env import NodeId
 from anel.errors import RequestFailed
 from anel.internode.messages import READ_ROW_REPLY, Status, pack_read_row

@@ -10,7 +10,7 @@ from anel.coordinator.quorums import Quorums
 from anel.coordinator.refusals import failures_of
 from anel.coordinator.replica import Replica
 from anel.data.consistency import ConsistencyLevel, Joint, Quorum
-from anel.data.schema import Keyspace, Table
+from anel.data.schema.schema import Keyspace, Table
 from anel.data.timestamp import HybridClock
 from anel.env import Env, NodeId
 from anel.errors import ReplicaFailure, RequestFailed, RequestRefused, Unavailable

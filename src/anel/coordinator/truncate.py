@@ -15,7 +15,7 @@ from anel.coordinator.fence import Stage, TruncateReply, TruncateStep
 from anel.coordinator.services import Services
 from anel.coordinator.write import Written
 from anel.data.consistency import ConsistencyLevel
-from anel.data.schema import Table
+from anel.data.schema.schema import Table
 from anel.env import NodeId
 from anel.errors import NotReady, RequestFailed, Unavailable, WriteTimeout
 from anel.internode.messages import MessageType, Status, body_of, pack_control, request_of

@@ -26,7 +26,7 @@ from anel.coordinator.refusals import refusal_text
 from anel.coordinator.services import Failure, Services
 from anel.data.consistency import ConsistencyLevel, Joint, Quorum
 from anel.data.mutation import restamp, token_of
-from anel.data.schema import Keyspace
+from anel.data.schema.schema import Keyspace
 from anel.env import Callback, NodeId
 from anel.errors import RequestFailed, WriteFailed, WriteTimeout
 from anel.internode.messages import MUTATE_REPLY, NO_DOMINANT, Origin, Status, pack_mutate

@@ -25,8 +25,8 @@ from typing import Final, NamedTuple
 from anel.data import row
 from anel.data.clustering import decode_bytes, encode_bytes
 from anel.data.mutation import ROW
-from anel.data.schema import BUCKETS_TABLE
-from anel.data.schema_state import Column, TableDefinition
+from anel.data.schema.schema import BUCKETS_TABLE
+from anel.data.schema.schema_state import Column, TableDefinition
 from anel.limits import VECTOR_NODES_MAX
 
 NODE_SIZE = 16

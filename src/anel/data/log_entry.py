@@ -21,7 +21,7 @@ from typing import NamedTuple
 import msgspec
 
 from anel.data.mutation import prefix_of
-from anel.data.schema_state import Stamp
+from anel.data.schema.schema_state import Stamp
 from anel.env import NodeId
 from anel.errors import CorruptData, UnknownFormat
 

@@ -11,7 +11,7 @@ Source: CORRECTNESS 3 and 4.
 from collections.abc import Iterable, Sequence
 
 from anel.data.row import Entry, Kind
-from anel.data.table_shape import ShapeColumn
+from anel.data.schema.table_shape import ShapeColumn
 from anel.data.undeclared import CELL, is_of, path_of, shown, unpack
 
 _VALUED = (Kind.CELL, Kind.EXPIRING)

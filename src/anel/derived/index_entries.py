@@ -21,7 +21,6 @@ from hashlib import blake2b
 from typing import TypeAlias
 
 from anel.data import row
-from anel.data.keyspace import Index
 from anel.data.mutation import (
     FIRST_ROW_KIND,
     KEY_SIZE,
@@ -31,7 +30,8 @@ from anel.data.mutation import (
     prefix_of_key,
 )
 from anel.data.row import Entry
-from anel.data.table_shape import ShapeColumn, TableShape
+from anel.data.schema.keyspace import Index
+from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.data.types.containers import ListType, MapType, SetType
 from anel.data.types.cql_type import CqlType
 from anel.data.undeclared import CELL

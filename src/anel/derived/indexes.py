@@ -17,10 +17,10 @@ import logging
 from collections.abc import Sequence
 from typing import Protocol
 
-from anel.data.keyspace import Keyspace, Table
 from anel.data.mutation import TABLE_SIZE
-from anel.data.schema_view import INDEX_ID_SIZE
-from anel.data.table_shape import shape_of
+from anel.data.schema.keyspace import Keyspace, Table
+from anel.data.schema.schema_view import INDEX_ID_SIZE
+from anel.data.schema.table_shape import shape_of
 from anel.derived.index_entries import IndexEntries
 from anel.derived.index_search import Lookup
 from anel.env import Env

@@ -10,7 +10,7 @@ from typing import Protocol
 
 from anel.coordinator.merged_page import MergedPage as Page
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Table
+from anel.data.schema.keyspace import Table
 from anel.env import Callback
 from anel.errors import AnelError, InvalidRequest
 from anel.limits import SHORT_KEY_BYTES_MAX

@@ -19,8 +19,8 @@ from typing import NamedTuple
 from anel.data import mutation, row
 from anel.data.mutation import ROW
 from anel.data.row import Entry, Kind
-from anel.data.schema import Table
-from anel.data.schema_state import Column, TableDefinition
+from anel.data.schema.schema import Table
+from anel.data.schema.schema_state import Column, TableDefinition
 from anel.data.token import murmur3_token
 from anel.data.types.scalars import INT
 from anel.limits import MIB

@@ -15,7 +15,7 @@ from typing import Protocol, TypeVar
 from anel.coordinator.paxos.program import Language, Moment, Outcome, Program
 from anel.data import mutation, row
 from anel.data.consistency import ConsistencyLevel
-from anel.data.schema import REDIS
+from anel.data.schema.schema import REDIS
 from anel.data.token import murmur3_token
 from anel.env import NodeId
 from anel.errors import AnelError

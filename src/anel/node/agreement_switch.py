@@ -14,9 +14,9 @@ from collections.abc import Callable
 
 from anel.agreement.groups import Groups
 from anel.agreement.keyspaces import Keyspaces
-from anel.data.keyspace import Keyspace
 from anel.data.log_entry import EntryKind
-from anel.data.schema_state import Stamp
+from anel.data.schema.keyspace import Keyspace
+from anel.data.schema.schema_state import Stamp
 from anel.env import Callback, NodeId, short
 from anel.errors import InvalidRequest, RequestFailed, RequestRefused
 from anel.membership.membership import Membership

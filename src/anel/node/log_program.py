@@ -24,7 +24,6 @@ import msgspec
 
 from anel.coordinator.paxos.program import Language, Moment, Outcome, Program
 from anel.data import row
-from anel.data.keyspace import Table
 from anel.data.log_entry import (
     LOG_TABLE_ID,
     Configuration,
@@ -34,6 +33,7 @@ from anel.data.log_entry import (
     decode_entry,
 )
 from anel.data.mutation import ROW
+from anel.data.schema.keyspace import Table
 from anel.errors import CorruptData
 from anel.limits import LOG_SLOTS, LOG_WINDOW_BYTES_MAX
 

@@ -25,7 +25,7 @@ from anel.data.log_entry import (
     decode_snapshot,
     encode_snapshot,
 )
-from anel.data.schema_state import Stamp
+from anel.data.schema.schema_state import Stamp
 from anel.env import Env, NodeId, short
 from anel.internode.messages import REPLY, MessageType, body_of, pack_control, request_of
 from anel.internode.poll import Poll, Replies

@@ -23,7 +23,7 @@ from functools import partial
 from typing import Protocol
 
 from anel.data.log_entry import EntryKind
-from anel.data.schema_state import Stamp
+from anel.data.schema.schema_state import Stamp
 from anel.env import Env, NodeId, short
 from anel.errors import InvalidRequest
 from anel.flow import Flow, Signal, pause

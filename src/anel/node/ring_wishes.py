@@ -22,8 +22,8 @@ import msgspec
 
 from anel.data.log_entry import EntryKind
 from anel.data.replication import Replication, target_of
-from anel.data.schema import Keyspace
-from anel.data.schema_state import Stamp
+from anel.data.schema.schema import Keyspace
+from anel.data.schema.schema_state import Stamp
 from anel.env import Env, NodeId, short
 from anel.errors import InvalidRequest, NotReady, Overloaded, RequestFailed, RequestRefused
 from anel.internode.messages import REPLY, MessageType, body_of, pack_control, request_of

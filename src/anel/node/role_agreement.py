@@ -15,7 +15,7 @@ from collections.abc import Callable
 import msgspec
 
 from anel.data.log_entry import EntryKind
-from anel.data.schema_state import Stamp
+from anel.data.schema.schema_state import Stamp
 from anel.env import Callback, NodeId, short
 from anel.errors import CorruptData, InvalidRequest, RequestFailed, RequestRefused
 from anel.limits import ROLES_BYTES_MAX

@@ -14,7 +14,7 @@
                 is how a node that was away catches up
 
 A node knows its schema from disk before anyone answers. What merging means is
-`anel.data.schema`'s matter; which changes there are `anel.node.schema_changes`'s; where the
+`anel.data.schema.schema`'s matter; which changes there are `anel.node.schema_changes`'s; where the
 copies of a keyspace are once they have moved, the ring's (`anel.node.ring_changes`).
 """
 
@@ -26,10 +26,18 @@ from typing import Protocol
 import msgspec
 
 from anel.data.log_entry import EntryKind
-from anel.data.own_tables import with_own_tables
-from anel.data.schema import RANK_CHOSEN, Schema, Stamp, decode, digest_of, encode, redis_schema
-from anel.data.schema_delta import difference
-from anel.data.schema_state import TableDefinition
+from anel.data.schema.own_tables import with_own_tables
+from anel.data.schema.schema import (
+    RANK_CHOSEN,
+    Schema,
+    Stamp,
+    decode,
+    digest_of,
+    encode,
+    redis_schema,
+)
+from anel.data.schema.schema_delta import difference
+from anel.data.schema.schema_state import TableDefinition
 from anel.env import Callback, Env, NodeId, short
 from anel.errors import (
     InvalidRequest,

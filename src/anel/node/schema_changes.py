@@ -1,6 +1,6 @@
 """Changes of the schema that clients ask for (`anel.doors.cql.schema_port`).
 
-What a change does is a function of `anel.data.schema.Schema`. It is checked against what this
+What a change does is a function of `anel.data.schema.schema.Schema`. It is checked against what this
 node knows and proposed to the ring's log. When another change was decided first, it is checked
 anew on the schema with that one in it: so the client of a change that another one excludes is
 told so at once.
@@ -12,7 +12,7 @@ from functools import partial
 from typing import TypeAlias
 
 from anel.data.replication import MovingReplication, Replication, simple, target_of
-from anel.data.schema import (
+from anel.data.schema.schema import (
     OWNERS,
     RANK_CHOSEN,
     IndexDefinition,
@@ -22,7 +22,7 @@ from anel.data.schema import (
     Stamp,
     check_replication,
 )
-from anel.data.schema_restore import conflict, with_missing
+from anel.data.schema.schema_restore import conflict, with_missing
 from anel.env import NodeId, short
 from anel.errors import InvalidRequest, RequestFailed, RequestRefused
 from anel.node.schema_index import SchemaIndex

@@ -10,7 +10,7 @@ from typing import TypeVar
 import msgspec
 
 from anel.data.replication import Replication
-from anel.data.schema import Keyspace, Schema, Table
+from anel.data.schema.schema import Keyspace, Schema, Table
 
 K = TypeVar("K")
 V = TypeVar("V")

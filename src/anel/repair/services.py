@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import Generic, NamedTuple, TypeAlias, TypeVar
 
 from anel.data.row_expiry import RowExpiry
-from anel.data.schema import Keyspace, Schema
+from anel.data.schema.schema import Keyspace, Schema
 from anel.data.timestamp import HybridClock
 from anel.env import Env, NodeId
 from anel.flow import Signal

@@ -6,7 +6,7 @@ import msgspec
 
 from anel import __version__
 from anel.config import NodeConfig
-from anel.data.schema import REDIS
+from anel.data.schema.schema import REDIS
 from anel.env import Address
 from anel.node.settings import NodeSettings
 from anel.ring.growing import REDIS_COPIES

@@ -18,7 +18,7 @@ from anel.data import mutation, row
 from anel.data.clustering import encode_bytes
 from anel.data.log_entry import decode_snapshot
 from anel.data.purging import purged
-from anel.data.schema import REDIS, REDIS_TABLE, Table
+from anel.data.schema.schema import REDIS, REDIS_TABLE, Table
 from anel.data.token import murmur3_token
 from anel.env import NodeId
 from anel.limits import HINTS_BYTES_MAX_PER_NODE, PURGE_INTERVAL_S

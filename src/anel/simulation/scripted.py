@@ -14,7 +14,7 @@ from random import Random
 from typing import TypeAlias
 
 from anel.data.consistency import ConsistencyLevel
-from anel.data.schema import REDIS
+from anel.data.schema.schema import REDIS
 from anel.errors import AnelError, DiskFailed, StorageError, Unconfirmed
 from anel.ring.ring_view import Location, RingView
 from anel.simulation.checkers.promises import Promises

@@ -14,9 +14,9 @@ from anel.coordinator.paxos.port import ConditionalPort, Ran
 from anel.coordinator.paxos.program import Evaluator, Language, Program
 from anel.coordinator.paxos.proposer import Proposer
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Table
 from anel.data.mutation import KEY_TABLE, PREFIX_HEAD_SIZE, TABLE_SIZE, prefix_of_key
-from anel.data.schema import REDIS_TABLE_ID
+from anel.data.schema.keyspace import Table
+from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.http.door import StatusDoor
 from anel.doors.http.endpoints import Endpoints
 from anel.doors.http.failure import failure

@@ -12,7 +12,7 @@ from typing import Literal, Self, TypedDict, TypeVar, Unpack
 import msgspec
 
 from anel.config import Agreement, InitialMember, NodeConfig, Passwords, RedisDatabase0, Routing
-from anel.data.schema import Table
+from anel.data.schema.schema import Table
 from anel.env import Address
 from anel.errors import AnelError, NotReady, Unavailable
 from anel.limits import VNODES_PER_NODE

@@ -20,7 +20,7 @@ from anel.data.mutation import (
     merge_record,
     token_of_key,
 )
-from anel.data.schema import Table
+from anel.data.schema.schema import Table
 from anel.errors import AnelError
 from anel.node.node import Node
 from anel.testing.between import keys_in

@@ -16,7 +16,7 @@ from anel.agreement.leader import Leader
 from anel.agreement.member import Member
 from anel.agreement.messages import Messages
 from anel.data.replication import simple
-from anel.data.schema import REDIS
+from anel.data.schema.schema import REDIS
 from anel.env import NodeId
 from anel.internode.messages import MessageType, body_of, pack_control, request_of
 from anel.limits import LEAVES

@@ -11,9 +11,9 @@ from anel.cli.backup.backup import backup
 from anel.cli.backup.backup_set import BackupSet
 from anel.data.mutation import PARTITION_DELETION, Deletion, encode, encode_deletion
 from anel.data.replication import simple
-from anel.data.schema import Schema
-from anel.data.schema import encode as encode_schema
-from anel.data.schema_state import KeyspaceDefinition, TableDefinition
+from anel.data.schema.schema import Schema
+from anel.data.schema.schema import encode as encode_schema
+from anel.data.schema.schema_state import KeyspaceDefinition, TableDefinition
 from anel.limits import LEAVES
 from anel.node.schema_agreement import META as SCHEMA
 from anel.repair.purging import _STATE, FORMAT, META, Phase

@@ -27,7 +27,7 @@ from anel.data import row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, one_row, prefix_of
 from anel.data.replication import Replication, simple
-from anel.data.schema import Keyspace, Schema, Table
+from anel.data.schema.schema import Keyspace, Schema, Table
 from anel.data.timestamp import HybridClock
 from anel.derived.indexes import Indexes
 from anel.env import Address, Callback, NodeId

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from anel.coordinator.batch_replay import PAUSE_MS, BatchReplay
-from anel.data.schema import Keyspace
+from anel.data.schema.schema import Keyspace
 from anel.internode.messages import MessageType, pack_batch_store
 from anel.limits import WRITE_TIMEOUT_MS
 from anel.repair.batch_log import PREFIX, BatchLog, pack_batch

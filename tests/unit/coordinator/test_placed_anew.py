@@ -4,7 +4,7 @@ import pytest
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.replication import simple
-from anel.data.schema import Keyspace
+from anel.data.schema.schema import Keyspace
 from anel.env import Callback
 from anel.internode.messages import MessageType
 from anel.ring.token_map import Placement

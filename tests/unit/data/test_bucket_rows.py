@@ -19,9 +19,9 @@ from anel.data.bucket_rows import (
     suffix_of,
     written,
 )
-from anel.data.own_tables import with_own_tables
 from anel.data.replication import simple
-from anel.data.schema import BUCKETS, BUCKETS_TABLE, Schema
+from anel.data.schema.own_tables import with_own_tables
+from anel.data.schema.schema import BUCKETS, BUCKETS_TABLE, Schema
 from anel.errors import InvalidRequest
 from anel.limits import VECTOR_NODES_MAX
 

@@ -7,7 +7,7 @@ from anel.coordinator.paxos.single_copy import HeldRows
 from anel.data import mutation
 from anel.data.element_lives import ElementLives
 from anel.data.redis_rows import KEY_EXPIRY, life_of
-from anel.data.schema import REDIS_TABLE_ID
+from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.element_rows import Element, State, element_row, life_start
 from anel.doors.resp.layout import Head, KeyType, head_row, prefix_of_tag, suffix_of
 from anel.doors.resp.programs.evaluator import evaluate

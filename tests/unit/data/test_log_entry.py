@@ -19,7 +19,7 @@ from anel.data.log_entry import (
     encode_entry,
     encode_snapshot,
 )
-from anel.data.schema_state import Stamp
+from anel.data.schema.schema_state import Stamp
 from anel.env import NodeId
 from anel.errors import CorruptData, UnknownFormat
 

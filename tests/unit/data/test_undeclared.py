@@ -3,7 +3,7 @@
 import pytest
 
 from anel.data import undeclared
-from anel.data.schema import UserType
+from anel.data.schema.schema import UserType
 from anel.data.types.parse import parse_type
 from anel.data.types.scalars import SCALARS
 from anel.errors import CorruptData

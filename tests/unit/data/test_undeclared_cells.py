@@ -1,7 +1,7 @@
 """A value written before its column was declared becomes the column's, if its type is the same."""
 
 from anel.data import row
-from anel.data.table_shape import ShapeColumn
+from anel.data.schema.table_shape import ShapeColumn
 from anel.data.types.scalars import INT, TEXT
 from anel.data.undeclared import CELL, pack, path_of
 from anel.data.undeclared_cells import Undeclared

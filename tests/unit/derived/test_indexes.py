@@ -8,7 +8,6 @@ from random import Random
 import pytest
 
 from anel.data import row
-from anel.data.keyspace import UserType
 from anel.data.mutation import (
     PARTITION_DELETION,
     ROW,
@@ -19,9 +18,15 @@ from anel.data.mutation import (
     one_row,
 )
 from anel.data.replication import simple
-from anel.data.schema import Schema, Stamp
-from anel.data.schema_state import Column, IndexDefinition, KeyspaceDefinition, TableDefinition
-from anel.data.table_shape import TableShape, shape_of
+from anel.data.schema.keyspace import UserType
+from anel.data.schema.schema import Schema, Stamp
+from anel.data.schema.schema_state import (
+    Column,
+    IndexDefinition,
+    KeyspaceDefinition,
+    TableDefinition,
+)
+from anel.data.schema.table_shape import TableShape, shape_of
 from anel.data.types.scalars import INT, TEXT
 from anel.derived.index_entries import VALUE_BYTES_MAX, IndexEntries, cut
 from anel.derived.index_search import IndexSearch, Lookup, find

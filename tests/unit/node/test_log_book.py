@@ -9,7 +9,7 @@ from anel.data.log_entry import (
     decode_entry,
     encode_entry,
 )
-from anel.data.schema_state import Stamp
+from anel.data.schema.schema_state import Stamp
 from anel.env import NodeId
 from anel.limits import LOG_SLOTS
 from anel.node import log_book

@@ -15,7 +15,7 @@ from anel.data.log_entry import (
     encode_snapshot,
 )
 from anel.data.mutation import merge_record
-from anel.data.schema_state import Stamp
+from anel.data.schema.schema_state import Stamp
 from anel.env import NodeId
 from anel.limits import LOG_SLOTS
 from anel.node import log_program

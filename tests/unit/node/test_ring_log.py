@@ -7,8 +7,8 @@ import pytest
 
 from anel.coordinator.paxos.systems import SystemPartitions
 from anel.data.log_entry import EntryKind, LogEntry, Position, encode_entry
-from anel.data.schema import Column, TableDefinition
-from anel.data.schema_state import Stamp
+from anel.data.schema.schema import Column, TableDefinition
+from anel.data.schema.schema_state import Stamp
 from anel.errors import (
     AlreadyExists,
     AnelError,

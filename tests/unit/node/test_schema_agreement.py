@@ -7,7 +7,7 @@ import pytest
 from anel.data import row
 from anel.data.mutation import one_row, prefix_of
 from anel.data.replication import Replication, simple
-from anel.data.schema import (
+from anel.data.schema.schema import (
     RANK_CHOSEN,
     REDIS_TABLE_ID,
     Column,

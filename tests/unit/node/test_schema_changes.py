@@ -2,9 +2,9 @@
 
 import pytest
 
-from anel.data.keyspace import UserType
 from anel.data.replication import simple
-from anel.data.schema import Column, Table
+from anel.data.schema.keyspace import UserType
+from anel.data.schema.schema import Column, Table
 from anel.errors import AlreadyExists, InvalidRequest, UnknownTable
 from anel.node import schema_agreement
 from anel.node.schema_changes import SchemaChanges

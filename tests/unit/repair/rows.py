@@ -2,7 +2,7 @@
 
 from anel.data import row
 from anel.data.mutation import ROW, one_row, prefix_of
-from anel.data.schema import REDIS_TABLE_ID
+from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.data.token import murmur3_token
 from anel.storage.store import Record, Store
 

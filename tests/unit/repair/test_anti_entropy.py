@@ -13,7 +13,7 @@ from anel.data.mutation import (
     one_row,
 )
 from anel.data.replication import simple
-from anel.data.schema_state import KeyspaceDefinition, Stamp, TableDefinition
+from anel.data.schema.schema_state import KeyspaceDefinition, Stamp, TableDefinition
 from anel.data.timestamp import HybridClock
 from anel.env import NodeId
 from anel.internode.messages import MUTATE, REPLY, MessageType, pack_control

@@ -6,8 +6,8 @@ import pytest
 
 from anel.data.mutation import issued_of, token_of
 from anel.data.replication import simple
-from anel.data.schema import REDIS, Schema, redis_schema
-from anel.data.schema_state import KeyspaceDefinition, Stamp, TableDefinition
+from anel.data.schema.schema import REDIS, Schema, redis_schema
+from anel.data.schema.schema_state import KeyspaceDefinition, Stamp, TableDefinition
 from anel.env import NodeId
 from anel.internode.messages import MUTATE, MessageType, Origin, Status, pack_mutate_reply
 from anel.limits import HINT_REPLAY_IN_FLIGHT

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from anel.data import mutation, row
 from anel.data.redis_rows import KEY_EXPIRY
 from anel.data.row_expiry import EXPIRE_AT, EXPIRY, RowExpiry
-from anel.data.schema import REDIS_TABLE_ID
+from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.layout import expiring_row, suffix_of
 from anel.errors import CorruptData, DiskFailed, InvalidRequest
 from anel.limits import ROW_BYTES_MAX

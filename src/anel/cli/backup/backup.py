@@ -30,7 +30,7 @@ from anel.cli.backup.backup_set import (
 from anel.cli.failures import CommandFailed
 from anel.cli.local.data_folder import DataFolder
 from anel.cli.screen import bytes_text, emit
-from anel.data.schema import Schema
+from anel.data.schema.schema import Schema
 from anel.repair.purging import META as PURGE_META
 from anel.repair.purging import Kept, Phase, unpack_kept
 from anel.runtime.identity import STORE

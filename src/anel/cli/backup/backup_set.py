@@ -28,8 +28,8 @@ from anel.coordinator.paxos.kept_states import STATE
 from anel.coordinator.paxos.value import records_of, unpack_value
 from anel.data.mutation import TABLE_SIZE, decode, merge_record, prefix_of_key
 from anel.data.replication import Replication
-from anel.data.schema import Schema, Table
-from anel.data.schema import decode as decode_schema
+from anel.data.schema.schema import Schema, Table
+from anel.data.schema.schema import decode as decode_schema
 from anel.env import NodeId
 from anel.node.schema_agreement import META as SCHEMA_META
 from anel.repair.batch_log import PREFIX as BATCHES

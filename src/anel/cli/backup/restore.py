@@ -25,8 +25,8 @@ from anel.cli.backup.rows import living
 from anel.cli.contact import Contact
 from anel.cli.failures import CommandFailed
 from anel.cli.screen import emit, table_text
-from anel.data.keyspace import Table
-from anel.data.schema import Schema, encode
+from anel.data.schema.keyspace import Table
+from anel.data.schema.schema import Schema, encode
 from anel.errors import AnelError
 from anel.limits import KIB, MIB, RANGE_RECORDS_MAX
 from anel.storage.folder import write_durably

@@ -11,11 +11,11 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from anel.data import row
 from anel.data.covers import Covers
-from anel.data.keyspace import Table
 from anel.data.mutation import FIRST_ROW_KIND, prefix_of_key
 from anel.data.redis_rows import KEY_EXPIRY, TYPE
 from anel.data.row import Entry, Kind
 from anel.data.row_expiry import EXPIRE_AT, EXPIRY, LATER_EXPIRY
+from anel.data.schema.keyspace import Table
 from anel.storage.store import Record
 
 _STAMP = 1  # Of all entries: the round puts its own in its place.

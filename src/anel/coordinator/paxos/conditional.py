@@ -38,8 +38,8 @@ from anel.coordinator.paxos.serial_read import SerialRead
 from anel.coordinator.paxos.single_copy import SingleCopy
 from anel.coordinator.services import Services
 from anel.data.consistency import ConsistencyLevel, Joint
-from anel.data.keyspace import Table
 from anel.data.mutation import token_of_key
+from anel.data.schema.keyspace import Table
 from anel.env import NodeId
 from anel.errors import (
     AnelError,

@@ -12,9 +12,9 @@ from anel.coordinator.paxos.turns import Turns
 from anel.coordinator.services import Failure, Services
 from anel.coordinator.write import WriteOperation
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Table
 from anel.data.mutation import table_of, token_of_key
-from anel.data.schema import Keyspace
+from anel.data.schema.keyspace import Table
+from anel.data.schema.schema import Keyspace
 from anel.env import Callback
 from anel.errors import UnknownTable
 from anel.limits import PAXOS_TURNS_MAX

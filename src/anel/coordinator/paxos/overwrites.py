@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from anel.coordinator.services import Services
 from anel.data import row
-from anel.data.keyspace import Table
+from anel.data.schema.keyspace import Table
 from anel.errors import AnelError
 from anel.limits import MIB, ROW_BYTES_MAX
 

@@ -5,7 +5,7 @@ from typing import Protocol, TypeAlias
 
 from anel.coordinator.paxos.program import Evaluator, Language, Program
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Table
+from anel.data.schema.keyspace import Table
 from anel.errors import AnelError
 
 Ran: TypeAlias = Callable[[bytes | AnelError], None]

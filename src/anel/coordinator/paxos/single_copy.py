@@ -30,8 +30,8 @@ from anel.coordinator.paxos.preparing import Preparing
 from anel.coordinator.paxos.program import UnreadyError
 from anel.coordinator.paxos.proposer import Proposer
 from anel.coordinator.paxos.rows import Rows, pages
-from anel.data.keyspace import Table
 from anel.data.mutation import encode, one_row, token_of_key
+from anel.data.schema.keyspace import Table
 from anel.errors import AnelError, CorruptData, DiskFailed, InvalidRequest, Overloaded
 from anel.internode.messages import Origin, Status
 from anel.storage.store import Record, Store

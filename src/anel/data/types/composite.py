@@ -14,7 +14,7 @@ import re
 import struct
 from collections.abc import Sequence
 
-from anel.data.schema import UserType
+from anel.data.schema.schema import UserType
 from anel.data.types import vint
 from anel.data.types.cql_type import CqlType, Json
 from anel.data.types.json_text import key_of_name, name_of_key, parse_json

@@ -14,7 +14,7 @@ import re
 from collections.abc import Callable
 from typing import TypeAlias
 
-from anel.data.schema import UserType
+from anel.data.schema.schema import UserType
 from anel.data.types.composite import TupleType, UserTypeType, VectorType
 from anel.data.types.containers import ListType, MapType, SetType
 from anel.data.types.cql_type import CqlType

@@ -8,8 +8,8 @@ from typing import NamedTuple, Protocol
 
 from anel.coordinator.paxos.port import ConditionalPort
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Index
-from anel.data.schema import Keyspace, Table
+from anel.data.schema.keyspace import Index
+from anel.data.schema.schema import Keyspace, Table
 from anel.derived.index_search import Lookup
 from anel.doors.backend import Backend, Page
 from anel.doors.backend import Table as DoorTable

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from anel.data.consistency import ConsistencyLevel
-from anel.data.table_shape import TableShape, shape_of
+from anel.data.schema.table_shape import TableShape, shape_of
 from anel.doors.cql.backend import CqlBackend, RowSource
 from anel.doors.cql.functions.context import Context
 from anel.doors.cql.prepared import StatementCache

@@ -13,8 +13,8 @@ Source: Cassandra 5.0's `CreateTableStatement` and `CompactTableMetadata`.
 from collections.abc import Iterator, Sequence
 from itertools import count
 
-from anel.data.keyspace import COUNTER, Table
-from anel.data.schema_state import KEY_KINDS, Column
+from anel.data.schema.keyspace import COUNTER, Table
+from anel.data.schema.schema_state import KEY_KINDS, Column
 from anel.data.types.cql_type import CqlType
 from anel.errors import InvalidRequest
 

@@ -11,7 +11,7 @@ from typing import Final, Protocol
 
 import msgspec
 
-from anel.data.schema import Keyspace, Table
+from anel.data.schema.schema import Keyspace, Table
 from anel.doors.cql.backend import CqlBackend, NodeFacts
 from anel.doors.cql.call import SchemaChange
 from anel.doors.cql.protocol.responses import schema_event, status_event

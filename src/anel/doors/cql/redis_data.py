@@ -21,7 +21,7 @@ from anel.data.mutation import PREFIX_HEAD_SIZE, ROW
 from anel.data.redis_rows import KEY_EXPIRY, TYPE, tag_of
 from anel.data.row import Entry, Kind
 from anel.data.row_expiry import EXPIRY, LATER_EXPIRY
-from anel.data.schema import REDIS_TABLE_ID
+from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.derived.index_search import Lookup
 from anel.doors.backend import Page, Table
 from anel.doors.cql.backend import RowSource

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Protocol, TypeAlias
 
 from anel.data.replication import Replication
-from anel.data.schema import IndexDefinition, Keyspace, Schema, Stamp, Table
+from anel.data.schema.schema import IndexDefinition, Keyspace, Schema, Stamp, Table
 from anel.errors import RequestFailed, RequestRefused
 
 Done: TypeAlias = Callable[[RequestRefused | RequestFailed | None], None]

@@ -17,9 +17,9 @@ from anel.coordinator.fault import guarded
 from anel.coordinator.paxos.port import ConditionalPort
 from anel.coordinator.paxos.program import Language, Program
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Table
 from anel.data.mutation import PREFIX_HEAD_SIZE, prefix_of_key
-from anel.data.table_shape import after
+from anel.data.schema.keyspace import Table
+from anel.data.schema.table_shape import after
 from anel.derived.index_search import Lookup
 from anel.doors.backend import Page
 from anel.doors.backend import Table as DoorTable

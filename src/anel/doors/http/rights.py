@@ -8,7 +8,7 @@ everything else by POST      a superuser
 
 import msgspec
 
-from anel.data.schema import BUCKETS, BUCKETS_TABLE, FILES
+from anel.data.schema.schema import BUCKETS, BUCKETS_TABLE, FILES
 from anel.doors.http.buckets import endpoint as buckets
 from anel.doors.http.endpoints import KeyspaceChange
 from anel.doors.http.files import endpoint as files

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
 from anel.coordinator.paxos.port import ProgramPort
-from anel.data.keyspace import Table
+from anel.data.schema.keyspace import Table
 from anel.doors.backend import Backend
 from anel.doors.resp.ring_calls import DoorCalls
 from anel.env import Address, Callback, NodeId, Timer

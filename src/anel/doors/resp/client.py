@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple, Protocol, TypeAlias
 
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Table
+from anel.data.schema.keyspace import Table
 from anel.doors.resp.backend import RespBackend
 from anel.doors.resp.cursors import Cursors
 from anel.doors.resp.databases import DATABASES, SINGLE, Database

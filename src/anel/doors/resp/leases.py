@@ -19,7 +19,7 @@ from functools import partial
 from anel.coordinator.fault import guarded
 from anel.coordinator.paxos.program import Language, Program
 from anel.data.consistency import ConsistencyLevel
-from anel.data.schema import REDIS_TABLE_ID
+from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.backend import RespBackend
 from anel.doors.resp.databases import Database
 from anel.doors.resp.layout import prefix_of_tag

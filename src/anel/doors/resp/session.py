@@ -17,7 +17,7 @@ from collections import deque
 from functools import partial
 
 from anel.coordinator.fault import fault
-from anel.data.schema import REDIS_TABLE_ID
+from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.kit.door import Connection
 from anel.doors.kit.session import PacedSession
 from anel.doors.resp.client import Client, Operation, RespDoor

@@ -23,7 +23,7 @@ from anel.coordinator.services import Services
 from anel.coordinator.write import Written, reissued
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import token_of
-from anel.data.schema import Keyspace
+from anel.data.schema.schema import Keyspace
 from anel.env import NodeId
 from anel.errors import RequestFailed, Unavailable, WriteFailed, WriteTimeout
 from anel.internode.messages import MUTATE_REPLY, NO_DOMINANT, Origin, Status, pack_mutate

@@ -13,7 +13,7 @@ from random import Random
 
 from anel.data import mutation, row
 from anel.data.consistency import ConsistencyLevel
-from anel.data.schema import REDIS
+from anel.data.schema.schema import REDIS
 from anel.env import NodeId
 from anel.errors import AnelError
 from anel.node.node import Node

@@ -10,7 +10,7 @@ from anel import __version__
 from anel.data.consistency import ConsistencyLevel, quorum
 from anel.data.redis_rows import tag_of
 from anel.data.replication import by_datacenter
-from anel.data.schema import Keyspace
+from anel.data.schema.schema import Keyspace
 from anel.doors.http.backend import (
     Answer,
     DebtReport,

@@ -8,8 +8,8 @@ anel lookup Lisboa 2026-11-23 --table app.days  a key of two columns
 
 from collections.abc import Sequence
 
-from anel.data.schema import Keyspace, Table
-from anel.data.table_shape import ShapeColumn, TableShape
+from anel.data.schema.schema import Keyspace, Table
+from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.data.types.cql_type import CqlType
 from anel.data.types.json_text import parse_json
 from anel.data.types.parse import parse_type

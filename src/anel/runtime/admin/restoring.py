@@ -35,7 +35,7 @@ from anel.data.mutation import (
     suffix_in,
     token_of_key,
 )
-from anel.data.schema import Schema, Table, decode
+from anel.data.schema.schema import Schema, Table, decode
 from anel.data.token import murmur3_token
 from anel.doors.http.restore import Begun, Outcome, Put, TableFacts
 from anel.errors import AnelError, InvalidRequest, Unconfirmed, UnknownTable
@@ -61,7 +61,7 @@ class Restoring:
         """Make what is missing of a backup's schema; refuse tables that hold rows.
 
         Args:
-            schema: As `anel.data.schema.encode` writes it.
+            schema: As `anel.data.schema.schema.encode` writes it.
             may_hold: Tables (KEYSPACE.TABLE) that may; "*": all.
             done: Called once.
         """

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from anel.data.schema import Table
+from anel.data.schema.schema import Table
 from anel.node.node import Node
 
 

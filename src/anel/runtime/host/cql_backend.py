@@ -3,9 +3,9 @@
 from collections.abc import Callable, Sequence
 
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Index
 from anel.data.log_entry import EntryKind
-from anel.data.schema import Keyspace, Table
+from anel.data.schema.keyspace import Index
+from anel.data.schema.schema import Keyspace, Table
 from anel.derived.index_search import Lookup
 from anel.doors.cql.backend import HintsFacts, LogEntryFacts, NodeFacts, SummaryFacts
 from anel.doors.cql.schema_port import SchemaPort

@@ -5,7 +5,7 @@ from typing import Protocol
 
 from anel.config import ANYWHERE, parse_address
 from anel.coordinator.paxos.port import ConditionalPort
-from anel.data.schema import Table
+from anel.data.schema.schema import Table
 from anel.doors.resp.backend import NodePlace
 from anel.env import Address, Callback, NodeId, Timer
 from anel.membership.endpoint import Standing

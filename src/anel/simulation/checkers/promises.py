@@ -12,7 +12,7 @@ from collections.abc import Sequence
 
 from anel.data import mutation
 from anel.data.replication import Replication
-from anel.data.schema import REDIS
+from anel.data.schema.schema import REDIS
 from anel.env import NodeId
 from anel.node.node import Node
 from anel.ring.token_map import TokenMap

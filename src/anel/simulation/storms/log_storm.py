@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from anel.data.log_entry import EntryKind, LogEntry, Position
-from anel.data.schema import Column, Schema, TableDefinition, decode
+from anel.data.schema.schema import Column, Schema, TableDefinition, decode
 from anel.errors import AnelError, ChangeUnknown, RequestRefused, Unavailable, Unconfirmed
 from anel.node.node import Node
 from anel.node.schema_changes import Change

@@ -20,11 +20,11 @@ from anel.coordinator.paxos.ballot import Ballot, ballot_at
 from anel.coordinator.paxos.kept_states import STATE
 from anel.coordinator.paxos.value import Change, pack_value
 from anel.data import row
-from anel.data.keyspace import Table
 from anel.data.mutation import ROW, one_row, prefix_of
 from anel.data.replication import simple
-from anel.data.schema import Schema, Stamp, encode
-from anel.data.schema_state import Column, KeyspaceDefinition, TableDefinition
+from anel.data.schema.keyspace import Table
+from anel.data.schema.schema import Schema, Stamp, encode
+from anel.data.schema.schema_state import Column, KeyspaceDefinition, TableDefinition
 from anel.data.token import murmur3_token
 from anel.node.schema_agreement import META as SCHEMA
 from anel.repair.hint_store import FORMAT, PREFIX

@@ -2,7 +2,6 @@
 
 from anel.cli.backup.rows import living
 from anel.data import row
-from anel.data.keyspace import Table
 from anel.data.mutation import (
     PARTITION_DELETION,
     ROW,
@@ -13,7 +12,8 @@ from anel.data.mutation import (
 )
 from anel.data.redis_rows import TYPE, VALUE
 from anel.data.row_expiry import EXPIRY
-from anel.data.schema_state import DroppedColumn
+from anel.data.schema.keyspace import Table
+from anel.data.schema.schema_state import DroppedColumn
 from anel.doors.resp.layout import (
     expiring_row,
     lasting_head_of,

@@ -3,7 +3,7 @@
 import pytest
 
 from anel.coordinator.paxos.ballot import NO_BALLOT
-from anel.data.schema import Table
+from anel.data.schema.schema import Table
 from anel.errors import ReadTimeout, Unavailable
 from anel.internode.messages import MessageType
 from tests.unit.coordinator.cluster import SERIAL_TABLE, TABLE, Cluster, value_of

@@ -6,7 +6,7 @@ from anel.coordinator.paxos.ballot import ballot_at
 from anel.coordinator.paxos.program import Language
 from anel.data import row
 from anel.data.mutation import one_row
-from anel.data.schema import Table
+from anel.data.schema.schema import Table
 from anel.errors import Unavailable
 from anel.internode.messages import MessageType, Origin, Status
 from anel.internode.paxos_messages import Ask, pack_ask, unpack_report

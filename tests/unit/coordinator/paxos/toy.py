@@ -7,7 +7,7 @@ from anel.data import row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, prefix_of
 from anel.data.replication import Replication
-from anel.data.schema import Table
+from anel.data.schema.schema import Table
 from anel.errors import AnelError
 from tests.unit.coordinator.cluster import SERIAL_TABLE, Cluster, value_of
 

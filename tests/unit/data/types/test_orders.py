@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from anel.data.clustering import invert
-from anel.data.schema import UserType
+from anel.data.schema.schema import UserType
 from anel.data.types.cql_type import CqlType
 from anel.data.types.number import NumericType
 from anel.data.types.parse import parse_type

@@ -2,7 +2,7 @@
 
 import pytest
 
-from anel.data.schema import UserType
+from anel.data.schema.schema import UserType
 from anel.data.types.parse import parse_type
 from anel.errors import InvalidRequest
 

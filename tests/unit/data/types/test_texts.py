@@ -2,7 +2,7 @@
 
 import pytest
 
-from anel.data.schema import UserType
+from anel.data.schema.schema import UserType
 from anel.data.types.cql_type import Json
 from anel.data.types.json_text import key_of_name, name_of_key, parse_json
 from anel.data.types.number import java_real

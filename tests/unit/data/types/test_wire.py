@@ -9,7 +9,7 @@ import pytest
 from cassandra.cqltypes import VectorType, lookup_casstype
 from cassandra.util import Date, Duration, Time
 
-from anel.data.schema import UserType
+from anel.data.schema.schema import UserType
 from anel.data.types.json_text import parse_json
 from anel.data.types.parse import parse_type
 

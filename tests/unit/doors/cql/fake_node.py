@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from anel.coordinator.paxos.port import ConditionalPort
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Index, Keyspace, Table
+from anel.data.schema.keyspace import Index, Keyspace, Table
 from anel.data.types.parse import parse_type
 from anel.derived.index_search import Lookup
 from anel.doors.cql.backend import HintsFacts, LogEntryFacts, NodeFacts, SummaryFacts

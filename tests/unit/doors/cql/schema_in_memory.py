@@ -2,10 +2,10 @@
 
 from collections.abc import Callable
 
-from anel.data.keyspace import Keyspace, Table
 from anel.data.replication import Replication, simple
-from anel.data.schema import KeyspaceDefinition, Schema
-from anel.data.schema_state import IndexDefinition, Stamp
+from anel.data.schema.keyspace import Keyspace, Table
+from anel.data.schema.schema import KeyspaceDefinition, Schema
+from anel.data.schema.schema_state import IndexDefinition, Stamp
 from anel.doors.cql.backend import NodeFacts
 from anel.doors.cql.schema_port import Change, Done
 from anel.env import NodeId

@@ -5,7 +5,7 @@ from hashlib import md5
 
 import pytest
 
-from anel.data.schema import Column, TableDefinition
+from anel.data.schema.schema import Column, TableDefinition
 from anel.doors.cql.door import CqlDoor
 from anel.errors import InvalidRequest, InvalidStatement
 from anel.limits import CQL_STATEMENT_CACHED_BYTES_MAX

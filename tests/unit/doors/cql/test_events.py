@@ -1,8 +1,8 @@
 """What changed between two states of the schema."""
 
-from anel.data.keyspace import Keyspace, Table, UserType
 from anel.data.replication import simple
-from anel.data.schema import Column
+from anel.data.schema.keyspace import Keyspace, Table, UserType
+from anel.data.schema.schema import Column
 from anel.doors.cql.call import SchemaChange
 from anel.doors.cql.events import changes
 

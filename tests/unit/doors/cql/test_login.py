@@ -2,7 +2,7 @@
 
 import pytest
 
-from anel.data.schema import Column, TableDefinition
+from anel.data.schema.schema import Column, TableDefinition
 from anel.doors.cql.failure import BAD_CREDENTIALS, INVALID, PROTOCOL_ERROR, UNAUTHORIZED
 from anel.doors.cql.prepared import without_password
 from anel.doors.cql.protocol import wire

@@ -11,7 +11,7 @@ from anel.data.clustering import encode_bytes
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, prefix_of
 from anel.data.row import Entry, Kind
-from anel.data.schema import REDIS, REDIS_TABLE_ID, redis_keyspace
+from anel.data.schema.schema import REDIS, REDIS_TABLE_ID, redis_keyspace
 from anel.data.token import murmur3_token
 from anel.doors.backend import Page, Table
 from anel.doors.cql.redis_data import RedisRows, check_write, is_redis_data, shown

@@ -15,7 +15,7 @@ from anel.coordinator.paxos.program import (
 )
 from anel.coordinator.paxos.rows import Rows
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Table
+from anel.data.schema.keyspace import Table
 from anel.errors import AnelError
 
 if TYPE_CHECKING:

@@ -10,10 +10,10 @@ from typing import Any, NamedTuple
 
 from anel.config import Passwords
 from anel.coordinator.paxos.program import Language
-from anel.data import keyspace as schema
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, decode, merge_record
-from anel.data.schema import REDIS_TABLE_ID
+from anel.data.schema import keyspace as schema
+from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.backend import Page, Table
 from anel.doors.resp.acl.users import AclUsers
 from anel.doors.resp.backend import NodePlace

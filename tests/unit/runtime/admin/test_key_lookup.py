@@ -5,7 +5,7 @@ import struct
 import pytest
 
 from anel.data.replication import simple
-from anel.data.schema import Column, Keyspace, Table, UserType
+from anel.data.schema.schema import Column, Keyspace, Table, UserType
 from anel.errors import InvalidRequest
 from anel.runtime.admin.key_lookup import partition_key
 

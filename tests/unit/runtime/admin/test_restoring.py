@@ -6,8 +6,8 @@ from anel.data import row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, TABLE_SIZE, prefix_of
 from anel.data.replication import simple
-from anel.data.schema import Schema, Stamp, encode
-from anel.data.schema_state import Column, KeyspaceDefinition, TableDefinition
+from anel.data.schema.schema import Schema, Stamp, encode
+from anel.data.schema.schema_state import Column, KeyspaceDefinition, TableDefinition
 from anel.data.token import murmur3_token
 from anel.doors.http.restore import Begun, Outcome, Put, TableFacts
 from anel.errors import AnelError, InvalidRequest, UnknownTable

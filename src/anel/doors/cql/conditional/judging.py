@@ -19,11 +19,11 @@ from functools import lru_cache
 
 from anel.coordinator.paxos.program import Moment
 from anel.data import row
-from anel.data.keyspace import UserType
 from anel.data.mutation import STATIC
 from anel.data.row import Entry, Kind, LiveRow
-from anel.data.schema_state import Fields
-from anel.data.table_shape import ShapeColumn
+from anel.data.schema.keyspace import UserType
+from anel.data.schema.schema_state import Fields
+from anel.data.schema.table_shape import ShapeColumn
 from anel.data.types.containers import ListType, MapType
 from anel.data.types.cql_type import CqlType
 from anel.data.types.parse import parse_type

@@ -19,7 +19,7 @@ from typing import Literal, TypeAlias, TypeVar
 
 import msgspec
 
-from anel.data.schema_state import Fields
+from anel.data.schema.schema_state import Fields
 from anel.errors import CorruptData
 
 FORMAT = 1  # Between nodes: never renumber; one that is unknown is refused.

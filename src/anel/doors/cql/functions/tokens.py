@@ -5,7 +5,7 @@ Source: CQL 3.4.7, "The token function".
 
 from collections.abc import Sequence
 
-from anel.data.table_shape import TableShape
+from anel.data.schema.table_shape import TableShape
 from anel.data.token import murmur3_token
 from anel.data.types.scalars import BIGINT
 from anel.doors.cql.functions.context import Context

@@ -9,7 +9,7 @@ Source: CQL 3.4.7, "GROUP BY" and "Aggregates"; Cassandra's `SelectStatement` fo
 from collections.abc import Sequence
 from typing import TypeAlias
 
-from anel.data.table_shape import ShapeColumn, TableShape
+from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.doors.cql.call import ColumnSpec
 from anel.doors.cql.functions import Aggregate, AggregateState, is_aggregate
 from anel.doors.cql.grammar import syntax

@@ -19,9 +19,9 @@ from typing import NamedTuple
 import msgspec
 
 from anel.coordinator.paxos.program import Program
-from anel.data.keyspace import Table, UserType, names_in, quoted
 from anel.data.mutation import PREFIX_HEAD_SIZE, ROW, STATIC
-from anel.data.table_shape import ShapeColumn, TableShape
+from anel.data.schema.keyspace import Table, UserType, names_in, quoted
+from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.data.types.scalars import BOOLEAN
 from anel.doors.cql.call import Call, ColumnSpec, Rows
 from anel.doors.cql.catalog import Catalog

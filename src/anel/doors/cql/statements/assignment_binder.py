@@ -4,8 +4,8 @@ Source: Cassandra's `Operation`, for what is allowed and how refusals are worded
 """
 
 from anel.data import undeclared
-from anel.data.keyspace import COUNTER, quoted
-from anel.data.table_shape import ShapeColumn, TableShape
+from anel.data.schema.keyspace import COUNTER, quoted
+from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.data.types.composite import TupleType, UserTypeType
 from anel.data.types.containers import ListType, MapType, SetType
 from anel.data.types.cql_type import CqlType

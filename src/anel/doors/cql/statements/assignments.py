@@ -14,7 +14,7 @@ Source: Cassandra's `Constants`, `Sets`, `Maps`, `Lists` and `UserTypes`; CORREC
 from abc import ABC, abstractmethod
 
 from anel.data import undeclared
-from anel.data.table_shape import ShapeColumn
+from anel.data.schema.table_shape import ShapeColumn
 from anel.data.types.composite import UserTypeType
 from anel.data.types.containers import ListType, MapType, SetType
 from anel.data.types.cql_type import CqlType

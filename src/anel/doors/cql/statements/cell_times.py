@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from struct import Struct
 
 from anel.data.row import Entry
-from anel.data.table_shape import ShapeColumn
+from anel.data.schema.table_shape import ShapeColumn
 from anel.data.types.composite import UserTypeType
 from anel.data.types.containers import ListType
 from anel.data.types.cql_type import CqlType

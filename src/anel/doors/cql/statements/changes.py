@@ -7,9 +7,9 @@ one slot the greater stays, as on a replica (CORRECTNESS 4).
 from collections.abc import Iterable, Iterator
 
 from anel.data import row
-from anel.data.keyspace import Table
 from anel.data.mutation import Deletion, encode, encode_deletion
-from anel.data.table_shape import check_key_size
+from anel.data.schema.keyspace import Table
+from anel.data.schema.table_shape import check_key_size
 from anel.doors.backend import check_long
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.redis_data import check_write, is_redis_data

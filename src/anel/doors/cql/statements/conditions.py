@@ -14,7 +14,7 @@ import struct
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple, cast
 
-from anel.data.table_shape import ShapeColumn, TableShape
+from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.data.types.composite import UserTypeType
 from anel.data.types.containers import ListType, MapType, SetType
 from anel.data.types.cql_type import CqlType

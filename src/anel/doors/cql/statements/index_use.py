@@ -7,8 +7,8 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Index
-from anel.data.table_shape import TableShape, after
+from anel.data.schema.keyspace import Index
+from anel.data.schema.table_shape import TableShape, after
 from anel.derived.folding import folded
 from anel.derived.index_entries import VALUE_BYTES_MAX, cut
 from anel.derived.index_search import Lookup

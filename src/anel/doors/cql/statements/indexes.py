@@ -6,10 +6,10 @@ is allowed and how refusals are worded.
 
 from typing import NoReturn
 
-from anel.data.index_changes import default_name
-from anel.data.keyspace import Table
-from anel.data.schema_state import IndexDefinition, IndexPart
-from anel.data.table_shape import ShapeColumn, TableShape
+from anel.data.schema.index_changes import default_name
+from anel.data.schema.keyspace import Table
+from anel.data.schema.schema_state import IndexDefinition, IndexPart
+from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.data.types.containers import ListType, MapType
 from anel.data.types.cql_type import CqlType
 from anel.derived.folding import fold_of

@@ -9,7 +9,7 @@ Source: CQL 3.4.7, "INSERT"; Cassandra's `UpdateStatement` for the texts of refu
 from collections.abc import Sequence
 
 from anel.data.mutation import ROW, STATIC
-from anel.data.table_shape import ShapeColumn, TableShape
+from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.doors.cql.call import UNSET, Call, Value
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.conditional.payload import Wanted

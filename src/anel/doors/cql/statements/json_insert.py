@@ -8,7 +8,7 @@ Source: CQL 3.4.7, "INSERT JSON"; Cassandra's `Json` for the texts of refusals.
 
 from decimal import Decimal
 
-from anel.data.table_shape import TableShape
+from anel.data.schema.table_shape import TableShape
 from anel.data.types.cql_type import CqlType, Json
 from anel.data.types.json_text import name_of_key, parse_json
 from anel.data.types.scalars import BIGINT, BOOLEAN, DOUBLE, TEXT, VARINT

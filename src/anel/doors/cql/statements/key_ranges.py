@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from anel.data import clustering
 from anel.data.mutation import TOKEN_BIAS
-from anel.data.table_shape import ShapeColumn, after
+from anel.data.schema.table_shape import ShapeColumn, after
 from anel.data.token import TOKEN_MIN
 
 

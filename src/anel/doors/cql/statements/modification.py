@@ -13,7 +13,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 
 from anel.data.consistency import ConsistencyLevel
-from anel.data.table_shape import TableShape
+from anel.data.schema.table_shape import TableShape
 from anel.data.types.scalars import BIGINT, INT
 from anel.doors.cql.call import Call, ColumnSpec
 from anel.doors.cql.catalog import SERIAL_LEVELS, Catalog

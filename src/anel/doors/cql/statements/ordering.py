@@ -6,7 +6,7 @@ Source: CQL 3.4.7, "ORDER BY"; Cassandra's `SelectStatement` for refusals.
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from anel.data.table_shape import ShapeColumn, TableShape
+from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.key_ranges import encode_column
 from anel.doors.cql.statements.restrictions import Restrictions

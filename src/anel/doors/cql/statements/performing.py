@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 from anel.coordinator.fault import fault, guarded
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Table
-from anel.data.table_shape import TableShape
+from anel.data.schema.keyspace import Table
+from anel.data.schema.table_shape import TableShape
 from anel.doors.cql.call import VOID, Call
 from anel.doors.cql.statements.writing import Run, Writing
 from anel.errors import AnelError, InvalidRequest

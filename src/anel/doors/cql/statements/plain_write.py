@@ -14,8 +14,8 @@ from struct import Struct
 from anel.data import clustering, row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, TOKEN_BIAS, pack_head
-from anel.data.schema import REDIS_TABLE_ID
-from anel.data.table_shape import ShapeColumn, TableShape
+from anel.data.schema.schema import REDIS_TABLE_ID
+from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.data.token import murmur3_token
 from anel.data.types.cql_type import CqlType
 from anel.doors.cql.call import UNSET, Call

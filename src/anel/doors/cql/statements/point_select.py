@@ -22,7 +22,7 @@ from anel.coordinator.fault import fault
 from anel.data import clustering, row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import PREFIX_HEAD_SIZE, TOKEN_BIAS, prefix_of_key
-from anel.data.table_shape import ShapeColumn, TableShape, check_key_size
+from anel.data.schema.table_shape import ShapeColumn, TableShape, check_key_size
 from anel.data.token import murmur3_token, pack_prefix_head
 from anel.doors.cql.call import Call, ColumnSpec, Rows
 from anel.doors.cql.catalog import Catalog

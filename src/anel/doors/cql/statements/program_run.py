@@ -16,7 +16,7 @@ from collections.abc import Sequence
 
 from anel.coordinator.paxos.program import Language, Program
 from anel.data.row import Entry, Kind
-from anel.data.table_shape import ShapeColumn, TableShape
+from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.doors.cql.call import Call
 from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog
 from anel.doors.cql.conditional.payload import (

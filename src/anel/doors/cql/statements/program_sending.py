@@ -12,8 +12,8 @@ from anel.coordinator.fault import guarded
 from anel.coordinator.paxos.port import ConditionalPort
 from anel.coordinator.paxos.program import Program
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Table
-from anel.data.table_shape import TableShape
+from anel.data.schema.keyspace import Table
+from anel.data.schema.table_shape import TableShape
 from anel.doors.cql.call import VOID, Call
 from anel.doors.cql.catalog import SERIAL_LEVELS
 from anel.doors.cql.conditional.payload import Answer, Status, decode_answer

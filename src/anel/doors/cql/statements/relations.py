@@ -10,7 +10,7 @@ how refusals are worded.
 from collections.abc import Callable, Sequence
 from typing import NamedTuple, TypeAlias, cast
 
-from anel.data.table_shape import ShapeColumn, TableShape
+from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.data.types.cql_type import CqlType
 from anel.data.types.parse import parse_type
 from anel.data.types.scalars import BIGINT, COUNTER

@@ -13,7 +13,7 @@ from itertools import product
 from typing import NamedTuple
 
 from anel.data.mutation import ROW, STATIC
-from anel.data.table_shape import ShapeColumn, TableShape, after, check_key_size
+from anel.data.schema.table_shape import ShapeColumn, TableShape, after, check_key_size
 from anel.doors.cql.call import Call
 from anel.doors.cql.functions import Context
 from anel.doors.cql.statements.index_use import covers, uses_of

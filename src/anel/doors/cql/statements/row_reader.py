@@ -21,7 +21,7 @@ from typing import NamedTuple, TypeAlias
 
 from anel.data import row, undeclared
 from anel.data.row import Entry, Kind
-from anel.data.table_shape import ShapeColumn, TableShape
+from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.data.undeclared_cells import Undeclared
 from anel.doors.cql.statements.cell_values import value_of_cells
 from anel.limits import CQL_SHAPES_LEARNT_MAX

@@ -15,7 +15,7 @@ from zlib import crc32
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import prefix_of_key
-from anel.data.table_shape import ShapeColumn, TableShape
+from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.data.types.parse import parse_type
 from anel.data.undeclared import CELL
 from anel.doors.cql.call import UNSET, Call, ColumnSpec, Plan

@@ -20,7 +20,7 @@ from typing import NamedTuple, TypeAlias
 
 from anel.coordinator.fault import fault
 from anel.data.mutation import PREFIX_HEAD_SIZE, STATIC, prefix_of_key
-from anel.data.table_shape import TableShape, after
+from anel.data.schema.table_shape import TableShape, after
 from anel.doors.backend import Page
 from anel.doors.cql.backend import RowSource
 from anel.doors.cql.call import Call, Rows

@@ -13,7 +13,7 @@ Source: CQL 3.4.7, "SELECT"; Cassandra's `Selectable`, for what is allowed.
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from anel.data.table_shape import ShapeColumn, TableShape
+from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.data.types.composite import UserTypeType, quoted_name
 from anel.data.types.containers import ListType, MapType, SetType
 from anel.data.types.cql_type import CqlType

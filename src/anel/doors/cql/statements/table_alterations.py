@@ -5,8 +5,8 @@ Source: CQL 3.4.7, "Data definition"; the texts of refusals as Cassandra 5.0 wor
 
 from collections.abc import Sequence
 
-from anel.data.keyspace import COMPACT_STORAGE
-from anel.data.schema import Column, Table
+from anel.data.schema.keyspace import COMPACT_STORAGE
+from anel.data.schema.schema import Column, Table
 from anel.data.types.composite import UserTypeType
 from anel.doors.cql.call import VOID, Call, SchemaChange
 from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog

@@ -5,9 +5,9 @@ The texts of refusals are as Cassandra 5.0 words them.
 
 from collections.abc import Mapping, Sequence
 
-from anel.data.keyspace import COUNTER
-from anel.data.schema import Column, OptionValue, Table
-from anel.data.schema_state import KEY_KINDS
+from anel.data.schema.keyspace import COUNTER
+from anel.data.schema.schema import Column, OptionValue, Table
+from anel.data.schema.schema_state import KEY_KINDS
 from anel.data.types.composite import UserTypeType
 from anel.data.types.containers import ListType, MapType, SetType
 from anel.data.types.cql_type import CqlType

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import TypeAlias
 from uuid import UUID
 
-from anel.data.schema import OptionValue
+from anel.data.schema.schema import OptionValue
 from anel.doors.cql.catalog import UNDECLARED_OPTION
 from anel.doors.cql.grammar.syntax import Option
 from anel.errors import InvalidRequest, InvalidSetting, InvalidStatement

@@ -3,8 +3,8 @@
 Source: CQL 3.4.7, "Data definition"; the texts of refusals as Cassandra 5.0 words them.
 """
 
-from anel.data.keyspace import COMPACT_STORAGE
-from anel.data.schema import Column, TableDefinition
+from anel.data.schema.keyspace import COMPACT_STORAGE
+from anel.data.schema.schema import Column, TableDefinition
 from anel.data.types.composite import UserTypeType
 from anel.data.types.cql_type import CqlType
 from anel.doors.cql.call import VOID, Call, SchemaChange

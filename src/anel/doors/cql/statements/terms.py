@@ -14,7 +14,7 @@ Source: CQL 3.4.7, "Terms"; the texts of refusals as Cassandra 5.0 words them.
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 
-from anel.data.table_shape import TableShape
+from anel.data.schema.table_shape import TableShape
 from anel.data.types.cql_type import CqlType
 from anel.doors.cql.call import UNSET, Call, ColumnSpec, Value
 from anel.doors.cql.functions import Context, Function

@@ -9,7 +9,7 @@
 Source: CQL 3.4.7, "Data types"; the texts of refusals as Cassandra 5.0 words them.
 """
 
-from anel.data.keyspace import COUNTER, quoted
+from anel.data.schema.keyspace import COUNTER, quoted
 from anel.data.types.cql_type import CqlType
 from anel.data.types.java_classes import cql_name
 from anel.data.types.parse import FindUserType, parse_type

@@ -3,7 +3,7 @@
 Source: CQL 3.4.7, "User-defined types"; the texts of refusals as Cassandra 5.0 words them.
 """
 
-from anel.data.schema import UserType
+from anel.data.schema.schema import UserType
 from anel.doors.cql.call import VOID, Call, SchemaChange
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar import syntax

@@ -7,7 +7,7 @@ from abc import abstractmethod
 from collections.abc import Sequence
 
 from anel.data.mutation import ROW, STATIC
-from anel.data.table_shape import TableShape
+from anel.data.schema.table_shape import TableShape
 from anel.doors.cql.call import Call
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar import syntax

@@ -14,7 +14,7 @@ from hashlib import blake2b
 
 from anel.data.mutation import Deletion
 from anel.data.row import BIAS, Entry, Kind
-from anel.data.table_shape import ShapeColumn, TableShape
+from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.doors.cql.call import UNSET, Call
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.statements.changes import Changes

@@ -15,9 +15,9 @@ Source: what Cassandra 5.0 answers to DESCRIBE; scripts take these texts apart.
 import re
 from collections.abc import Iterator, Sequence
 
-from anel.data.keyspace import Index, Keyspace, Table, UserType, names_in, quoted
-from anel.data.schema_state import Column, OptionValue
-from anel.data.table_shape import order_of
+from anel.data.schema.keyspace import Index, Keyspace, Table, UserType, names_in, quoted
+from anel.data.schema.schema_state import Column, OptionValue
+from anel.data.schema.table_shape import order_of
 from anel.data.types.identity import uuid_text
 from anel.doors.cql.grammar.cursor import RESERVED
 from anel.doors.cql.grammar.type_names import NATIVE

@@ -14,8 +14,8 @@ from struct import Struct
 from typing import Final, NamedTuple, TypeVar
 
 from anel.coordinator.fault import guarded
-from anel.data.keyspace import Index, Keyspace, Table, UserType
-from anel.data.schema import OWNERS
+from anel.data.schema.keyspace import Index, Keyspace, Table, UserType
+from anel.data.schema.schema import OWNERS
 from anel.data.types.cql_type import Json
 from anel.data.types.parse import parse_type
 from anel.doors.cql.call import Call, ColumnSpec, Rows

@@ -10,8 +10,8 @@ import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TypeAlias
 
-from anel.data.keyspace import Keyspace, Table, UserType
-from anel.data.schema_state import OptionValue
+from anel.data.schema.keyspace import Keyspace, Table, UserType
+from anel.data.schema.schema_state import OptionValue
 from anel.data.types.cql_type import Json
 from anel.data.types.identity import uuid_text
 from anel.doors.cql.compact_storage import flags_of, stored_columns

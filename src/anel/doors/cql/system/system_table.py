@@ -10,11 +10,11 @@ from functools import cache
 from typing import TypeAlias
 
 from anel.data import row
-from anel.data.keyspace import Keyspace, Table
 from anel.data.mutation import ROW
 from anel.data.replication import Replication, simple
-from anel.data.schema_state import Column, Kind, table_id
-from anel.data.table_shape import ShapeColumn, TableShape
+from anel.data.schema.keyspace import Keyspace, Table
+from anel.data.schema.schema_state import Column, Kind, table_id
+from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.data.types.cql_type import Json
 from anel.data.types.parse import parse_type
 from anel.doors.cql.grammar import syntax

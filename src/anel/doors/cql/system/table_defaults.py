@@ -7,8 +7,8 @@ Source: Cassandra 5.0's `TableParams`.
 
 from typing import Final
 
-from anel.data.keyspace import COMPACT_STORAGE, Table
-from anel.data.schema_state import OptionValue
+from anel.data.schema.keyspace import COMPACT_STORAGE, Table
+from anel.data.schema.schema_state import OptionValue
 from anel.data.types.text import is_hex
 
 DEFAULTS: Final[dict[str, OptionValue]] = {

@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Final, TypeAlias
 
-from anel.data.keyspace import Keyspace, Table
-from anel.data.table_shape import TableShape
+from anel.data.schema.keyspace import Keyspace, Table
+from anel.data.schema.table_shape import TableShape
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.system import node_rows, role_rows, schema_rows
 from anel.doors.cql.system.schema_rows import RowsOf, SchemaChunks

@@ -26,8 +26,8 @@ from anel.data.bucket_rows import (
 )
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW
-from anel.data.schema import BUCKETS, BUCKETS_TABLE
-from anel.data.schema_state import TableDefinition
+from anel.data.schema.schema import BUCKETS, BUCKETS_TABLE
+from anel.data.schema.schema_state import TableDefinition
 from anel.data.token import murmur3_token
 from anel.doors.backend import Page, Table
 from anel.doors.http.buckets.context import Context

@@ -15,8 +15,8 @@ from anel.coordinator.paxos.port import ConditionalPort
 from anel.coordinator.paxos.program import Language, Program
 from anel.data import mutation
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Table
-from anel.data.schema import FILES
+from anel.data.schema.keyspace import Table
+from anel.data.schema.schema import FILES
 from anel.doors.backend import Page
 from anel.doors.http.buckets.buckets import BucketBackend
 from anel.doors.http.files.naming import Change, encode, read_answer

@@ -15,7 +15,7 @@ from enum import IntFlag
 
 from anel.coordinator.fault import guarded
 from anel.data.consistency import ConsistencyLevel
-from anel.data.schema import REDIS_TABLE_ID
+from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.backend import RespBackend
 from anel.doors.resp.databases import Database
 from anel.doors.resp.layout import lasting_head_of

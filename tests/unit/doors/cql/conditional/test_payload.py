@@ -3,7 +3,7 @@
 import pytest
 
 from anel.data.mutation import ROW
-from anel.data.schema_state import Fields
+from anel.data.schema.schema_state import Fields
 from anel.doors.cql.conditional.payload import (
     READ,
     Answer,

@@ -5,7 +5,7 @@ import io
 import pytest
 from cassandra.protocol import ResultMessage
 
-from anel.data.keyspace import UserType
+from anel.data.schema.keyspace import UserType
 from anel.data.types.parse import parse_type
 from anel.doors.cql.protocol.type_option import type_option
 

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import cast
 
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Table
+from anel.data.schema.keyspace import Table
 from anel.doors.cql.backend import CqlBackend, NodeFacts
 from anel.doors.cql.call import Call, Outcome
 from anel.doors.cql.door import CqlDoor

@@ -8,8 +8,8 @@ from anel.coordinator.paxos.port import Ran, SingleCopyPort
 from anel.coordinator.paxos.program import Evaluator, Language, Moment, Program
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Table
 from anel.data.mutation import merge_record
+from anel.data.schema.keyspace import Table
 from anel.doors.cql.conditional.evaluator import evaluate
 from anel.doors.cql.door import CqlDoor
 from anel.errors import AnelError

@@ -7,7 +7,7 @@ from typing import TypeAlias
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from anel.data.table_shape import ShapeColumn, after
+from anel.data.schema.table_shape import ShapeColumn, after
 from anel.data.types.parse import parse_type
 from anel.doors.cql.statements.key_ranges import (
     KeyRange,

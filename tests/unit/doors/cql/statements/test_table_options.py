@@ -2,7 +2,7 @@
 
 import pytest
 
-from anel.data.schema import OptionValue
+from anel.data.schema.schema import OptionValue
 from anel.doors.cql.grammar.parser import parse
 from anel.doors.cql.grammar.syntax import AlterTable, WithOptions
 from anel.doors.cql.statements.table_options import check_options

@@ -2,8 +2,8 @@
 
 import pytest
 
-from anel.data.schema import Table
-from anel.data.schema_state import Column, DroppedColumn
+from anel.data.schema.schema import Table
+from anel.data.schema.schema_state import Column, DroppedColumn
 from anel.doors.cql.call import VOID, SchemaChange
 from anel.errors import (
     AlreadyExists,

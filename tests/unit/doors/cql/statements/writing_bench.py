@@ -5,7 +5,7 @@ from typing import cast
 
 from anel.data import mutation, row
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Table
+from anel.data.schema.keyspace import Table
 from anel.data.types.parse import parse_type
 from anel.doors.cql.backend import CqlBackend
 from anel.doors.cql.call import Call, Outcome, Plan, Value

@@ -3,11 +3,11 @@
 from typing import cast
 
 from anel.data.consistency import ConsistencyLevel
-from anel.data.keyspace import Keyspace
 from anel.data.mutation import PREFIX_HEAD_SIZE, ROW, prefix_of_key
 from anel.data.row import decode, live
-from anel.data.schema_state import Kind
-from anel.data.table_shape import TableShape, after
+from anel.data.schema.keyspace import Keyspace
+from anel.data.schema.schema_state import Kind
+from anel.data.schema.table_shape import TableShape, after
 from anel.doors.backend import Page
 from anel.doors.cql.backend import (
     CqlBackend,

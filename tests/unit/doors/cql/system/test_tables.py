@@ -6,7 +6,7 @@ import pytest
 from anel.data.consistency import ConsistencyLevel
 from anel.data.replication import simple
 from anel.data.row import SIMPLE
-from anel.data.table_shape import after
+from anel.data.schema.table_shape import after
 from anel.doors.cql.system import schema_rows, source
 from anel.doors.cql.system.node_rows import joined, owned_shares
 from anel.doors.cql.system.system_table import system_keyspaces, system_tables

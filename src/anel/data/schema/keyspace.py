@@ -1,6 +1,6 @@
 """Keyspaces, tables and user types as the rest of the node reads them: what holds now.
 
-They are made from the mergeable states of `anel.data.schema_state` and never change; a table
+They are made from the mergeable states of `anel.data.schema.schema_state` and never change; a table
 that was altered is another `Table` with the same id.
 """
 
@@ -11,7 +11,7 @@ import msgspec
 
 from anel.data.replication import Replication
 from anel.data.row_expiry import RowExpiry
-from anel.data.schema_state import Column, DroppedColumn, Fields, IndexPart, OptionValue
+from anel.data.schema.schema_state import Column, DroppedColumn, Fields, IndexPart, OptionValue
 
 COUNTER = "counter"  # CQL's name of the type.
 COMPACT_STORAGE = "compact_storage"  # The option by which a table keeps that it has it.
@@ -21,7 +21,7 @@ _NAMES = re.compile(r'"(?:[^"]|"")*+"|[A-Za-z_][A-Za-z0-9_]*+|\'(?:[^\']|\'\')*+
 
 
 class Index(msgspec.Struct, frozen=True):
-    """An index as it is now; see `anel.data.schema_state.IndexDefinition`.
+    """An index as it is now; see `anel.data.schema.schema_state.IndexDefinition`.
 
     Attributes:
         id: 8 bytes; one dropped and created again has another.

@@ -2,10 +2,10 @@
 
 import pytest
 
-from anel.data.keyspace import Table
 from anel.data.replication import simple
-from anel.data.schema import Schema, redis_schema
-from anel.data.schema_state import (
+from anel.data.schema.keyspace import Table
+from anel.data.schema.schema import Schema, redis_schema
+from anel.data.schema.schema_state import (
     Column,
     DroppedColumn,
     KeyspaceDefinition,

@@ -14,7 +14,7 @@ from typing import cast
 import msgspec
 
 from anel.data.replication import simple
-from anel.data.schema_state import (
+from anel.data.schema.schema_state import (
     ColumnState,
     KeyspaceDefinition,
     KeyspaceState,

@@ -2,8 +2,8 @@
 
 import pytest
 
-from anel.data.keyspace import Table, quoted
-from anel.data.schema import Column, redis_keyspace
+from anel.data.schema.keyspace import Table, quoted
+from anel.data.schema.schema import Column, redis_keyspace
 
 KEY = Column("k", "int", "partition")
 

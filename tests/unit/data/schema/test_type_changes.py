@@ -2,10 +2,10 @@
 
 import pytest
 
-from anel.data.keyspace import UserType, names_in, quoted
 from anel.data.replication import simple
-from anel.data.schema import Schema
-from anel.data.schema_state import Column, KeyspaceDefinition, Stamp, TableDefinition
+from anel.data.schema.keyspace import UserType, names_in, quoted
+from anel.data.schema.schema import Schema
+from anel.data.schema.schema_state import Column, KeyspaceDefinition, Stamp, TableDefinition
 from anel.errors import AlreadyExists, InvalidRequest, UnknownTable
 from anel.limits import TYPE_FIELDS_MAX
 

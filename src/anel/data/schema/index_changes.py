@@ -8,8 +8,8 @@ from collections.abc import Container, Sequence
 
 import msgspec
 
-from anel.data.keyspace import Keyspace, Table
-from anel.data.schema_state import IndexDefinition, IndexState, Stamp, TableState
+from anel.data.schema.keyspace import Keyspace, Table
+from anel.data.schema.schema_state import IndexDefinition, IndexState, Stamp, TableState
 from anel.errors import AlreadyExists, InvalidRequest
 from anel.limits import TABLE_INDEXES_MAX
 

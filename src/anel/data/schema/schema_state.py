@@ -10,7 +10,7 @@
 
 Each merge is commutative, associative and idempotent, so that concurrent changes converge in
 any order of arrival. It never asks a clock: stamps were given by the node that made the
-change. What the states amount to is `anel.data.schema_view`'s matter.
+change. What the states amount to is `anel.data.schema.schema_view`'s matter.
 
 Source: CORRECTNESS 13; Shapiro et al., "Conflict-free Replicated Data Types" (2011).
 """

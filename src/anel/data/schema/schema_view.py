@@ -12,9 +12,9 @@ them, and nothing raises. Changes that were refused on one node can meet by a me
 from collections.abc import Iterator, Mapping, Sequence
 from hashlib import blake2b
 
-from anel.data.keyspace import Index, Keyspace, Table, UserType, names_in, quoted
 from anel.data.redis_rows import KEY_EXPIRY
-from anel.data.schema_state import (
+from anel.data.schema.keyspace import Index, Keyspace, Table, UserType, names_in, quoted
+from anel.data.schema.schema_state import (
     KEY_KINDS,
     Column,
     DroppedColumn,

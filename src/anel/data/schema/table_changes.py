@@ -8,8 +8,8 @@ from collections.abc import Sequence
 
 import msgspec
 
-from anel.data.keyspace import Table
-from anel.data.schema_state import (
+from anel.data.schema.keyspace import Table
+from anel.data.schema.schema_state import (
     KEY_KINDS,
     Column,
     ColumnState,
@@ -72,7 +72,7 @@ def with_columns(
     """Declare more columns.
 
     Raises:
-        InvalidRequest: See `anel.data.schema.Schema.add_columns`.
+        InvalidRequest: See `anel.data.schema.schema.Schema.add_columns`.
     """
     changed = dict(state.columns)
     names = [known.name for known in table.columns]
@@ -93,7 +93,7 @@ def without_columns(
     """Drop columns.
 
     Raises:
-        InvalidRequest: See `anel.data.schema.Schema.drop_columns`.
+        InvalidRequest: See `anel.data.schema.schema.Schema.drop_columns`.
     """
     changed = dict(state.columns)
     for name in dict.fromkeys(columns):
@@ -120,7 +120,7 @@ def with_renames(
     """Rename key columns, all at once: each to a name that no column has.
 
     Raises:
-        InvalidRequest: See `anel.data.schema.Schema.rename_columns`.
+        InvalidRequest: See `anel.data.schema.schema.Schema.rename_columns`.
     """
     assert state.creation is not None
     # Key columns keep their places: the name at a place leads to the first name there.

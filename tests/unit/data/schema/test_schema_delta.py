@@ -5,10 +5,10 @@ from random import Random
 
 import pytest
 
-from anel.data import schema_delta
-from anel.data.keyspace import UserType
 from anel.data.replication import simple
-from anel.data.schema import (
+from anel.data.schema import schema_delta
+from anel.data.schema.keyspace import UserType
+from anel.data.schema.schema import (
     Column,
     KeyspaceDefinition,
     Schema,
@@ -17,7 +17,7 @@ from anel.data.schema import (
     encode,
     redis_schema,
 )
-from anel.data.schema_delta import difference
+from anel.data.schema.schema_delta import difference
 from anel.env import NodeId
 from anel.errors import RequestRefused
 

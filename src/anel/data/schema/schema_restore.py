@@ -9,11 +9,17 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from anel.data.index_changes import free_name
-from anel.data.keyspace import Keyspace, Table
 from anel.data.replication import Replication
-from anel.data.schema import Schema
-from anel.data.schema_state import Column, IndexState, KeyspaceState, TableState, TypeState
+from anel.data.schema.index_changes import free_name
+from anel.data.schema.keyspace import Keyspace, Table
+from anel.data.schema.schema import Schema
+from anel.data.schema.schema_state import (
+    Column,
+    IndexState,
+    KeyspaceState,
+    TableState,
+    TypeState,
+)
 
 
 def with_missing(

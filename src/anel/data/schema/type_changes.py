@@ -7,10 +7,10 @@ from collections.abc import Sequence
 
 import msgspec
 
-from anel.data.keyspace import Keyspace, Users, names_in, quoted
-from anel.data.schema_state import Stamp, TypeState
-from anel.data.schema_view import fields_of
-from anel.data.table_changes import check_column_name
+from anel.data.schema.keyspace import Keyspace, Users, names_in, quoted
+from anel.data.schema.schema_state import Stamp, TypeState
+from anel.data.schema.schema_view import fields_of
+from anel.data.schema.table_changes import check_column_name
 from anel.errors import InvalidRequest
 from anel.limits import TYPE_FIELDS_MAX
 
@@ -46,7 +46,7 @@ def with_fields(
     """Add fields after the others.
 
     Raises:
-        InvalidRequest: See `anel.data.schema.Schema.add_fields`.
+        InvalidRequest: See `anel.data.schema.schema.Schema.add_fields`.
     """
     full_name = f"{keyspace.name}.{name}"
     known = fields_of(state)
@@ -93,7 +93,7 @@ def with_renames(
     """Rename fields.
 
     Raises:
-        InvalidRequest: See `anel.data.schema.Schema.rename_fields`.
+        InvalidRequest: See `anel.data.schema.schema.Schema.rename_fields`.
     """
     before = [field for field, _ in fields_of(state)]
     names = list(before)

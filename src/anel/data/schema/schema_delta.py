@@ -7,8 +7,8 @@ merging is all that is done with it (CORRECTNESS 13).
 
 import msgspec
 
-from anel.data.schema import Schema
-from anel.data.schema_state import KeyspaceState
+from anel.data.schema.schema import Schema
+from anel.data.schema.schema_state import KeyspaceState
 
 
 def difference(before: Schema, after: Schema) -> Schema:

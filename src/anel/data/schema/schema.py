@@ -1,8 +1,8 @@
 """Keyspaces and tables: how copies are placed, what the columns are, what was dropped.
 
 A `Schema` is one node's immutable knowledge; two nodes merge theirs and know the same
-(CORRECTNESS 13; the laws are `anel.data.schema_state`'s). Every change gives a new schema, or
-is refused. What the rest of the node reads are the winning definitions: `anel.data.keyspace`.
+(CORRECTNESS 13; the laws are `anel.data.schema.schema_state`'s). Every change gives a new schema, or
+is refused. What the rest of the node reads are the winning definitions: `anel.data.schema.keyspace`.
 """
 
 import re
@@ -11,11 +11,11 @@ from hashlib import blake2b
 
 import msgspec
 
-from anel.data import index_changes, table_changes, type_changes
-from anel.data.keyspace import Keyspace, Table, UserType, names_in, quoted, users_of
 from anel.data.replication import Replication, simple
-from anel.data.schema_bytes import FORMAT, decode_states, encode_states
-from anel.data.schema_state import (
+from anel.data.schema import index_changes, table_changes, type_changes
+from anel.data.schema.keyspace import Keyspace, Table, UserType, names_in, quoted, users_of
+from anel.data.schema.schema_bytes import FORMAT, decode_states, encode_states
+from anel.data.schema.schema_state import (
     Column,
     DroppedColumn,
     IndexDefinition,
@@ -30,7 +30,7 @@ from anel.data.schema_state import (
     merge_keyspaces,
     table_id,
 )
-from anel.data.schema_view import keyspace_of
+from anel.data.schema.schema_view import keyspace_of
 from anel.errors import AlreadyExists, InvalidRequest, UnknownTable
 from anel.limits import (
     KEYSPACE_NAME_MAX,

@@ -5,8 +5,8 @@ from collections.abc import Mapping
 import msgspec
 
 from anel.data.replication import Replication
-from anel.data.schema import Schema
-from anel.data.schema_state import (
+from anel.data.schema.schema import Schema
+from anel.data.schema.schema_state import (
     KeyspaceDefinition,
     KeyspaceState,
     Stamp,
@@ -29,7 +29,7 @@ def with_own_tables(
         keyspace: Where they are.
         tables: By name.
         replication: Where copies go until an ALTER, or until the ring grows.
-        rank: How binding that is, as for `anel.data.schema.redis_schema`.
+        rank: How binding that is, as for `anel.data.schema.schema.redis_schema`.
     """
     always = Stamp(0, b"")
     state = schema.states.get(keyspace, KeyspaceState())

@@ -16,8 +16,8 @@ from typing import NamedTuple
 from anel.data import clustering
 from anel.data.clustering import flip
 from anel.data.mutation import prefix_of
-from anel.data.schema import Table
-from anel.data.schema_state import Kind
+from anel.data.schema.schema import Table
+from anel.data.schema.schema_state import Kind
 from anel.data.token import murmur3_token
 from anel.data.types.cql_type import CqlType
 from anel.data.types.parse import FindUserType, parse_type

@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from anel.data import schema_state
 from anel.data.replication import by_datacenter, simple
-from anel.data.schema import (
+from anel.data.schema import schema_state
+from anel.data.schema.schema import (
     RANK_CHOSEN,
     REDIS_TABLE_ID,
     Column,
@@ -24,7 +24,7 @@ from anel.data.schema import (
     redis_keyspace,
     redis_schema,
 )
-from anel.data.schema_state import (
+from anel.data.schema.schema_state import (
     KEY_KINDS,
     ColumnState,
     DroppedColumn,

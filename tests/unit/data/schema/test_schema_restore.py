@@ -1,10 +1,15 @@
 """A backup's schema beside a ring's: what is made, and what cannot meet."""
 
-from anel.data.keyspace import UserType
 from anel.data.replication import Replication, simple
-from anel.data.schema import Schema, Stamp
-from anel.data.schema_restore import conflict, with_missing
-from anel.data.schema_state import Column, IndexDefinition, KeyspaceDefinition, TableDefinition
+from anel.data.schema.keyspace import UserType
+from anel.data.schema.schema import Schema, Stamp
+from anel.data.schema.schema_restore import conflict, with_missing
+from anel.data.schema.schema_state import (
+    Column,
+    IndexDefinition,
+    KeyspaceDefinition,
+    TableDefinition,
+)
 
 STAMP = Stamp(5, bytes(16))
 KEY = Column("k", "text", "partition")

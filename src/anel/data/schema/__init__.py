@@ -1,0 +1,1 @@
+"""The schema: keyspaces, tables, types and indexes, and how they change."""
