@@ -13,8 +13,8 @@ import pytest
 
 from anel.data.mutation import RANGE_DELETION, Deletion
 from anel.data.schema.schema import Table
-from anel.doors.cql.statements.changes import Changes
-from anel.doors.cql.statements.writing import Writing
+from anel.doors.cql.statements.modify.changes import Changes
+from anel.doors.cql.statements.modify.writing import Writing
 from anel.repair.batch_log import BatchLog
 from anel.runtime.host.cql_backend import CqlNode
 from anel.simulation.storms.cql_storm import play_cql

@@ -15,9 +15,9 @@ from anel.coordinator import batch_replay, replica
 from anel.coordinator.gathering import Gathering
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel, Quorum
-from anel.doors.cql.statements import performing
-from anel.doors.cql.statements.assignments import RemoveElements
-from anel.doors.cql.statements.writing import Run
+from anel.doors.cql.statements.modify import performing
+from anel.doors.cql.statements.modify.assignments import RemoveElements
+from anel.doors.cql.statements.modify.writing import Run
 from anel.env import NodeId
 from anel.repair import hint_replay
 from anel.simulation.storm import Verdict

@@ -18,7 +18,7 @@ from anel.doors.cql.prepared import Statement, check_count
 from anel.doors.cql.protocol.parameters import TOO_SHORT, level_of, read_values
 from anel.doors.cql.protocol.wire import U16, U32
 from anel.doors.cql.request import Request
-from anel.doors.cql.statements.batch import Kind, execute_batch
+from anel.doors.cql.statements.modify.batch import Kind, execute_batch
 from anel.errors import RemoteProtocolError
 from anel.limits import (
     CQL_BATCH_PARTS_PER_SLICE,

@@ -14,7 +14,7 @@ from anel.doors.cql.grammar.lexer import words_in_slices
 from anel.doors.cql.grammar.modifications import batch_in_slices
 from anel.doors.cql.grammar.parser import end, statement
 from anel.doors.cql.prepared import Statement
-from anel.doors.cql.statements.batch import plan_batch_in_slices
+from anel.doors.cql.statements.modify.batch import plan_batch_in_slices
 from anel.doors.cql.statements.planner import plan
 
 

@@ -5,7 +5,7 @@
     TRUNCATE                     MODIFY
     CREATE, ALTER, DROP          these, on what holds the thing, or on the thing
     USE, DESCRIBE, PREPARE       a login alone
-    statements about roles       see `anel.doors.cql.statements.roles`
+    statements about roles       see `anel.doors.cql.statements.ddl.roles`
 
 Who may run a statement is remembered with it until a role changes.
 

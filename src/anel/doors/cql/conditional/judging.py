@@ -36,7 +36,7 @@ from anel.doors.cql.conditional.payload import (
     Wanted,
 )
 from anel.doors.cql.redis_data import shown
-from anel.doors.cql.statements.cell_values import unpack_elements, value_of_cells
+from anel.doors.cql.statements.select.cell_values import unpack_elements, value_of_cells
 
 _COLUMNS_CACHED = 1000  # Lists of condition columns: as many as statements that run often.
 _COMPARISONS: dict[str, Callable[[bytes, bytes], bool]] = {

@@ -33,7 +33,7 @@ from anel.doors.cql.conditional.payload import (
     Write,
 )
 from anel.doors.cql.functions.arithmetic import addition
-from anel.doors.cql.statements.list_places import (
+from anel.doors.cql.statements.modify.list_places import (
     SEQUENCE_END,
     Cells,
     elements,

@@ -3,11 +3,11 @@
 from anel.doors.cql.call import Plan
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar import syntax
-from anel.doors.cql.statements.batch import plan_batch, plan_modification
-from anel.doors.cql.statements.definitions import Definition, plan_definition
-from anel.doors.cql.statements.insert import plan_insert
-from anel.doors.cql.statements.roles import RolePlan
-from anel.doors.cql.statements.select import plan_select
+from anel.doors.cql.statements.ddl.definitions import Definition, plan_definition
+from anel.doors.cql.statements.ddl.roles import RolePlan
+from anel.doors.cql.statements.modify.batch import plan_batch, plan_modification
+from anel.doors.cql.statements.modify.insert import plan_insert
+from anel.doors.cql.statements.select.select import plan_select
 from anel.doors.cql.statements.unbuilt import plan_unbuilt
 from anel.doors.cql.system.describe import plan_describe
 

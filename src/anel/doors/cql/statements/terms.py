@@ -19,7 +19,7 @@ from anel.data.types.cql_type import CqlType
 from anel.doors.cql.call import UNSET, Call, ColumnSpec, Value
 from anel.doors.cql.functions import Context, Function
 from anel.doors.cql.grammar import syntax
-from anel.doors.cql.statements.row_sinks import RowView
+from anel.doors.cql.statements.select.row_sinks import RowView
 from anel.errors import InvalidRequest
 
 

@@ -5,7 +5,7 @@ Dropping such a thing finds none, so that scripts which say IF EXISTS go on.
 
 from anel.doors.cql.call import VOID
 from anel.doors.cql.grammar.syntax import Unbuilt
-from anel.doors.cql.statements.schema_plan import SchemaPlan
+from anel.doors.cql.statements.ddl.schema_plan import SchemaPlan
 from anel.errors import InvalidRequest, NotSupported
 
 _INSTEAD = {

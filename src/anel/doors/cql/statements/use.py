@@ -3,7 +3,7 @@
 from anel.doors.cql.call import Call, SetKeyspace
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar import syntax
-from anel.doors.cql.statements.schema_plan import SchemaPlan
+from anel.doors.cql.statements.ddl.schema_plan import SchemaPlan
 from anel.errors import InvalidRequest
 from anel.security.permissions import OWN_KEYSPACES
 

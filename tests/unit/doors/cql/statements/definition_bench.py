@@ -9,7 +9,7 @@ from anel.doors.cql.backend import CqlBackend, NodeFacts
 from anel.doors.cql.call import Call, Outcome
 from anel.doors.cql.door import CqlDoor
 from anel.doors.cql.grammar.parser import parse
-from anel.doors.cql.statements.definitions import Definition, plan_definition
+from anel.doors.cql.statements.ddl.definitions import Definition, plan_definition
 from anel.errors import AnelError, RequestRefused
 from tests.unit.doors.cql.fake_node import FakeNode
 from tests.unit.doors.cql.schema_in_memory import facts

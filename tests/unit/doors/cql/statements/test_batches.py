@@ -6,8 +6,8 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import Mutation, decode
 from anel.data.row import Kind, stamp_of
 from anel.doors.cql.call import VOID, Call, Outcome, Plan, Value
-from anel.doors.cql.statements.batch import Kind as BatchKind
-from anel.doors.cql.statements.batch import execute_batch
+from anel.doors.cql.statements.modify.batch import Kind as BatchKind
+from anel.doors.cql.statements.modify.batch import execute_batch
 from anel.errors import AnelError, InvalidRequest, RequestRefused, WriteTimeout
 from tests.unit.doors.cql.statements.writing_bench import WritingBench, int_
 

@@ -8,7 +8,7 @@ from anel.data import mutation, row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.row import Kind
 from anel.doors.cql.call import UNSET
-from anel.doors.cql.statements.writing import TIMESTAMP_MIN
+from anel.doors.cql.statements.modify.writing import TIMESTAMP_MIN
 from anel.errors import InvalidRequest, InvalidStatement, NotSupported, WriteTimeout
 from anel.limits import MIB, ROW_BYTES_MAX
 from tests.unit.doors.cql.statements.writing_bench import START_MS, WritingBench, int_

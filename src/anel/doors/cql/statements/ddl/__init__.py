@@ -1,0 +1,1 @@
+"""Statements that define keyspaces, tables, types, indexes and roles."""

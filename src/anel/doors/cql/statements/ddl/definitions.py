@@ -1,0 +1,80 @@
+"""Plans of statements about keyspaces, tables and types, by the kind of statement."""
+
+from typing import TypeAlias
+
+from anel.doors.cql.catalog import Catalog
+from anel.doors.cql.grammar import syntax
+from anel.doors.cql.statements.ddl.indexes import plan_create_index, plan_drop_index
+from anel.doors.cql.statements.ddl.keyspaces import (
+    plan_alter_keyspace,
+    plan_create_keyspace,
+    plan_drop_keyspace,
+)
+from anel.doors.cql.statements.ddl.schema_plan import SchemaPlan
+from anel.doors.cql.statements.ddl.table_alterations import plan_alter_table
+from anel.doors.cql.statements.ddl.tables import plan_create_table, plan_drop_table
+from anel.doors.cql.statements.ddl.truncate import plan_truncate
+from anel.doors.cql.statements.ddl.types import (
+    plan_alter_type,
+    plan_create_type,
+    plan_drop_type,
+)
+from anel.doors.cql.statements.use import plan_use
+
+Definition: TypeAlias = (
+    syntax.Use
+    | syntax.Truncate
+    | syntax.CreateKeyspace
+    | syntax.AlterKeyspace
+    | syntax.DropKeyspace
+    | syntax.CreateTable
+    | syntax.AlterTable
+    | syntax.DropTable
+    | syntax.CreateIndex
+    | syntax.DropIndex
+    | syntax.CreateType
+    | syntax.AlterType
+    | syntax.DropType
+)
+
+
+def plan_definition(
+    statement: Definition, catalog: Catalog, keyspace: str | None
+) -> SchemaPlan:
+    """Plan a statement that defines something, or that is about a definition as a whole.
+
+    Args:
+        statement: The tree.
+        catalog: The node's schema and ring.
+        keyspace: For names without one; None where no USE was done.
+
+    Raises:
+        InvalidRequest: A name needs a keyspace.
+    """
+    match statement:
+        case syntax.Use():
+            return plan_use(statement, catalog)
+        case syntax.Truncate():
+            return plan_truncate(statement, catalog, keyspace)
+        case syntax.CreateKeyspace():
+            return plan_create_keyspace(statement, catalog)
+        case syntax.AlterKeyspace():
+            return plan_alter_keyspace(statement, catalog)
+        case syntax.DropKeyspace():
+            return plan_drop_keyspace(statement, catalog)
+        case syntax.CreateTable():
+            return plan_create_table(statement, catalog, keyspace)
+        case syntax.AlterTable():
+            return plan_alter_table(statement, catalog, keyspace)
+        case syntax.DropTable():
+            return plan_drop_table(statement, catalog, keyspace)
+        case syntax.CreateIndex():
+            return plan_create_index(statement, catalog, keyspace)
+        case syntax.DropIndex():
+            return plan_drop_index(statement, catalog, keyspace)
+        case syntax.CreateType():
+            return plan_create_type(statement, catalog, keyspace)
+        case syntax.AlterType():
+            return plan_alter_type(statement, catalog, keyspace)
+        case syntax.DropType():
+            return plan_drop_type(statement, catalog, keyspace)

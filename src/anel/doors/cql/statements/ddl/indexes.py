@@ -1,0 +1,339 @@
+"""CREATE INDEX and DROP INDEX.
+
+Source: Cassandra's `CreateIndexStatement`, `IndexAttributes` and `StorageAttachedIndex`, for what
+is allowed and how refusals are worded.
+"""
+
+from typing import NoReturn
+
+from anel.data.schema.index_changes import default_name
+from anel.data.schema.keyspace import Table
+from anel.data.schema.schema_state import IndexDefinition, IndexPart
+from anel.data.schema.table_shape import ShapeColumn, TableShape
+from anel.data.types.containers import ListType, MapType
+from anel.data.types.cql_type import CqlType
+from anel.derived.folding import fold_of
+from anel.doors.cql.call import VOID, Call, SchemaChange
+from anel.doors.cql.catalog import Catalog
+from anel.doors.cql.grammar import syntax
+from anel.doors.cql.rights import check
+from anel.doors.cql.statements.ddl.schema_plan import (
+    SchemaPlan,
+    answer,
+    check_changeable,
+    full_name,
+    is_word,
+)
+from anel.doors.cql.statements.ddl.table_columns import without_order
+from anel.errors import (
+    AlreadyExists,
+    InvalidRequest,
+    InvalidSetting,
+    NotSupported,
+    RequestFailed,
+    RequestRefused,
+)
+from anel.security.permissions import Permission, table_path
+
+CLASSIC = "legacy_local_table"
+SAI = "org.apache.cassandra.index.sai.StorageAttachedIndex"
+_SASI = "org.apache.cassandra.index.sasi.SASIIndex"
+_CLASSES = {"sai": SAI, "storageattachedindex": SAI, "sasiindex": _SASI}
+_ANALYSIS = ("case_sensitive", "normalize", "ascii")
+_OF_VECTORS = (
+    "maximum_node_connections",
+    "construction_beam_width",
+    "similarity_function",
+    "optimize_for",
+)
+_SAI_TYPES = frozenset(
+    [
+        "ascii",
+        "bigint",
+        "date",
+        "double",
+        "float",
+        "int",
+        "smallint",
+        "text",
+        "time",
+        "timestamp",
+        "timeuuid",
+        "tinyint",
+        "uuid",
+        "inet",
+        "varint",
+        "decimal",
+        "boolean",
+    ]
+)
+
+
+def is_sai(class_name: str) -> bool:
+    """Return whether USING named Cassandra's storage-attached indexes."""
+    return _CLASSES.get(class_name.lower(), class_name) == SAI
+
+
+def plan_create_index(
+    statement: syntax.CreateIndex, catalog: Catalog, keyspace: str | None
+) -> SchemaPlan:
+    """Plan CREATE INDEX."""
+    said = None if statement.name is None else statement.name.keyspace
+    if said is not None and statement.table.keyspace not in {None, said}:
+        raise InvalidRequest(
+            f"Keyspace name '{statement.table.keyspace}' doesn't match index name "
+            f"'{said}.{statement.name.name if statement.name else ''}'"
+        )
+    keyspace, table = full_name(statement.table, said or keyspace)
+    name = "" if statement.name is None else statement.name.name
+
+    def run(call: Call) -> None:
+        check_changeable(keyspace)
+        class_name, options = _attributes(statement)
+        schema = catalog.backend.schema
+        known = schema.keyspace(keyspace)
+        if known is None:
+            raise InvalidRequest(f"Keyspace '{keyspace}' doesn't exist")
+        if known.table(table) is None:
+            raise InvalidRequest(f"Table '{table}' doesn't exist")
+        if name and any(name == index.name for each in known.tables for index in each.indexes):
+            if not statement.if_not_exists:
+                raise InvalidRequest(f"Index '{name}' already exists")
+            call.done(VOID)
+            return
+        shape = catalog.shape(keyspace, table)
+        definition = _definition(statement, shape, class_name, options)
+        same = _same(shape.table, definition)
+        if same:
+            if not statement.if_not_exists:
+                shown = name or default_name(known, table, definition.column)
+                raise InvalidRequest(f"Index {shown} is a duplicate of existing index {same}")
+            call.done(VOID)
+            return
+        if name and not is_word(name):
+            raise InvalidSetting(f"Illegal index name {name}")
+        if class_name:
+            _check_sai(shape, definition)
+        change = SchemaChange("UPDATED", "TABLE", keyspace, table)
+        respond = answer(call, change, is_lenient=statement.if_not_exists)
+
+        def done(outcome: RequestRefused | RequestFailed | None) -> None:
+            if isinstance(outcome, AlreadyExists) and not statement.if_not_exists:
+                outcome = InvalidRequest(outcome.text)  # 0x2400 is for keyspaces and tables.
+            respond(outcome)
+
+        schema.create_index(keyspace, table, name, definition, done=done)
+
+    return SchemaPlan(keyspace, run)
+
+
+def plan_drop_index(
+    statement: syntax.DropIndex, catalog: Catalog, keyspace: str | None
+) -> SchemaPlan:
+    """Plan DROP INDEX."""
+    keyspace, name = full_name(statement.name, keyspace)
+
+    def run(call: Call) -> None:
+        check_changeable(keyspace)
+        known = catalog.backend.schema.keyspace(keyspace)
+        table = next(
+            (
+                each.name
+                for each in (() if known is None else known.tables)
+                if any(index.name == name for index in each.indexes)
+            ),
+            None,
+        )
+        if table is None:
+            if not statement.if_exists:
+                raise InvalidRequest(f"Index '{keyspace}.{name}' doesn't exist'")
+            call.done(VOID)
+            return
+        # Its name does not tell whose index it is.
+        check(call.principal, ((Permission.ALTER, table_path(keyspace, table)),))
+        change = SchemaChange("UPDATED", "TABLE", keyspace, table)
+        catalog.backend.schema.change(
+            f"drop index {keyspace}.{name}",
+            lambda schema, _: schema.drop_index(keyspace, name),
+            answer(call, change, is_lenient=statement.if_exists),
+        )
+
+    return SchemaPlan(keyspace, run)
+
+
+def _same(table: Table, definition: IndexDefinition) -> str:
+    """Return the name of an index that is the same but for its name; "" where there is none."""
+    for index in table.indexes:
+        one = IndexDefinition(index.column, index.part, index.class_name, index.options)
+        if one == definition:
+            return index.name
+    return ""
+
+
+# ------------------------------------------------------------------------------ attributes
+
+
+def _attributes(statement: syntax.CreateIndex) -> tuple[str, dict[str, str]]:
+    """Return the class as it was said, "" for the classic one, and the options."""
+    said = dict(statement.options)
+    options = said.pop("options", {})
+    if said:
+        raise InvalidRequest(f"Unknown property '{next(iter(said))}'")
+    if not isinstance(options, dict):
+        raise InvalidRequest("Invalid value for property 'options'. It should be a map.")
+    class_name = statement.class_name
+    if class_name is None and statement.is_custom:
+        raise InvalidRequest("CUSTOM index requires specifying the index class")
+    if class_name is None or class_name == CLASSIC:
+        if options:
+            raise InvalidRequest("Cannot specify options for a non-CUSTOM index")
+        return "", {}
+    for reserved in ("class_name", "target"):
+        if reserved in options:
+            raise InvalidRequest(f"Cannot specify {reserved} as a CUSTOM option")
+    known = _CLASSES.get(class_name.lower(), class_name)
+    if known == _SASI:
+        raise InvalidRequest(
+            "SASI indexes are not supported: use CREATE INDEX ... USING 'sai', which finds equal "
+            "values and ranges"
+        )
+    if known != SAI:
+        raise InvalidSetting(f"Unable to find custom indexer class '{class_name}'")
+    return class_name, dict(options)
+
+
+# ------------------------------------------------------------------------------ targets
+
+
+def _definition(
+    statement: syntax.CreateIndex, shape: TableShape, class_name: str, options: dict[str, str]
+) -> IndexDefinition:
+    if shape.table.is_counter:
+        raise InvalidRequest("Secondary indexes on counter tables aren't supported")
+    if len(statement.targets) != 1:
+        _refuse_targets(statement, class_name)
+    target = statement.targets[0]
+    column = shape.columns.get(target.column)
+    if column is None:
+        raise InvalidRequest(f"Column '{target.column}' doesn't exist")
+    part = _part(column, shape, target.part)
+    if not fold_of(options) and not _may_fold(column, part):
+        # Spring Data tells of every column that its texts are compared as they are.
+        options = {name: value for name, value in options.items() if name not in _ANALYSIS}
+    return IndexDefinition(column.name, part, class_name, options)
+
+
+def _refuse_targets(statement: syntax.CreateIndex, class_name: str) -> NoReturn:
+    names = [target.column for target in statement.targets]
+    if not names:
+        raise InvalidRequest(
+            "Missing target column"
+            if class_name
+            else "Only CUSTOM indexes can be created without specifying a target column"
+        )
+    if not class_name:
+        raise InvalidRequest("Only CUSTOM indexes support multiple columns")
+    raise InvalidRequest(
+        "A storage-attached index cannot be created over multiple columns: " + ", ".join(names)
+    )
+
+
+def _part(column: ShapeColumn, shape: TableShape, said: str | None) -> IndexPart:
+    """Return what of a column is indexed, as far as that makes sense."""
+    type_ = column.type
+    name = column.name
+    is_collection = isinstance(type_, ListType | MapType)  # A set is a list to Python.
+    is_map = isinstance(type_, MapType) and type_.is_multicell
+    if without_order(type_):
+        what = without_order(type_) if type_.element_types else "duration columns"
+        raise InvalidRequest(f"Secondary indexes are not supported on {what}")
+    if shape.table.is_compact and column.kind in {"partition", "clustering"}:
+        raise InvalidRequest(
+            "Secondary indexes are not supported on PRIMARY KEY columns in COMPACT STORAGE tables"
+        )
+    if shape.table.is_compact and shape.clustering:
+        raise InvalidRequest(
+            "Secondary indexes are not supported on compact value column of COMPACT STORAGE "
+            "tables"
+        )
+    if column.kind == "partition" and len(shape.partition) == 1:
+        raise InvalidRequest(
+            f"Cannot create secondary index on the only partition key column {name}"
+        )
+    part = said or "values"
+    if is_collection and not type_.is_multicell and part != "full":
+        raise InvalidRequest(
+            f"Cannot create {part}() index on frozen column {name}. Frozen collections are "
+            f"immutable and must be fully indexed by using the 'full({name})' modifier"
+        )
+    if part == "full" and not (is_collection and not type_.is_multicell):
+        raise InvalidRequest("full() indexes can only be created on frozen collections")
+    if not is_collection and said is not None:
+        raise InvalidRequest(
+            f"Cannot create {part}() index on {name}. Non-collection columns only support "
+            "simple indexes"
+        )
+    if part in {"keys", "entries"} and not is_map:
+        raise InvalidRequest(
+            f"Cannot create index on {part} of column {name} with non-map type"
+        )
+    if type_.is_multicell and not is_collection:
+        raise InvalidRequest(f"Cannot create index on non-frozen UDT column {name}")
+    match part:
+        case "values" | "keys" | "entries" | "full":
+            return part
+        case _:
+            raise AssertionError(part)
+
+
+def _check_sai(shape: TableShape, definition: IndexDefinition) -> None:
+    """Refuse what storage-attached indexes do not take."""
+    column = shape.columns[definition.column]
+    part, options = definition.part, definition.options
+    unknown = [name for name in options if name not in (*_ANALYSIS, *_OF_VECTORS)]
+    if unknown:
+        raise InvalidSetting(
+            f"Properties specified [{', '.join(unknown)}] are not understood by "
+            "StorageAttachedIndex"
+        )
+    if any(
+        is_sai(index.class_name) and (index.column, index.part) == (column.name, part)
+        for index in shape.table.indexes
+    ):
+        raise InvalidRequest(
+            "Cannot create more than one storage-attached index on the same column: "
+            f"{column.name}"
+        )
+    found = _indexed_types(column.type, part)
+    for type_ in found:
+        if type_.name.startswith("vector<"):
+            raise NotSupported("vector search is not supported (docs/reference/cql.md)")
+        if type_.name not in _SAI_TYPES and not type_.element_types:
+            composite = "composite " if len(found) > 1 else ""
+            raise InvalidRequest(f"Unsupported {composite}type for SAI: {type_.name}")
+    if any(name in options for name in _ANALYSIS) and not _may_fold(column, part):
+        if column.kind in {"partition", "clustering"}:
+            raise InvalidRequest(
+                f"Cannot specify index analyzer on primary key column: {column.name}"
+            )
+        shown = ", ".join(f"{name}={value}" for name, value in options.items())
+        raise InvalidRequest(f"CQL type {found[0].name} cannot be analyzed options={{{shown}}}")
+
+
+def _may_fold(column: ShapeColumn, part: IndexPart) -> bool:
+    """Return whether an index may compare values in another form than theirs."""
+    types = _indexed_types(column.type, part)
+    return (
+        column.kind not in {"partition", "clustering"}
+        and len(types) == 1
+        and types[0].name in {"text", "ascii"}
+    )
+
+
+def _indexed_types(type_: CqlType, part: IndexPart) -> tuple[CqlType, ...]:
+    """Return the types of what is looked for: of a map's entries two."""
+    if not type_.is_multicell:
+        return (type_,)
+    if part == "entries":
+        return type_.element_types
+    return (type_.element_types[0 if part == "keys" else -1],)

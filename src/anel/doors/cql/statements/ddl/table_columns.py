@@ -1,0 +1,132 @@
+"""What CREATE and ALTER TABLE both ask of columns.
+
+The texts of refusals are as Cassandra 5.0 words them.
+"""
+
+from collections.abc import Mapping, Sequence
+
+from anel.data.schema.keyspace import COUNTER
+from anel.data.schema.schema import Column, OptionValue, Table
+from anel.data.schema.schema_state import KEY_KINDS
+from anel.data.types.composite import UserTypeType
+from anel.data.types.containers import ListType, MapType, SetType
+from anel.data.types.cql_type import CqlType
+from anel.data.types.parse import parse_type
+from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog
+from anel.doors.cql.statements.ddl.table_options import SERIAL
+from anel.errors import InvalidRequest, InvalidSetting, NotSupported
+
+STATICS_NEED_CLUSTERING = (
+    "Static columns are only useful (and thus allowed) if the table has at least one "
+    "clustering column"
+)
+
+
+def check_nested(type_: CqlType, keyspace: str, catalog: Catalog, name: str = "") -> None:
+    """Refuse a user type that is not frozen and holds a collection that is not.
+
+    Raises:
+        InvalidRequest: It is one.
+    """
+    if not isinstance(type_, UserTypeType) or not type_.is_multicell:
+        return
+    present = catalog.backend.schema.keyspace(keyspace)
+    definition = None if present is None else present.type(type_.type_name)
+    assert present is not None
+    assert definition is not None
+    if any(parse_type(field, present.type).is_multicell for _, field in definition.fields):
+        where = f" for column {name}" if name else ""
+        raise InvalidRequest(
+            f"Non-frozen UDTs with nested non-frozen collections are not supported{where}"
+        )
+
+
+def holds_duration(type_: CqlType) -> bool:
+    """Return whether a type is a duration, or made of some: these have no order."""
+    return type_.name == "duration" or any(map(holds_duration, type_.element_types))
+
+
+def without_order(type_: CqlType) -> str:
+    """Name a type that cannot be compared by < because it holds durations; "" for any other."""
+    if not holds_duration(type_):
+        return ""
+    if isinstance(type_, (ListType, SetType, MapType)):
+        return "collections containing durations"
+    if isinstance(type_, UserTypeType):
+        return "UDTs containing durations"
+    return "tuples containing durations" if type_.element_types else "durations"
+
+
+def check_programs(catalog: Catalog, columns: Sequence[Column], *, is_serial: bool) -> None:
+    """Refuse tables whose writes are programs where nothing runs programs.
+
+    Raises:
+        NotSupported: It would be one.
+    """
+    if catalog.backend.conditional is not None:
+        return
+    if is_serial:
+        raise NotSupported("serial tables are not supported yet (docs/reference/cql.md)")
+    if any(column.type == COUNTER for column in columns):
+        raise NotSupported("counters are not supported yet (docs/reference/cql.md)")
+
+
+def check_counters(columns: Sequence[Column], options: Mapping[str, OptionValue]) -> None:
+    """Accept the columns and options of a table that counts, and of any other.
+
+    Raises:
+        InvalidRequest: Counters and other values would be together, or an option is not for
+            counters: they do not expire, and are always serial.
+    """
+    others = [column for column in columns if column.kind not in KEY_KINDS]
+    counting = [column.type == COUNTER for column in others]
+    if not any(counting):
+        return
+    if not all(counting):
+        raise InvalidRequest("Cannot mix counter and non counter columns in the same table")
+    if options.get("default_time_to_live"):
+        raise InvalidRequest("Cannot set default_time_to_live on a table with counters")
+    if options.get(UNDECLARED_OPTION):
+        raise InvalidRequest(
+            f"Cannot set {UNDECLARED_OPTION} on a table with counters: it has no other columns"
+        )
+    if options.get(SERIAL) is False:
+        raise InvalidRequest(
+            f"Cannot set {SERIAL} = false on a table with counters: it is always serial, so "
+            "that increments count once"
+        )
+
+
+def check_addition(table: Table, column: Column) -> None:
+    """Accept one more column beside those that a table has: counters stay among counters.
+
+    Raises:
+        InvalidRequest: It was a counter before, and was dropped.
+        InvalidSetting: It is one among others, or another among counters.
+    """
+    dropped = table.dropped.get(column.name)
+    if dropped is not None and dropped.type == COUNTER == column.type:
+        raise InvalidRequest(f"Cannot re-add previously dropped counter column {column.name}")
+    if dropped is not None and dropped.type != column.type:
+        return  # Refused by its type, or taken as it is.
+    if table.is_counter is not (column.type == COUNTER):
+        article, kind = (
+            ("a non counter", "counter") if table.is_counter else ("a counter", "non counter")
+        )
+        raise InvalidSetting(
+            f'{table.keyspace}.{table.name}: Cannot have {article} column ("{column.name}") in '
+            f"a {kind} table"
+        )
+
+
+def check_undeclared(name: object, columns: Sequence[Column]) -> None:
+    """Refuse a declared column with the name of the map that shows the undeclared ones.
+
+    Raises:
+        InvalidRequest: There is one.
+    """
+    if name is not None and any(column.name == name for column in columns):
+        raise InvalidRequest(
+            f"{UNDECLARED_OPTION} names the map that shows the columns no one declared: "
+            f"{name} is declared, choose another name"
+        )

@@ -1,0 +1,1 @@
+"""INSERT, UPDATE, DELETE and BATCH, with and without conditions."""

@@ -1,0 +1,246 @@
+"""Conditional statements as one program, and its answer as the rows that CQL's clients expect.
+
+::
+
+    applied        [applied]
+                   True
+    not applied    [applied] | the columns of the conditions; of IF [NOT] EXISTS all columns
+                   False     | of each row that was looked at and exists
+
+In a batch the columns of the primary key come first. Where no such row exists, what the static
+row has is told once; where there is nothing at all, only that it was not applied.
+
+Source: Cassandra's `ModificationStatement.buildCasResultSet` and `CQL3CasRequest`.
+"""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+import msgspec
+
+from anel.coordinator.paxos.program import Program
+from anel.data.mutation import PREFIX_HEAD_SIZE, ROW, STATIC
+from anel.data.schema.keyspace import Table, UserType, names_in, quoted
+from anel.data.schema.table_shape import ShapeColumn, TableShape
+from anel.data.types.scalars import BOOLEAN
+from anel.doors.cql.call import Call, ColumnSpec, Rows
+from anel.doors.cql.catalog import Catalog
+from anel.doors.cql.conditional.payload import (
+    Answer,
+    Check,
+    Comparison,
+    ConditionColumn,
+    Status,
+    Wanted,
+)
+from anel.doors.cql.statements.modify.conditions import Condition, Conditions
+from anel.doors.cql.statements.modify.performing import Part
+from anel.doors.cql.statements.modify.program_run import Draft, ProgramRun
+from anel.doors.cql.statements.select.row_reader import Cells, RowReader
+from anel.doors.cql.statements.select.row_sinks import pack_values
+from anel.errors import InvalidRequest
+
+APPLIED = "[applied]"
+_TRUE, _FALSE = b"\1", b"\0"
+_NEVER_MS = 0  # What the answer holds lives: nothing in it expires any more.
+
+
+class Asked(NamedTuple):
+    """A conditional request under way.
+
+    Attributes:
+        shape: The table.
+        program: What was asked.
+        columns: Of rows when it is not applied, after [applied].
+    """
+
+    shape: TableShape
+    program: Program
+    columns: tuple[ShapeColumn, ...]
+
+
+def asked_of(run: ProgramRun, parts: Sequence[Part], *, is_batch: bool) -> Asked:
+    """Make the program of statements, at least one of them conditional.
+
+    Raises:
+        InvalidRequest: They are of several partitions, or their conditions contradict one
+            another; or a value makes no sense in one.
+    """
+    shape = parts[0].plan.shape
+    prefixes = {target.prefix: None for part in parts for target in part.targets}
+    if len(prefixes) != 1:
+        raise InvalidRequest("Batch with conditions cannot span multiple partitions")
+    (prefix,) = prefixes
+    draft = run.drafts.get(prefix) or Draft(shape, prefix)
+    checks = _Checks(run)
+    for part in parts:
+        checks.take(part)
+    updates_statics = any(part.plan.updates_statics for part in parts)
+    updates_regulars = any(part.plan.updates_regulars for part in parts)
+    looked_at = list(checks.columns)
+    statics = [column for column in looked_at if column.kind == "static"]
+    draft.suffixes.update(dict.fromkeys(checks.rows))
+    if statics or (updates_statics and shape.statics):
+        draft.suffixes[STATIC] = None
+    payload = msgspec.structs.replace(
+        run.payload(draft),
+        checks=checks.all(),
+        columns=tuple(map(_described, looked_at)),
+        types=_user_types(looked_at, shape.table, run.catalog),
+        shown=(
+            None if updates_regulars else _cells(looked_at, "regular"),
+            None if updates_statics else _cells(looked_at, "static"),
+        ),
+    )
+    program = draft.program(payload)
+    if not (draft.writes or draft.deletions):
+        program = program._replace(writes=False)
+    return Asked(shape, program, checks.told(shape, is_batch=is_batch))
+
+
+class _Checks:
+    """The conditions of several statements, by row."""
+
+    def __init__(self, run: ProgramRun) -> None:
+        self._context = run.catalog.context
+        self.columns: dict[ShapeColumn, int] = {}
+        self.rows: dict[bytes, tuple[Wanted, list[Comparison]]] = {}
+        self._is_about_rows = False
+
+    def take(self, part: Part) -> None:
+        """Take a statement's conditions.
+
+        Raises:
+            InvalidRequest: They contradict those that are there.
+        """
+        conditions = part.plan.conditions
+        if conditions is None:
+            return
+        for column in conditions.columns:
+            self.columns.setdefault(column, len(self.columns))
+        call = part.writing.call
+        if conditions.wanted is Wanted.TESTS:
+            if conditions.regulars:
+                self._test(part.plan.row_of(part, call), conditions.regulars, call)
+            if conditions.statics:
+                self._test(STATIC, conditions.statics, call)
+            return
+        self._is_about_rows = True
+        self._want(_row_wanted(part, conditions), conditions.wanted)
+
+    def _want(self, suffix: bytes, wanted: Wanted) -> None:
+        before = self.rows.setdefault(suffix, (wanted, []))[0]
+        if before is Wanted.TESTS:
+            negation = "NOT " if wanted is Wanted.ABSENT else ""
+            raise InvalidRequest(
+                f"Cannot mix IF conditions and IF {negation}EXISTS for the same row"
+            )
+        if before is not wanted:
+            raise InvalidRequest(
+                "Cannot mix IF EXISTS and IF NOT EXISTS conditions for the same row"
+            )
+
+    def _test(self, suffix: bytes, conditions: Sequence[Condition], call: Call) -> None:
+        wanted, tests = self.rows.setdefault(suffix, (Wanted.TESTS, []))
+        if wanted is not Wanted.TESTS:
+            raise InvalidRequest("Cannot mix IF conditions and IF NOT EXISTS for the same row")
+        tests += [
+            each.test(self.columns[each.column], call, self._context) for each in conditions
+        ]
+
+    def all(self) -> tuple[Check, ...]:
+        """Give them, in order of rows."""
+        return tuple(
+            Check(suffix, wanted, tuple(tests))
+            for suffix, (wanted, tests) in sorted(self.rows.items())
+        )
+
+    def told(self, shape: TableShape, *, is_batch: bool) -> tuple[ShapeColumn, ...]:
+        """Return the columns that a client is told of when they do not hold."""
+        if self._is_about_rows:
+            return tuple(shape.columns.values())
+        keys = (*shape.partition, *shape.clustering) if is_batch else ()
+        return (*keys, *self.columns)
+
+
+def _row_wanted(part: Part, conditions: Conditions) -> bytes:
+    """Return the row that EXISTS is about: the static one, where only that is written."""
+    plan = part.plan
+    assert conditions.wanted is not Wanted.TESTS
+    if plan.updates_statics and not plan.updates_regulars:
+        return STATIC
+    return plan.row_of(part, part.writing.call)
+
+
+def _described(column: ShapeColumn) -> ConditionColumn:
+    return ConditionColumn(
+        column.name, column.type.name, column.kind == "static", column.dropped_at
+    )
+
+
+def _cells(columns: Sequence[ShapeColumn], kind: str) -> tuple[bytes, ...]:
+    return tuple(column.cell for column in columns if column.kind == kind)
+
+
+def _user_types(
+    columns: Sequence[ShapeColumn], table: Table, catalog: Catalog
+) -> dict[str, tuple[tuple[str, str], ...]]:
+    """Return the user types that columns are made of, and those that these are made of."""
+    keyspace = catalog.backend.schema.keyspace(table.keyspace)
+    known: dict[str, UserType] = {}
+    if keyspace is not None:
+        known = {quoted(type_.name): type_ for type_ in keyspace.types}
+    found: dict[str, tuple[tuple[str, str], ...]] = {}
+    names = [column.type.name for column in columns]
+    while known and names:
+        for name in names_in(names.pop()):
+            type_ = known.get(name)
+            if type_ is not None and type_.name not in found:
+                found[type_.name] = type_.fields
+                names += [of for _, of in type_.fields]
+    return found
+
+
+# -------------------------------------------------------------------------------- answering
+
+
+def told(asked: Asked, answer: Answer) -> Rows:
+    """Return the rows that say what came of a conditional request.
+
+    Raises:
+        CorruptData: The answer's rows cannot be read.
+    """
+    shape = asked.shape
+    applied = ColumnSpec(shape.keyspace, shape.name, APPLIED, BOOLEAN)
+    if answer.status is Status.APPLIED:
+        return Rows((applied,), 1, pack_values([_TRUE]))
+    found = _rows(asked, answer)
+    if not found:
+        return Rows((applied,), 1, pack_values([_FALSE]))
+    columns = (
+        applied,
+        *(
+            ColumnSpec(shape.keyspace, shape.name, column.name, column.type)
+            for column in asked.columns
+        ),
+    )
+    content = b"".join(pack_values([_FALSE, *values]) for values in found)
+    return Rows(columns, len(found), content)
+
+
+def _rows(asked: Asked, answer: Answer) -> list[list[bytes | None]]:
+    reader = RowReader(asked.shape, asked.columns)
+    start = reader.partition(asked.program.prefix[PREFIX_HEAD_SIZE:])
+    cells: Cells = [()] * len(asked.columns)
+    has_static = False
+    found: list[list[bytes | None]] = []
+    for suffix, raw in answer.rows:  # The static row is the first, where it was read.
+        if suffix == STATIC:
+            has_static = bool(raw) and reader.take_static(raw, start, cells, _NEVER_MS)
+        elif raw and suffix.startswith(ROW):
+            values = reader.read(raw, suffix[1:], start, _NEVER_MS)
+            if values is not None:
+                found.append(values)
+    if not found and has_static:
+        found.append(start)
+    return found

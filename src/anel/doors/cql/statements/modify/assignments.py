@@ -1,0 +1,343 @@
+"""What SET, INSERT's values and DELETE's columns do to one row, column by column.
+
+    scalar, frozen    one cell
+    set, map          a cell for each element, its path the element's or the key's sort key
+    list              a cell for each element, its path the time and place of its adding
+    user type         a cell for each field, its path the field's index, two bytes
+
+Giving a whole collection first deletes what was there a microsecond before, so that of two
+writers who give one at the same time the elements of both are there, as in Cassandra.
+
+Source: Cassandra's `Constants`, `Sets`, `Maps`, `Lists` and `UserTypes`; CORRECTNESS 3.
+"""
+
+from abc import ABC, abstractmethod
+
+from anel.data import undeclared
+from anel.data.schema.table_shape import ShapeColumn
+from anel.data.types.composite import UserTypeType
+from anel.data.types.containers import ListType, MapType, SetType
+from anel.data.types.cql_type import CqlType
+from anel.doors.backend import check_long
+from anel.doors.cql.call import UNSET, Value
+from anel.doors.cql.statements.modify.writing import Writing
+from anel.doors.cql.statements.terms import Bound
+from anel.errors import InvalidRequest
+
+_COUNTER_MIN = -(1 << 63)
+
+
+class Assignment(ABC):
+    """One change of one column.
+
+    Attributes:
+        column: The column.
+        needs_read: It must know what the row holds.
+    """
+
+    needs_read = False
+
+    def __init__(self, column: ShapeColumn) -> None:
+        self.column = column
+
+    @abstractmethod
+    def apply(self, writing: Writing) -> None:
+        """Add what it writes to a row's entries.
+
+        Raises:
+            InvalidRequest: A value makes no sense here.
+        """
+
+
+class ValueAssignment(Assignment):
+    """One that takes a value.
+
+    Attributes:
+        bound: Gives it.
+    """
+
+    def __init__(self, column: ShapeColumn, bound: Bound) -> None:
+        super().__init__(column)
+        self.bound = bound
+
+
+def _value(bound: Bound, writing: Writing) -> Value:
+    return bound.value(writing.call, writing.run.catalog.context)
+
+
+class SetColumn(ValueAssignment):
+    """c = value."""
+
+    def apply(self, writing: Writing) -> None:
+        """Write the value, delete for null, leave alone for unset."""
+        set_column(self.column, _value(self.bound, writing), writing)
+
+
+def set_column(column: ShapeColumn, value: Value, writing: Writing) -> None:
+    """Give a column a value."""
+    if value is UNSET:
+        return
+    if column.type.is_multicell:
+        writing.clear(column.cell, is_overwrite=True)
+        if value is not None:
+            _add_elements(column, value, writing)
+    elif value is None:
+        writing.tombstone(column.cell)
+    else:
+        writing.cell(column.cell, value)
+
+
+def _add_elements(column: ShapeColumn, value: bytes, writing: Writing) -> None:
+    name = column.cell
+    match column.type:
+        case SetType() as type_:
+            for element in type_.unpack(value):
+                writing.cell(name, b"", _path(type_.element, element, writing))
+        case ListType() as type_:
+            writing.append(name, type_.unpack(value))
+        case MapType() as type_:
+            for key, element in type_.unpack(value):
+                writing.cell(name, element, _path(type_.key, key, writing))
+        case UserTypeType() as type_:
+            for index, field in enumerate(type_.unpack(value)):
+                if field is not None:
+                    writing.cell(name, field, index.to_bytes(2, "big"))
+        case _:
+            raise AssertionError(column.type)
+
+
+def _path(type_: CqlType, element: bytes, writing: Writing) -> bytes:
+    path = type_.sort_key(element)
+    check_long(len(path), writing.run.catalog.backend)
+    return path
+
+
+class AddElements(ValueAssignment):
+    """c = c + value, of a collection: new elements of a set or map, or at a list's end."""
+
+    def apply(self, writing: Writing) -> None:
+        """Write the elements; nothing for null and unset."""
+        value = _value(self.bound, writing)
+        if isinstance(value, bytes):
+            _add_elements(self.column, value, writing)
+
+
+class PrependElements(ValueAssignment):
+    """c = value + c, of a list."""
+
+    def apply(self, writing: Writing) -> None:
+        """Write the elements before all others, in their order."""
+        value = _value(self.bound, writing)
+        type_ = self.column.type
+        assert isinstance(type_, ListType)
+        if isinstance(value, bytes):
+            writing.prepend(self.column.cell, type_.unpack(value))
+
+
+class RemoveElements(ValueAssignment):
+    """c = c - {...}: elements of a set, or keys of a map."""
+
+    def apply(self, writing: Writing) -> None:
+        """Delete the elements' cells; nothing for null and unset."""
+        value = _value(self.bound, writing)
+        type_ = self.bound.type
+        assert isinstance(type_, ListType)
+        if isinstance(value, bytes):
+            for element in type_.unpack(value):
+                writing.tombstone(self.column.cell, _path(type_.element, element, writing))
+
+
+class RemoveValues(ValueAssignment):
+    """c = c - [...]: every element of a list that equals one of these."""
+
+    needs_read = True
+
+    def apply(self, writing: Writing) -> None:
+        """Delete the cells that hold the values."""
+        value = _value(self.bound, writing)
+        type_ = self.column.type
+        assert isinstance(type_, ListType)
+        if isinstance(value, bytes):
+            writing.remove_values(self.column, frozenset(type_.unpack(value)))
+
+
+class SetEntry(ValueAssignment):
+    """c[key] = value, of a map."""
+
+    def __init__(self, column: ShapeColumn, key: Bound, bound: Bound) -> None:
+        super().__init__(column, bound)
+        self._key = key
+
+    def apply(self, writing: Writing) -> None:
+        """Write the entry's cell, or delete it for null."""
+        path = _path(self._key.type, _present(_value(self._key, writing), "map key"), writing)
+        _set_cell(self.column, path, _value(self.bound, writing), writing)
+
+
+class SetByIndex(ValueAssignment):
+    """c[index] = value, of a list."""
+
+    needs_read = True
+
+    def __init__(self, column: ShapeColumn, index: Bound, bound: Bound) -> None:
+        super().__init__(column, bound)
+        self._index = index
+
+    def apply(self, writing: Writing) -> None:
+        """Write the cell that stands there, or delete it for null."""
+        index = _value(self._index, writing)
+        value = _value(self.bound, writing)
+        if index is None or index is UNSET:
+            what = "null" if index is None else "unset"
+            raise InvalidRequest(f"Invalid {what} value for list index")
+        if value is not UNSET:
+            missing = "Attempted to set an element on a list which is null"
+            writing.put_at(self.column, _index_of(index), value, missing)
+
+
+class SetField(ValueAssignment):
+    """c.field = value, of a user type; null deletes the field."""
+
+    def __init__(self, column: ShapeColumn, index: int, bound: Bound) -> None:
+        super().__init__(column, bound)
+        self._path = index.to_bytes(2, "big")
+
+    def apply(self, writing: Writing) -> None:
+        """Write the field's cell, or delete it for null."""
+        _set_cell(self.column, self._path, _value(self.bound, writing), writing)
+
+
+class AddToCounter(ValueAssignment):
+    """c = c + number, or c - number, of a counter."""
+
+    def __init__(self, column: ShapeColumn, bound: Bound, *, is_negative: bool) -> None:
+        super().__init__(column, bound)
+        self._is_negative = is_negative
+
+    def apply(self, writing: Writing) -> None:
+        """Count; nothing for unset."""
+        value = _value(self.bound, writing)
+        if value is UNSET:
+            return
+        if not value:
+            raise InvalidRequest("Invalid null value for counter increment")
+        number = int.from_bytes(value, "big", signed=True)
+        if self._is_negative:
+            if number == _COUNTER_MIN:
+                raise InvalidRequest(
+                    f"The negation of {number} overflows supported counter precision (signed 8 "
+                    "bytes integer)"
+                )
+            number = -number
+        writing.count(self.column, number)
+
+
+class AddToValue(ValueAssignment):
+    """c = c + value, of a number or a text, in a conditional statement."""
+
+    def apply(self, writing: Writing) -> None:
+        """Add; nothing for unset."""
+        value = _value(self.bound, writing)
+        if value is None:
+            raise InvalidRequest(f"Invalid null value to add to {self.column.name}")
+        if value is not UNSET:
+            writing.add_to(self.column, value)
+
+
+class DeleteColumn(Assignment):
+    """DELETE c."""
+
+    def apply(self, writing: Writing) -> None:
+        """Delete the column's cell or cells."""
+        if self.column.type.is_multicell:
+            writing.clear(self.column.cell, is_overwrite=False)
+        else:
+            writing.tombstone(self.column.cell)
+
+
+class DeleteElement(Assignment):
+    """DELETE c[key], of a set or map."""
+
+    def __init__(self, column: ShapeColumn, key: Bound) -> None:
+        super().__init__(column)
+        self._key = key
+
+    def apply(self, writing: Writing) -> None:
+        """Delete the element's cell."""
+        is_set = isinstance(self.column.type, SetType)
+        key = _present(_value(self._key, writing), "set element" if is_set else "map key")
+        writing.tombstone(self.column.cell, _path(self._key.type, key, writing))
+
+
+class DeleteByIndex(Assignment):
+    """DELETE c[index], of a list."""
+
+    needs_read = True
+
+    def __init__(self, column: ShapeColumn, index: Bound) -> None:
+        super().__init__(column)
+        self._index = index
+
+    def apply(self, writing: Writing) -> None:
+        """Delete the cell that stands there."""
+        index = _value(self._index, writing)
+        if index is UNSET:
+            return
+        if index is None:
+            raise InvalidRequest("Invalid null value for list index")
+        missing = "Attempted to delete an element from a list which is null"
+        writing.put_at(self.column, _index_of(index), None, missing)
+
+
+class DeleteField(Assignment):
+    """DELETE c.field, of a user type."""
+
+    def __init__(self, column: ShapeColumn, index: int) -> None:
+        super().__init__(column)
+        self._path = index.to_bytes(2, "big")
+
+    def apply(self, writing: Writing) -> None:
+        """Delete the field's cell."""
+        writing.tombstone(self.column.cell, self._path)
+
+
+class SetUndeclared(ValueAssignment):
+    """c = value, of a column that no DDL declared."""
+
+    def __init__(self, column: ShapeColumn, bound: Bound) -> None:
+        super().__init__(column, bound)
+        self._path = undeclared.path_of(column.name)
+
+    def apply(self, writing: Writing) -> None:
+        """Write the value with its type, or delete it for null."""
+        value = _value(self.bound, writing)
+        if isinstance(value, bytes):
+            value = undeclared.pack(self.bound.type, value)
+        _set_cell(self.column, self._path, value, writing)
+
+
+class DeleteUndeclared(Assignment):
+    """DELETE c, of a column that no DDL declared."""
+
+    def apply(self, writing: Writing) -> None:
+        """Delete the cell."""
+        writing.tombstone(self.column.cell, undeclared.path_of(self.column.name))
+
+
+def _set_cell(column: ShapeColumn, path: bytes, value: Value, writing: Writing) -> None:
+    if value is None:
+        writing.tombstone(column.cell, path)
+    elif value is not UNSET:
+        writing.cell(column.cell, value, path)
+
+
+def _present(value: Value, what: str) -> bytes:
+    if value is None:
+        raise InvalidRequest(f"Invalid null {what}")
+    if value is UNSET:
+        raise InvalidRequest(f"Invalid unset {what}")
+    return value
+
+
+def _index_of(value: bytes) -> int:
+    return int.from_bytes(value, "big", signed=True)

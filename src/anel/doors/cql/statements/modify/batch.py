@@ -1,0 +1,246 @@
+"""BATCH: several INSERT, UPDATE and DELETE as one request with one timestamp.
+
+Changes of one partition are one mutation: they happen together, whatever the kind. Over several
+partitions a logged batch goes through the batch log of two other nodes, so that in the end all
+of it happens or nothing (`anel.coordinator.batch`); an unlogged one is written as it is.
+
+A batch comes as one statement of text, or as a message of many statements, prepared or text,
+each with its own values.
+
+Source: CQL 3.4.7, "BATCH"; native protocol v5, section 4.1.7.
+"""
+
+from collections.abc import Generator, Sequence
+from typing import Literal
+
+from anel.data.consistency import ConsistencyLevel
+from anel.data.types.scalars import BIGINT
+from anel.doors.cql.call import Call, ColumnSpec, Plan, Value
+from anel.doors.cql.catalog import Catalog
+from anel.doors.cql.grammar import syntax
+from anel.doors.cql.statements.modify.delete import plan_delete
+from anel.doors.cql.statements.modify.insert import plan_insert
+from anel.doors.cql.statements.modify.json_insert import plan_json_insert
+from anel.doors.cql.statements.modify.modification import Modification
+from anel.doors.cql.statements.modify.performing import Batching, perform
+from anel.doors.cql.statements.modify.program_run import ProgramRun
+from anel.doors.cql.statements.modify.program_sending import (
+    ConditionalPerformance,
+    SerialPerformance,
+    check_commit_level,
+)
+from anel.doors.cql.statements.modify.update import plan_update
+from anel.doors.cql.statements.modify.writing import Run, timestamp_value
+from anel.doors.cql.statements.term_binder import bind_term
+from anel.doors.cql.statements.terms import Bound, Markers, key_markers
+from anel.errors import InvalidRequest
+from anel.flow import drained
+from anel.limits import CQL_BATCH_TEXTS_PER_SLICE
+
+Kind = Literal["LOGGED", "UNLOGGED", "COUNTER"]
+
+# Cassandra does not look at the level of a batch without conditions.
+_PLAIN_LEVELS = {
+    ConsistencyLevel.SERIAL: ConsistencyLevel.QUORUM,
+    ConsistencyLevel.LOCAL_SERIAL: ConsistencyLevel.LOCAL_QUORUM,
+}
+
+
+def plan_batch(statement: syntax.Batch, catalog: Catalog, keyspace: str | None) -> "Batch":
+    """Look up every name of a batch.
+
+    Raises:
+        RequestRefused: A name, a type or a combination makes no sense.
+    """
+    return drained(plan_batch_in_slices(statement, catalog, keyspace))
+
+
+def plan_batch_in_slices(
+    statement: syntax.Batch, catalog: Catalog, keyspace: str | None
+) -> "Generator[None, None, Batch]":
+    """Look up every name of a batch, and stop wherever a slice may end; see `plan_batch`."""
+    plans: list[Modification] = []
+    for one in statement.statements:
+        plans.append(plan_modification(one, catalog, keyspace))
+        if not len(plans) % CQL_BATCH_TEXTS_PER_SLICE:
+            yield
+    if statement.using.ttl is not None:
+        raise InvalidRequest("Global TTL on the BATCH statement is not supported.")
+    _check_kind(statement.kind, plans)
+    timestamp = None
+    markers = Markers()
+    if statement.using.timestamp is not None:
+        if any(plan.times.timestamp is not None for plan in plans):
+            raise InvalidRequest(
+                "Timestamp must be set either on BATCH or individual statements"
+            )
+        _check_timestamp(plans)
+        spec = ColumnSpec(plans[0].keyspace if plans else "", "", "[timestamp]", BIGINT)
+        timestamp = bind_term(statement.using.timestamp, spec, catalog, markers)
+    return Batch(catalog, plans, timestamp, markers, is_logged=statement.kind == "LOGGED")
+
+
+def plan_modification(
+    statement: syntax.Insert | syntax.Update | syntax.Delete,
+    catalog: Catalog,
+    keyspace: str | None,
+) -> Modification:
+    """Plan an INSERT, UPDATE or DELETE.
+
+    Raises:
+        RequestRefused: A name, a type or a combination makes no sense.
+    """
+    match statement:
+        case syntax.Insert(json=None):
+            return plan_insert(statement, catalog, keyspace)
+        case syntax.Insert():
+            return plan_json_insert(statement, catalog, keyspace)
+        case syntax.Update():
+            return plan_update(statement, catalog, keyspace)
+        case syntax.Delete():
+            return plan_delete(statement, catalog, keyspace)
+
+
+class Batch:
+    """A batch written as one statement.
+
+    Attributes:
+        markers: Of the batch and its statements, in order.
+        partition_key_markers: Of its last statements, where all are about one table.
+        result_columns: None: it answers no rows.
+        keyspace: Of its first statement; empty for none.
+    """
+
+    result_columns = None
+
+    def __init__(
+        self,
+        catalog: Catalog,
+        plans: Sequence[Modification],
+        timestamp: Bound | None,
+        markers: Markers,
+        *,
+        is_logged: bool,
+    ) -> None:
+        self._catalog = catalog
+        self._plans = plans
+        self._timestamp = timestamp
+        self._is_logged = is_logged
+        self.markers = (*markers.specs, *(spec for plan in plans for spec in plan.markers))
+        self.keyspace = plans[0].keyspace if plans else ""
+        self.partition_key_markers: tuple[int, ...] = ()
+        if len({plan.shape.table.id for plan in plans}) == 1:
+            marked: dict[str, int] = {}
+            for plan in plans:
+                marked.update(plan.marked)
+            self.partition_key_markers = key_markers(plans[0].shape, marked)
+
+    def execute(self, call: Call) -> None:
+        """Write what the statements say.
+
+        Raises:
+            RequestRefused: A value makes no sense; nothing was attempted.
+        """
+        _run(
+            [(plan, call) for plan in self._plans],
+            call,
+            self._catalog,
+            timestamp=self._timestamp,
+            is_logged=self._is_logged,
+        )
+
+
+def execute_batch(
+    kind: Kind, parts: Sequence[tuple[Plan, Sequence[Value]]], call: Call, catalog: Catalog
+) -> None:
+    """Run a batch message; answers its call.
+
+    Args:
+        kind: As the client chose.
+        parts: Plans with their values, as many as each takes.
+        call: The message: its level, timestamp and answer.
+        catalog: The node's.
+
+    Raises:
+        RequestRefused: A statement may not be in a batch, or a value makes no sense; nothing
+            was attempted.
+    """
+    plans: list[tuple[Modification, Call]] = []
+    for plan, values in parts:
+        if not isinstance(plan, Modification):
+            raise InvalidRequest(
+                "Invalid statement in batch: only UPDATE, INSERT and DELETE statements are "
+                "allowed."
+            )
+        own = Call(values, call.consistency, call.done, timestamp=call.timestamp)
+        plans.append((plan, own))
+    _check_kind(kind, [plan for plan, _ in plans])
+    _run(plans, call, catalog, timestamp=None, is_logged=kind == "LOGGED")
+
+
+def _check_kind(kind: Kind, plans: Sequence[Modification]) -> None:
+    """Accept what a batch is made of.
+
+    Raises:
+        InvalidRequest: Its statements may not be together.
+    """
+    counting = [plan.shape.table.is_counter for plan in plans]
+    if kind == "COUNTER" and not all(counting):
+        raise InvalidRequest("Cannot include non-counter statement in a counter batch")
+    if any(counting) and not all(counting):
+        raise InvalidRequest("Counter and non-counter mutations cannot exist in the same batch")
+    if kind == "LOGGED" and any(counting):
+        raise InvalidRequest("Cannot include a counter statement in a logged batch")
+    if not any(plan.conditions is not None for plan in plans):
+        if len({plan.is_program for plan in plans}) > 1:
+            raise InvalidRequest(
+                "A batch changes either tables that are serial, or others, not both "
+                "(docs/reference/cql.md)"
+            )
+        return
+    if len({plan.shape.table.id for plan in plans}) > 1:
+        raise InvalidRequest("Batch with conditions cannot span multiple tables")
+
+
+def _check_timestamp(plans: Sequence[Modification]) -> None:
+    if any(plan.shape.table.is_counter for plan in plans):
+        raise InvalidRequest("Cannot provide custom timestamp for counter BATCH")
+    if any(plan.conditions is not None for plan in plans):
+        raise InvalidRequest("Cannot provide custom timestamp for conditional BATCH")
+    for plan in plans:
+        if plan.is_program:
+            raise InvalidRequest(
+                f"Cannot provide custom timestamp for {plan.keyspace}.{plan.shape.name}: the "
+                "table is serial, and its writes are ordered by their rounds "
+                "(docs/reference/cql.md)"
+            )
+
+
+def _run(
+    plans: Sequence[tuple[Modification, Call]],
+    call: Call,
+    catalog: Catalog,
+    *,
+    timestamp: Bound | None,
+    is_logged: bool,
+) -> None:
+    batching = Batching(is_logged=is_logged, is_batch=True)
+    if any(plan.conditions is not None for plan, _ in plans):
+        programs = ProgramRun(call, catalog)
+        check_commit_level(call.consistency, plans[0][0].shape, programs)
+        for plan, _ in plans:
+            if plan.names_by is not None:
+                plan.names_by.check_conditional()
+        begun = (plan.begin(programs, own) for plan, own in plans)
+        ConditionalPerformance(programs, batching).begin(begun)
+        return
+    call.consistency = _PLAIN_LEVELS.get(call.consistency, call.consistency)
+    if any(plan.is_program for plan, _ in plans):
+        programs = ProgramRun(call, catalog)
+        begun = (plan.begin(programs, own) for plan, own in plans)
+        SerialPerformance(programs, batching).begin(begun)
+        return
+    run = Run(call, catalog)
+    at = None if timestamp is None else timestamp_value(timestamp, run, call)
+    parts = (plan.begin(run, own, at) for plan, own in plans)
+    perform(run, parts, batching)

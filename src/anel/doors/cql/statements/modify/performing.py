@@ -1,0 +1,298 @@
+"""Run begun statements: read what must be read, gather what they write, hand it to the ring.
+
+::
+
+    begin every statement  ->  read rows  ->  finish every statement  ->  one mutation: write
+                               (rarely)                                   several: batch
+
+A batch may have thousands of statements, and one statement may name thousands of rows: both are
+worked through in slices, so that other connections run in between (CORRECTNESS 23). What makes
+no sense is found before anything is written.
+
+Source: Cassandra's `ModificationStatement` and `BatchStatement`.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING, NamedTuple, Protocol
+
+from anel.coordinator.fault import fault, guarded
+from anel.data import row
+from anel.data.consistency import ConsistencyLevel
+from anel.data.schema.keyspace import Table
+from anel.data.schema.table_shape import TableShape
+from anel.doors.cql.call import VOID, Call
+from anel.doors.cql.statements.modify.writing import Run, Writing
+from anel.errors import AnelError, InvalidRequest
+from anel.limits import (
+    CQL_BATCH_BYTES_MAX,
+    CQL_BATCH_PARTITIONS_WARN,
+    CQL_BATCH_WARN_BYTES,
+    CQL_READS_BEFORE_WRITE_MAX,
+    CQL_WRITES_PER_SLICE,
+    KIB,
+)
+
+if TYPE_CHECKING:
+    from anel.doors.cql.statements.modify.conditions import Conditions
+
+
+class Target(NamedTuple):
+    """One row that a statement writes: the partition's prefix, and which row of it."""
+
+    prefix: bytes
+    suffix: bytes
+
+
+class Part(NamedTuple):
+    """One statement of a run, begun.
+
+    Attributes:
+        plan: The statement.
+        writing: Its times.
+        targets: The rows, ranges or partitions that it names.
+    """
+
+    plan: "Planned"
+    writing: Writing
+    targets: Sequence[Target]
+
+
+class Planned(Protocol):
+    """What a statement's plan does for a run (`modification.Modification`).
+
+    Attributes:
+        shape: The table.
+        needs_read: Rows must be read before they are written.
+        conditions: Its IF; None for none.
+        updates_statics: It writes static columns.
+        updates_regulars: It writes, or names, single rows.
+    """
+
+    shape: TableShape
+    needs_read: bool
+    conditions: "Conditions | None"
+    updates_statics: bool
+    updates_regulars: bool
+
+    def row_of(self, part: "Part", call: Call) -> bytes:
+        """Return the row that the statement names, as its suffix."""
+
+    def finish(self, part: Part) -> None:
+        """Put what the statement writes into the run's changes; also for some targets alone."""
+
+
+class Batching(NamedTuple):
+    """How a run with changes of several partitions goes.
+
+    Attributes:
+        is_logged: All must be written in the end.
+        is_batch: The client asked for a batch, whose size has bounds.
+    """
+
+    is_logged: bool = False
+    is_batch: bool = False
+
+
+SINGLE = Batching()
+
+
+def perform(run: Run, parts: Iterable[Part], batching: Batching = SINGLE) -> None:
+    """Do what parts say, made as they are taken; answers the run's call, refusals too."""
+    Performance(run, batching).begin(parts)
+
+
+class Performance:
+    """One run: what it still has to do. Those of programs end otherwise (`program_sending`).
+
+    Attributes:
+        run: As given.
+        batching: As given.
+        parts: The statements, as they are begun.
+    """
+
+    __slots__ = ("_steps", "batching", "parts", "run")
+
+    def __init__(self, run: Run, batching: Batching) -> None:
+        self.run = run
+        self.batching = batching
+        self.parts: list[Part] = []
+        self._steps: Iterator[None] = iter(())
+
+    def begin(self, parts: Iterable[Part]) -> None:
+        """Go through the statements for the first time."""
+        self._steps = self._begin(parts)
+        self._go_on()
+
+    def _go_on(self) -> None:
+        """Work up to the end of a slice."""
+        try:
+            for _ in self._steps:
+                self.run.catalog.backend.post(self._go_on)
+                return
+        except Exception as error:  # noqa: BLE001 - It fails this run's call, nothing else.
+            self.run.call.done(fault(error))
+
+    def _begin(self, parts: Iterable[Part]) -> Iterator[None]:
+        begun = self.parts
+        for part in parts:
+            begun.append(part)
+            if not len(begun) % CQL_WRITES_PER_SLICE:
+                yield
+        keys = self.keys_to_read()
+        if not keys:
+            yield from self._finish()
+            return
+        if self.run.call.consistency is ConsistencyLevel.ANY:
+            raise InvalidRequest(
+                "Write operation require a read but consistency ANY is not supported on reads"
+            )
+        _Reading(self.run, keys, self._resume).start()
+
+    def _resume(self) -> None:
+        self._steps = self._finish()
+        self._go_on()
+
+    def _finish(self) -> Iterator[None]:
+        size = CQL_WRITES_PER_SLICE
+        left = size
+        for part in self.parts:
+            targets = part.targets
+            for at in range(0, len(targets), size):
+                some = part._replace(targets=targets[at : at + size])
+                part.plan.finish(some)
+                left -= len(some.targets)
+                if left <= 0:
+                    left = size
+                    yield
+        yield from self.send()
+
+    def keys_to_read(self) -> list[tuple[TableShape, bytes]]:
+        """List the rows that must be known before anything is written."""
+        keys = dict.fromkeys(
+            (part.plan.shape, target.prefix + target.suffix)
+            for part in self.parts
+            if part.plan.needs_read
+            for target in part.targets
+        )
+        return list(keys)
+
+    def send(self) -> Iterator[None]:
+        """Hand what was gathered to the ring.
+
+        Raises:
+            InvalidRequest: It is more than can be written at once.
+        """
+        run = self.run
+        mutations = []
+        for made in run.changes.mutations(run.issued):
+            if made is None:
+                yield
+            else:
+                mutations.append(made)
+        self._write(mutations)
+
+    def _write(self, mutations: Sequence[tuple[Table, bytes]]) -> None:
+        run = self.run
+        call = run.call
+        backend = run.catalog.backend
+        if not mutations:
+            call.done(VOID)
+        elif len(mutations) == 1:
+            table, mutation = mutations[0]
+            backend.write(
+                table,
+                mutation,
+                call.consistency,
+                call.written,
+                server_stamped=run.is_server_stamped,
+            )
+        else:
+            if self.batching.is_batch:
+                _check_size(mutations, call, is_logged=self.batching.is_logged)
+            backend.batch(
+                mutations,
+                call.consistency,
+                call.written,
+                server_stamped=run.is_server_stamped,
+                logged=self.batching.is_logged,
+            )
+
+
+def _check_size(
+    mutations: Sequence[tuple[Table, bytes]], call: Call, *, is_logged: bool
+) -> None:
+    """Warn of a batch that is large, refuse one that is too large: as Cassandra does."""
+    size = sum(len(mutation) for _, mutation in mutations)
+    names = list(dict.fromkeys(f"{table.keyspace}.{table.name}" for table, _ in mutations))
+    tables = f"[{', '.join(names)}]"
+    if size > CQL_BATCH_BYTES_MAX:
+        raise InvalidRequest("Batch too large")
+    if size > CQL_BATCH_WARN_BYTES:
+        call.warnings.append(
+            f"Batch for {tables} is of size {_kib(size)}, exceeding specified threshold of "
+            f"{_kib(CQL_BATCH_WARN_BYTES)} by {_kib(size - CQL_BATCH_WARN_BYTES)}."
+        )
+    if not is_logged and len(mutations) > CQL_BATCH_PARTITIONS_WARN:
+        plural = "s" if len(names) > 1 else ""
+        call.warnings.append(
+            f"Unlogged batch covering {len(mutations)} partitions detected against "
+            f"table{plural} {tables}. You should use a logged batch for atomicity, or "
+            "asynchronous writes for performance."
+        )
+
+
+def _kib(size: int) -> str:
+    return f"{size / KIB:.3f}KiB"
+
+
+class _Reading:
+    """Reads rows, a few at once, before they are written."""
+
+    __slots__ = ("_is_pumping", "_keys", "_run", "_then", "_under_way")
+
+    def __init__(
+        self, run: Run, keys: list[tuple[TableShape, bytes]], then: Callable[[], None]
+    ) -> None:
+        self._run = run
+        self._keys = keys[::-1]
+        self._then: Callable[[], None] | None = then
+        self._under_way = 0
+        self._is_pumping = False
+
+    def start(self) -> None:
+        """Begin."""
+        self._pump()
+
+    def _pump(self) -> None:
+        # An answer may come before `read_row` returns: the loop goes on, not the stack.
+        if self._is_pumping:
+            return
+        self._is_pumping = True
+        while self._keys and self._then and self._under_way < CQL_READS_BEFORE_WRITE_MAX:
+            shape, key = self._keys.pop()
+            self._under_way += 1
+            self._run.catalog.source(shape).read_row(
+                shape.table, key, self._run.call.consistency, self._taker(key)
+            )
+        self._is_pumping = False
+        if self._under_way or self._then is None:
+            return
+        then, self._then = self._then, None
+        then()
+
+    def _taker(self, key: bytes) -> Callable[[bytes | AnelError], None]:
+        def take(answer: bytes | AnelError) -> None:
+            self._under_way -= 1
+            if self._then is None:
+                return
+            if isinstance(answer, AnelError):
+                self._fail(answer)
+                return
+            self._run.rows[key] = row.live(row.decode(answer), self._run.now_ms).cells
+            self._pump()
+
+        return guarded(take, self._fail)
+
+    def _fail(self, failure: AnelError) -> None:
+        self._then = None
+        self._run.call.done(failure)

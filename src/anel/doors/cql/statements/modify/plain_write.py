@@ -1,0 +1,211 @@
+"""An INSERT or UPDATE of plain cells by a whole key: from values to a mutation in one function.
+
+Nearly every write of an application is one, prepared or as text. It writes the same bytes as the
+plan's own way, and a prepared request costs less than half as much CPU. Whatever is unusual (a null,
+an unset value, a timestamp out of bounds, a key too long) is left to that way.
+
+Source: `anel.data.mutation` and `anel.data.row` for the layout.
+"""
+
+from collections.abc import Callable, Sequence
+from functools import lru_cache
+from struct import Struct
+
+from anel.data import clustering, row
+from anel.data.consistency import ConsistencyLevel
+from anel.data.mutation import ROW, TOKEN_BIAS, pack_head
+from anel.data.schema.schema import REDIS_TABLE_ID
+from anel.data.schema.table_shape import ShapeColumn, TableShape
+from anel.data.token import murmur3_token
+from anel.data.types.cql_type import CqlType
+from anel.doors.cql.call import UNSET, Call
+from anel.doors.cql.catalog import Catalog
+from anel.doors.cql.statements.modify.writing import TIMESTAMP_MIN
+from anel.doors.cql.statements.terms import Bound, Given, Known
+from anel.limits import CQL_TIMESTAMP_AHEAD_US_MAX, ROW_BYTES_MAX
+
+_KEY_BYTES_MAX = 65_000  # Longer keys go the long way: their sizes are written otherwise.
+_SHAPES_MAX = 1_024
+# Types whose values are right when they have just this many bytes.
+_SIZES = {
+    "bigint": 8,
+    "boolean": 1,
+    "double": 8,
+    "float": 4,
+    "int": 4,
+    "smallint": 2,
+    "timestamp": 8,
+    "tinyint": 1,
+    "uuid": 16,
+}
+_TEXTS = ("text", "ascii")
+_SERIAL = ConsistencyLevel.SERIAL
+_LOCAL_SERIAL = ConsistencyLevel.LOCAL_SERIAL
+_ROW_KIND = ROW[0]
+_middle = Struct(">HHB").pack  # Records, the suffix's size, its kind.
+_row_head = Struct(">IBBQ").pack  # The row's size, format, flags, timestamp.
+_size = Struct(">I").pack
+
+
+class PlainWrite:
+    """A row of plain cells whose key is given.
+
+    Args:
+        catalog: The node's.
+        shape: The table.
+        partition, clustering_: The key's values, in key order.
+        cells: The columns given, with their values.
+        markers_count: How many values a call has.
+        has_liveness: An INSERT.
+        slow: The plan's own way.
+    """
+
+    __slots__ = (
+        "_cells",
+        "_clustering",
+        "_known",
+        "_now",
+        "_others",
+        "_partition",
+        "_row_shape",
+        "_row_size",
+        "_shape",
+        "_sized",
+        "_slow",
+        "_texts",
+        "_write",
+    )
+
+    def __init__(
+        self,
+        catalog: Catalog,
+        shape: TableShape,
+        partition: Sequence[Bound],
+        clustering_: Sequence[Bound],
+        cells: Sequence[tuple[ShapeColumn, Bound]],
+        *,
+        markers_count: int,
+        has_liveness: bool,
+        slow: Callable[[Call], None],
+    ) -> None:
+        self._now = catalog.backend.now
+        self._write = catalog.backend.write
+        self._shape = shape
+        self._slow = slow
+        # What a value is checked by, with its place among the values: those of the markers, then
+        # those that are known.
+        self._sized: list[tuple[int, int, CqlType]] = []
+        self._texts: list[tuple[int, CqlType]] = []
+        self._others: list[tuple[int, CqlType]] = []
+        self._known: list[bytes] = []
+
+        def place(bound: Bound) -> int:
+            if isinstance(bound, Known):
+                assert bound.known is not None
+                self._known.append(bound.known)
+                return markers_count + len(self._known) - 1
+            assert isinstance(bound, Given)
+            type_ = bound.type
+            if type_.name in _SIZES:
+                self._sized.append((bound.position, _SIZES[type_.name], type_))
+            elif type_.name in _TEXTS:
+                self._texts.append((bound.position, type_))
+            elif type_.name != "blob":
+                self._others.append((bound.position, type_))
+            return bound.position
+
+        self._partition = [place(bound) for bound in partition]
+        self._clustering = [
+            (place(bound), column.type.sort_key, column.is_descending)
+            for column, bound in zip(shape.clustering, clustering_, strict=True)
+        ]
+        ordered = sorted(cells, key=lambda cell: cell[0].cell)
+        self._cells = [place(bound) for _, bound in ordered]
+        shape_ = _row_shape(tuple(column.cell for column, _ in ordered), has_liveness)
+        self._row_shape = _size(len(shape_)) + shape_
+        self._row_size = row.HEADER_SIZE + len(shape_) + 4 * len(cells)  # Without the values.
+
+    def execute(self, call: Call) -> None:
+        """Write the row.
+
+        Raises:
+            InvalidRequest: A value makes no sense; nothing was attempted.
+        """
+        given, level = call.values, call.consistency
+        if None in given or UNSET in given or level is _SERIAL or level is _LOCAL_SERIAL:
+            self._slow(call)
+            return
+        values: list[bytes] = [*given, *self._known]  # type: ignore[list-item]  # Just checked.
+        for at, size, type_ in self._sized:
+            if len(values[at]) != size:
+                type_.check(values[at])
+        for at, type_ in self._texts:
+            if not values[at].isascii():
+                type_.check(values[at])
+        for at, type_ in self._others:
+            type_.check(values[at])
+            values[at] = type_.canonical(values[at])
+
+        key = values[self._partition[0]]
+        if len(self._partition) > 1:
+            key = self._shape.partition_key([values[at] for at in self._partition])
+        suffix = b""
+        for at, sort_key, is_descending in self._clustering:
+            part = sort_key(values[at])
+            suffix += clustering.invert(part) if is_descending else part
+        row_size = self._row_size
+        cells: list[bytes] = []
+        for at in self._cells:
+            value = values[at]
+            size = len(value)
+            row_size += size
+            cells += (_size(size), value)
+
+        issued = self._now()
+        timestamp = issued if call.timestamp is None else call.timestamp
+        if (
+            not key
+            or len(key) + len(suffix) > _KEY_BYTES_MAX
+            or row_size > ROW_BYTES_MAX
+            or not TIMESTAMP_MIN <= timestamp <= issued + CQL_TIMESTAMP_AHEAD_US_MAX
+        ):
+            self._slow(call)
+            return
+        table = self._shape.table
+        mutation = b"".join(
+            (
+                pack_head(
+                    issued + row.BIAS, table.id, murmur3_token(key) + TOKEN_BIAS, len(key)
+                ),
+                key,
+                _middle(1, 1 + len(suffix), _ROW_KIND),
+                suffix,
+                _row_head(row_size, row.FORMAT, row.SIMPLE, timestamp + row.BIAS),
+                self._row_shape,
+                *cells,
+            )
+        )
+        self._write(table, mutation, level, call.written, server_stamped=call.timestamp is None)
+
+
+def is_plain(
+    shape: TableShape, bounds: Sequence[Bound], columns: Sequence[ShapeColumn]
+) -> bool:
+    """Return whether a row can be written so: all is a marker's or known, no cell a collection."""
+    return (
+        shape.table.id != REDIS_TABLE_ID  # It has rules of its own.
+        and all(
+            isinstance(bound, Given) or (isinstance(bound, Known) and bound.known is not None)
+            for bound in bounds
+        )
+        and not any(column.type.is_multicell for column in columns)
+    )
+
+
+@lru_cache(maxsize=_SHAPES_MAX)
+def _row_shape(cells: tuple[bytes, ...], has_liveness: bool) -> bytes:
+    """Return what stands before the values in a row of these cells."""
+    entries = [row.cell(name, b"", 1) for name in cells]
+    if has_liveness:
+        entries.append(row.liveness(1))
+    return row.shape_of(row.encode(entries))

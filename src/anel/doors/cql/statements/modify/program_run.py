@@ -1,0 +1,241 @@
+"""A run whose statements become programs: one for each partition, run where its rounds are.
+
+::
+
+    begin every statement  ->  finish each: steps, row by row  ->  Payload  ->  Program
+                               instead of entries with times       the port runs it
+
+Conditional statements go this way, and every write of a serial table (CORRECTNESS 15): times,
+expiries, places in lists and counts are decided at the partition's proposer
+(`anel.doors.cql.conditional`).
+
+Source: Cassandra's `CQL3CasRequest`.
+"""
+
+from collections.abc import Sequence
+
+from anel.coordinator.paxos.program import Language, Program
+from anel.data.row import Entry, Kind
+from anel.data.schema.table_shape import ShapeColumn, TableShape
+from anel.doors.cql.call import Call
+from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog
+from anel.doors.cql.conditional.payload import (
+    AddTo,
+    AnyStep,
+    Append,
+    Clear,
+    Count,
+    DeleteRow,
+    Mark,
+    Payload,
+    Prepend,
+    Put,
+    PutAt,
+    Remove,
+    RemoveValues,
+    Write,
+    encode_payload,
+)
+from anel.doors.cql.redis_data import check_write, is_redis_data
+from anel.doors.cql.statements.modify.changes import check_key, check_size
+from anel.doors.cql.statements.modify.writing import Run, Writing
+from anel.limits import PAXOS_SUBS_MAX
+
+_READING = (PutAt, RemoveValues, Count, AddTo)
+
+
+class Draft:
+    """What a run does to one partition, as far as it is known.
+
+    Attributes:
+        shape: The table.
+        prefix: The partition.
+        writes, deletions: As in `Payload`.
+        suffixes: Rows that must be read: what is done to them, or asked of them, depends on it.
+    """
+
+    __slots__ = ("deletions", "prefix", "shape", "suffixes", "writes")
+
+    def __init__(self, shape: TableShape, prefix: bytes) -> None:
+        self.shape = shape
+        self.prefix = prefix
+        self.writes: list[Write] = []
+        self.deletions: dict[bytes, None] = {}
+        self.suffixes: dict[bytes, None] = {}
+
+    def program(self, payload: Payload) -> Program:
+        """Make the program."""
+        suffixes = dict(self.suffixes)
+        written = {write.suffix: None for write in self.writes}
+        if len(suffixes | written) <= PAXOS_SUBS_MAX:
+            suffixes |= written  # Rows that a proposer knows it need not read after.
+        data = encode_payload(payload)
+        return Program(Language.CQL, self.prefix, tuple(sorted(suffixes)), data, writes=True)
+
+
+class ProgramRun(Run):
+    """One request under way, whose writes are gathered as programs.
+
+    Attributes:
+        drafts: By the partition's prefix.
+        size: Of the values in them, in bytes.
+    """
+
+    __slots__ = ("drafts", "size")
+
+    def __init__(self, call: Call, catalog: Catalog) -> None:
+        super().__init__(call, catalog)
+        self.drafts: dict[bytes, Draft] = {}
+        self.size = 0
+
+    def writing(self, call: Call, timestamp: int, ttl_s: int) -> "ProgramWriting":
+        """Begin a statement of the run."""
+        return ProgramWriting(self, call, timestamp, ttl_s)
+
+    def draft(self, shape: TableShape, prefix: bytes, suffix: bytes) -> Draft:
+        """Return what is done to a partition.
+
+        Raises:
+            InvalidRequest: The key is too long to be stored.
+        """
+        check_key(prefix, suffix, self.catalog)
+        draft = self.drafts.get(prefix)
+        if draft is None:
+            draft = self.drafts[prefix] = Draft(shape, prefix)
+        return draft
+
+    def payload(self, draft: Draft) -> Payload:
+        """Return the payload of a partition's writes, without conditions."""
+        call = self.call
+        table = draft.shape.table
+        return Payload(
+            writes=tuple(draft.writes),
+            deletions=tuple(draft.deletions),
+            dropped=_dropped(draft.shape),
+            origin=self.origin,
+            now_ms=None if call.now_s is None else call.now_s * 1000,
+            claims=bool(table.options.get(UNDECLARED_OPTION)),
+            is_redis=is_redis_data(table),
+        )
+
+
+class ProgramWriting(Writing):
+    """One statement of such a run: what it does to a row, as steps."""
+
+    __slots__ = ("_programs", "_steps")
+
+    def __init__(self, run: ProgramRun, call: Call, timestamp: int, ttl_s: int) -> None:
+        super().__init__(run, call, timestamp, ttl_s)
+        self._programs = run
+        self._steps: list[AnyStep] = []
+
+    def cell(self, name: bytes, value: bytes, path: bytes = b"") -> None:
+        """Write a cell."""
+        self._steps.append(Put(name, value, path))
+
+    def tombstone(self, name: bytes, path: bytes = b"") -> None:
+        """Delete a cell."""
+        self._steps.append(Remove(name, path))
+
+    def clear(self, name: bytes, *, is_overwrite: bool) -> None:
+        """Delete all cells of a collection; before an overwrite those that are older."""
+        self._steps.append(Clear(name, is_final=not is_overwrite))
+
+    def liveness(self) -> None:
+        """Say that the row exists, also without cells."""
+        self._steps.append(Mark())
+
+    def row_deletion(self) -> None:
+        """Delete the row."""
+        self._steps.append(DeleteRow())
+
+    def append(self, name: bytes, elements: Sequence[bytes]) -> None:
+        """Add elements at a list's end."""
+        self._steps.append(Append(name, tuple(elements)))
+
+    def prepend(self, name: bytes, elements: Sequence[bytes]) -> None:
+        """Put elements before all others of a list."""
+        self._steps.append(Prepend(name, tuple(elements)))
+
+    def put_at(
+        self, column: ShapeColumn, index: int, value: bytes | None, missing: str
+    ) -> None:
+        """Write the element of a list that stands at an index, or delete it for None."""
+        self._steps.append(PutAt(column.cell, index, value, missing))
+
+    def remove_values(self, column: ShapeColumn, unwanted: frozenset[bytes]) -> None:
+        """Delete every element of a list that equals one of these."""
+        self._steps.append(RemoveValues(column.cell, tuple(sorted(unwanted))))
+
+    def count(self, column: ShapeColumn, delta: int) -> None:
+        """Add to a counter."""
+        self._steps.append(Count(column.cell, delta))
+
+    def add_to(self, column: ShapeColumn, value: bytes) -> None:
+        """Add to a number or a text."""
+        self._steps.append(AddTo(column.cell, column.type.name, value))
+
+    def open(self, prefix: bytes, suffix: bytes) -> None:
+        """Begin a row."""
+        self._steps = []
+
+    def close(self, shape: TableShape, prefix: bytes, suffix: bytes) -> None:
+        """Put what was written of a row into the run's draft."""
+        if not self._steps:
+            return
+        draft = self._programs.draft(shape, prefix, suffix)
+        if is_redis_data(shape.table):
+            is_single = self._programs.catalog.backend.is_database_0_single
+            check_write(prefix, suffix, _entries(self._steps), is_single=is_single)
+            draft.suffixes[suffix] = (
+                None  # It may be older than its rounds, with any timestamp.
+            )
+        if any(isinstance(step, _READING) for step in self._steps):
+            draft.suffixes[suffix] = None
+        write = Write(suffix, tuple(self._steps), self.ttl_s)
+        size = sum(len(value) for step in write.steps for value in _values(step))
+        self._programs.size += size
+        check_size(size, self._programs.size)
+        draft.writes.append(write)
+
+    def delete(self, shape: TableShape, prefix: bytes, suffix: bytes) -> None:
+        """Put the tombstone of a partition or of a range of it into the run's draft."""
+        self._programs.draft(shape, prefix, suffix).deletions[suffix] = None
+
+
+def _dropped(shape: TableShape) -> tuple[tuple[bytes, int], ...]:
+    """Return the cells that were dropped, up to when."""
+    return tuple(
+        (name.encode(), dropped.dropped_at) for name, dropped in shape.table.dropped.items()
+    )
+
+
+def _values(step: AnyStep) -> Sequence[bytes]:
+    """Return the values that a step writes."""
+    match step:
+        case Put(_, value, _) | AddTo(_, _, value):
+            return (value,)
+        case PutAt(_, _, value):
+            return (value or b"",)
+        case Append(_, values) | Prepend(_, values) | RemoveValues(_, values):
+            return values
+        case _:
+            return ()
+
+
+def _entries(steps: Sequence[AnyStep]) -> list[Entry]:
+    """Give steps as entries, for who looks at what a row is given: all are of plain cells."""
+    found = []
+    for step in steps:
+        match step:
+            case Put(name, value, path):
+                found.append(Entry(Kind.CELL, name, path, 0, value))
+            case AddTo(name, _, value):
+                found.append(Entry(Kind.CELL, name, b"", 0, value))
+            case Remove(name, path):
+                found.append(Entry(Kind.TOMBSTONE, name, path, 0))
+            case Mark():
+                found.append(Entry(Kind.LIVENESS, b"", b"", 0))
+            case _:
+                pass
+    return found

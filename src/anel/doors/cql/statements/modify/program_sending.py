@@ -1,0 +1,231 @@
+"""Sends a run's programs, and tells its client what came of them.
+
+    conditional     one program of one partition; answers [applied], and rows when it was not
+    serial table    a program for each partition, a few at once; answers as any write
+
+Source: Cassandra's `ModificationStatement.executeWithCondition` and `BatchStatement`.
+"""
+
+from collections.abc import Iterator
+
+from anel.coordinator.fault import guarded
+from anel.coordinator.paxos.port import ConditionalPort
+from anel.coordinator.paxos.program import Program
+from anel.data.consistency import ConsistencyLevel
+from anel.data.schema.keyspace import Table
+from anel.data.schema.table_shape import TableShape
+from anel.doors.cql.call import VOID, Call
+from anel.doors.cql.catalog import SERIAL_LEVELS
+from anel.doors.cql.conditional.payload import Answer, Status, decode_answer
+from anel.doors.cql.statements.modify.applied import Asked, asked_of, told
+from anel.doors.cql.statements.modify.performing import SINGLE, Batching, Performance
+from anel.doors.cql.statements.modify.program_run import ProgramRun
+from anel.errors import (
+    AnelError,
+    InvalidRequest,
+    NotReady,
+    OutcomeUnknown,
+    Overloaded,
+    Unavailable,
+    WriteFailed,
+    WriteTimeout,
+)
+from anel.limits import CQL_READS_BEFORE_WRITE_MAX, CQL_WRITES_PER_SLICE
+
+# After the first three drivers send the request again by themselves.
+_NOTHING_DONE = (Unavailable, Overloaded, NotReady, InvalidRequest)
+
+
+class SerialPerformance(Performance):
+    """Runs statements about serial tables: a program for each partition.
+
+    Args:
+        run: The request.
+        batching: How the client asked for it.
+    """
+
+    __slots__ = (
+        "_failure",
+        "_is_pumping",
+        "_left",
+        "_may_be_done",
+        "_programs",
+        "_refusal",
+        "_under_way",
+    )
+
+    def __init__(self, run: ProgramRun, batching: Batching = SINGLE) -> None:
+        super().__init__(run, batching)
+        self._programs = run
+        self._left: list[tuple[Table, Program]] = []
+        self._under_way = 0
+        self._is_pumping = False
+        self._may_be_done = 0  # Programs that did it, or may have.
+        self._refusal: AnelError | None = None  # One of which nothing was done.
+        self._failure: AnelError | None = None
+
+    def keys_to_read(self) -> list[tuple[TableShape, bytes]]:
+        """List nothing: the proposer reads."""
+        return []
+
+    def send(self) -> Iterator[None]:
+        """Run the programs.
+
+        Raises:
+            InvalidRequest: A logged batch would have several.
+        """
+        run = self._programs
+        if self.batching.is_logged and len(run.drafts) > 1:
+            raise InvalidRequest(
+                "A logged batch of tables that are serial is of one partition: use UNLOGGED, "
+                "or a batch for each partition (docs/reference/cql.md)"
+            )
+        for draft in run.drafts.values():
+            self._left.append((draft.shape.table, draft.program(run.payload(draft))))
+            if not len(self._left) % CQL_WRITES_PER_SLICE:
+                yield
+        self._left.reverse()
+        self._pump()
+
+    def _pump(self) -> None:
+        # An answer may come before `run` returns: the loop goes on, not the stack.
+        if self._is_pumping:
+            return
+        self._is_pumping = True
+        call, port = self.run.call, port_of(self._programs)
+        take = guarded(self._take, call.done)
+        while self._left and self._under_way < CQL_READS_BEFORE_WRITE_MAX:
+            table, program = self._left.pop()
+            self._under_way += 1
+            port.run(table, program, serial_level(call), call.consistency, take)
+        self._is_pumping = False
+        if not self._under_way:
+            call.done(self._failure or self._refused() or VOID)
+
+    def _take(self, answer: bytes | AnelError) -> None:
+        self._under_way -= 1
+        found = answer if isinstance(answer, AnelError) else decode_answer(answer)
+        if isinstance(found, Answer) and found.status is not Status.APPLIED:
+            found = InvalidRequest(found.text)
+        if isinstance(found, _NOTHING_DONE):
+            self._refusal = self._refusal or found
+        else:
+            self._may_be_done += 1
+            if isinstance(found, AnelError) and self._failure is None:
+                self._failure = self._named(found)
+        self._pump()
+
+    def _refused(self) -> AnelError | None:
+        """Say that some partitions were not written; where others were, a retry is not safe."""
+        if self._refusal is None or not self._may_be_done:
+            return self._refusal
+        count = len(self._programs.drafts)
+        if not isinstance(self._refusal, InvalidRequest):
+            return self._timeout(count, self._may_be_done)
+        return WriteFailed(
+            f"{self._refusal.text}; other partitions that the statement names were written",
+            self.run.call.consistency,
+            count,
+            self._may_be_done,
+            write_type=self._write_type(),
+        )
+
+    def _named(self, failure: AnelError) -> AnelError:
+        """Call an unknown outcome what it is to a client who asked for no condition."""
+        if not isinstance(failure, OutcomeUnknown):
+            return failure
+        return self._timeout(failure.required, failure.received)
+
+    def _timeout(self, required: int, received: int) -> WriteTimeout:
+        level = self.run.call.consistency
+        return WriteTimeout(level, required, received, write_type=self._write_type())
+
+    def _write_type(self) -> str:
+        if any(part.plan.shape.table.is_counter for part in self.parts):
+            return "COUNTER"
+        if not self.batching.is_batch:
+            return "SIMPLE"
+        return "BATCH" if self.batching.is_logged else "UNLOGGED_BATCH"
+
+
+class ConditionalPerformance(Performance):
+    """Runs conditional statements: one program.
+
+    Args:
+        run: The request.
+        batching: How the client asked for it.
+    """
+
+    __slots__ = ("_asked", "_programs")
+
+    _asked: Asked
+
+    def __init__(self, run: ProgramRun, batching: Batching = SINGLE) -> None:
+        super().__init__(run, batching)
+        self._programs = run
+
+    def keys_to_read(self) -> list[tuple[TableShape, bytes]]:
+        """List nothing: the proposer reads."""
+        return []
+
+    def send(self) -> Iterator[None]:
+        """Run the program.
+
+        Raises:
+            InvalidRequest: It is of several partitions, or its conditions contradict one
+                another; or a value makes no sense in one.
+        """
+        run = self._programs
+        call = run.call
+        self._asked = asked = asked_of(run, self.parts, is_batch=self.batching.is_batch)
+        table = self.parts[0].plan.shape.table
+        level = serial_level(call)
+        take = guarded(self._take, call.done)
+        port_of(run).run(table, asked.program, level, call.consistency, take)
+        return iter(())
+
+    def _take(self, answer: bytes | AnelError) -> None:
+        call = self.run.call
+        if isinstance(answer, AnelError):
+            call.done(answer)
+            return
+        found = decode_answer(answer)
+        if found.status is Status.REFUSED:
+            call.done(InvalidRequest(found.text))
+        else:
+            call.done(told(self._asked, found))
+
+
+def serial_level(call: Call) -> ConsistencyLevel:
+    """Return the level of a request's rounds."""
+    return call.serial_consistency or ConsistencyLevel.SERIAL
+
+
+def port_of(run: ProgramRun) -> ConditionalPort:
+    """Return what runs programs."""
+    port = run.catalog.backend.conditional
+    assert port is not None, "statements that need it are not planned without it"
+    return port
+
+
+def check_commit_level(level: ConsistencyLevel, shape: TableShape, run: ProgramRun) -> None:
+    """Accept a consistency level for a conditional statement.
+
+    Raises:
+        InvalidRequest: No write can have it, or none of this keyspace.
+    """
+    if level in SERIAL_LEVELS:
+        raise InvalidRequest(
+            f"{level.name} is not supported as conditional update commit consistency. Use ANY "
+            "if you mean \"make sure it is accepted but I don't care how many replicas commit "
+            'it for non-SERIAL reads"'
+        )
+    if level is not ConsistencyLevel.EACH_QUORUM:
+        return
+    keyspace = run.catalog.backend.schema.keyspace(shape.keyspace)
+    strategy = "" if keyspace is None else keyspace.replication.options()["class"]
+    if not strategy.endswith("NetworkTopologyStrategy"):
+        raise InvalidRequest(
+            "consistency level EACH_QUORUM not compatible with replication strategy "
+            f"({strategy})"
+        )

@@ -1,0 +1,1 @@
+"""SELECT: restrictions, selectors, paging and results."""

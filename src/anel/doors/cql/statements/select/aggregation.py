@@ -1,0 +1,222 @@
+"""Rows that become one: aggregates over all rows of a SELECT, or over each of its groups.
+
+GROUP BY names a prefix of the primary key, so a group's rows follow each other, and only the
+group at hand is kept: its first row, which bare columns show, and its aggregates.
+
+Source: CQL 3.4.7, "GROUP BY" and "Aggregates"; Cassandra's `SelectStatement` for refusals.
+"""
+
+from collections.abc import Sequence
+from typing import TypeAlias
+
+from anel.data.schema.table_shape import ShapeColumn, TableShape
+from anel.doors.cql.call import ColumnSpec
+from anel.doors.cql.functions import Aggregate, AggregateState, is_aggregate
+from anel.doors.cql.grammar import syntax
+from anel.doors.cql.statements.select.row_sinks import (
+    Encode,
+    Evaluate,
+    RowView,
+    SortKey,
+    first_of,
+)
+from anel.doors.cql.statements.unknown_column import unknown_column
+from anel.errors import InvalidRequest
+
+Aggregates: TypeAlias = Sequence[tuple[Aggregate, Evaluate | None]]
+"""Each with what it adds up; None for count(*)."""
+
+_DECLARED_ORDER = (
+    "Group by currently only support groups of columns following their declared order in the "
+    "PRIMARY KEY"
+)
+
+
+def group_columns(
+    group_by: Sequence[syntax.Expression],
+    shape: TableShape,
+    fixed: Sequence[ShapeColumn],
+    *,
+    is_distinct: bool,
+) -> list[ShapeColumn]:
+    """Return the clustering columns that GROUP BY groups by, within a partition.
+
+    Args:
+        group_by: As written.
+        shape: The table.
+        fixed: Columns that = gives one value; they may be left out.
+        is_distinct: DISTINCT was written.
+
+    Raises:
+        RequestRefused: They are no prefix of the primary key.
+    """
+    key = [*shape.partition, *shape.clustering]
+    left = iter(key)
+    grouped: list[ShapeColumn] = []
+    has_function = False
+    for expression in group_by:
+        name = _name_in(expression)
+        column = shape.columns.get(name)
+        if column is None:
+            raise unknown_column(name, shape.keyspace, shape.name)
+        is_function = not isinstance(expression, syntax.ColumnName)
+        if is_function and column.kind != "clustering":
+            raise InvalidRequest(
+                f"Group by functions are only supported on clustering columns, got {name}"
+            )
+        if not is_function and has_function:
+            raise InvalidRequest(
+                "Functions are only supported on the last element of the GROUP BY clause"
+            )
+        has_function = is_function
+        if column not in key:
+            raise InvalidRequest(
+                "Group by is currently only supported on the columns of the PRIMARY KEY, got "
+                f"{column.name}"
+            )
+        for passed in left:
+            grouped.append(passed)
+            if passed == column:
+                break
+            if passed not in fixed:
+                raise InvalidRequest(_DECLARED_ORDER)
+        else:
+            raise InvalidRequest(_DECLARED_ORDER)
+    following = next(left, None)
+    if following is not None and following.kind == "partition":
+        raise InvalidRequest("Group by is not supported on only a part of the partition key")
+    clustering = [column for column in grouped if column.kind == "clustering"]
+    if clustering and is_distinct:
+        raise InvalidRequest(
+            "Grouping on clustering columns is not allowed for SELECT DISTINCT queries"
+        )
+    return clustering
+
+
+def _name_in(expression: syntax.Expression) -> str:
+    """Return the column that is grouped by, also if it is within a function.
+
+    Raises:
+        InvalidRequest: The function is about none, or about several.
+    """
+    if isinstance(expression, syntax.ColumnName):
+        return expression.name
+    if isinstance(expression, syntax.FunctionCall) and is_aggregate(expression.name):
+        raise InvalidRequest(
+            "Aggregate functions are not supported within the GROUP BY clause, got: "
+            f"system.{expression.name}"
+        )
+    names = list(syntax.column_names(expression))
+    if not names:
+        raise InvalidRequest(
+            "GROUP BY functions must have one clustering column name as parameter"
+        )
+    if len(names) > 1:
+        raise InvalidRequest(
+            "GROUP BY functions accept only one clustering column as parameter, got: "
+            f"{','.join(names)}"
+        )
+    return names[0]
+
+
+class GroupSink:
+    """Adds rows up and gives out one row for each group.
+
+    Args:
+        columns: Of the result.
+        encode: Encodes the view of a group.
+        aggregates: To keep for each group.
+        view: Shows `encode` the group.
+        slots: Of the columns that tell groups of one partition apart; None: all rows are one
+            group, which is given also when there are no rows.
+        function: What tells groups apart besides: `floor(at, 1h)`.
+        order: What the groups are sorted by in the end, and how many of them are given; None:
+            as they came, and whoever hands over the rows counts.
+    """
+
+    is_grouping = True
+
+    def __init__(
+        self,
+        columns: tuple[ColumnSpec, ...],
+        encode: Encode,
+        aggregates: Aggregates,
+        view: RowView,
+        slots: Sequence[int] | None,
+        function: Evaluate | None = None,
+        order: tuple[SortKey, int] | None = None,
+    ) -> None:
+        self.columns = columns
+        self.rows_count = 0
+        self.size_bytes = 0
+        self._encode = encode
+        self._aggregates = aggregates
+        self._view = view
+        self._slots = slots
+        self._function = function
+        self._function_value: bytes | None = None
+        self._order = order
+        self._keys: list[bytes] = []
+        self._group: list[bytes | None] | None = None
+        self._states: list[AggregateState] = []
+        self._parts: list[bytes] = []
+
+    @property
+    def pages(self) -> bool:
+        """Tell whether the result may go on in another page: not when all rows are one."""
+        return self._slots is not None
+
+    def is_new_group(self, view: RowView) -> bool:
+        """Return whether a row belongs to another group than the one before it."""
+        slots = self._slots
+        if slots is None:
+            return False
+        group = self._group
+        if group is None:
+            return True
+        values = view.values
+        return any(values[slot] != group[slot] for slot in slots) or (
+            self._function is not None and self._function(view) != self._function_value
+        )
+
+    def add(self, view: RowView) -> None:
+        """Take a row into the group at hand; the first one is the group's."""
+        if self._group is None:
+            self._begin(view)
+        for (_, evaluate), state in zip(self._aggregates, self._states, strict=True):
+            state.add(b"" if evaluate is None else evaluate(view))
+
+    def _begin(self, view: RowView) -> None:
+        self._group = view.values.copy()
+        if self._function is not None:
+            self._function_value = self._function(view)
+        group = self._view
+        group.values = self._group
+        group.cells = view.cells.copy()
+        group.prefix = view.prefix
+        group.clustering = view.clustering
+        self._states = [aggregate.start() for aggregate, _ in self._aggregates]
+
+    def finish_group(self) -> bool:
+        """Give out the group at hand as a row; False when there is none."""
+        if self._group is None:
+            if self._slots is not None or self.rows_count:
+                return False
+            self._states = [aggregate.start() for aggregate, _ in self._aggregates]
+        self._view.results = [state.result() for state in self._states]
+        data = self._encode(self._view)
+        self._parts.append(data)
+        if self._order is not None:
+            self._keys.append(self._order[0].of(self._view))
+        self.rows_count += 1
+        self.size_bytes += len(data)
+        self._group = None
+        return True
+
+    def content(self) -> bytes:
+        """Return the groups in the order they came, or as ORDER BY says."""
+        if self._order is not None:
+            key, limit = self._order
+            self._parts = first_of(self._parts, self._keys, limit, backward=key.backward)
+            self.rows_count = len(self._parts)
+        return b"".join(self._parts)

@@ -1,0 +1,126 @@
+"""Restrictions that rows have to be looked at for (ALLOW FILTERING).
+
+Values compare by their sort keys, which order as their types do. A null is never equal, less or
+greater; a collection that is not there contains nothing.
+
+Source: Cassandra's `RowFilter`.
+"""
+
+from collections.abc import Callable, Sequence
+from typing import TypeAlias
+
+from anel.data.types.containers import ListType, MapType
+from anel.data.types.cql_type import CqlType
+from anel.doors.cql.call import Call
+from anel.doors.cql.functions import Context
+from anel.doors.cql.statements.select.elements import element_of
+from anel.doors.cql.statements.select.relations import Refusals, Restriction
+from anel.doors.cql.statements.select.row_sinks import Evaluate, RowView
+
+Filter: TypeAlias = Callable[[RowView], bool]
+"""Tells whether a row is wanted."""
+
+_Choices: TypeAlias = Sequence[tuple[bytes, ...]]
+
+
+def make_filter(
+    restriction: Restriction, slots: Sequence[int], call: Call, context: Context
+) -> Filter:
+    """Make the filter of one restriction for one run.
+
+    Args:
+        restriction: Not on token().
+        slots: Of its columns.
+        call: With the bound values.
+        context: For functions.
+    """
+    choices = restriction.choices(call, context)
+    operator = restriction.operator
+    if operator in {"CONTAINS", "CONTAINS KEY"}:
+        (wanted,) = choices[0]
+        return _containing(restriction.columns[0].type, slots[0], wanted, operator)
+    if len(slots) > 1:
+        return _of_tuples(restriction, slots, choices)
+    slot = slots[0]
+    type_ = restriction.columns[0].type
+    evaluate: Evaluate = lambda view: view.values[slot]  # noqa: E731 - one of two.
+    if restriction.element is not None:
+        evaluate, type_ = _entry_of(restriction, slot, call, context)
+    accepts = _comparison(operator, [type_.sort_key(value) for (value,) in choices])
+    sort_key = type_.sort_key
+
+    def is_wanted(view: RowView) -> bool:
+        value = evaluate(view)
+        return value is not None and accepts(sort_key(value))
+
+    return is_wanted
+
+
+def _entry_of(
+    restriction: Restriction, slot: int, call: Call, context: Context
+) -> tuple[Evaluate, CqlType]:
+    type_ = restriction.columns[0].type
+    assert isinstance(type_, MapType)
+    assert restriction.element is not None
+    refusals = Refusals(restriction.columns[0], "map key")
+    key = refusals.checked(restriction.element.value(call, context))
+    find = element_of(type_)
+    return (lambda view: find(view.values[slot], key)), type_.value
+
+
+def _comparison(operator: str, wanted: Sequence[bytes]) -> Callable[[bytes], bool]:
+    if operator == "IN":
+        among = frozenset(wanted)
+        return lambda key: key in among
+    first, last = wanted[0], wanted[-1]
+    match operator:
+        case "=":
+            return lambda key: key == first
+        case "<":
+            return lambda key: key < first
+        case "<=":
+            return lambda key: key <= first
+        case ">":
+            return lambda key: key > first
+        case ">=":
+            return lambda key: key >= first
+        case "BETWEEN":
+            return lambda key: first <= key <= last
+        case _:
+            raise AssertionError(operator)
+
+
+def _of_tuples(restriction: Restriction, slots: Sequence[int], choices: _Choices) -> Filter:
+    sort_keys = [column.type.sort_key for column in restriction.columns]
+
+    def joined(values: Sequence[bytes]) -> bytes:
+        # Sort keys delimit themselves: joined they order as tuples do.
+        return b"".join(key(value) for key, value in zip(sort_keys, values, strict=True))
+
+    accepts = _comparison(restriction.operator, [joined(values) for values in choices])
+
+    def is_wanted(view: RowView) -> bool:
+        found = [view.values[slot] for slot in slots]
+        values = [value for value in found if value is not None]
+        return len(values) == len(found) and accepts(joined(values))
+
+    return is_wanted
+
+
+def _containing(type_: CqlType, slot: int, wanted: bytes, operator: str) -> Filter:
+    by_key = operator == "CONTAINS KEY"
+    sort_key = type_.element_types[0 if by_key else -1].sort_key
+    sought = sort_key(wanted)
+
+    def is_wanted(view: RowView) -> bool:
+        value = view.values[slot]
+        if value is None:
+            return False
+        if isinstance(type_, MapType):
+            elements = [pair[not by_key] for pair in type_.unpack(value)]
+        else:
+            assert isinstance(type_, ListType)
+            elements = type_.unpack(value)
+        return any(sort_key(element) == sought for element in elements)
+
+    return is_wanted

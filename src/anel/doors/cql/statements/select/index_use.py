@@ -1,0 +1,194 @@
+"""Which index serves a WHERE, and what to look for in it.
+
+Source: Cassandra's `SecondaryIndexManager`, `CassandraIndex` and `StorageAttachedIndex`.
+"""
+
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from anel.data.consistency import ConsistencyLevel
+from anel.data.schema.keyspace import Index
+from anel.data.schema.table_shape import TableShape, after
+from anel.derived.folding import folded
+from anel.derived.index_entries import VALUE_BYTES_MAX, cut
+from anel.derived.index_search import Lookup
+from anel.doors.backend import Page
+from anel.doors.backend import Table as DoorTable
+from anel.doors.cql.backend import RowSource
+from anel.doors.cql.call import Call
+from anel.doors.cql.functions import Context
+from anel.doors.cql.statements.ddl.indexes import is_sai
+from anel.doors.cql.statements.select.relations import Refusals, Restriction
+from anel.errors import AnelError
+
+# Of storage-attached indexes: the types whose values are found by ranges too.
+_ORDERED = frozenset(
+    [
+        "bigint",
+        "date",
+        "decimal",
+        "double",
+        "float",
+        "inet",
+        "int",
+        "smallint",
+        "time",
+        "timestamp",
+        "timeuuid",
+        "tinyint",
+        "varint",
+    ]
+)
+_LAST = b"\xff" * (VALUE_BYTES_MAX + 1)  # Above every sort key of these types.
+_LOW = frozenset({">", ">=", "BETWEEN"})
+_HIGH = frozenset({"<", "<=", "BETWEEN"})
+
+
+class IndexUse(NamedTuple):
+    """An index that can serve one restriction."""
+
+    through: Index
+    restriction: Restriction
+
+    @property
+    def is_range(self) -> bool:
+        """Whether rows with different values are meant."""
+        return self.restriction.operator in _LOW | _HIGH
+
+    def lookup(self, call: Call, context: Context) -> Lookup:
+        """Return what to look for to find one value.
+
+        Raises:
+            InvalidRequest: A value is null.
+        """
+        restriction = self.restriction
+        column = restriction.columns[0]
+        type_ = folded(column.type, self.through.options)
+        ((wanted,),) = restriction.choices(call, context)
+        if restriction.element is not None:
+            refusals = Refusals(column, "map key")
+            key = refusals.checked(restriction.element.value(call, context))
+            of_key, of_value = (each.sort_key for each in type_.element_types)
+            value = of_key(key) + of_value(wanted)
+        elif type_.is_multicell:
+            value = type_.element_types[0 if self.through.part == "keys" else -1].sort_key(
+                wanted
+            )
+        else:
+            value = type_.sort_key(wanted)
+        return Lookup(self.through.id, cut(value), finds_partitions=column.kind == "static")
+
+    def bounds(self, call: Call, context: Context) -> tuple[bytes, bytes]:
+        """Return between which sort keys the values lie, the second exclusive.
+
+        Long ones stand for all that begin alike; a bound that is not said is b"" or all FF.
+
+        Raises:
+            InvalidRequest: A value is null.
+        """
+        restriction = self.restriction
+        type_ = restriction.columns[0].type
+        keys = [
+            type_.sort_key(value)[:VALUE_BYTES_MAX]
+            for (value,) in restriction.choices(call, context)
+        ]
+        low = keys[0] if restriction.operator in _LOW else b""
+        high = after(keys[-1]) if restriction.operator in _HIGH else b""
+        return low, high or _LAST
+
+
+def lookups_of(uses: Sequence[IndexUse], call: Call, context: Context) -> list[Lookup]:
+    """Return what to look for: one lookup for each index and value, or for all of a range.
+
+    Raises:
+        InvalidRequest: A value is null.
+    """
+    lookups = [use.lookup(call, context) for use in uses if not use.is_range]
+    ranges: dict[bytes, list[IndexUse]] = {}
+    for use in uses:
+        if use.is_range:
+            ranges.setdefault(use.through.id, []).append(use)
+    for index, parts in ranges.items():
+        bounds = [use.bounds(call, context) for use in parts]
+        low, high = max(low for low, _ in bounds), min(high for _, high in bounds)
+        is_static = parts[0].restriction.columns[0].kind == "static"
+        lookups.append(Lookup(index, low, max(low, high), finds_partitions=is_static))
+    return lookups
+
+
+def uses_of(shape: TableShape, restrictions: Sequence[Restriction]) -> list[IndexUse]:
+    """List the indexes that can serve restrictions, in the order of these."""
+    return [
+        IndexUse(index, restriction)
+        for restriction in restrictions
+        for index in shape.table.indexes
+        if _serves(index, restriction)
+    ]
+
+
+def as_compared(uses: Sequence[IndexUse], restriction: Restriction) -> Restriction:
+    """Return a restriction that compares texts as the index does that serves it."""
+    for use in uses:
+        if use.restriction is restriction and use.through.options:
+            (column,) = restriction.columns
+            type_ = folded(column.type, use.through.options)
+            return restriction._replace(columns=(column._replace(type=type_),))
+    return restriction
+
+
+def covers(uses: Sequence[IndexUse], restrictions: Sequence[Restriction]) -> bool:
+    """Return whether one index, or all `sai` indexes together, serve every restriction."""
+    groups = [[use] for use in uses if not is_sai(use.through.class_name)]
+    groups.append([use for use in uses if is_sai(use.through.class_name)])
+    return any(
+        all(any(use.restriction is each for use in group) for each in restrictions)
+        for group in groups
+    )
+
+
+def _serves(index: Index, restriction: Restriction) -> bool:
+    column = restriction.columns[0]
+    if len(restriction.columns) > 1 or restriction.is_token or column.name != index.column:
+        return False
+    if restriction.element is not None:
+        return index.part == "entries" and restriction.operator == "="
+    if not column.type.is_multicell:
+        is_ordered = column.type.name in _ORDERED and is_sai(index.class_name)
+        return restriction.operator == "=" or (
+            is_ordered and restriction.operator in _LOW | _HIGH
+        )
+    operator = {"values": "CONTAINS", "keys": "CONTAINS KEY"}.get(index.part)
+    return restriction.operator == operator
+
+
+class IndexedRows:
+    """Serves the rows of a table that an index names; see `RowSource`.
+
+    Args:
+        source: Serves the table.
+        lookup: What is looked for.
+    """
+
+    def __init__(self, source: RowSource, lookup: Lookup) -> None:
+        self.read_row = source.read_row
+        self._source = source
+        self._lookup = lookup
+
+    def read_page(
+        self,
+        table: DoorTable,
+        start: bytes,
+        end: bytes,
+        level: ConsistencyLevel,
+        done: Callable[[Page | AnelError], None],
+        *,
+        records_max: int,
+        backward: bool = False,
+        lookup: Lookup | None = None,
+    ) -> None:
+        """Read a page of rows."""
+        assert lookup is None
+        assert not backward
+        self._source.read_page(
+            table, start, end, level, done, records_max=records_max, lookup=self._lookup
+        )

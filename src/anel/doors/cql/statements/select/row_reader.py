@@ -1,0 +1,215 @@
+"""From stored rows to the values that a statement wants, in the statement's own order.
+
+A reader is made for a list of columns ("slots"); each row becomes a list with one value a slot.
+Partition key and static values are filled in once for each partition, into a list that the
+partition's rows start from::
+
+    SIMPLE row       the shape says which value belongs to which slot, learnt once a shape
+    other rows       entries, deletions and expiry overlaid (`anel.data.row.live`), collections
+                     put together from their elements
+
+Cells of dropped columns are skipped. A value written before its column was declared is read as
+the column's if its type fits; what no column claims shows in the map of undeclared columns.
+
+Source: CORRECTNESS 2 and 3.
+"""
+
+from collections.abc import Sequence
+from struct import Struct
+from struct import error as StructError  # noqa: N812 - It is a class.
+from typing import NamedTuple, TypeAlias
+
+from anel.data import row, undeclared
+from anel.data.row import Entry, Kind
+from anel.data.schema.table_shape import ShapeColumn, TableShape
+from anel.data.undeclared_cells import Undeclared
+from anel.doors.cql.statements.select.cell_values import value_of_cells
+from anel.limits import CQL_SHAPES_LEARNT_MAX
+
+Values: TypeAlias = list[bytes | None]
+"""One value a slot."""
+
+Cells: TypeAlias = list[Sequence[Entry]]
+"""The live cells of each slot: one for a scalar, one an element for a collection."""
+
+_U32 = Struct(">I")
+_SIMPLE = b"\x01"  # The flags of a row of plain cells.
+
+
+class Layout(NamedTuple):
+    """Where the values of a SIMPLE row of one shape belong.
+
+    Attributes:
+        slots: For each value in order, its slot; -1 for none.
+        dropped_at: At or before this timestamp some of the cells are void.
+    """
+
+    slots: tuple[int, ...]
+    dropped_at: int | None
+
+
+class LiveCells(NamedTuple):
+    """What a reader sees of one stored row, besides its keys."""
+
+    exists: bool
+    by_column: dict[bytes, list[Entry]]
+
+
+class RowReader:
+    """Reads rows of one table.
+
+    Args:
+        shape: The table.
+        columns: What each slot is to hold; key columns and statics may be among them.
+
+    Attributes:
+        columns: The slots' columns.
+        cells: After reading a row whole, its live cells by slot; see `read_cells`.
+    """
+
+    def __init__(self, shape: TableShape, columns: Sequence[ShapeColumn]) -> None:
+        self.columns = tuple(columns)
+        self._shape = shape
+        slots = list(enumerate(columns))
+        self._partition = [(at, c.position) for at, c in slots if c.kind == "partition"]
+        self._clustering = [(at, c.position) for at, c in slots if c.kind == "clustering"]
+        self._statics = [(at, c) for at, c in slots if c.kind == "static"]
+        self._regulars = [(at, c) for at, c in slots if c.kind == "regular"]
+        self._undeclared = Undeclared(shape.regulars)
+        self._dropped = {
+            column.cell: column.dropped_at
+            for column in shape.columns.values()
+            if column.dropped_at is not None
+        }
+        self._gone = {
+            name.encode(): dropped.dropped_at
+            for name, dropped in shape.table.dropped.items()
+            if name not in shape.columns
+        }
+        self.layouts: dict[bytes, Layout] = {}
+
+    # ------------------------------------------------------------------ partitions
+
+    def partition(self, key: bytes) -> Values:
+        """Return the values that all rows of a partition start from."""
+        values: Values = [None] * len(self.columns)
+        if self._partition:
+            parts = self._shape.partition_values(key)
+            for slot, position in self._partition:
+                values[slot] = parts[position]
+        return values
+
+    def take_static(self, raw: bytes, values: Values, cells: Cells, now_ms: int) -> bool:
+        """Fill in the static row; tell whether there is anything in it."""
+        live = self.live(raw, now_ms)
+        for slot, column in self._statics:
+            entries = live.by_column.get(column.cell)
+            values[slot] = None if entries is None else value_of_cells(column.type, entries)
+            cells[slot] = entries or ()
+        return bool(live.by_column)
+
+    # ------------------------------------------------------------------ rows
+
+    def read(self, raw: bytes, clustering: bytes, start: Values, now_ms: int) -> Values | None:
+        """Return a row's values; None when it does not exist (any more).
+
+        Args:
+            raw: As stored.
+            clustering: Its clustering bytes.
+            start: What `partition` gave.
+            now_ms: What expiry is judged by.
+        """
+        if raw[1:2] == _SIMPLE:
+            try:
+                values = self._read_simple(raw, clustering, start)
+            except StructError:
+                values = None  # Damaged: reading it whole says how.
+            if values is not None:
+                return values
+        return self._read_whole(raw, clustering, start, now_ms, None)
+
+    def _read_simple(self, raw: bytes, clustering: bytes, start: Values) -> Values | None:
+        end = row.HEADER_SIZE + _U32.unpack_from(raw, 10)[0]
+        shape = raw[row.HEADER_SIZE : end]
+        layout = self.layouts.get(shape) or self._learn(shape, raw)
+        if layout is None or (
+            layout.dropped_at is not None and row.stamp_of(raw) <= layout.dropped_at
+        ):
+            return None
+        values = start.copy()
+        if self._clustering:
+            self._take_clustering(clustering, values)
+        for slot in layout.slots:
+            size = _U32.unpack_from(raw, end)[0]
+            end += 4
+            if slot >= 0:
+                values[slot] = raw[end : end + size]
+            end += size
+        return values
+
+    def read_cells(
+        self, raw: bytes, clustering: bytes, start: Values, cells: Cells, now_ms: int
+    ) -> Values | None:
+        """Do as `read`, and put each regular slot's live cells into `cells`."""
+        return self._read_whole(raw, clustering, start, now_ms, cells)
+
+    def _read_whole(
+        self, raw: bytes, clustering: bytes, start: Values, now_ms: int, cells: Cells | None
+    ) -> Values | None:
+        if row.is_deleted(raw):  # A scan may pass a great many of them.
+            return None
+        live = self.live(raw, now_ms)
+        if not live.exists:
+            return None
+        values = start.copy()
+        self._take_clustering(clustering, values)
+        for slot, column in self._regulars:
+            entries = live.by_column.get(column.cell)
+            if entries is not None:
+                values[slot] = value_of_cells(column.type, entries)
+            if cells is not None:
+                cells[slot] = entries or ()
+        return values
+
+    def _take_clustering(self, clustering: bytes, values: Values) -> None:
+        if self._clustering:
+            parts = self._shape.clustering_values(clustering)
+            for slot, position in self._clustering:
+                values[slot] = parts[position]
+
+    def live(self, raw: bytes, now_ms: int) -> LiveCells:
+        """Overlay deletions, expiry and dropped columns on a row's entries."""
+        entries = row.decode(raw)
+        if self._dropped or self._gone:
+            entries = [entry for entry in entries if not self._is_dropped(entry)]
+        entries = self._undeclared.claimed(entries)
+        exists, found = row.live(entries, now_ms)
+        by_column: dict[bytes, list[Entry]] = {}
+        for (name, _), entry in found.items():
+            by_column.setdefault(name, []).append(entry)
+        return LiveCells(exists, by_column)
+
+    def _is_dropped(self, entry: Entry) -> bool:
+        dropped_at = self._dropped.get(entry.name, self._gone.get(entry.name))
+        return dropped_at is not None and entry.timestamp <= dropped_at
+
+    def layout_of(self, raw: bytes) -> Layout | None:
+        """Return the layout of a SIMPLE row that was read before; None for other rows."""
+        return self.layouts.get(row.shape_of(raw)) if raw[1:2] == _SIMPLE else None
+
+    def _learn(self, shape: bytes, raw: bytes) -> Layout | None:
+        entries = row.decode(raw)
+        if any(entry.path or entry.name == undeclared.CELL for entry in entries):
+            return None  # Elements of collections: nearly every row has a shape of its own.
+        slots = {column.cell: slot for slot, column in self._regulars}
+        names = [entry.name for entry in entries if entry.kind is Kind.CELL]
+        void = [
+            at
+            for name in names
+            if (at := self._dropped.get(name, self._gone.get(name))) is not None
+        ]
+        layout = Layout(tuple(slots.get(name, -1) for name in names), max(void, default=None))
+        if len(self.layouts) >= CQL_SHAPES_LEARNT_MAX:
+            self.layouts.clear()
+        self.layouts[shape] = layout
+        return layout

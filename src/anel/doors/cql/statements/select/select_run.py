@@ -1,0 +1,488 @@
+"""One SELECT being run: key ranges read page after page, rows filtered, limited and given out.
+
+::
+
+    ranges     of store keys, in the order of the result; the next few are asked for ahead
+    records    of one answer: a partition's static row, then its rows
+    rows       live ones that pass the filters
+    sink       encodes them, or adds them up (`row_sinks`)
+
+The run stops at LIMIT, at the end of the ranges, or when the client's page is full; then the
+paging state says where the next page starts. It lets others run after every slice of rows, and
+holds no more than one page of the result and a few pages of records (CORRECTNESS 23).
+
+Source: CORRECTNESS 10, 11 and 23.
+"""
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import NamedTuple, TypeAlias
+
+from anel.coordinator.fault import fault
+from anel.data.mutation import PREFIX_HEAD_SIZE, STATIC, prefix_of_key
+from anel.data.schema.table_shape import TableShape, after
+from anel.doors.backend import Page
+from anel.doors.cql.backend import RowSource
+from anel.doors.cql.call import Call, Rows
+from anel.doors.cql.statements.select.key_ranges import KeyRange
+from anel.doors.cql.statements.select.paging import UNBOUNDED, PagingState, encode
+from anel.doors.cql.statements.select.row_reader import RowReader
+from anel.doors.cql.statements.select.row_sinks import RowView, Sink
+from anel.env import Callback
+from anel.errors import AnelError, InvalidRequest
+from anel.limits import (
+    CQL_ANSWER_BYTES_LARGE,
+    CQL_PAGE_BYTES_MAX,
+    CQL_RANGES_AHEAD,
+    CQL_RESULT_BYTES_MAX,
+    CQL_ROWS_PER_SLICE,
+    RANGE_RECORDS_MAX,
+)
+
+Filter: TypeAlias = Callable[[RowView], bool]
+"""Tells whether a row is wanted."""
+
+_Answer: TypeAlias = "bytes | Page | AnelError"
+_STATIC_KIND = STATIC[0]
+_ROWS_A_PAGE_COSTS = 32  # Of a slice: what asking for a page takes, in rows.
+
+
+class Job(NamedTuple):
+    """What a plan has worked out for one run, before anything is read.
+
+    Attributes:
+        source: Serves the table.
+        post: Runs a callback soon.
+        shape: The table.
+        reader: Gives rows' values.
+        ranges: What to read, in the order of the result.
+        backward: Each range from its end.
+        filters: All must accept a row.
+        is_found: An index gives few rows that they would not accept.
+        needs_cells: The view's cells are used too.
+        reads_statics: Static rows matter; ranges that do not hold them have them in front.
+        gives_statics: A partition with nothing but a static row is a row of the result.
+        is_distinct: Of each partition one row is taken.
+        limit: LIMIT, or UNBOUNDED.
+        per_partition_limit: PER PARTITION LIMIT, or UNBOUNDED.
+        page_size: Rows a page; 0: no paging.
+        digest: Of the plan, for its paging states.
+        now_ms: What expiry is judged by.
+    """
+
+    source: RowSource
+    post: Callable[[Callback], None]
+    shape: TableShape
+    reader: RowReader
+    ranges: Sequence[KeyRange]
+    backward: bool
+    filters: Sequence[Filter]
+    is_found: bool
+    needs_cells: bool
+    reads_statics: bool
+    gives_statics: bool
+    is_distinct: bool
+    limit: int
+    per_partition_limit: int
+    page_size: int
+    digest: int
+    now_ms: int
+
+
+class SelectRun:
+    """One run of a SELECT.
+
+    Args:
+        job: What to read.
+        call: Who asked; `call.done` gets the rows or the failure.
+        view: Shows filters and sink the row at hand.
+        sink: Takes the rows.
+        state: Where this page starts.
+    """
+
+    __slots__ = (
+        "_asked",
+        "_asks",
+        "_at",
+        "_call",
+        "_has_rows",
+        "_has_static",
+        "_index",
+        "_index_base",
+        "_is_over",
+        "_is_running",
+        "_job",
+        "_prefix",
+        "_ranges",
+        "_ready",
+        "_records",
+        "_remaining",
+        "_resume",
+        "_seen",
+        "_sink",
+        "_start_values",
+        "_view",
+    )
+
+    def __init__(
+        self, job: Job, call: Call, view: RowView, sink: Sink, state: PagingState | None
+    ) -> None:
+        self._job = job
+        self._call = call
+        self._view = view
+        self._sink = sink
+        self._ranges = list(job.ranges)
+        self._index = self._index_base = 0
+        self._remaining = job.limit
+        self._prefix = b""
+        self._seen = 0
+        self._has_static = self._has_rows = False
+        self._start_values: list[bytes | None] = []
+        self._records: Sequence[tuple[bytes, bytes]] = ()
+        self._at = 0
+        self._resume: bytes | None = None  # None: the range at hand has been read to its end.
+        self._ready: dict[int, _Answer] = {}
+        self._asked = self._asks = 0
+        self._is_running = self._is_over = False
+        if state is not None:
+            self._go_to(state)
+
+    def start(self) -> None:
+        """Begin; the call may be done before this returns."""
+        start, end = self._ranges[0] if self._ranges else KeyRange(b"", b"")
+        is_scan = bool(end) and start[:PREFIX_HEAD_SIZE] != end[:PREFIX_HEAD_SIZE]
+        if not is_scan or self._call.may_scan(self._run):
+            self._run()
+
+    def _go_to(self, state: PagingState) -> None:
+        ranges = self._ranges
+        if not ranges:
+            return
+        if state.target > len(ranges) or (state.key and state.target == len(ranges)):
+            raise InvalidRequest("Invalid value for the paging state")
+        self._remaining = min(state.remaining, self._remaining)
+        self._index_base = state.target
+        del ranges[: state.target]
+        if not state.key:
+            return
+        start, end = ranges[0]
+        prefix = prefix_of_key(state.key)
+        # Inside a partition the ends may have moved on since, as that of `> now - 1h` does.
+        if not (start <= state.key <= (end or start) or (end and start.startswith(prefix))):
+            raise InvalidRequest("Invalid value for the paging state")
+        if end and self._job.backward:
+            ranges[0] = KeyRange(start, min(end, state.key))
+        elif end:
+            ranges[0] = KeyRange(max(start, state.key), end)
+        if self._job.reads_statics and state.key[len(prefix) : len(prefix) + 1] > STATIC:
+            ranges.insert(0, KeyRange(prefix + STATIC, b""))
+            self._index_base -= 1
+        if state.seen:
+            self._open(prefix)
+            self._seen = state.seen
+            self._has_rows = True
+
+    # ------------------------------------------------------------------ reading
+
+    def _run(self) -> None:
+        if self._call.is_abandoned:
+            self._is_over = True  # Its client may ask again, and again, for as long a scan.
+            return
+        self._is_running = True
+        is_large = self._sink.size_bytes >= CQL_ANSWER_BYTES_LARGE
+        if is_large and not self._call.may_grow(self._run):
+            return
+        try:
+            is_waiting = self._run_slice()
+        except Exception as error:  # noqa: BLE001 - It fails this call, nothing else.
+            self._is_over = True
+            self._call.done(fault(error))
+            return
+        if is_waiting or self._is_over:
+            self._is_running = False
+        else:
+            self._job.post(self._run)
+
+    def _run_slice(self) -> bool:
+        """Take records until the slice is used up; True when an answer has to come first."""
+        left = CQL_ROWS_PER_SLICE
+        while left > 0 and not self._is_over:
+            if self._at < len(self._records):
+                left -= 1
+                self._take_record()
+            elif self._more():
+                left -= _ROWS_A_PAGE_COSTS
+            else:
+                return True
+        return False
+
+    def _more(self) -> bool:
+        """Go on to the next records; False while their answer is still to come."""
+        if self._ready.get(self._index) is None and self._index < len(self._ranges):
+            self._ask_ahead()
+        if self._index == len(self._ranges):
+            self._end()
+            return True
+        answer = self._ready.pop(self._index, None)
+        if answer is None:
+            return False
+        if isinstance(answer, bytes):
+            key = self._ranges[self._index].start
+            self._take_records([(key, answer)] if answer else (), None)
+        elif isinstance(answer, AnelError):
+            self._is_over = True
+            self._call.done(answer)
+        else:
+            self._take_records(answer.rows, answer.resume)
+        return True
+
+    def _take_records(
+        self, records: Sequence[tuple[bytes, bytes]], resume: bytes | None
+    ) -> None:
+        self._records = records
+        self._at = 0
+        self._resume = resume
+        if not records:
+            self._pass_page()
+
+    def _pass_page(self) -> None:
+        # The records at hand are used up: go on in this range, or to the next one.
+        resume = self._resume
+        if resume is not None:
+            start, end = self._ranges[self._index]
+            if self._job.backward:
+                end = resume
+            else:
+                start = max(resume, after(self._prefix)) if self._is_full() else resume
+            if start < end:
+                self._ranges[self._index] = KeyRange(start, end)
+                self._ask(self._index)
+                return
+        self._index += 1
+        while self._is_full() and self._index < len(self._ranges):
+            start, end = self._ranges[self._index]
+            if not start.startswith(self._prefix):
+                return
+            if end > after(self._prefix):  # A scan that goes on behind the partition.
+                self._ranges[self._index] = KeyRange(after(self._prefix), end)
+                return
+            self._ready.pop(self._index, None)
+            self._index += 1
+
+    def _is_full(self) -> bool:
+        # The partition has given all that DISTINCT or PER PARTITION LIMIT allows.
+        job = self._job
+        if not self._prefix:
+            return False
+        return self._seen >= job.per_partition_limit or (job.is_distinct and self._has_rows)
+
+    def _ask_ahead(self) -> None:
+        ahead = min(self._index + CQL_RANGES_AHEAD, len(self._ranges))
+        while self._asked < ahead:
+            index = self._asked
+            self._asked += 1
+            if index >= self._index:
+                self._ask(index)
+
+    def _ask(self, index: int) -> None:
+        job = self._job
+        piece = self._ranges[index]
+        done = partial(self._take_answer, index)
+        level = self._call.consistency
+        if not piece.end:
+            job.source.read_row(job.shape.table, piece.start, level, done)
+            return
+        job.source.read_page(
+            job.shape.table,
+            piece.start,
+            piece.end,
+            level,
+            done,
+            records_max=self._records_wanted(),
+            backward=job.backward,
+        )
+
+    def _records_wanted(self) -> int:
+        if (self._job.filters and not self._job.is_found) or self._sink.is_grouping:
+            return RANGE_RECORDS_MAX
+        wanted = self._remaining
+        if self._job.page_size:
+            wanted = min(wanted, self._job.page_size - self._sink.rows_count)
+        # A static row may come first; and more each time: most may be deleted.
+        self._asks += 1
+        return min(max(wanted + 1, self._asks << 3), RANGE_RECORDS_MAX)
+
+    def _take_answer(self, index: int, answer: _Answer) -> None:
+        if not self._is_over:
+            self._ready[index] = answer
+            if index == self._index and not self._is_running:
+                self._run()
+
+    # ------------------------------------------------------------------ rows
+
+    def _take_record(self) -> None:
+        key, raw = self._records[self._at]
+        if not self._prefix or not key.startswith(self._prefix):
+            if self._prefix and not self._close():
+                return self._stop(key)
+            self._open(prefix_of_key(key))
+        at = len(self._prefix)
+        if key[at] == _STATIC_KIND:
+            self._take_static(raw)
+        elif not self._is_full() and not self._take_row(key, raw, key[at + 1 :]):
+            return None
+        self._at += 1
+        if self._at >= len(self._records) and not self._is_over:
+            self._pass_page()
+        return None
+
+    def _open(self, prefix: bytes) -> None:
+        self._prefix = prefix
+        self._start_values = self._job.reader.partition(prefix[PREFIX_HEAD_SIZE:])
+        self._seen = 0
+        self._has_static = self._has_rows = False
+        self._view.prefix = prefix
+        if self._job.needs_cells:  # Of another partition, where this one has none.
+            self._view.cells = [()] * len(self._view.cells)
+
+    def _take_static(self, raw: bytes) -> None:
+        if self._job.reads_statics and raw:
+            self._has_static = self._job.reader.take_static(
+                raw, self._start_values, self._view.cells, self._job.now_ms
+            )
+
+    def _take_row(self, key: bytes, raw: bytes, clustering: bytes) -> bool:
+        # False: the page ends before this row, or with it; the run is over.
+        job = self._job
+        view = self._view
+        values = (
+            job.reader.read_cells(raw, clustering, self._start_values, view.cells, job.now_ms)
+            if job.needs_cells
+            else job.reader.read(raw, clustering, self._start_values, job.now_ms)
+        )
+        if values is None:
+            return True
+        self._has_rows = True
+        view.values = values
+        view.clustering = clustering
+        for accepts in job.filters:
+            if not accepts(view):
+                return True
+        return self._give(key)
+
+    def _give(self, key: bytes) -> bool:
+        sink = self._sink
+        if sink.is_grouping:
+            if sink.is_new_group(self._view):
+                if sink.finish_group() and not self._count(key, is_given=False):
+                    return False
+                if self._seen >= self._job.per_partition_limit:
+                    return True
+            sink.add(self._view)
+            return True
+        sink.add(self._view)
+        return self._count(key, is_given=True)
+
+    def _count(self, key: bytes, *, is_given: bool) -> bool:
+        """Count a row of the result; False when it was the last one of this page.
+
+        Args:
+            key: The record at hand.
+            is_given: The row is this record's; else one before it was finished.
+        """
+        self._seen += 1
+        self._remaining -= self._remaining != UNBOUNDED
+        if not self._remaining:
+            self._finish(None)
+            return False
+        if not self._is_page_full():
+            return True
+        backward = self._job.backward
+        if is_given and self._at + 1 == len(self._records) and self._resume is None:
+            self._stop_before(self._index + 1)
+        elif is_given:
+            self._stop(key if backward else key + b"\0")
+        else:
+            self._stop(key + b"\0" if backward else key)
+        return False
+
+    def _is_page_full(self) -> bool:
+        """Return whether the answer must end here; one that cannot go on is refused then."""
+        sink = self._sink
+        page_size = self._job.page_size
+        if not page_size:
+            return sink.size_bytes > CQL_RESULT_BYTES_MAX
+        return sink.rows_count >= page_size or sink.size_bytes >= CQL_PAGE_BYTES_MAX
+
+    def _close(self) -> bool:
+        """End a partition, and its last group; False when that filled the page."""
+        sink = self._sink
+        given = sink.rows_count
+        if self._job.gives_statics and self._has_static and not self._has_rows:
+            self._has_rows = True
+            view = self._view
+            view.values = self._start_values
+            view.clustering = b""
+            if all(accepts(view) for accepts in self._job.filters):
+                sink.add(view)
+        if sink.is_grouping and sink.pages:
+            sink.finish_group()
+        if sink.rows_count == given:
+            return True
+        self._remaining -= self._remaining != UNBOUNDED
+        return bool(self._remaining) and not self._is_page_full()
+
+    # ------------------------------------------------------------------ the end
+
+    def _stop(self, key: bytes) -> None:
+        """End the page: the next one starts at a key of the range at hand."""
+        if not self._remaining:
+            self._finish(None)
+            return
+        is_inside = bool(self._prefix) and key.startswith(self._prefix)
+        seen = self._seen if is_inside else 0
+        self._finish(PagingState(self._index, key, self._remaining, seen))
+
+    def _stop_before(self, index: int) -> None:
+        """End the page: the next one starts with a range.
+
+        Also when there is none of that index: the next page is empty then, as in Cassandra.
+        """
+        key = b""
+        seen = 0
+        if index < len(self._ranges):
+            start, end = self._ranges[index]
+            key = end or start if self._job.backward else start
+            seen = self._seen if key.startswith(self._prefix) else 0
+        self._finish(PagingState(index, key, self._remaining, seen))
+
+    def _end(self) -> None:
+        if self._prefix:
+            self._close()
+        sink = self._sink
+        if self._remaining and sink.is_grouping and sink.finish_group():
+            self._remaining -= self._remaining != UNBOUNDED
+        if self._remaining and sink.pages and 0 < self._job.page_size <= sink.rows_count:
+            self._stop_before(len(self._ranges))
+        else:
+            self._finish(None)
+
+    def _finish(self, state: PagingState | None) -> None:
+        self._is_over = True
+        sink = self._sink
+        paging = None
+        if state is not None and sink.size_bytes > CQL_RESULT_BYTES_MAX:
+            self._call.done(
+                InvalidRequest(
+                    f"The result has more than {CQL_RESULT_BYTES_MAX} bytes; "
+                    "ask for it in pages (a page size, LIMIT, or fewer columns)"
+                )
+            )
+            return
+        if state is not None:
+            state = state._replace(target=state.target + self._index_base)
+            paging = encode(state, self._job.digest)
+        content = sink.content()
+        if self._call.trace is not None:
+            self._call.trace.event(f"Read {sink.rows_count} rows")
+        self._call.done(Rows(sink.columns, sink.rows_count, content, paging))

@@ -1,0 +1,423 @@
+"""The expressions of a select clause bound to a table: what each column of a result shows.
+
+    column            its slot of the row at hand
+    element, slice    of a set or map; a field of a user type
+    writetime, ttl    from the cells of a column
+    aggregate         its result for the group at hand
+
+All other expressions are those of `TermBinder`, with these inside.
+
+Source: CQL 3.4.7, "SELECT"; Cassandra's `Selectable`, for what is allowed.
+"""
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from anel.data.schema.table_shape import ShapeColumn, TableShape
+from anel.data.types.composite import UserTypeType, quoted_name
+from anel.data.types.containers import ListType, MapType, SetType
+from anel.data.types.cql_type import CqlType
+from anel.doors.cql.call import UNSET, Call, ColumnSpec, Value
+from anel.doors.cql.catalog import Catalog
+from anel.doors.cql.functions import (
+    CASTS,
+    IMPOSSIBLE,
+    Aggregate,
+    Argument,
+    Context,
+    Function,
+    Literal,
+    cast_name,
+    find_aggregate,
+    fits,
+    is_aggregate,
+)
+from anel.doors.cql.grammar import syntax
+from anel.doors.cql.grammar.column_titles import title_of
+from anel.doors.cql.grammar.terms import CELL_TIMES
+from anel.doors.cql.statements.select import cell_times, elements
+from anel.doors.cql.statements.select.row_sinks import Evaluate, RowView
+from anel.doors.cql.statements.term_binder import AnyCall, TermBinder, bind_term
+from anel.doors.cql.statements.terms import Bound, Computed, Markers
+from anel.doors.cql.statements.unknown_column import unknown_column
+from anel.errors import InvalidRequest, NotSupported
+
+_SELECTION = "[selection]"  # What a marker in a select clause is called.
+_LITERALS = (
+    syntax.Null,
+    syntax.Marker,
+    syntax.Constant,
+    syntax.ListLiteral,
+    syntax.SetLiteral,
+    syntax.MapLiteral,
+    syntax.UserTypeLiteral,
+    syntax.TupleLiteral,
+)
+
+
+class Selector(NamedTuple):
+    """An expression, bound.
+
+    Attributes:
+        type: Of its values.
+        evaluate: Gives its value for the row (or group) at hand.
+        slot: Of the row, when it is a bare column; else -1.
+    """
+
+    type: CqlType
+    evaluate: Evaluate
+    slot: int = -1
+
+
+class Slots:
+    """The columns that a statement needs of each row.
+
+    Attributes:
+        columns: In order of their slots.
+        needs_cells: The cells behind the values are needed too.
+    """
+
+    def __init__(self) -> None:
+        self.columns: list[ShapeColumn] = []
+        self.needs_cells = False
+
+    def slot(self, column: ShapeColumn) -> int:
+        """Return a column's slot."""
+        if column not in self.columns:
+            self.columns.append(column)
+        return self.columns.index(column)
+
+
+class _FromRow(Bound):
+    """What is read off the row, or the group, at hand."""
+
+    __slots__ = ("_evaluate",)
+
+    def __init__(self, type_: CqlType, evaluate: Evaluate) -> None:
+        super().__init__(type_)
+        self._evaluate = evaluate
+
+    def value(self, call: Call, context: Context, row: RowView | None = None) -> Value:
+        """Read it."""
+        assert row is not None
+        return self._evaluate(row)
+
+
+class SelectorBinder(TermBinder):
+    """Binds the select clause of one statement.
+
+    A call has the type that its arguments give it, whatever takes its result.
+
+    Args:
+        catalog: For types and functions.
+        shape: The table.
+        columns: Its columns by name, with those that only this statement sees.
+        slots: Collects the columns that are needed.
+        markers: Collects the bind markers.
+
+    Attributes:
+        aggregates: Each with what it adds up; None for count(*).
+    """
+
+    def __init__(
+        self,
+        catalog: Catalog,
+        shape: TableShape,
+        columns: dict[str, ShapeColumn],
+        slots: Slots,
+        markers: Markers,
+    ) -> None:
+        super().__init__(shape.keyspace, shape.name, catalog, markers)
+        self._columns = columns
+        self._slots = slots
+        self._is_inside_aggregate = False
+        self.aggregates: list[tuple[Aggregate, Evaluate | None]] = []
+
+    def column(self, name: str) -> Selector:
+        """Select a column.
+
+        Raises:
+            InvalidRequest: There is none of that name.
+        """
+        column = self.find(name)
+        slot = self._slots.slot(column)
+        return Selector(column.type, lambda view: view.values[slot], slot)
+
+    def select(self, expression: syntax.Expression) -> Selector:
+        """Bind what a column of the result shows.
+
+        Raises:
+            RequestRefused: A name is unknown, or the types do not fit.
+        """
+        if isinstance(expression, syntax.ColumnName):
+            return self.column(expression.name)
+        type_ = self._known_type(expression)
+        return Selector(type_, _evaluate(self.bind(expression, self._spec(type_))))
+
+    def find(self, name: str) -> ShapeColumn:
+        """Look up a column.
+
+        Raises:
+            InvalidRequest: There is none of that name.
+        """
+        column = self._columns.get(name)
+        if column is None:
+            raise unknown_column(name, self.keyspace, self.table)
+        return column
+
+    def without_idle_casts(self, tree: Any) -> Any:
+        """Return an expression without casts to the type that is there, as titles show it."""
+        if isinstance(tree, syntax.Cast) and self.own_type(tree.of) == self.named(tree.type):
+            return self.without_idle_casts(tree.of)
+        if not isinstance(tree, tuple):
+            return tree
+        parts = map(self.without_idle_casts, tree)
+        return type(tree)(*parts) if hasattr(tree, "_fields") else tuple(parts)
+
+    # ------------------------------------------------------------------ types
+
+    def own_type(self, term: syntax.Expression) -> CqlType | None:
+        """Return the type of an expression; None if nothing says what it is."""
+        match term:
+            case syntax.ColumnName(name):
+                return self.find(name).type
+            case syntax.FunctionCall(name, _, None) if name in CELL_TIMES:
+                return self._cell_time(term).type
+            case syntax.FunctionCall(name) if is_aggregate(name):
+                return self._aggregate(term).return_type
+            case syntax.Cast(_, type_):
+                return self.named(type_)
+            case syntax.Element(of, _):
+                return self._container(of, "Element").element_types[-1]
+            case syntax.Slice(of, _, _):
+                return self._container(of, "Slice")
+            case syntax.Field(of, name):
+                user_type, index = self._field(of, name)
+                return user_type.element_types[index]
+            case _:
+                return super().own_type(term)
+
+    def _known_type(self, term: syntax.Expression) -> CqlType:
+        type_ = self.own_type(term)
+        if type_ is None:
+            raise InvalidRequest(
+                f"Cannot infer type for term {title_of(term)} in selection clause (try using a "
+                "cast to force a type)"
+            )
+        return type_
+
+    def fit(self, term: syntax.Expression, type_: CqlType) -> int:
+        """Return how an expression fits a type."""
+        if isinstance(term, _LITERALS):
+            return super().fit(_literal_of(term, type_), type_)
+        own = self.own_type(term)
+        return IMPOSSIBLE if own is None else fits(type_, own)
+
+    def argument(self, term: syntax.Expression) -> Argument:
+        """Return what is known of an argument: count(*) is as count(1)."""
+        return (
+            Literal("integer", "1") if isinstance(term, syntax.Star) else super().argument(term)
+        )
+
+    def function(self, term: AnyCall, receiver: CqlType | None) -> Function:
+        """Find the function that a call means."""
+        return super().function(term, None)
+
+    def texts(self, arguments: Sequence[syntax.Expression]) -> tuple[str, ...]:
+        """Write arguments for messages."""
+        return tuple(map(title_of, arguments))
+
+    # ------------------------------------------------------------------ binding
+
+    def _spec(self, type_: CqlType) -> ColumnSpec:
+        return ColumnSpec(self.keyspace, self.table, _SELECTION, type_)
+
+    def part_of(self, spec: ColumnSpec, name: str, type_: CqlType) -> ColumnSpec:
+        """Return what takes a part of a value: all markers go by one name."""
+        return spec._replace(type=type_)
+
+    def bind(self, term: syntax.Expression, spec: ColumnSpec) -> Bound:
+        """Bind an expression to a type that it fits.
+
+        Raises:
+            RequestRefused: A name is unknown, or the types do not fit.
+        """
+        match term:
+            case syntax.ColumnName(name):
+                column = self.column(name)
+                return _FromRow(column.type, column.evaluate)
+            case syntax.FunctionCall(name, _, None) if name in CELL_TIMES:
+                return _FromRow(*self._cell_time(term)[:2])
+            case syntax.FunctionCall(name) if is_aggregate(name):
+                return self._aggregated(term)
+            case syntax.Cast(of, name):
+                return self._cast(term, of, self.named(name))
+            case syntax.TypeHint(name, of):
+                hint, title = self.named(name), title_of(term)
+                if not self.fit(of, hint):
+                    raise InvalidRequest(
+                        f"Cannot assign value {title} to {title} of type {hint.name}"
+                    )
+                return self.bind(of, spec._replace(type=hint))
+            case syntax.Element(of, key):
+                return self._element(of, key)
+            case syntax.Slice(of, start, end):
+                return self._slice(of, start, end)
+            case syntax.Field(of, name):
+                return self._field_value(of, name)
+            case _:
+                return super().bind(_literal_of(term, spec.type), spec)
+
+    def _own(self, term: syntax.Expression) -> Bound:
+        return self.bind(term, self._spec(self._known_type(term)))
+
+    def _cast(self, term: syntax.Cast, of: syntax.Expression, target: CqlType) -> Bound:
+        part = self._own(of)
+        if part.type == target:
+            return part
+        if cast_name(target.name) not in CASTS:
+            raise InvalidRequest(f"{title_of(of)} cannot be cast to {target.name}")
+        return Computed(self.function(term, None), [part])
+
+    def _aggregate(self, call: syntax.FunctionCall) -> Aggregate:
+        if self._is_inside_aggregate:
+            raise InvalidRequest(
+                "aggregate functions cannot be used as arguments of aggregate functions"
+            )
+        self._is_inside_aggregate = True
+        found = find_aggregate(
+            call.name, list(map(self.argument, call.arguments)), self.texts(call.arguments)
+        )
+        self._is_inside_aggregate = False
+        return found
+
+    def _aggregated(self, call: syntax.FunctionCall) -> Bound:
+        aggregate = self._aggregate(call)
+        evaluate: Evaluate | None = None
+        if aggregate.argument_types:
+            spec = self._spec(aggregate.argument_types[0])
+            evaluate = _evaluate(self.bind(call.arguments[0], spec))
+        index = len(self.aggregates)
+        self.aggregates.append((aggregate, evaluate))
+        return _FromRow(aggregate.return_type, lambda view: view.results[index])
+
+    # ------------------------------------------------------------------ parts of values
+
+    def _key(self, key: syntax.Term | None, of: str, type_: CqlType) -> Evaluate | None:
+        """Bind the key of an element: a term as in WHERE, without columns."""
+        if key is None:
+            return None
+        spec = ColumnSpec(self.keyspace, self.table, of, type_)
+        return _evaluate(bind_term(key, spec, self.catalog, self.markers))
+
+    def _container(self, of: syntax.Expression, what: str) -> SetType | MapType:
+        type_ = self._known_type(_unwrapped(of))
+        if isinstance(type_, SetType | MapType):
+            return type_
+        found = "list" if isinstance(type_, ListType) else type_.name
+        raise InvalidRequest(
+            f"{what} selection is only allowed on sets and maps, but {title_of(of)} is a {found}"
+        )
+
+    def _element(self, of: syntax.Expression, key: syntax.Term) -> Bound:
+        type_ = self._container(of, "Element")
+        whole = _evaluate(self._own(_unwrapped(of)))
+        of_key = self._key(key, _key_name(type_, of), type_.element_types[0])
+        assert of_key is not None
+        find = elements.element_of(type_)
+        return _FromRow(type_.element_types[-1], lambda view: find(whole(view), of_key(view)))
+
+    def _slice(
+        self, of: syntax.Expression, start: syntax.Term | None, end: syntax.Term | None
+    ) -> Bound:
+        type_ = self._container(of, "Slice")
+        whole = _evaluate(self._own(_unwrapped(of)))
+        name = _key_name(type_, of)
+        ends = [self._key(each, name, type_.element_types[0]) for each in (start, end)]
+        find = elements.slice_of(type_)
+
+        def part(view: RowView) -> bytes | None:
+            low, high = (None if each is None else each(view) for each in ends)
+            return find(whole(view), low, high)
+
+        return _FromRow(type_, part)
+
+    def _field(self, of: syntax.Expression, name: str) -> tuple[UserTypeType, int]:
+        type_ = self._known_type(_unwrapped(of))
+        title = title_of(of)
+        if not isinstance(type_, UserTypeType):
+            raise InvalidRequest(
+                f"Invalid field selection: {title} of type {type_.name} is not a user type"
+            )
+        index = type_.field_index(name)
+        if index is None:
+            raise InvalidRequest(
+                f"{title} of type {type_.type_name} has no field {quoted_name(name)}"
+            )
+        return type_, index
+
+    def _field_value(self, of: syntax.Expression, name: str) -> Bound:
+        type_, index = self._field(of, name)
+        whole = _evaluate(self._own(_unwrapped(of)))
+        unpack = type_.unpack
+
+        def part(view: RowView) -> bytes | None:
+            value = whole(view)
+            return None if value is None else unpack(value)[index]
+
+        return _FromRow(type_.element_types[index], part)
+
+    def _cell_time(self, call: syntax.FunctionCall) -> Selector:
+        (argument,) = call.arguments
+        name, part = cell_times.column_of(argument)
+        column = self.find(name)
+        if column.kind in {"partition", "clustering"}:
+            raise InvalidRequest(
+                f"Cannot use selection function {call.name} on PRIMARY KEY part {name}"
+            )
+        if column.cell.startswith(b"\0"):
+            raise NotSupported(
+                f"{call.name} of undeclared columns is not supported yet "
+                "(docs/reference/cql.md)"
+            )
+        slot = self._slots.slot(column)
+        self._slots.needs_cells = True
+        keys: Sequence[Evaluate | None] = ()
+        if not isinstance(part, syntax.Field) and column.type.element_types:
+            key_type = column.type.element_types[0]
+            keys = [
+                self._key(term, f"key({name})", key_type) for term in cell_times.key_terms(part)
+            ]
+        return Selector(*cell_times.cell_time(call.name, column, slot, part, keys))
+
+
+def _evaluate(bound: Bound) -> Evaluate:
+    """Return what gives a value for the row at hand."""
+
+    def evaluate(view: RowView) -> bytes | None:
+        value = bound.value(view.call, view.context, view)
+        if value is UNSET:
+            raise InvalidRequest("Invalid unset value in the selection clause")
+        return value
+
+    return evaluate
+
+
+def _key_name(type_: SetType | MapType, of: syntax.Expression) -> str:
+    return f"{'key' if isinstance(type_, MapType) else 'value'}({title_of(of)})"
+
+
+def _unwrapped(expression: syntax.Expression) -> syntax.Expression:
+    """Take an expression out of its parentheses."""
+    while isinstance(expression, syntax.TupleLiteral) and len(expression.items) == 1:
+        (expression,) = expression.items
+    return expression
+
+
+def _literal_of(term: syntax.Expression, type_: CqlType) -> syntax.Expression:
+    """Return what a literal means: of {a: 1}, given to a map, a is a column."""
+    if isinstance(term, syntax.UserTypeLiteral) and isinstance(type_, MapType):
+        return syntax.MapLiteral(
+            tuple((syntax.ColumnName(name), value) for name, value in term.fields)
+        )
+    return term

@@ -1,0 +1,67 @@
+"""What plans that change the schema have in common: what they answer, and when."""
+
+import pytest
+
+from anel.data.consistency import ConsistencyLevel
+from anel.doors.cql.call import VOID, Call, Outcome, SchemaChange
+from anel.doors.cql.statements.ddl.schema_plan import SchemaPlan, answer
+from anel.errors import (
+    AlreadyExists,
+    InvalidRequest,
+    RequestFailed,
+    RequestRefused,
+    Unconfirmed,
+    UnknownTable,
+)
+from tests.unit.doors.cql.statements.definition_bench import SHOP, Bench
+
+CHANGE = SchemaChange("CREATED", "TABLE", "shop", "cart")
+
+
+class Asked:
+    """A call, and what it was answered."""
+
+    def __init__(self) -> None:
+        self.outcomes: list[Outcome] = []
+        self.call = Call((), ConsistencyLevel.ONE, self.outcomes.append)
+
+
+@pytest.mark.parametrize(
+    ("outcome", "strict", "lenient"),
+    [
+        (None, CHANGE, CHANGE),
+        (AlreadyExists("x"), AlreadyExists, VOID),
+        (UnknownTable("x"), UnknownTable, VOID),
+        (InvalidRequest("x"), InvalidRequest, InvalidRequest),
+        (RequestFailed("x"), RequestFailed, RequestFailed),
+    ],
+)
+def test_an_outcome_is_answered(
+    outcome: RequestRefused | RequestFailed | None, strict: object, lenient: object
+) -> None:
+    for is_lenient, expected in ((False, strict), (True, lenient)):
+        asked = Asked()
+        answer(asked.call, CHANGE, is_lenient=is_lenient)(outcome)
+        (given,) = asked.outcomes
+        assert given == expected or type(given) is expected
+
+
+def test_a_change_that_a_node_did_not_confirm_holds_with_a_warning() -> None:
+    asked = Asked()
+    answer(asked.call, CHANGE)(Unconfirmed("these have not confirmed it: abcd"))
+    assert asked.outcomes == [CHANGE]
+    assert asked.call.warnings == ["these have not confirmed it: abcd"]
+
+
+def test_a_plan_has_no_markers_and_no_rows_and_can_run_again() -> None:
+    bench = Bench()
+    bench.make(SHOP)
+    from_text = bench.run("DROP KEYSPACE IF EXISTS none")
+    assert from_text == VOID
+    plan = SchemaPlan("shop", lambda call: call.done(VOID))
+    assert (plan.markers, plan.partition_key_markers, plan.result_columns) == ((), (), None)
+    assert plan.keyspace == "shop"
+    asked = Asked()
+    plan.execute(asked.call)
+    plan.execute(asked.call)
+    assert asked.outcomes == [VOID, VOID]
