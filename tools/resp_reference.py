@@ -11,8 +11,8 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from anel.doors.resp.command_table import BY_NAME
-from anel.doors.resp.later import LATER
+from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.commands.later import LATER
 
 PAGE = Path(__file__).resolve().parents[1] / "docs/reference/resp.md"
 ONE_TAG = "Keys of one hash tag only."  # The page says so once, of all commands.

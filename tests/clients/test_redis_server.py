@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from anel.doors.resp.command_table import BY_NAME
-from anel.doors.resp.glob import matcher
-from anel.doors.resp.later import LATER
+from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.commands.later import LATER
+from anel.doors.resp.protocol.glob import matcher
 from tests.clients.redis_server import RedisServer
 from tests.vectors.conversations import Conversation, array, load
 from tools.resp_reference import PAGE

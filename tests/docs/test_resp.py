@@ -3,7 +3,7 @@
 import re
 
 from anel import limits
-from anel.doors.resp.command_table import BY_NAME
+from anel.doors.resp.commands.command_table import BY_NAME
 from tools.resp_reference import ONE_TAG, PAGE, renewed
 
 

@@ -14,7 +14,7 @@ import pytest
 
 from anel.doors.resp.lines import _Line
 from anel.doors.resp.programs.scripts import Run
-from anel.doors.resp.script_runs import _Running
+from anel.doors.resp.server.script_runs import _Running
 from anel.doors.resp.waiting import Blocked
 from anel.errors import AnelError, InvalidRequest, OutcomeUnknown
 from anel.simulation.script import Fault

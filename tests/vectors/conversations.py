@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple, TypeAlias
 
-from anel.doors.resp.inline import split_words
+from anel.doors.resp.protocol.inline import split_words
 
 PATH = Path(__file__).parent / "resp/conversations.txt"
 _DIFFERING = re.compile(rb"(\$2\r\nid\r\n:)\d+")

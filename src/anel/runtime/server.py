@@ -20,7 +20,7 @@ from typing import Any
 from anel import __version__
 from anel.config import NodeConfig, parse_address
 from anel.doors.kit.door import OpenDoor
-from anel.doors.resp.script_runs import run_script
+from anel.doors.resp.server.script_runs import run_script
 from anel.env import Address, address_text
 from anel.errors import ConfigurationError, CorruptData
 from anel.internode.handshake import Hello

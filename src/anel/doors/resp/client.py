@@ -7,18 +7,18 @@ from typing import NamedTuple, Protocol, TypeAlias
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
 from anel.doors.resp.backend import RespBackend
-from anel.doors.resp.cursors import Cursors
 from anel.doors.resp.databases import DATABASES, SINGLE, Database
-from anel.doors.resp.failure import failure
 from anel.doors.resp.leases import Leases
 from anel.doors.resp.plan import Plan
+from anel.doors.resp.protocol.failure import failure
+from anel.doors.resp.protocol.reply import NULLS, OK
 from anel.doors.resp.pubsub.event_classes import read_classes
 from anel.doors.resp.pubsub.keyspace_events import KeyspaceEvents
 from anel.doors.resp.pubsub.subscriptions import Names, Subscriptions
 from anel.doors.resp.pubsub.tracking import Mode, Tracking
-from anel.doors.resp.reply import NULLS, OK
 from anel.doors.resp.ring_calls import RingCalls
-from anel.doors.resp.script_texts import ScriptTexts
+from anel.doors.resp.server.cursors import Cursors
+from anel.doors.resp.server.script_texts import ScriptTexts
 from anel.doors.resp.waiting_room import WaitingRoom
 from anel.errors import AnelError
 from anel.security.logins import Logins

@@ -18,12 +18,12 @@ from itertools import islice
 
 from anel.coordinator.fault import fault
 from anel.doors.resp.client import Client, InLine, Operation
-from anel.doors.resp.failure import failure
 from anel.doors.resp.fanout import Done
 from anel.doors.resp.layout import SHORT_KEY_BYTES, check_keys, check_written
 from anel.doors.resp.plan import Part, Plan
 from anel.doors.resp.programs.payload import one_command, replies_of, transaction
-from anel.doors.resp.reply import NULL_ARRAYS
+from anel.doors.resp.protocol.failure import failure
+from anel.doors.resp.protocol.reply import NULL_ARRAYS
 from anel.doors.resp.running import PartRun, run_program, start_program
 from anel.doors.resp.waiting_room import NOTHING
 from anel.errors import AnelError, Overloaded, RequestRefused, Timeout

@@ -8,7 +8,7 @@ from anel.doors.kit.door import Host, OpenDoor
 from anel.doors.resp.acl.users import AclUsers
 from anel.doors.resp.backend import RespBackend
 from anel.doors.resp.client import RespDoor, Usage
-from anel.doors.resp.command_table import BY_NAME
+from anel.doors.resp.commands.command_table import BY_NAME
 from anel.doors.resp.session import RespSession
 from anel.env import address_text
 from anel.limits import RESP_CONNECTIONS_MAX

@@ -21,7 +21,7 @@ from typing import NamedTuple, TypeAlias
 
 from anel.doors.resp.databases import SPREAD, Database
 from anel.doors.resp.layout import SHORT_KEY_BYTES, check_keys
-from anel.doors.resp.reply import OK, array, error
+from anel.doors.resp.protocol.reply import OK, array, error
 from anel.errors import InvalidRequest
 from anel.limits import RESP_PROGRAM_KEYS_MAX, ROW_BYTES_MAX
 

@@ -17,8 +17,7 @@ from anel.coordinator.fault import fault, guarded
 from anel.coordinator.paxos.program import Language, Moment, Program
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.resp.client import Client, Operation
-from anel.doors.resp.command import Run
-from anel.doors.resp.failure import WRONG_TYPE, failure, reply_too_large
+from anel.doors.resp.commands.command import Run
 from anel.doors.resp.fanout import Done, Fanout, Start
 from anel.doors.resp.layout import (
     SHORT_KEY_BYTES,
@@ -34,7 +33,8 @@ from anel.doors.resp.programs.changes import MESSAGES
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.programs.payload import one_command, telling, untold, with_ordered_keys
 from anel.doors.resp.programs.scripts import SCRIPT
-from anel.doors.resp.reply import OK, array
+from anel.doors.resp.protocol.failure import WRONG_TYPE, failure, reply_too_large
+from anel.doors.resp.protocol.reply import OK, array
 from anel.doors.resp.waiting_room import NOTHING
 from anel.errors import AnelError, CorruptData, WriteTimeout
 from anel.limits import RESP_REPLY_BYTES_MAX

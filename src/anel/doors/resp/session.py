@@ -21,14 +21,14 @@ from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.kit.door import Connection
 from anel.doors.kit.session import PacedSession
 from anel.doors.resp.client import Client, Operation, RespDoor
-from anel.doors.resp.command import Command
-from anel.doors.resp.command_table import TABLE
-from anel.doors.resp.failure import failure, wrong_arity
-from anel.doors.resp.monitoring import show
-from anel.doors.resp.parser import RequestParser
+from anel.doors.resp.commands.command import Command
+from anel.doors.resp.commands.command_table import TABLE
+from anel.doors.resp.commands.subcommand import find_subcommand
+from anel.doors.resp.protocol.failure import failure, wrong_arity
+from anel.doors.resp.protocol.parser import RequestParser
+from anel.doors.resp.protocol.reply import error
 from anel.doors.resp.pubsub.tracking_commands import note_read
-from anel.doors.resp.reply import error
-from anel.doors.resp.subcommand import find_subcommand
+from anel.doors.resp.server.monitoring import show
 from anel.doors.resp.transaction import exec_wrongly, keep
 from anel.doors.resp.turns import Turn, Turns
 from anel.errors import AnelError, NotReady, UnknownTable

@@ -20,14 +20,14 @@ from typing import TypeAlias
 
 from anel.coordinator.fault import fault
 from anel.doors.resp.client import Client, Operation, Transaction
-from anel.doors.resp.command import ALL_KEYS, SUBCOMMAND, Command
-from anel.doors.resp.failure import failure
+from anel.doors.resp.commands.command import ALL_KEYS, SUBCOMMAND, Command
 from anel.doors.resp.fanout import Done, Fanout
 from anel.doors.resp.layout import check_keys, check_written
 from anel.doors.resp.plan import Plan, Spread, tags_differ, too_many_keys
 from anel.doors.resp.programs import payload
+from anel.doors.resp.protocol.failure import failure
+from anel.doors.resp.protocol.reply import NULL_ARRAYS, OK, array, error
 from anel.doors.resp.pubsub.tracking_commands import note_read
-from anel.doors.resp.reply import NULL_ARRAYS, OK, array, error
 from anel.doors.resp.running import run_program, wake_waiters
 from anel.errors import AnelError, CorruptData, InvalidRequest, NotSupported
 from anel.limits import (

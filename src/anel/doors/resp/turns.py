@@ -18,7 +18,7 @@ waits for replies before it. No I/O and no commands here: only who waits for who
 from collections import deque
 from collections.abc import Iterable, KeysView
 
-from anel.doors.resp.command import Command
+from anel.doors.resp.commands.command import Command
 
 
 class Turn:

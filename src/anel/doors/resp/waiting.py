@@ -17,14 +17,14 @@ import math
 from functools import partial
 
 from anel.doors.resp.client import Client, Operation
-from anel.doors.resp.command import Run
-from anel.doors.resp.failure import failure
+from anel.doors.resp.commands.command import Run
 from anel.doors.resp.layout import check_written
 from anel.doors.resp.leases import Leases
 from anel.doors.resp.lines import start_in_line
-from anel.doors.resp.numbers import double_of
 from anel.doors.resp.plan import MakePlan, Part, Plan
-from anel.doors.resp.reply import NULL_ARRAYS, error
+from anel.doors.resp.protocol.failure import failure
+from anel.doors.resp.protocol.numbers import double_of
+from anel.doors.resp.protocol.reply import NULL_ARRAYS, error
 from anel.doors.resp.waiting_room import NOTHING, ONLY_QUEUE
 from anel.env import Timer
 from anel.errors import AnelError

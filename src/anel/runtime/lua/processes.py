@@ -135,7 +135,7 @@ class _Process:
 
 
 class LuaProcesses:
-    """Runs scripts, some at once; see `anel.doors.resp.script_runs.Interpreters`.
+    """Runs scripts, some at once; see `anel.doors.resp.server.script_runs.Interpreters`.
 
     Args:
         loop: Runs all callbacks.

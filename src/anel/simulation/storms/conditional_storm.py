@@ -15,7 +15,7 @@ from functools import partial
 
 from anel.coordinator.paxos.conditional import Conditional
 from anel.doors.resp.layout import lasting_head_of, prefix_of_tag, suffix_of
-from anel.doors.resp.reply import OK
+from anel.doors.resp.protocol.reply import OK
 from anel.node.node import Node
 from anel.ring.ring_view import RingView
 from anel.simulation.checkers import linearizability

@@ -27,7 +27,7 @@ from anel.doors.resp.programs.payload import (
     versions,
     versions_of,
 )
-from anel.doors.resp.reply import OK, bulk
+from anel.doors.resp.protocol.reply import OK, bulk
 from anel.errors import (
     AnelError,
     OutcomeUnknown,

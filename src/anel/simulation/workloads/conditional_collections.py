@@ -20,10 +20,10 @@ from typing import TypeAlias
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.resp.acl.users import AclUsers
 from anel.doors.resp.client import RespDoor
-from anel.doors.resp.command_table import BY_NAME
+from anel.doors.resp.commands.command_table import BY_NAME
 from anel.doors.resp.programs.scripts import Script
-from anel.doors.resp.reply import bulks
-from anel.doors.resp.script_runs import run_script
+from anel.doors.resp.protocol.reply import bulks
+from anel.doors.resp.server.script_runs import run_script
 from anel.doors.resp.session import RespSession
 from anel.errors import AnelError, OutcomeUnknown, Overloaded, RemoteProtocolError
 from anel.node.node import Node

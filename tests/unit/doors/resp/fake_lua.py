@@ -6,7 +6,7 @@ from functools import partial
 from anel.coordinator.paxos.program import Language
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.programs.scripts import Script
-from anel.doors.resp.script_runs import run_script
+from anel.doors.resp.server.script_runs import run_script
 from anel.errors import AnelError
 from anel.runtime.lua.child import Interpreter
 from anel.runtime.lua.frames import Job

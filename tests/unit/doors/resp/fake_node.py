@@ -18,7 +18,7 @@ from anel.doors.backend import Page, Table
 from anel.doors.resp.acl.users import AclUsers
 from anel.doors.resp.backend import NodePlace
 from anel.doors.resp.client import RespDoor
-from anel.doors.resp.command_table import BY_NAME
+from anel.doors.resp.commands.command_table import BY_NAME
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.session import RespSession
 from anel.env import Callback, NodeId

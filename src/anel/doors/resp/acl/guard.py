@@ -8,10 +8,10 @@ from anel.doors.resp.acl.key_access import READ, access_of, key_accesses
 from anel.doors.resp.acl.log import AclLog, Denial
 from anel.doors.resp.acl.rules import CommandNames, Selector
 from anel.doors.resp.client import Client
-from anel.doors.resp.command import ONE_KEY, Command
-from anel.doors.resp.glob import Matcher, matcher
-from anel.doors.resp.reply import error
-from anel.doors.resp.script_commands import called_by
+from anel.doors.resp.commands.command import ONE_KEY, Command
+from anel.doors.resp.protocol.glob import Matcher, matcher
+from anel.doors.resp.protocol.reply import error
+from anel.doors.resp.server.script_commands import called_by
 
 _COMMAND, _KEY, _CHANNEL = "command", "key", "channel"
 _SORTS = (b"SORT", b"SORT_RO")

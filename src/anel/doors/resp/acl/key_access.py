@@ -6,7 +6,7 @@ Source: the key specifications in redis-server 7.0.15's COMMAND INFO.
 from collections.abc import Iterable
 from itertools import chain, repeat
 
-from anel.doors.resp.command import Command
+from anel.doors.resp.commands.command import Command
 
 READ, WRITE = 1, 2
 _BOTH = READ | WRITE

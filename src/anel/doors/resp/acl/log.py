@@ -4,8 +4,8 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from anel.doors.resp.client import Client
-from anel.doors.resp.client_commands import describe
-from anel.doors.resp.reply import Value
+from anel.doors.resp.protocol.reply import Value
+from anel.doors.resp.server.client_commands import describe
 
 ENTRIES_MAX = 128  # Redis's default for acllog-max-len.
 _ALIKE_MS = 60_000  # Refusals this near to each other count as one entry, as in Redis.

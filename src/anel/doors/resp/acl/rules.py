@@ -14,8 +14,8 @@ from dataclasses import dataclass, replace
 from functools import cached_property, reduce
 
 from anel.doors.resp.acl.key_access import READ, WRITE
-from anel.doors.resp.command import Command
-from anel.doors.resp.later import LATER
+from anel.doors.resp.commands.command import Command
+from anel.doors.resp.commands.later import LATER
 
 CATEGORIES = (
     "keyspace",

@@ -13,7 +13,7 @@ from anel.doors.resp.acl.log import AclLog, Denial
 from anel.doors.resp.acl.rules import EVERYTHING, CommandNames, Selector, read_rules
 from anel.doors.resp.acl.user_change import is_open
 from anel.doors.resp.client import DEFAULT_USER, Client
-from anel.doors.resp.command import Command
+from anel.doors.resp.commands.command import Command
 from anel.security.logins import Logins
 from anel.security.permissions import Permission, table_path
 from anel.security.roles import ANYONE, Principal

@@ -28,7 +28,7 @@ from anel.doors.resp.programs.payload import (
 )
 from anel.doors.resp.programs.scripts import RAN, SCRIPT, RunScript, replay, unready
 from anel.doors.resp.programs.steps import run_step
-from anel.doors.resp.reply import OK, bulk
+from anel.doors.resp.protocol.reply import OK, bulk
 from anel.limits import RESP_ANSWER_BYTES_MAX
 
 _COMMAND = bytes((FORMAT, Kind.COMMAND))

@@ -7,7 +7,7 @@ from functools import partial
 
 from anel.doors.resp.programs.key_view import KeyView
 from anel.doors.resp.programs.options import expire_flags, instant_ms
-from anel.doors.resp.reply import ONE, ZERO
+from anel.doors.resp.protocol.reply import ONE, ZERO
 
 _NO_KEY = b":-2\r\n"
 _NO_EXPIRY = b":-1\r\n"

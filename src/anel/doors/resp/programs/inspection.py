@@ -8,9 +8,9 @@ from itertools import islice
 
 from anel.doors.resp.element_rows import State
 from anel.doors.resp.layout import Head, KeyType
-from anel.doors.resp.numbers import integer_of
 from anel.doors.resp.programs.key_view import KeyView
-from anel.doors.resp.reply import ONE, bulk, error
+from anel.doors.resp.protocol.numbers import integer_of
+from anel.doors.resp.protocol.reply import ONE, bulk, error
 
 _NO_FREQUENCY = error(
     "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that "

@@ -23,7 +23,6 @@ from anel.data.clustering import decode_bytes
 from anel.data.mutation import ROW
 from anel.data.row_expiry import EXPIRY, LATER_EXPIRY
 from anel.doors.resp.element_rows import escaped
-from anel.doors.resp.failure import WRONG_TYPE
 from anel.doors.resp.layout import (
     KEY_HASH_SIZE,
     NO_ELEMENT,
@@ -39,7 +38,8 @@ from anel.doors.resp.layout import (
 )
 from anel.doors.resp.programs.changes import Touch
 from anel.doors.resp.programs.elements import Elements
-from anel.doors.resp.reply import NULL_ARRAYS, NULLS
+from anel.doors.resp.protocol.failure import WRONG_TYPE
+from anel.doors.resp.protocol.reply import NULL_ARRAYS, NULLS
 from anel.errors import CorruptData, InvalidRequest, NotSupported
 from anel.limits import PAXOS_CHANGE_BYTES_MAX, RESP_REQUEST_BYTES_MAX
 

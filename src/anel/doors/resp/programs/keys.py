@@ -4,11 +4,11 @@ Source: redis-server 7.0.15's answers.
 """
 
 from anel.doors.resp.element_rows import State
-from anel.doors.resp.failure import wrong_arity
 from anel.doors.resp.layout import TYPE_NAMES, Head, KeyType
 from anel.doors.resp.programs.key_view import KeyView
 from anel.doors.resp.programs.options import copy_replaces
-from anel.doors.resp.reply import OK, ONE, ZERO, error
+from anel.doors.resp.protocol.failure import wrong_arity
+from anel.doors.resp.protocol.reply import OK, ONE, ZERO, error
 
 _SAME_KEY = error("ERR source and destination objects are the same")
 _NO_SUCH_KEY = error("ERR no such key")

@@ -14,11 +14,11 @@ from functools import partial
 from itertools import islice
 from typing import NamedTuple, TypeAlias
 
-from anel.doors.resp.programs import counters, sets, sorted_sets
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
 from anel.doors.resp.programs.options import instant_ms
-from anel.doors.resp.programs.sorted_set import ScoreRange, SortedSet
-from anel.doors.resp.reply import ONE, ZERO, error
+from anel.doors.resp.programs.types import counters, sets, sorted_sets
+from anel.doors.resp.programs.types.sorted_set import ScoreRange, SortedSet
+from anel.doors.resp.protocol.reply import ONE, ZERO, error
 
 RunScript: TypeAlias = Callable[[KeyView, bytes, list[bytes]], bytes]
 _UNKNOWN = error(

@@ -11,10 +11,10 @@ Both are on disk: never change them.
 from struct import Struct
 
 from anel.doors.resp.layout import KeyType
-from anel.doors.resp.programs.hashes import Hash
 from anel.doors.resp.programs.key_view import KeyView
-from anel.doors.resp.programs.lists import LEFT, RIGHT, List
-from anel.doors.resp.reply import bulks
+from anel.doors.resp.programs.types.hashes import Hash
+from anel.doors.resp.programs.types.lists import LEFT, RIGHT, List
+from anel.doors.resp.protocol.reply import bulks
 
 LEASES = b"\xffanel pop leases" + bytes.fromhex("5e74fd4b5fd43fde7c055a6bbe011b50")
 """The hash's key. Its last bytes are solved for the greatest hash there is, so that it lies past

@@ -13,12 +13,12 @@ from collections.abc import Iterator
 from random import Random
 
 from anel.doors.resp.element_rows import MEMBER, POSITION, Element, position
-from anel.doors.resp.failure import NOT_AN_INTEGER, SYNTAX
-from anel.doors.resp.glob import Matcher, matcher
-from anel.doors.resp.numbers import INTEGER_MAX, INTEGER_MIN, cursor_of, integer_of
 from anel.doors.resp.programs.collection import Collection
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
-from anel.doors.resp.reply import array, bulk, bulks, error
+from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
+from anel.doors.resp.protocol.glob import Matcher, matcher
+from anel.doors.resp.protocol.numbers import INTEGER_MAX, INTEGER_MIN, cursor_of, integer_of
+from anel.doors.resp.protocol.reply import array, bulk, bulks, error
 from anel.limits import RESP_ANSWER_BYTES_MAX, RESP_RANDOM_MAX
 
 _COUNT_DEFAULT = 10

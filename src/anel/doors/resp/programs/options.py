@@ -6,9 +6,9 @@ and Valkey 8.1 document them.
 
 from typing import NamedTuple
 
-from anel.doors.resp.failure import NOT_AN_INTEGER, SYNTAX
-from anel.doors.resp.numbers import INTEGER_MAX, INTEGER_MIN, integer_of
-from anel.doors.resp.reply import error
+from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
+from anel.doors.resp.protocol.numbers import INTEGER_MAX, INTEGER_MIN, integer_of
+from anel.doors.resp.protocol.reply import error
 
 # Word, whether it counts from now, and its unit in milliseconds.
 _TIMES = {

@@ -8,32 +8,31 @@ from types import ModuleType
 from typing import NamedTuple, TypeAlias
 
 from anel.doors.resp.programs import (
-    bitfields,
-    bitmaps,
-    claims,
-    consumer_groups,
-    counters,
     expire_and_ttl,
-    geo,
-    hashes,
-    hyperloglog,
     inspection,
     keys,
     known_scripts,
     leased_pops,
+    whole_database,
+)
+from anel.doors.resp.programs.key_view import KeyView, RefusalError
+from anel.doors.resp.programs.streams import claims, consumer_groups, stream_info, streams
+from anel.doors.resp.programs.types import (
+    bitfields,
+    bitmaps,
+    counters,
+    geo,
+    hashes,
+    hyperloglog,
     lists,
     longest_common,
     sets,
     sorted_set_algebra,
     sorted_sets,
     sorting,
-    stream_info,
-    streams,
     strings,
-    whole_database,
 )
-from anel.doors.resp.programs.key_view import KeyView, RefusalError
-from anel.doors.resp.reply import ZERO, error
+from anel.doors.resp.protocol.reply import ZERO, error
 
 Run: TypeAlias = Callable[[KeyView, list[bytes]], bytes]
 

@@ -1,18 +1,18 @@
 """SCAN, KEYS, DBSIZE and RANDOMKEY as scripts call them, in a database that is one partition.
 
-Clients' own walks go page by page (`anel.doors.resp.scan`) and may take any time; these are part of
+Clients' own walks go page by page (`anel.doors.resp.server.scan`) and may take any time; these are part of
 a program, so what one of them reads is bounded.
 """
 
 from itertools import islice
 
-from anel.doors.resp.failure import SYNTAX, failure
-from anel.doors.resp.glob import matcher
 from anel.doors.resp.layout import KEY_HASH_SIZE, TYPE_NAMES
-from anel.doors.resp.numbers import cursor_of
 from anel.doors.resp.programs.key_view import KeyView
 from anel.doors.resp.programs.members import scan_options
-from anel.doors.resp.reply import array, bulk, bulks, error
+from anel.doors.resp.protocol.failure import SYNTAX, failure
+from anel.doors.resp.protocol.glob import matcher
+from anel.doors.resp.protocol.numbers import cursor_of
+from anel.doors.resp.protocol.reply import array, bulk, bulks, error
 from anel.errors import InvalidRequest
 from anel.limits import RESP_SCRIPT_KEYS_MAX
 

@@ -12,11 +12,11 @@ from functools import partial
 from typing import Any
 
 from anel.doors.resp.client import Client, Operation
-from anel.doors.resp.command import Command, subcommand
+from anel.doors.resp.commands.command import Command, subcommand
+from anel.doors.resp.commands.subcommand import run_subcommand
+from anel.doors.resp.protocol.reply import Push, Value, encode, error
 from anel.doors.resp.pubsub.keyspace_events import Wants
 from anel.doors.resp.pubsub.subscriptions import Kind, may_hear_events
-from anel.doors.resp.reply import Push, Value, encode, error
-from anel.doors.resp.subcommand import run_subcommand
 from anel.env import NodeId
 
 _PREFIXES = {Kind.CHANNEL: "", Kind.PATTERN: "p", Kind.SHARD: "s"}

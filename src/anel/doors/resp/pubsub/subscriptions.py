@@ -4,8 +4,8 @@ import re
 from enum import IntEnum
 from typing import Protocol, TypeAlias
 
-from anel.doors.resp.glob import Matcher, matcher
-from anel.doors.resp.reply import bulks
+from anel.doors.resp.protocol.glob import Matcher, matcher
+from anel.doors.resp.protocol.reply import bulks
 from anel.env import NodeId
 from anel.errors import InvalidRequest
 from anel.limits import MIB, RESP_SUBSCRIPTION_BYTES_MAX

@@ -10,8 +10,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from anel.doors.resp.protocol.reply import Push, encode
 from anel.doors.resp.pubsub.expiries import Clock, Expiries
-from anel.doors.resp.reply import Push, encode
 from anel.limits import RESP_TRACKED_KEYS_MAX
 
 _CHANNEL = b"__redis__:invalidate"  # Where clients of version 2 hear of it.

@@ -6,13 +6,13 @@ Source: redis-server 7.0.15.
 from functools import partial
 
 from anel.doors.resp.client import Client, Operation
-from anel.doors.resp.command import subcommand
-from anel.doors.resp.failure import NOT_AN_INTEGER, SYNTAX
-from anel.doors.resp.numbers import integer_of
+from anel.doors.resp.commands.command import subcommand
 from anel.doors.resp.programs.payload import one_command
+from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
+from anel.doors.resp.protocol.numbers import integer_of
+from anel.doors.resp.protocol.reply import OK, bulk, bulks, error, set_of
 from anel.doors.resp.pubsub.keyspace_events import Wants
 from anel.doors.resp.pubsub.tracking import Mode
-from anel.doors.resp.reply import OK, bulk, bulks, error, set_of
 from anel.doors.resp.running import run_program
 from anel.errors import AnelError, InvalidRequest
 

@@ -5,21 +5,19 @@ from types import ModuleType
 
 import pytest
 
-from anel.doors.resp.command_table import BY_NAME
-from anel.doors.resp.programs import (
+from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.programs import expire_and_ttl, keys, known_scripts
+from anel.doors.resp.programs.steps import STEPS
+from anel.doors.resp.programs.streams import streams
+from anel.doors.resp.programs.types import (
     counters,
-    expire_and_ttl,
     hashes,
-    keys,
-    known_scripts,
     lists,
     sets,
     sorted_set_algebra,
     sorted_sets,
-    streams,
     strings,
 )
-from anel.doors.resp.programs.steps import STEPS
 
 OF_SCRIPTS = {"scan", "keys", "dbsize", "randomkey", "publish", "spublish"}
 """Clients' own go another way."""

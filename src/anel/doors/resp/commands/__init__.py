@@ -1,0 +1,1 @@
+"""The table of commands, and those on keys: arity, key positions and flags."""

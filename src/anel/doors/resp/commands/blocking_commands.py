@@ -1,0 +1,131 @@
+"""Commands that wait until a list or sorted set has something; see `waiting`."""
+
+from functools import partial
+
+from anel.doors.resp.commands.command import TWO_KEYS, CountedKeys, Keys
+from anel.doors.resp.commands.data_command import data_command
+from anel.doors.resp.plan import Spread
+from anel.doors.resp.waiting import blocking
+
+_POP = ("write", "noscript", "blocking")
+_FAST_POP = (*_POP, "fast")
+_MOVE = ("write", "denyoom", "noscript", "blocking")
+_MOVABLE = ("write", "blocking", "movablekeys")
+_KEYS = Keys(1, -2, 1)
+_IN_TURN = "Clients of one node are served in the order in which they came."
+_ONE_TAG = f"Keys of one hash tag only. {_IN_TURN}"
+
+COMMANDS = tuple(
+    data_command(
+        group,
+        name,
+        arguments,
+        arity,
+        flags,
+        since,
+        summary,
+        keys,
+        note,
+        spread=Spread.FIRST if keys is _KEYS else Spread.REFUSED,
+        run=partial(blocking, at),
+    )
+    for group, name, arguments, arity, flags, since, summary, keys, note, at in (
+        (
+            "list",
+            "blpop",
+            "key [key ...] timeout",
+            -3,
+            _POP,
+            "2.0.0",
+            "Remove and return the first element of a list; wait for one if there is none.",
+            _KEYS,
+            _IN_TURN,
+            -1,
+        ),
+        (
+            "list",
+            "brpop",
+            "key [key ...] timeout",
+            -3,
+            _POP,
+            "2.0.0",
+            "Remove and return the last element of a list; wait for one if there is none.",
+            _KEYS,
+            _IN_TURN,
+            -1,
+        ),
+        (
+            "list",
+            "blmove",
+            "source destination LEFT | RIGHT LEFT | RIGHT timeout",
+            6,
+            _MOVE,
+            "6.2.0",
+            "Move an element to another list; wait for one if there is none.",
+            TWO_KEYS,
+            _ONE_TAG,
+            5,
+        ),
+        (
+            "list",
+            "brpoplpush",
+            "source destination timeout",
+            4,
+            _MOVE,
+            "2.2.0",
+            "Move the last element to the front of another list; wait for one if there is none.",
+            TWO_KEYS,
+            _ONE_TAG,
+            3,
+        ),
+        (
+            "list",
+            "blmpop",
+            "timeout numkeys key [key ...] LEFT | RIGHT [COUNT count]",
+            -5,
+            _MOVABLE,
+            "7.0.0",
+            "Remove and return elements of a list; wait for some if there are none.",
+            CountedKeys(at=2),
+            _ONE_TAG,
+            1,
+        ),
+        (
+            "sorted-set",
+            "bzpopmin",
+            "key [key ...] timeout",
+            -3,
+            _FAST_POP,
+            "5.0.0",
+            "Remove and return the member with the lowest score; wait if there is none.",
+            _KEYS,
+            _IN_TURN,
+            -1,
+        ),
+        (
+            "sorted-set",
+            "bzpopmax",
+            "key [key ...] timeout",
+            -3,
+            _FAST_POP,
+            "5.0.0",
+            "Remove and return the member with the highest score; wait if there is none.",
+            _KEYS,
+            _IN_TURN,
+            -1,
+        ),
+        (
+            "sorted-set",
+            "bzmpop",
+            "timeout numkeys key [key ...] MIN | MAX [COUNT count]",
+            -5,
+            _MOVABLE,
+            "7.0.0",
+            "Remove and return members of a sorted set; wait for some if there are none.",
+            CountedKeys(at=2),
+            _ONE_TAG,
+            1,
+        ),
+    )
+)
+"""Their part of the table."""

@@ -1,0 +1,257 @@
+"""One command as data: what it is called, how many words it takes, which of them are keys."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import cached_property
+from typing import TypeAlias
+
+from anel.doors.resp.client import Client, Operation
+from anel.doors.resp.plan import MakePlan
+from anel.doors.resp.protocol.failure import SYNTAX
+from anel.doors.resp.protocol.numbers import integer_of
+from anel.doors.resp.protocol.reply import error
+
+Run: TypeAlias = Callable[[Client, list[bytes]], bytes | Operation]
+"""Do a command: its words, the name first; its reply, or what will have it."""
+
+_WORDS_ANY = 1 << 30
+_GROUP_CATEGORIES = {
+    "generic": "@keyspace",
+    "string": "@string",
+    "connection": "@connection",
+    "pubsub": "@pubsub",
+    "transactions": "@transaction",
+    "scripting": "@scripting",
+    "list": "@list",
+    "hash": "@hash",
+    "set": "@set",
+    "sorted-set": "@sortedset",
+    "stream": "@stream",
+    "bitmap": "@bitmap",
+    "hyperloglog": "@hyperloglog",
+    "geo": "@geo",
+}
+
+_GROUPS = {
+    "client": "connection",
+    "cluster": "cluster",
+    "pubsub": "pubsub",
+    "script": "scripting",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Keys:
+    """Which words are keys: from `first` to `last` (negative: from the end), each `step`."""
+
+    first: int = 0
+    last: int = 0
+    step: int = 0
+
+    def of(self, words: list[bytes]) -> list[bytes]:
+        """Return the words that are keys."""
+        if self.first == 0:
+            return []
+        last = self.last if self.last > 0 else len(words) + self.last
+        return words[self.first : last + 1 : self.step]
+
+    def refusal(self, words: list[bytes]) -> bytes | None:
+        """Return why its keys cannot be told; None: they can."""
+        return None
+
+
+@dataclass(frozen=True, slots=True)
+class CountedKeys(Keys):
+    """Keys whose number a word tells; they follow it.
+
+    Attributes:
+        at: Which word.
+        has_destination: The first word is a key as well.
+        none: The error where the number is less than 1.
+        wrong: The error where it is none; empty: the same.
+        missing: The error where fewer words follow.
+    """
+
+    at: int = 1
+    has_destination: bool = False
+    none: bytes = error("ERR numkeys should be greater than 0")
+    wrong: bytes = b""
+    missing: bytes = SYNTAX
+
+    def of(self, words: list[bytes]) -> list[bytes]:
+        """Return the words that are keys; none where their number is wrong."""
+        count = (integer_of(words[self.at]) if len(words) > self.at else None) or 0
+        if not 0 < count < len(words) - self.at:
+            return []
+        found = words[self.at + 1 : self.at + 1 + count]
+        return [words[1], *found] if self.has_destination else found
+
+    def refusal(self, words: list[bytes]) -> bytes | None:
+        """Return what is wrong with the number; None: nothing."""
+        count = integer_of(words[self.at])
+        if count is None:
+            return self.wrong or self.none
+        if count < 1:
+            return self.none
+        return self.missing if count > len(words) - self.at - 1 else None
+
+
+@dataclass(frozen=True, slots=True)
+class StoredKeys(Keys):
+    """The first word, and one that may follow STORE or STOREDIST.
+
+    Attributes:
+        options_at: Where options begin.
+        others: Options with words of their own, and how many they are.
+    """
+
+    options_at: int = 2
+    others: tuple[tuple[bytes, int], ...] = ()
+    first: int = 1
+    last: int = 1
+    step: int = 1
+
+    def of(self, words: list[bytes]) -> list[bytes]:
+        """Return the words that are keys."""
+        others = dict(self.others)
+        found: list[bytes] = []
+        at = self.options_at
+        while at < len(words) - 1:
+            name = words[at].upper()
+            if name in (b"STORE", b"STOREDIST"):
+                found = [words[at + 1]]  # The last one counts.
+                at += 1
+            at += 1 + others.get(name, 0)
+        return [*words[1:2], *found]
+
+
+TOO_FEW_KEYS = error("ERR Number of keys can't be greater than number of args")
+NO_KEYS = Keys()
+ONE_KEY = Keys(1, 1, 1)
+TWO_KEYS = Keys(1, 2, 1)
+ALL_KEYS = Keys(1, -1, 1)
+PAIRED_KEYS = Keys(1, -1, 2)
+
+
+# Redis's flags, by what a command does.
+READ = ("readonly", "fast")
+SLOW_READ = ("readonly",)
+WRITE = ("write", "denyoom")
+FAST_WRITE = ("write", "fast")
+DELETE = ("write",)
+SESSION = ("noscript", "loading", "stale", "fast", "no_auth", "allow_busy")
+ANY_TIME = ("loading", "stale", "fast")
+SUBCOMMAND = ("noscript", "loading", "stale")
+ADMIN = ("admin", *SUBCOMMAND)
+
+PER_KEY = "O(N) for N keys"
+
+
+@dataclass(frozen=True)
+class Command:
+    """One command.
+
+    Attributes:
+        name: In lower case, as COMMAND lists it; a subcommand's is like "client|id".
+        arguments: The words after the name, as people write them.
+        arity: Words with the name; negative: at least so many. As Redis counts.
+        run: What does it.
+        flags: Redis's words for it (write, readonly, fast, ...).
+        group: Redis's group.
+        since: The Redis version that brought it.
+        summary: What it does, in one line.
+        keys: Which words are keys.
+        is_barrier: Waits for all commands before it and holds back all after it.
+        is_after_writes: Waits for all commands on keys before it.
+        is_in_line: Runs in the line of its one key, which keeps the order (`lines.py`).
+        complexity: What it costs.
+        subcommands: For those whose second word says what to do.
+        plan: Of a command that runs as programs: what they are.
+        resolve: Puts into the words what only the client's node knows, before they are planned.
+        find_keys: Finds the keys where their places alone do not tell.
+        note: How it differs from Redis; empty when it does not.
+        extra_categories: ACL categories that neither group nor flags tell.
+    """
+
+    name: str
+    arguments: str
+    arity: int
+    run: Run
+    flags: tuple[str, ...]
+    group: str
+    since: str
+    summary: str
+    keys: Keys = NO_KEYS
+    is_barrier: bool = False
+    complexity: str = "O(1)"
+    subcommands: "tuple[Command, ...]" = ()
+    plan: MakePlan | None = None
+    resolve: Callable[[Client, list[bytes]], list[bytes] | bytes] | None = None
+    find_keys: Callable[[list[bytes]], list[bytes]] | None = None
+    note: str = ""
+    extra_categories: tuple[str, ...] = ()
+    is_after_writes: bool = False
+    is_in_line: bool = False
+
+    @cached_property
+    def words_min(self) -> int:
+        """The fewest words, the name included."""
+        return abs(self.arity)
+
+    @cached_property
+    def words_max(self) -> int:
+        """The most words, the name included."""
+        return self.arity if self.arity > 0 else _WORDS_ANY
+
+    @cached_property
+    def needs_data(self) -> bool:
+        """It reads or writes `redis.data`, so the node must be ready."""
+        return "write" in self.flags or "readonly" in self.flags or self.plan is not None
+
+    @property
+    def categories(self) -> tuple[str, ...]:
+        """Redis's ACL categories."""
+        group = _GROUP_CATEGORIES.get(self.group)
+        found = [group] if group and not self.subcommands else []
+        if "write" in self.flags and self.group != "scripting":
+            found.append("@write")
+        if "readonly" in self.flags and self.group != "scripting":
+            found.append("@read")
+        if "admin" in self.flags:
+            found += ("@admin", "@dangerous")
+        if "blocking" in self.flags:
+            found.append("@blocking")
+        found += self.extra_categories
+        found.append("@fast" if "fast" in self.flags else "@slow")
+        return tuple(found)
+
+    @cached_property
+    def keys_of(self) -> Callable[[list[bytes]], list[bytes]]:
+        """Returns the words that are keys."""
+        return self.find_keys or self.keys.of
+
+
+def subcommand(
+    name: str,
+    arguments: str,
+    arity: int,
+    run: Run,
+    since: str,
+    summary: str,
+    *,
+    flags: tuple[str, ...] = SUBCOMMAND,
+    extra_categories: tuple[str, ...] = (),
+) -> Command:
+    """Make a subcommand, named like "client|id"; those of one command are of its group."""
+    group = _GROUPS.get(name.partition("|")[0], "server")
+    return Command(
+        name,
+        arguments,
+        arity,
+        run,
+        flags,
+        group,
+        since,
+        summary,
+        extra_categories=extra_categories,
+    )

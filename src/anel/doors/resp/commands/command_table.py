@@ -1,0 +1,107 @@
+"""Every command of the door by name: what COMMAND answers and a session runs.
+
+Each module of commands ends with its own part of the table; here they come together.
+"""
+
+from collections.abc import Iterable
+from types import ModuleType
+
+from anel.doors.resp import transaction
+from anel.doors.resp.acl import commands as acl_commands
+from anel.doors.resp.commands import (
+    bitmap_commands,
+    blocking_commands,
+    consumer_group_commands,
+    geo_commands,
+    hash_commands,
+    key_commands,
+    later,
+    list_commands,
+    set_commands,
+    sorted_set_commands,
+    stream_commands,
+    string_commands,
+)
+from anel.doors.resp.commands.command import Command
+from anel.doors.resp.commands.command_info import CommandInfo, command_of
+from anel.doors.resp.protocol.parser import TOO_LARGE
+from anel.doors.resp.pubsub import commands as pubsub_commands
+from anel.doors.resp.server import (
+    client_commands,
+    cluster_commands,
+    connection,
+    flush,
+    login,
+    scan,
+    script_commands,
+    server_info,
+    tool_commands,
+)
+
+
+class CommandTable:
+    """Commands by name.
+
+    Args:
+        modules: Those whose `COMMANDS` are in it.
+
+    Attributes:
+        by_name: By lower-case name, as COMMAND lists them.
+        by_word: As clients usually spell them; `find` knows the rest.
+    """
+
+    def __init__(self, modules: Iterable[ModuleType]) -> None:
+        self.by_name: dict[str, Command] = {
+            command.name: command for module in modules for command in module.COMMANDS
+        }
+        self.by_name["command"] = command_of(CommandInfo(self.by_name))
+        self.by_word: dict[bytes, Command] = {
+            spelling: command
+            for name, command in self.by_name.items()
+            for spelling in (name.encode(), name.upper().encode())
+        }
+        self.by_word[TOO_LARGE] = _TOO_LARGE
+
+    def find(self, words: list[bytes]) -> Command:
+        """Find a command spelled in any way; one that is not here answers so."""
+        name = words[0].upper()
+        # Lines of HTTP: a web page tries to reach this port through somebody's browser.
+        if name in (b"POST", b"HOST:"):
+            return _HTTP
+        return self.by_word.get(name, _REFUSED)
+
+
+_REFUSED = Command("", "", -1, later.refuse, (), "", "", "")
+_TOO_LARGE = Command("", "", -1, later.refuse_size, (), "", "", "")
+_HTTP = Command("", "", -1, connection.close_silently, (), "", "", "", is_barrier=True)
+TABLE = CommandTable(
+    (
+        string_commands,
+        bitmap_commands,
+        key_commands,
+        list_commands,
+        blocking_commands,
+        hash_commands,
+        set_commands,
+        sorted_set_commands,
+        geo_commands,
+        stream_commands,
+        consumer_group_commands,
+        flush,
+        scan,
+        connection,
+        login,
+        client_commands,
+        acl_commands,
+        server_info,
+        transaction,
+        script_commands,
+        pubsub_commands,
+        cluster_commands,
+        tool_commands,
+    )
+)
+"""Of every node."""
+
+BY_NAME = TABLE.by_name
+"""Its commands."""

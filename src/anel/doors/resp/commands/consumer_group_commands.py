@@ -1,0 +1,158 @@
+"""Commands on consumer groups as COMMAND lists them; see `programs.consumer_groups`."""
+
+from anel.doors.resp.client import Client, Operation
+from anel.doors.resp.commands.command import DELETE, ONE_KEY, SLOW_READ, WRITE, Keys, Run
+from anel.doors.resp.commands.data_command import container, data_command
+from anel.doors.resp.commands.stream_commands import StreamKeys
+from anel.doors.resp.layout import check_written
+from anel.doors.resp.plan import MakePlan
+from anel.doors.resp.programs.key_view import RefusalError
+from anel.doors.resp.programs.streams.streams import ReadOptions
+from anel.doors.resp.running import run_planned
+from anel.doors.resp.waiting import Blocked
+
+_SECOND = Keys(2, 2, 1)
+_PER_ENTRY = "O(N) for N entries"
+
+
+def _reading(make_plan: MakePlan) -> Run:
+    def run(client: Client, words: list[bytes]) -> bytes | Operation:
+        try:
+            options = ReadOptions.read(words)
+        except RefusalError as refusal:
+            return refusal.reply
+        if options.block_ms is None:
+            return run_planned(make_plan, client, words)
+        plan = make_plan(words, client.database)
+        if isinstance(plan, bytes):
+            return plan
+        check_written(plan.keys, client.backend)
+        operation = Blocked(client, plan, options.block_ms, options.group)
+        operation.begin()
+        return operation.reply or operation
+
+    return run
+
+
+COMMANDS = (
+    container(
+        data_command(
+            "stream",
+            "xgroup",
+            "subcommand key group ...",
+            -2,
+            WRITE,
+            "5.0.0",
+            "A container for consumer groups commands.",
+            _SECOND,
+            "",
+            "O(1); O(N) for the N pending entries of what is deleted",
+        ),
+        (
+            (
+                "create",
+                "key group id | $ [MKSTREAM] [ENTRIESREAD entries-read]",
+                -5,
+                "Create a consumer group.",
+            ),
+            (
+                "setid",
+                "key group id | $ [ENTRIESREAD entries-read]",
+                -5,
+                "Set the last delivered ID of a consumer group.",
+            ),
+            ("destroy", "key group", 4, "Delete a consumer group."),
+            ("createconsumer", "key group consumer", 5, "Create a consumer."),
+            (
+                "delconsumer",
+                "key group consumer",
+                5,
+                "Delete a consumer with its pending entries.",
+            ),
+        ),
+    ),
+    data_command(
+        "stream",
+        "xreadgroup",
+        "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] "
+        "STREAMS key [key ...] id [id ...]",
+        -7,
+        ("write", "blocking", "movablekeys"),
+        "5.0.0",
+        "Return new entries to one consumer of a group, or those it has pending.",
+        StreamKeys(),
+        "Keys of one hash tag only. At most 1,000 new entries of a key at once. Who waits while "
+        "the group or key is deleted gets `-NOGROUP`.",
+        _PER_ENTRY,
+        run=_reading,
+    ),
+    data_command(
+        "stream",
+        "xack",
+        "key group id [id ...]",
+        -4,
+        (*DELETE, "fast"),
+        "5.0.0",
+        "Acknowledge entries: they are pending no more.",
+        ONE_KEY,
+        "",
+        _PER_ENTRY,
+    ),
+    data_command(
+        "stream",
+        "xpending",
+        "key group [[IDLE min-idle-time] start end count [consumer]]",
+        -3,
+        SLOW_READ,
+        "5.0.0",
+        "Return what consumers got and did not acknowledge.",
+        ONE_KEY,
+        "",
+        _PER_ENTRY,
+    ),
+    data_command(
+        "stream",
+        "xclaim",
+        "key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] "
+        "[RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]",
+        -6,
+        (*DELETE, "fast"),
+        "5.0.0",
+        "Make a consumer the owner of pending entries.",
+        ONE_KEY,
+        "",
+        _PER_ENTRY,
+    ),
+    data_command(
+        "stream",
+        "xautoclaim",
+        "key group consumer min-idle-time start [COUNT count] [JUSTID]",
+        -6,
+        (*DELETE, "fast"),
+        "6.2.0",
+        "Make a consumer the owner of entries that others have had pending for long.",
+        ONE_KEY,
+        "",
+        _PER_ENTRY,
+    ),
+    container(
+        data_command(
+            "stream",
+            "xinfo",
+            "subcommand key ...",
+            -2,
+            SLOW_READ,
+            "5.0.0",
+            "A container for stream introspection commands.",
+            _SECOND,
+            "Numbers of radix tree nodes are those of a stream that was never trimmed.",
+            "O(N) for N entries, groups and consumers returned",
+        ),
+        (
+            ("stream", "key [FULL [COUNT count]]", -3, "Return what is known of a stream."),
+            ("groups", "key", 3, "List the consumer groups of a stream."),
+            ("consumers", "key group", 4, "List the consumers of a group."),
+        ),
+    ),
+)
+"""Their part of the table."""

@@ -1,0 +1,98 @@
+"""Makes the table's entry of a command on keys, which runs as programs."""
+
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from functools import partial
+
+from anel.doors.resp.commands.command import ONE_KEY, PAIRED_KEYS, Command, Keys, Run
+from anel.doors.resp.commands.subcommand import run_subcommand
+from anel.doors.resp.databases import SPREAD, Database
+from anel.doors.resp.lines import run_in_line
+from anel.doors.resp.plan import MakePlan, Plan, Spread, plan_of, plan_of_key
+from anel.doors.resp.programs.steps import STEPS
+from anel.doors.resp.protocol.failure import wrong_arity
+from anel.doors.resp.running import runner
+
+
+def data_command(
+    group: str,
+    name: str,
+    arguments: str,
+    arity: int,
+    flags: tuple[str, ...],
+    since: str,
+    summary: str,
+    keys: Keys,
+    note: str = "",
+    complexity: str = "O(1)",
+    spread: Spread = Spread.REFUSED,
+    run: Callable[[MakePlan], Run] | None = None,
+) -> Command:
+    """Make a command that the step of its name does; see `Command` and `Spread`.
+
+    `run` makes what runs the programs from their plan, where that is not done at once.
+    """
+    encoded = name.encode()
+    writes = STEPS[encoded].writes
+    refusal = wrong_arity(name)
+
+    def plan(words: list[bytes], database: Database = SPREAD) -> Plan | bytes:
+        if keys is ONE_KEY:  # As nearly always.
+            return plan_of_key([encoded, *words[1:]], words[1], writes, database)
+        if keys is PAIRED_KEYS and len(words) % 2 == 0:
+            return refusal
+        wrong = keys.refusal(words)
+        if wrong is not None:
+            return wrong
+        return plan_of(
+            [encoded, *words[1:]],
+            keys.of(words),
+            writes=writes,
+            spread=spread,
+            database=database,
+        )
+
+    # SET has shorter ways, and nobody sets one key in a crowd.
+    is_in_line = run is None and writes and keys is ONE_KEY and name != "set"
+    if run is not None:
+        running = run(plan)
+    else:
+        running = partial(run_in_line, encoded) if is_in_line else runner(name, plan)
+    return Command(
+        name,
+        arguments,
+        arity,
+        running,
+        flags,
+        group,
+        since,
+        summary,
+        keys,
+        complexity=complexity,
+        is_barrier="blocking" in flags,
+        plan=plan,
+        note=note,
+        is_in_line=is_in_line,
+    )
+
+
+def container(command: Command, subcommands: Iterable[tuple[str, str, int, str]]) -> Command:
+    """Make a command whose second word says what to do with the key after it.
+
+    Args:
+        command: What runs whatever that word is.
+        subcommands: The name, arguments, arity and summary of each.
+    """
+    subs = tuple(
+        replace(
+            command,
+            name=f"{command.name}|{name}",
+            arguments=arguments,
+            arity=arity,
+            summary=summary,
+            note="",
+        )
+        for name, arguments, arity, summary in subcommands
+    )
+    made = replace(command, flags=(), subcommands=subs)
+    return replace(made, run=lambda client, words: run_subcommand(client, words, made))

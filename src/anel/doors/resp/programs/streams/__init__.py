@@ -1,0 +1,1 @@
+"""What commands do to streams and their consumer groups."""

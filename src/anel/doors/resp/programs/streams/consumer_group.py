@@ -1,0 +1,302 @@
+"""A consumer group of a stream: which entries its consumers got and have not acknowledged.
+
+Its rows are elements of the stream's life, beside the entries::
+
+    group      g name              number, last id, entries read; link
+    consumer   c number name       when it last asked, how many entries are pending; link
+    pending    p number id         when it was delivered, how often; link, own link; consumer
+
+    link       the pending entries before and after, by id: 0-0 is the group or consumer itself
+
+So pending entries form a ring, and those of each consumer another. Whoever walks them meets none
+that was acknowledged: deleted rows stay for long. Neither reading nor acknowledging writes the
+stream's head, and both cost the same however many entries there are or were.
+
+A group's number is of no other group that the stream ever had: one made anew meets no rows of the
+former.
+"""
+
+from collections.abc import Iterator
+from struct import Struct
+
+from anel.doors.resp.programs.streams.stream import LAST_ID, ZERO_ID, Id, Stream, number_name
+
+_GROUP, _CONSUMER, _PENDING = b"g", b"c", b"p"  # On disk: never change one.
+_GROUP_VALUE = Struct(">QQQqQQQQ")
+_CONSUMER_VALUE = Struct(">QQQQQQ")
+_PENDING_VALUE = Struct(">QQQQQQQQQQ")
+_ROWS_CLEARED_MAX = 10_000  # Of a group that is destroyed; more go when the stream does.
+
+
+class Link:
+    """What stands before and after something in a ring; see above."""
+
+    __slots__ = ("after", "before")
+
+    def __init__(self, numbers: tuple[int, ...] = (0, 0, 0, 0)) -> None:
+        self.before, self.after = Id(*numbers[:2]), Id(*numbers[2:])
+
+
+class Pending:
+    """An entry that was delivered and not acknowledged.
+
+    Attributes:
+        consumer: Who has it.
+        at_ms: When it was delivered last.
+        times: How often it was delivered.
+        link: In the group's ring.
+        own: In its consumer's.
+    """
+
+    __slots__ = ("at_ms", "consumer", "link", "own", "times")
+
+    def __init__(self, value: bytes = bytes(_PENDING_VALUE.size)) -> None:
+        self.at_ms, self.times, *links = _PENDING_VALUE.unpack_from(value)
+        self.link, self.own = Link(tuple(links[:4])), Link(tuple(links[4:]))
+        self.consumer = value[_PENDING_VALUE.size :]
+
+    def pack(self) -> bytes:
+        """Write its row's value."""
+        link, own = self.link, self.own
+        links = (*link.before, *link.after, *own.before, *own.after)
+        return _PENDING_VALUE.pack(self.at_ms, self.times, *links) + self.consumer
+
+
+class Consumer:
+    """One consumer of a group.
+
+    Attributes:
+        name: Its name.
+        seen_ms: When it last asked for entries.
+        pending: How many it has not acknowledged.
+        link: Leads to the first and last of them.
+    """
+
+    def __init__(self, name: bytes, value: bytes = bytes(_CONSUMER_VALUE.size)) -> None:
+        self.name = name
+        self.seen_ms, self.pending, *link = _CONSUMER_VALUE.unpack(value)
+        self.link = Link(tuple(link))
+
+    def pack(self) -> bytes:
+        """Write its row's value."""
+        link = self.link
+        return _CONSUMER_VALUE.pack(self.seen_ms, self.pending, *link.before, *link.after)
+
+
+class Group:
+    """A consumer group; `save` ends whatever changed it.
+
+    Attributes:
+        name: Its name.
+        last: The last entry that was delivered to anybody.
+        read: How many entries of the stream are up to it, or `stream.NOT_KNOWN`.
+        link: Leads to the first and last pending entry.
+    """
+
+    def __init__(self, stream: Stream, name: bytes, value: bytes) -> None:
+        numbers = _GROUP_VALUE.unpack(value)
+        self.name = name
+        self.last, self.read, self.link = Id(*numbers[1:3]), numbers[3], Link(numbers[4:])
+        self._number = numbers[0]
+        self._prefix = number_name(self._number)
+        self._elements = stream.elements
+        self._consumers: dict[bytes, Consumer] = {}
+        self._pending: dict[Id, Pending | None] = {}
+        self._changed: dict[Id, None] = {}
+
+    @classmethod
+    def find(cls, stream: Stream, name: bytes) -> "Group | None":
+        """Return a group of a stream, None if there is no such."""
+        found = stream.elements.get(_GROUP, name)
+        return None if found is None else cls(stream, name, found.value)
+
+    @classmethod
+    def all_of(cls, stream: Stream) -> "list[Group]":
+        """Return all groups of a stream, by name."""
+        found = stream.elements.scan(_GROUP)
+        return [cls(stream, name, element.value) for name, element in found]
+
+    @classmethod
+    def make(cls, stream: Stream, name: bytes, last: Id, read: int, now: int) -> None:
+        """Make a group; `now` is the moment of this program and of no other."""
+        number = max([now, *(each._number + 1 for each in cls.all_of(stream))])
+        value = _GROUP_VALUE.pack(number, *last, read, *ZERO_ID, *ZERO_ID)
+        stream.elements.put(_GROUP, name, value)
+
+    def save(self) -> None:
+        """Keep what has changed."""
+        link = self.link
+        value = _GROUP_VALUE.pack(
+            self._number, *self.last, self.read, *link.before, *link.after
+        )
+        self._put(_GROUP, self.name, value)
+        for consumer in self._consumers.values():
+            self._put(_CONSUMER, self._prefix + consumer.name, consumer.pack())
+        self._save_pending()
+
+    def _put(self, kind: bytes, name: bytes, value: bytes) -> None:
+        found = self._elements.get(kind, name)
+        if found is None or found.value != value:
+            self._elements.put(kind, name, value)
+
+    def _save_pending(self) -> None:
+        for id_ in self._changed:
+            name, entry = self._prefix + id_.name, self._pending[id_]
+            if entry is None:
+                self._elements.delete(_PENDING, name)
+            else:
+                self._elements.put(_PENDING, name, entry.pack())
+        self._changed.clear()
+
+    def destroy(self) -> None:
+        """Delete it with its consumers and pending entries."""
+        for consumer in self.consumers():
+            self._elements.delete(_CONSUMER, self._prefix + consumer.name)
+        for count, (id_, _) in enumerate(self.pending(ZERO_ID)):
+            if count == _ROWS_CLEARED_MAX:
+                break
+            self._elements.delete(_PENDING, self._prefix + id_.name)
+        self._elements.delete(_GROUP, self.name)
+
+    # ---------------------------------------------------------------- consumers
+
+    def consumer(self, name: bytes) -> Consumer | None:
+        """Return a consumer, None if there is no such."""
+        known = self._consumers.get(name)
+        if known is None:
+            found = self._elements.get(_CONSUMER, self._prefix + name)
+            if found is not None:
+                known = self._consumers[name] = Consumer(name, found.value)
+        return known
+
+    def add_consumer(self, name: bytes) -> Consumer:
+        """Make a consumer."""
+        made = self._consumers[name] = Consumer(name)
+        return made
+
+    def consumers(self) -> list[Consumer]:
+        """Return all consumers as they were saved, by name."""
+        size = len(self._prefix)
+        end = number_name(self._number + 1)
+        found = self._elements.scan(_CONSUMER, self._prefix, end)
+        return [Consumer(name[size:], element.value) for name, element in found]
+
+    def delete_consumer(self, consumer: Consumer) -> None:
+        """Delete a consumer and what it has pending."""
+        for id_, _ in self.owned(consumer, ZERO_ID):
+            self.acknowledge(id_)
+        del self._consumers[consumer.name]
+        self._elements.delete(_CONSUMER, self._prefix + consumer.name)
+
+    # ---------------------------------------------------------- pending entries
+
+    def find_pending(self, id_: Id) -> Pending | None:
+        """Return a pending entry, None if it is none."""
+        if id_ not in self._pending:
+            found = self._elements.get(_PENDING, self._prefix + id_.name)
+            self._pending[id_] = None if found is None else Pending(found.value)
+        return self._pending[id_]
+
+    def pending(self, first: Id) -> Iterator[tuple[Id, Pending]]:
+        """Return the pending entries from an id on."""
+        at = self._from(first)
+        while at != ZERO_ID:
+            entry = self._at(at)
+            after = entry.link.after
+            yield at, entry
+            at = after
+
+    def owned(self, consumer: Consumer, first: Id) -> Iterator[tuple[Id, Pending]]:
+        """Return those of one consumer."""
+        at = self._own_from(consumer, first)
+        while at != ZERO_ID:
+            entry = self._at(at)
+            after = entry.own.after
+            yield at, entry
+            at = after
+
+    def deliver(self, id_: Id, consumer: Consumer, at_ms: int, times: int) -> None:
+        """Note that a consumer has an entry, whoever had it before."""
+        entry = self.find_pending(id_)
+        is_new = entry is None
+        if entry is None:
+            after = self._from(id_)
+            entry = self._pending[id_] = Pending()
+            self._insert(id_, entry.link, after, None)
+        elif entry.consumer != consumer.name:
+            self._take_from_consumer(entry)
+        if is_new or entry.consumer != consumer.name:
+            self._insert(id_, entry.own, self._own_from(consumer, id_.next()), consumer)
+            consumer.pending += 1
+        entry.consumer, entry.at_ms, entry.times = consumer.name, at_ms, times
+        self._changed[id_] = None
+
+    def acknowledge(self, id_: Id) -> bool:
+        """Forget a pending entry and return whether it was one."""
+        entry = self.find_pending(id_)
+        if entry is None:
+            return False
+        self._take_from_consumer(entry)
+        self._remove(entry.link, None)
+        self._pending[id_] = None
+        self._changed[id_] = None
+        return True
+
+    def _take_from_consumer(self, entry: Pending) -> None:
+        consumer = self.consumer(entry.consumer)
+        assert consumer is not None
+        self._remove(entry.own, consumer)
+        consumer.pending -= 1
+
+    # -------------------------------------------------------------------- rings
+
+    def _at(self, id_: Id) -> Pending:
+        found = self.find_pending(id_)
+        assert found is not None
+        return found
+
+    def _link(self, id_: Id, consumer: Consumer | None) -> Link:
+        """Return a link that is going to change, in a consumer's ring or the group's."""
+        if id_ == ZERO_ID:
+            return self.link if consumer is None else consumer.link
+        self._changed[id_] = None
+        entry = self._at(id_)
+        return entry.link if consumer is None else entry.own
+
+    def _insert(self, id_: Id, link: Link, after: Id, consumer: Consumer | None) -> None:
+        following = self._link(after, consumer)
+        link.before, link.after = following.before, after
+        self._link(link.before, consumer).after = id_
+        following.before = id_
+
+    def _remove(self, link: Link, consumer: Consumer | None) -> None:
+        self._link(link.before, consumer).after = link.after
+        self._link(link.after, consumer).before = link.before
+
+    def _from(self, id_: Id) -> Id:
+        """Return the first pending entry from an id on, 0-0 if there is none."""
+        if id_ > self.link.before:
+            return ZERO_ID
+        if id_ <= self.link.after:
+            return self.link.after
+        if self.find_pending(id_) is None:
+            self._save_pending()
+            start, end = (self._prefix + each.name for each in (id_, LAST_ID))
+            name, _ = next(self._elements.scan(_PENDING, start, end + b"\0"))
+            return Id.of(name[len(self._prefix) :])
+        return id_
+
+    def _own_from(self, consumer: Consumer, id_: Id) -> Id:
+        """Return the same of one consumer."""
+        if id_ > consumer.link.before:
+            return ZERO_ID
+        if id_ <= consumer.link.after:
+            return consumer.link.after
+        # Up the group's ring and down the consumer's in step: either way may be long.
+        ahead, own = self.pending(id_), consumer.link.before
+        while (before := self._at(own).own.before) >= id_:
+            at, entry = next(ahead)
+            if entry.consumer == consumer.name:
+                return at
+            own = before
+        return own

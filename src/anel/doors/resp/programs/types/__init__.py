@@ -1,0 +1,1 @@
+"""What commands do to strings, lists, hashes, sets and sorted sets."""

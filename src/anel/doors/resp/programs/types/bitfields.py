@@ -1,0 +1,138 @@
+"""BITFIELD: integers of any width within a string.
+
+Source: redis-server 7.0.15's answers.
+"""
+
+from typing import NamedTuple
+
+from anel.doors.resp.programs.key_view import KeyView, RefusalError
+from anel.doors.resp.programs.types.bitmaps import bytes_of, grown, offset_of, put_bytes
+from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
+from anel.doors.resp.protocol.numbers import integer_of
+from anel.doors.resp.protocol.reply import array, error
+
+_TYPE = error(
+    "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 "
+    "is."
+)
+_OVERFLOW = error("ERR Invalid OVERFLOW type specified")
+_ONLY_GET = error("ERR BITFIELD_RO only supports the GET subcommand")
+_WORDS = {b"GET": 3, b"SET": 4, b"INCRBY": 4, b"OVERFLOW": 2}
+_OVERFLOWS = (b"WRAP", b"SAT", b"FAIL")
+
+
+class _Field(NamedTuple):
+    """An integer in a string: its first bit, its width, and whether it has a sign."""
+
+    offset: int
+    width: int
+    is_signed: bool
+
+    @property
+    def end(self) -> int:
+        """How many bytes reach its last bit."""
+        return -(-(self.offset + self.width) // 8)
+
+    @property
+    def bounds(self) -> tuple[int, int]:
+        """The least and the greatest number in it."""
+        if self.is_signed:
+            return -(1 << self.width - 1), (1 << self.width - 1) - 1
+        return 0, (1 << self.width) - 1
+
+    def wrapped(self, number: int) -> int:
+        """Return what is left of a number in so many bits."""
+        number &= (1 << self.width) - 1
+        return number - (1 << self.width) if number > self.bounds[1] else number
+
+    def get(self, value: bytes | bytearray) -> int:
+        """Read it."""
+        start = self.offset // 8
+        part = bytes(value[start : self.end]).ljust(self.end - start, b"\0")
+        return self.wrapped(int.from_bytes(part, "big") >> (-(self.offset + self.width) & 7))
+
+    def set(self, value: bytearray, number: int) -> None:
+        """Write it; the string is long enough."""
+        start, shift = self.offset // 8, -(self.offset + self.width) & 7
+        mask = (1 << self.width) - 1
+        around = int.from_bytes(value[start : self.end], "big") & ~(mask << shift)
+        whole = around | (number & mask) << shift
+        value[start : self.end] = whole.to_bytes(self.end - start, "big")
+
+
+class _Operation(NamedTuple):
+    name: bytes
+    field: _Field
+    operand: int
+    overflow: bytes
+
+
+def bitfield(view: KeyView, words: list[bytes]) -> bytes:
+    """BITFIELD key [GET type offset | [OVERFLOW kind] SET | INCRBY type offset number ...]."""
+    operations = _read(words[2:])
+    changes = [each for each in operations if each.name != b"GET"]
+    if changes and words[0] == b"bitfield_ro":
+        return _ONLY_GET
+    value = bytes_of(view, words[1])
+    if not changes:
+        return array([b":%d\r\n" % each.field.get(value) for each in operations])
+    changed = grown(value, max(each.field.end for each in changes))
+    replies = [_done(view, changed, each) for each in operations]
+    is_done = any(
+        each.name != b"GET" and reply != view.null
+        for each, reply in zip(operations, replies, strict=True)
+    )
+    if is_done or len(changed) > len(value):
+        put_bytes(view, words[1], bytes(changed))
+    return array(replies)
+
+
+def _done(view: KeyView, value: bytearray, operation: _Operation) -> bytes:
+    name, field, operand, overflow = operation
+    before = field.get(value)
+    if name == b"GET":
+        return b":%d\r\n" % before
+    wanted = operand if name == b"SET" else before + operand
+    if name == b"SET" and not field.is_signed:
+        wanted %= 1 << 64  # It is taken for a number without a sign.
+    low, high = field.bounds
+    if not low <= wanted <= high:
+        if overflow == b"FAIL":
+            return view.null
+        wanted = min(max(wanted, low), high) if overflow == b"SAT" else field.wrapped(wanted)
+    field.set(value, wanted)
+    return b":%d\r\n" % (before if name == b"SET" else wanted)
+
+
+def _read(words: list[bytes]) -> list[_Operation]:
+    operations = []
+    overflow = _OVERFLOWS[0]
+    at = 0
+    while at < len(words):
+        name = words[at].upper()
+        size = _WORDS.get(name, 0)
+        if not size or at + size > len(words):
+            raise RefusalError(SYNTAX)
+        if name == b"OVERFLOW":
+            overflow = words[at + 1].upper()
+            if overflow not in _OVERFLOWS:
+                raise RefusalError(_OVERFLOW)
+        else:
+            field = _field(words[at + 1], words[at + 2])
+            operand = integer_of(words[at + 3]) if size == 4 else 0
+            if operand is None:
+                raise RefusalError(NOT_AN_INTEGER)
+            operations.append(_Operation(name, field, operand, overflow))
+        at += size
+    return operations
+
+
+def _field(kind: bytes, offset: bytes) -> _Field:
+    is_signed = kind[:1] == b"i"
+    width = integer_of(kind[1:])
+    if kind[:1] not in (b"i", b"u") or width is None or not 1 <= width <= 63 + is_signed:
+        raise RefusalError(_TYPE)
+    if not offset.startswith(b"#"):
+        return _Field(offset_of(offset), width, is_signed)
+    number = offset_of(offset[1:])
+    return _Field(offset_of(b"%d" % (number * width)), width, is_signed)

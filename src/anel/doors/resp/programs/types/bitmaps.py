@@ -1,0 +1,175 @@
+"""What commands on the bits of strings do: SETBIT, BITCOUNT, BITOP and their kin.
+
+Bit 0 is the highest of the first byte. Beyond a string's end all bits are 0.
+
+Source: redis-server 7.0.15's answers.
+"""
+
+from collections.abc import Callable
+from functools import reduce
+from operator import and_, or_, xor
+
+from anel.doors.resp.programs.key_view import KeyView, RefusalError
+from anel.doors.resp.programs.types.strings import TOO_LONG
+from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
+from anel.doors.resp.protocol.numbers import integer_of
+from anel.doors.resp.protocol.reply import ONE, ZERO, error
+from anel.limits import RESP_BULK_BYTES_MAX
+
+_OFFSET = error("ERR bit offset is not an integer or out of range")
+_BIT = error("ERR bit is not an integer or out of range")
+_WRONG_BIT = error("ERR The bit argument must be 1 or 0.")
+_NOT_TAKES_ONE = error("ERR BITOP NOT must be called with a single source key.")
+_NOT_FOUND = b":-1\r\n"
+_REDIS_BYTES_MAX = 512 << 20  # Of a string there; what lies beyond is no offset.
+
+_COMBINE: dict[bytes, Callable[[int, int], int]] = {b"AND": and_, b"OR": or_, b"XOR": xor}
+
+
+def offset_of(word: bytes) -> int:
+    """Read the offset of a bit.
+
+    Raises:
+        RefusalError: It is none.
+    """
+    offset = integer_of(word)
+    if offset is None or not 0 <= offset >> 3 < _REDIS_BYTES_MAX:
+        raise RefusalError(_OFFSET)
+    return offset
+
+
+def bytes_of(view: KeyView, key: bytes) -> bytes:
+    """Return the string that a key holds, empty where there is none."""
+    head = view.string(key)
+    return b"" if head is None else head.value
+
+
+def put_bytes(view: KeyView, key: bytes, value: bytes) -> None:
+    """Replace a string, which keeps its expiry."""
+    head = view.find(key)
+    view.put(key, value, None if head is None else head.expire_at_ms)
+
+
+def grown(value: bytes, size: int) -> bytearray:
+    """Return a string to be changed, padded to a size.
+
+    Raises:
+        RefusalError: That is more than a string may have.
+    """
+    if size > RESP_BULK_BYTES_MAX:
+        raise RefusalError(TOO_LONG)
+    return bytearray(value.ljust(size, b"\0"))
+
+
+def setbit(view: KeyView, words: list[bytes]) -> bytes:
+    """SETBIT key offset value: the old bit."""
+    offset = offset_of(words[2])
+    if words[3] not in (b"0", b"1"):
+        return _BIT
+    at, mask = offset >> 3, 0x80 >> (offset & 7)
+    present = bytes_of(view, words[1])
+    value = grown(present, at + 1)
+    before = ONE if value[at] & mask else ZERO
+    value[at] = value[at] | mask if words[3] == b"1" else value[at] & ~mask
+    if value != present:  # Most bits of a set of users are set again and again.
+        put_bytes(view, words[1], bytes(value))
+    return before
+
+
+def getbit(view: KeyView, words: list[bytes]) -> bytes:
+    """GETBIT key offset."""
+    offset = offset_of(words[2])
+    at = offset >> 3
+    value = bytes_of(view, words[1])[at : at + 1]
+    return ONE if value and value[0] & (0x80 >> (offset & 7)) else ZERO
+
+
+def bitcount(view: KeyView, words: list[bytes]) -> bytes:
+    """BITCOUNT key [start end [BYTE | BIT]]."""
+    if view.string(words[1]) is None:
+        return ZERO
+    value = bytes_of(view, words[1])
+    if len(words) == 3 or len(words) > 5:
+        return SYNTAX
+    if len(words) > 2:
+        first, stop = _bits(words[2], words[3], words[4:], value)
+        if int(words[3]) < int(words[2]) < 0:  # Not so where one bit is left: as in Redis.
+            return ZERO
+        value = _cut(value, first, stop, fill=0)
+    return b":%d\r\n" % int.from_bytes(value, "big").bit_count()
+
+
+def bitpos(view: KeyView, words: list[bytes]) -> bytes:
+    """BITPOS key bit [start [end [BYTE | BIT]]]: where the first such bit is."""
+    bit = integer_of(words[2])
+    if bit is None:
+        return NOT_AN_INTEGER
+    if bit not in (0, 1):
+        return _WRONG_BIT
+    if view.string(words[1]) is None:
+        return _NOT_FOUND if bit else ZERO
+    value = bytes_of(view, words[1])
+    if len(words) > 6:
+        return SYNTAX
+    first, stop = 0, 8 * len(value)
+    if len(words) > 3:
+        first, stop = _bits(words[3], words[4] if len(words) > 4 else b"-1", words[5:], value)
+    if first >= stop:
+        return _NOT_FOUND
+    other = 0 if bit else 0xFF
+    found = _cut(value, first, stop, fill=other)
+    rest = found.lstrip(bytes((other,)))
+    if rest:
+        at = 8 * (first // 8 + len(found) - len(rest)) + 8 - (rest[0] ^ other).bit_length()
+        return b":%d\r\n" % at
+    # Zeros follow the string's end, unless the end of the search was given.
+    return _NOT_FOUND if bit or len(words) > 4 else b":%d\r\n" % (8 * len(value))
+
+
+def _bits(start: bytes, end: bytes, unit: list[bytes], value: bytes) -> tuple[int, int]:
+    """Return the first bit of a range, and the one after its last."""
+    first, last = integer_of(start), integer_of(end)
+    if first is None or last is None:
+        raise RefusalError(NOT_AN_INTEGER)
+    width = 8
+    if unit:
+        if unit[0].upper() not in (b"BIT", b"BYTE"):
+            raise RefusalError(SYNTAX)
+        width = 1 if unit[0].upper() == b"BIT" else 8
+    size = 8 * len(value) // width
+    first = max(first + size, 0) if first < 0 else first
+    last = min(max(last + size, 0) if last < 0 else last, size - 1)
+    return first * width, (last + 1) * width
+
+
+def _cut(value: bytes, first: int, stop: int, *, fill: int) -> bytes:
+    """Return the bytes that hold a range of bits; those around it are filled with bits."""
+    if first >= stop:
+        return b""
+    found = bytearray(value[first // 8 : -(-stop // 8)])
+    before, after = 0xFF >> (first & 7), 0xFF << (-stop & 7) & 0xFF
+    found[0] = found[0] & before | fill & ~before & 0xFF
+    found[-1] = found[-1] & after | fill & ~after & 0xFF
+    return bytes(found)
+
+
+def bitop(view: KeyView, words: list[bytes]) -> bytes:
+    """BITOP AND | OR | XOR | NOT destkey key [key ...]: the size of the result."""
+    name = words[1].upper()
+    if name not in _COMBINE and name != b"NOT":
+        return SYNTAX
+    if name == b"NOT" and len(words) != 4:
+        return _NOT_TAKES_ONE
+    # The shortest first, and as little-endian numbers: so each step costs what its string has.
+    values = sorted((bytes_of(view, key) for key in words[3:]), key=len)
+    size = len(values[-1])
+    if not size:
+        view.delete(words[2])
+        return ZERO
+    numbers = (int.from_bytes(value, "little") for value in values)
+    if name == b"NOT":
+        result = next(numbers) ^ ((1 << 8 * size) - 1)
+    else:
+        result = reduce(_COMBINE[name], numbers)
+    view.put(words[2], result.to_bytes(size, "little"))
+    return b":%d\r\n" % size

@@ -1,0 +1,187 @@
+"""What commands on hashes do.
+
+Source: redis-server 7.0.15's answers.
+"""
+
+from anel.doors.resp.layout import KeyType
+from anel.doors.resp.programs import members
+from anel.doors.resp.programs.key_view import KeyView
+from anel.doors.resp.programs.types import long_double
+from anel.doors.resp.programs.types.strings import bounded
+from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX, wrong_arity
+from anel.doors.resp.protocol.numbers import INTEGER_MAX, INTEGER_MIN, integer_of
+from anel.doors.resp.protocol.reply import OK, ONE, ZERO, array, bulk, bulks, error, pairs
+
+_NOT_AN_INTEGER = error("ERR hash value is not an integer")
+_NOT_A_FLOAT = error("ERR hash value is not a float")
+_VALUE_NOT_A_FLOAT = error("ERR value is not a valid float")
+_NOT_FINITE = error("ERR value is NaN or Infinity")
+_SUM_NOT_FINITE = error("ERR increment would produce NaN or Infinity")
+_OVERFLOW = error("ERR increment or decrement would overflow")
+
+
+class Hash(members.Members):
+    """A hash: its members are fields."""
+
+    TYPE = KeyType.HASH
+
+
+def hset(view: KeyView, words: list[bytes]) -> bytes:
+    """HSET key field value [field value ...]."""
+    if len(words) % 2:
+        return wrong_arity("hset")
+    return b":%d\r\n" % _set(view, words)
+
+
+def hmset(view: KeyView, words: list[bytes]) -> bytes:
+    """HMSET key field value [field value ...]."""
+    if len(words) % 2:
+        return wrong_arity("hmset")
+    _set(view, words)
+    return OK
+
+
+def _set(view: KeyView, words: list[bytes]) -> int:
+    found = Hash.open(view, words[1])
+    added = 0
+    for at in range(2, len(words), 2):
+        added += found.put(words[at], words[at + 1])
+    found.save()
+    return added
+
+
+def hsetnx(view: KeyView, words: list[bytes]) -> bytes:
+    """HSETNX key field value."""
+    found = Hash.open(view, words[1])
+    if found.get(words[2]) is not None:
+        return ZERO
+    found.put(words[2], words[3])
+    found.save()
+    return ONE
+
+
+def hget(view: KeyView, words: list[bytes]) -> bytes:
+    """HGET key field."""
+    found = Hash.find(view, words[1])
+    value = None if found is None else found.get(words[2])
+    return view.null if value is None else bulk(value)
+
+
+def hmget(view: KeyView, words: list[bytes]) -> bytes:
+    """HMGET key field [field ...]."""
+    found = Hash.find(view, words[1])
+    values = (None if found is None else found.get(field) for field in words[2:])
+    return array([view.null if each is None else bulk(each) for each in bounded(values)])
+
+
+def hgetall(view: KeyView, words: list[bytes]) -> bytes:
+    """HGETALL key."""
+    found = Hash.find(view, words[1])
+    return pairs([] if found is None else list(found.items()), view.protocol)
+
+
+def hkeys(view: KeyView, words: list[bytes]) -> bytes:
+    """HKEYS key."""
+    found = Hash.find(view, words[1])
+    return bulks(()) if found is None else bulks(found.members())
+
+
+def hvals(view: KeyView, words: list[bytes]) -> bytes:
+    """HVALS key."""
+    found = Hash.find(view, words[1])
+    return bulks(()) if found is None else bulks(value for _, value in found.items())
+
+
+def hlen(view: KeyView, words: list[bytes]) -> bytes:
+    """HLEN key."""
+    found = Hash.find(view, words[1])
+    return ZERO if found is None else b":%d\r\n" % found.length
+
+
+def hexists(view: KeyView, words: list[bytes]) -> bytes:
+    """HEXISTS key field."""
+    found = Hash.find(view, words[1])
+    return ZERO if found is None or found.get(words[2]) is None else ONE
+
+
+def hstrlen(view: KeyView, words: list[bytes]) -> bytes:
+    """HSTRLEN key field."""
+    found = Hash.find(view, words[1])
+    return b":%d\r\n" % (0 if found is None else len(found.get(words[2]) or b""))
+
+
+def hdel(view: KeyView, words: list[bytes]) -> bytes:
+    """HDEL key field [field ...]."""
+    found = Hash.find(view, words[1])
+    if found is None:
+        return ZERO
+    removed = sum(found.remove(field) is not None for field in words[2:])
+    if removed:
+        found.save()
+    return b":%d\r\n" % removed
+
+
+def hincrby(view: KeyView, words: list[bytes]) -> bytes:
+    """HINCRBY key field increment."""
+    increment = integer_of(words[3])
+    if increment is None:
+        return NOT_AN_INTEGER
+    found = Hash.open(view, words[1])
+    value = found.get(words[2])
+    number = 0 if value is None else integer_of(value)
+    if number is None:
+        return _NOT_AN_INTEGER
+    number += increment
+    if not INTEGER_MIN <= number <= INTEGER_MAX:
+        return _OVERFLOW
+    found.put(words[2], b"%d" % number)
+    found.save()
+    return b":%d\r\n" % number
+
+
+def hincrbyfloat(view: KeyView, words: list[bytes]) -> bytes:
+    """HINCRBYFLOAT key field increment."""
+    try:
+        increment = long_double.read(words[3])
+    except OverflowError:
+        return _NOT_FINITE
+    if increment is None:
+        return _VALUE_NOT_A_FLOAT
+    found = Hash.open(view, words[1])
+    value = found.get(words[2])
+    try:
+        number = long_double.read(b"0" if value is None else value)
+        if number is None:
+            return _NOT_A_FLOAT
+        written = long_double.written(long_double.rounded(number + increment))
+    except OverflowError:
+        return _SUM_NOT_FINITE
+    found.put(words[2], written)
+    found.save()
+    return bulk(written)
+
+
+def hrandfield(view: KeyView, words: list[bytes]) -> bytes:
+    """HRANDFIELD key [count [WITHVALUES]]."""
+    if len(words) == 2:
+        found = Hash.find(view, words[1])
+        return view.null if found is None else bulk(found.random(-1, view.chance)[0])
+    has_values = len(words) == 4 and words[3].upper() == b"WITHVALUES"
+    count = members.random_count(words[2], is_paired=has_values)
+    if len(words) > 3 and not has_values:
+        return SYNTAX
+    found = Hash.find(view, words[1])
+    if found is None:
+        return bulks(())
+    chosen = found.random(count, view.chance)
+    if not has_values:
+        return bulks(chosen)
+    valued = [(field, found.get(field) or b"") for field in chosen]
+    if view.protocol == 3:
+        return array([bulks(pair) for pair in valued])
+    return bulks(part for pair in valued for part in pair)
+
+
+def hscan(view: KeyView, words: list[bytes]) -> bytes:
+    """HSCAN key cursor [MATCH pattern] [COUNT count]."""
+    return members.scan(view, words, Hash, has_values=True)

@@ -1,0 +1,1 @@
+"""Commands about the connection, the server, scripts and the whole keyspace."""

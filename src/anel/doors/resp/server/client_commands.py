@@ -1,0 +1,262 @@
+"""CLIENT and its subcommands: who is connected, and what they call themselves."""
+
+from anel.doors.resp.client import Client, Operation
+from anel.doors.resp.commands.command import ADMIN, Command, subcommand
+from anel.doors.resp.commands.subcommand import run_subcommand
+from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
+from anel.doors.resp.protocol.numbers import integer_of
+from anel.doors.resp.protocol.reply import OK, Verbatim, bulk, encode, error
+from anel.doors.resp.pubsub import tracking_commands
+from anel.doors.resp.server.connection import is_name
+from anel.errors import InvalidRequest
+from anel.limits import RESP_REPLY_BYTES_MAX
+
+_TYPES = (b"normal", b"master", b"replica", b"slave", b"pubsub")
+_UNBLOCKED = error("UNBLOCKED client unblocked via CLIENT UNBLOCK")
+
+
+def id_(client: Client, words: list[bytes]) -> bytes:
+    """CLIENT ID."""
+    return b":%d\r\n" % client.id
+
+
+def getname(client: Client, words: list[bytes]) -> bytes:
+    """CLIENT GETNAME."""
+    return bulk(client.name) if client.name else client.null
+
+
+def setname(client: Client, words: list[bytes]) -> bytes:
+    """CLIENT SETNAME name."""
+    if not is_name(words[2]):
+        return error("ERR Client names cannot contain spaces, newlines or special characters.")
+    client.name = words[2]
+    return OK
+
+
+def setinfo(client: Client, words: list[bytes]) -> bytes:
+    """CLIENT SETINFO LIB-NAME name | LIB-VER version (Redis 7.2)."""
+    option = words[2].upper()
+    if option not in (b"LIB-NAME", b"LIB-VER"):
+        return error(f"ERR Unrecognized option '{words[2].decode('latin-1')}'")
+    if not is_name(words[3]):
+        name = words[2].decode().lower()
+        return error(f"ERR {name} cannot contain spaces, newlines or special characters.")
+    if option == b"LIB-NAME":
+        client.library = words[3]
+    else:
+        client.library_version = words[3]
+    return OK
+
+
+def no_evict(client: Client, words: list[bytes]) -> bytes:
+    """CLIENT NO-EVICT ON | OFF; nobody is ever evicted here."""
+    return OK if words[2].upper() in (b"ON", b"OFF") else SYNTAX
+
+
+def info(client: Client, words: list[bytes]) -> bytes:
+    """CLIENT INFO."""
+    return encode(Verbatim(describe(client, client.backend.now_ms())), client.protocol)
+
+
+def list_(client: Client, words: list[bytes]) -> bytes:
+    """CLIENT LIST [TYPE type | ID id ...]."""
+    chosen = list(client.door.clients.values())
+    if len(words) > 2:
+        option = words[2].upper()
+        if option == b"TYPE" and len(words) == 4:
+            if words[3].lower() not in _TYPES:
+                return _unknown_type(words[3])
+            chosen = [one for one in chosen if _is_of_type(one, words[3])]
+        elif option == b"ID" and len(words) > 3:
+            ids = [integer_of(word) for word in words[3:]]
+            if None in ids:
+                return error("ERR Invalid client ID")
+            clients = client.door.clients
+            chosen = [clients[id_] for id_ in ids if id_ is not None and id_ in clients]
+        else:
+            return SYNTAX
+    now_ms = client.backend.now_ms()
+    text = b"".join([describe(one, now_ms) for one in chosen])
+    if len(text) > RESP_REPLY_BYTES_MAX:
+        raise InvalidRequest(
+            "the client list is too long: use CLIENT LIST ID to select clients"
+        )
+    return encode(Verbatim(text), client.protocol)
+
+
+def _is_of_type(client: Client, name: bytes) -> bool:
+    is_subscriber = {b"normal": False, b"pubsub": True}.get(name.lower())
+    return any(client.subscribed) is is_subscriber
+
+
+def _unknown_type(name: bytes) -> bytes:
+    return error(f"ERR Unknown client type '{name.decode('latin-1')}'")
+
+
+def kill(client: Client, words: list[bytes]) -> bytes:
+    """CLIENT KILL address, or [ID id] [ADDR address] [TYPE type] [USER name] [SKIPME yes | no]."""
+    chosen = list(client.door.clients.values())
+    if len(words) == 3:
+        chosen = [one for one in chosen if one.address.encode() == words[2]]
+        return _killed(chosen) and OK if chosen else error("ERR No such client")
+    if len(words) % 2:
+        return SYNTAX
+    spares_itself = True
+    for option, value in zip(words[2::2], words[3::2], strict=True):
+        match option.upper():
+            case b"ID":
+                number = integer_of(value) or 0
+                if number <= 0:
+                    return error("ERR client-id should be greater than 0")
+                chosen = [one for one in chosen if one.id == number]
+            case b"ADDR":
+                chosen = [one for one in chosen if one.address.encode() == value]
+            case b"TYPE":
+                if value.lower() not in _TYPES:
+                    return _unknown_type(value)
+                chosen = [one for one in chosen if _is_of_type(one, value)]
+            case b"USER":
+                chosen = [one for one in chosen if one.user.encode() == value]
+            case b"SKIPME" if value.lower() in (b"yes", b"no"):
+                spares_itself = value.lower() == b"yes"
+            case _:
+                return SYNTAX
+    return _killed([one for one in chosen if one is not client or not spares_itself])
+
+
+def _killed(clients: list[Client]) -> bytes:
+    for each in clients:
+        each.end()
+    return b":%d\r\n" % len(clients)
+
+
+def unblock(client: Client, words: list[bytes]) -> bytes:
+    """CLIENT UNBLOCK id [TIMEOUT | ERROR]."""
+    if len(words) > 4:
+        name = words[1].decode("latin-1")
+        return error(
+            f"ERR unknown subcommand or wrong number of arguments for '{name}'. Try CLIENT HELP."
+        )
+    reason = words[3].upper() if len(words) == 4 else b"TIMEOUT"
+    if reason not in (b"TIMEOUT", b"ERROR"):
+        return error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
+    number = integer_of(words[2])
+    if number is None:
+        return NOT_AN_INTEGER
+    other = client.door.clients.get(number)
+    if other is None or other.blocked is None:
+        return b":0\r\n"
+    other.blocked.release(_UNBLOCKED if reason == b"ERROR" else None)
+    return b":1\r\n"
+
+
+def describe(client: Client, now_ms: int) -> bytes:
+    """Describe a connection in one line."""
+    fields: dict[str, object] = {
+        "id": client.id,
+        "addr": client.address,
+        "name": client.name.decode(),
+        "age": (now_ms - client.connected_ms) // 1000,
+        "idle": (client.backend.now_ns() - client.last_ns) // 1_000_000_000,
+        "flags": _flags(client),
+        "db": client.database.number,
+        "sub": len(client.subscribed[0]),
+        "psub": len(client.subscribed[1]),
+        "ssub": len(client.subscribed[2]),
+        "cmd": client.last_command or "NULL",
+        "user": client.user,
+        "resp": client.protocol,
+        "lib-name": client.library.decode(),
+        "lib-ver": client.library_version.decode(),
+    }
+    return " ".join(f"{name}={value}" for name, value in fields.items()).encode() + b"\n"
+
+
+def _flags(client: Client) -> str:
+    """Return Redis's letters for what a connection does."""
+    mode = client.tracking
+    found = "P" * any(client.subscribed) + "x" * (client.transaction is not None)
+    found += "b" * (client.blocked is not None)
+    return (
+        found + "t" * (mode is not None) + "B" * (mode is not None and bool(mode.prefixes))
+        or "N"
+    )
+
+
+SUBCOMMANDS = (
+    subcommand("client|id", "", 2, id_, "5.0.0", "Return the ID of this connection."),
+    subcommand(
+        "client|getname", "", 2, getname, "2.6.9", "Return the name of this connection."
+    ),
+    subcommand(
+        "client|setname", "name", 3, setname, "2.6.9", "Set the name of this connection."
+    ),
+    subcommand(
+        "client|setinfo",
+        "LIB-NAME name | LIB-VER version",
+        4,
+        setinfo,
+        "7.2.0",
+        "Set the client library's name or version for this connection.",
+    ),
+    subcommand(
+        "client|info", "", 2, info, "6.2.0", "Return information about this connection."
+    ),
+    subcommand(
+        "client|list",
+        "[TYPE type | ID id [id ...]]",
+        -2,
+        list_,
+        "2.4.0",
+        "List the client connections of this node.",
+        flags=ADMIN,
+    ),
+    subcommand(
+        "client|kill",
+        "address | [ID id] [ADDR address] [TYPE type] [USER name] [SKIPME yes | no]",
+        -3,
+        kill,
+        "2.4.0",
+        "Close client connections of this node.",
+        flags=ADMIN,
+    ),
+    subcommand(
+        "client|unblock",
+        "id [TIMEOUT | ERROR]",
+        -3,
+        unblock,
+        "5.0.0",
+        "End the wait of a blocked client of this node.",
+        flags=ADMIN,
+    ),
+    subcommand(
+        "client|no-evict",
+        "ON | OFF",
+        3,
+        no_evict,
+        "7.0.0",
+        "Accepted without effect: clients are never evicted.",
+        flags=ADMIN,
+    ),
+    *tracking_commands.SUBCOMMANDS,
+)
+
+
+def client_(client: Client, words: list[bytes]) -> bytes | Operation:
+    """CLIENT subcommand."""
+    return run_subcommand(client, words, CLIENT)
+
+
+CLIENT = Command(
+    "client",
+    "subcommand ...",
+    -2,
+    client_,
+    (),
+    "connection",
+    "2.4.0",
+    "A container for client connection commands.",
+    subcommands=SUBCOMMANDS,
+    complexity="Depends on the subcommand",
+)
+COMMANDS = (CLIENT,)

@@ -1,0 +1,204 @@
+"""CLUSTER: the ring as clients of Redis Cluster want to see it.
+
+Any node answers any key, so one node is shown as the primary of all slots, and the others as its
+replicas. Were the slots shared out, a client would add up what each node says of the whole ring
+(DBSIZE, KEYS, PUBSUB NUMSUB). Which node it is depends on the client's host, so that clients are
+spread and each is told the same by all nodes; after its death it is another.
+
+Source: redis-server 7.0.15 with cluster-enabled.
+"""
+
+from binascii import crc_hqx
+from hashlib import blake2b
+
+from anel.data.redis_rows import tag_of
+from anel.doors.resp.backend import NodePlace
+from anel.doors.resp.client import Client, Operation
+from anel.doors.resp.commands.command import ANY_TIME, Command, subcommand
+from anel.doors.resp.commands.subcommand import run_subcommand
+from anel.doors.resp.protocol.failure import NOT_AN_INTEGER
+from anel.doors.resp.protocol.numbers import integer_of
+from anel.doors.resp.protocol.reply import OK, Value, Verbatim, encode, error
+from anel.doors.resp.server.scan import KeyCount, KeyList, begin
+
+SLOTS = 16_384
+_ID_SIZE = 40  # Of Redis's ids, in hexadecimal digits; ours have 32.
+
+
+def slot_of(key: bytes) -> int:
+    """Return the slot of a key: CRC-16/XMODEM of its hash tag."""
+    return crc_hqx(tag_of(key), 0) % SLOTS
+
+
+def _places(client: Client) -> list[NodePlace]:
+    """List the living nodes, the client's primary first, then those that are down."""
+    host = client.address.rpartition(":")[0].encode()
+
+    def rank(place: NodePlace) -> tuple[bool, bytes]:
+        return not place.is_up, blake2b(place.node, key=host[:64], digest_size=8).digest()
+
+    return sorted(client.backend.places(), key=rank)
+
+
+def _id(place: NodePlace) -> str:
+    return place.node.hex().ljust(_ID_SIZE, "0")
+
+
+def slots(client: Client, words: list[bytes]) -> bytes:
+    """CLUSTER SLOTS."""
+    nodes: list[Value] = [
+        [place.address[0], place.address[1], _id(place), []]
+        for place in _places(client)
+        if place.is_up
+    ]
+    return encode([[0, SLOTS - 1, *nodes]], client.protocol)
+
+
+def shards(client: Client, words: list[bytes]) -> bytes:
+    """CLUSTER SHARDS."""
+    nodes: list[Value] = [
+        {
+            "id": _id(place),
+            "port": place.address[1],
+            "ip": place.address[0],
+            "endpoint": place.address[0],
+            "role": "replica" if at else "master",
+            "replication-offset": 0,
+            "health": "online" if place.is_up else "fail",
+        }
+        for at, place in enumerate(_places(client))
+    ]
+    return encode([{"slots": [0, SLOTS - 1], "nodes": nodes}], client.protocol)
+
+
+def nodes(client: Client, words: list[bytes]) -> bytes:
+    """CLUSTER NODES."""
+    places = _places(client)
+    lines = []
+    for at, place in enumerate(places):
+        flags = ["myself"] if place.is_self else []
+        flags += ["slave" if at else "master"] + ["fail"] * (not place.is_up)
+        host, port = place.address
+        lines.append(
+            f"{_id(place)} {host}:{port}@{place.bus_port} {','.join(flags)} "
+            f"{_id(places[0]) if at else '-'} 0 0 {client.backend.ring_epoch} "
+            f"{'connected' if place.is_up else 'disconnected'}"
+            + ("" if at else f" 0-{SLOTS - 1}")
+            + "\n"
+        )
+    return encode(Verbatim("".join(lines).encode()), client.protocol)
+
+
+def info(client: Client, words: list[bytes]) -> bytes:
+    """CLUSTER INFO."""
+    epoch = client.backend.ring_epoch
+    facts = {
+        "cluster_state": "ok",
+        "cluster_slots_assigned": SLOTS,
+        "cluster_slots_ok": SLOTS,
+        "cluster_slots_pfail": 0,
+        "cluster_slots_fail": 0,
+        "cluster_known_nodes": len(client.backend.places()),
+        "cluster_size": 1,
+        "cluster_current_epoch": epoch,
+        "cluster_my_epoch": epoch,
+    }
+    text = "".join(f"{name}:{value}\r\n" for name, value in facts.items())
+    return encode(Verbatim(text.encode()), client.protocol)
+
+
+def myid(client: Client, words: list[bytes]) -> bytes:
+    """CLUSTER MYID."""
+    (own,) = (place for place in client.backend.places() if place.is_self)
+    return encode(_id(own), client.protocol)
+
+
+def keyslot(client: Client, words: list[bytes]) -> bytes:
+    """CLUSTER KEYSLOT key."""
+    return b":%d\r\n" % slot_of(words[2])
+
+
+def countkeysinslot(client: Client, words: list[bytes]) -> bytes | Operation:
+    """CLUSTER COUNTKEYSINSLOT slot."""
+    slot = integer_of(words[2])
+    if slot is None:
+        return NOT_AN_INTEGER
+    if not 0 <= slot < SLOTS:
+        return error("ERR Invalid slot")
+    return begin(KeyCount(client, lambda key: slot_of(key) == slot))
+
+
+def getkeysinslot(client: Client, words: list[bytes]) -> bytes | Operation:
+    """CLUSTER GETKEYSINSLOT slot count."""
+    slot, count = integer_of(words[2]), integer_of(words[3])
+    if slot is None or count is None:
+        return NOT_AN_INTEGER
+    if not 0 <= slot < SLOTS or count < 0:
+        return error("ERR Invalid slot or number of keys")
+    return begin(KeyList(client, lambda key: slot_of(key) == slot, count_max=count))
+
+
+def asking(client: Client, words: list[bytes]) -> bytes:
+    """ASKING: any node has any slot, always."""
+    return OK
+
+
+def cluster(client: Client, words: list[bytes]) -> bytes | Operation:
+    """CLUSTER subcommand."""
+    return run_subcommand(client, words, CLUSTER)
+
+
+CLUSTER = Command(
+    "cluster",
+    "subcommand ...",
+    -2,
+    cluster,
+    (),
+    "cluster",
+    "3.0.0",
+    "A container for Redis Cluster commands.",
+    subcommands=(
+        subcommand("cluster|slots", "", 2, slots, "3.0.0", "Return where the slots are."),
+        subcommand(
+            "cluster|shards", "", 2, shards, "7.0.0", "Return the nodes and their slots."
+        ),
+        subcommand("cluster|nodes", "", 2, nodes, "3.0.0", "Return the nodes, one a line."),
+        subcommand("cluster|info", "", 2, info, "3.0.0", "Return the state of the ring."),
+        subcommand("cluster|myid", "", 2, myid, "3.0.0", "Return the ID of this node."),
+        subcommand("cluster|keyslot", "key", 3, keyslot, "3.0.0", "Return the slot of a key."),
+        subcommand(
+            "cluster|countkeysinslot",
+            "slot",
+            3,
+            countkeysinslot,
+            "3.0.0",
+            "Return the number of keys in a slot.",
+            flags=("stale",),
+        ),
+        subcommand(
+            "cluster|getkeysinslot",
+            "slot count",
+            4,
+            getkeysinslot,
+            "3.0.0",
+            "Return keys in a slot.",
+            flags=("stale",),
+        ),
+    ),
+    complexity="Depends on the subcommand",
+    note="All slots are on one node, another for each client's host; the others are its replicas.",
+)
+COMMANDS = (
+    CLUSTER,
+    Command(
+        "asking",
+        "",
+        1,
+        asking,
+        ANY_TIME,
+        "cluster",
+        "3.0.0",
+        "Accepted without effect: any node serves any slot.",
+        extra_categories=("@connection",),
+    ),
+)

@@ -1,0 +1,87 @@
+"""AUTH, and the login in HELLO: a name and a password for a role of the ring.
+
+It holds back what the connection sends behind it, which runs as the new user.
+"""
+
+from collections.abc import Callable
+
+from anel.doors.resp.client import DEFAULT_USER, Client, Operation
+from anel.doors.resp.commands.command import SESSION, Command
+from anel.doors.resp.protocol.failure import SYNTAX
+from anel.doors.resp.protocol.reply import OK, error
+from anel.errors import LoginFailed
+from anel.security.roles import Principal
+
+_WRONG_PASSWORD = error("WRONGPASS invalid username-password pair or user is disabled.")
+_NO_PASSWORD = error(
+    "ERR AUTH <password> called without any password configured for the default user. "
+    "Are you sure your configuration is correct?"
+)
+
+
+class Login(Operation):
+    """A login under way.
+
+    Args:
+        client: The connection.
+        name: Whom it wants to be.
+        then: Answers once it is.
+        by: The command.
+    """
+
+    def __init__(self, client: Client, name: str, then: Callable[[], bytes], by: str) -> None:
+        super().__init__(client)
+        self._name = name
+        self._then = then
+        self._by = by
+
+    def done(self, outcome: Principal | LoginFailed) -> None:
+        """Take who it is."""
+        if isinstance(outcome, LoginFailed):
+            self.client.door.users.refuse_login(self.client, self._by, self._name)
+            self.finish(_WRONG_PASSWORD)
+        else:
+            self.client.enter(outcome)
+            self.finish(self._then())
+
+
+def log_in(
+    client: Client, name: bytes, password: bytes, then: Callable[[], bytes], *, by: str
+) -> bytes | Operation:
+    """Begin a login."""
+    users = client.door.users
+    text = name.decode(errors="replace")  # No role's name has the character that this leaves.
+    login = Login(client, text, then, by)
+    principal = users.without_password(text)
+    if principal is not None:
+        login.done(principal)
+    else:
+        users.logins.login(text, password, login.done)
+    return login.reply or login
+
+
+def auth(client: Client, words: list[bytes]) -> bytes | Operation:
+    """AUTH [user] password."""
+    if len(words) > 3:
+        return SYNTAX
+    if len(words) == 3:
+        return log_in(client, words[1], words[2], lambda: OK, by="AUTH")
+    if client.door.users.without_password(DEFAULT_USER) is not None:
+        return _NO_PASSWORD
+    return log_in(client, DEFAULT_USER.encode(), words[1], lambda: OK, by="AUTH")
+
+
+COMMANDS = (
+    Command(
+        "auth",
+        "[user] password",
+        -2,
+        auth,
+        SESSION,
+        "connection",
+        "1.0.0",
+        "Log in as a role, or as `default` if no name is given.",
+        is_barrier=True,
+        note="Not inside MULTI.",
+    ),
+)

@@ -1,0 +1,31 @@
+"""MONITOR's lines: each command as it comes, with who sent it."""
+
+from anel.doors.resp.client import Client
+from anel.doors.resp.commands.command import Command
+
+_ESCAPES = {
+    0x07: "\\a",
+    0x08: "\\b",
+    0x09: "\\t",
+    0x0A: "\\n",
+    0x0D: "\\r",
+    0x22: '\\"',
+    0x5C: "\\\\",
+}
+_HIDDEN = ("auth", "hello", "acl", "config", "")
+
+
+def show(client: Client, command: Command, words: list[bytes]) -> None:
+    """Show a command to all that monitor, unless it may carry a password or is an operator's."""
+    if "admin" in command.flags or command.name in _HIDDEN:
+        return
+    now_ms = client.backend.now_ms()
+    shown = " ".join(f'"{"".join(map(_escaped, word))}"' for word in words)
+    line = f"+{now_ms // 1000}.{now_ms % 1000:03}000 [{client.database.number} {client.address}] {shown}\r\n".encode()
+    for monitor in client.door.monitors:
+        if monitor is not client:
+            monitor.push(line)
+
+
+def _escaped(byte: int) -> str:
+    return _ESCAPES.get(byte) or (chr(byte) if 0x20 <= byte < 0x7F else f"\\x{byte:02x}")

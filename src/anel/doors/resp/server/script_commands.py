@@ -1,0 +1,298 @@
+"""EVAL, EVALSHA and SCRIPT.
+
+Scripts are Lua, and run where their keys lie (`script_runs.py`). The few that common clients send
+by themselves are built in (`programs/known_scripts.py`): they work in every ring.
+"""
+
+from anel.doors.resp.client import Client, Operation
+from anel.doors.resp.commands.command import DELETE, SLOW_READ, Command, subcommand
+from anel.doors.resp.commands.subcommand import run_subcommand
+from anel.doors.resp.databases import SPREAD, Database
+from anel.doors.resp.plan import Part, Plan, Spread, plan_of, tags_differ
+from anel.doors.resp.programs.known_scripts import SCRIPTS
+from anel.doors.resp.programs.scripts import SCRIPT as RUN_LUA
+from anel.doors.resp.programs.scripts import Script, words_of
+from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, failure
+from anel.doors.resp.protocol.inline import split_words
+from anel.doors.resp.protocol.numbers import integer_of
+from anel.doors.resp.protocol.reply import OK, Value, bulk, encode, error
+from anel.doors.resp.running import run_planned, start_program
+from anel.doors.resp.server.script_texts import digest_of
+from anel.errors import AnelError
+from anel.limits import RESP_LINE_BYTES_MAX
+
+_NO_SCRIPT = error("NOSCRIPT No matching script. Please use EVAL.")
+_NEGATIVE = error("ERR Number of keys can't be negative")
+_TOO_MANY = error("ERR Number of keys can't be greater than number of args")
+_FLUSH_OPTION = error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
+_MAY_WRITE = error("ERR Can not execute a script with write flag using *_ro command.")
+_DIGEST_SIZE = 40
+_NO_WRITES = b"no-writes"
+# The others are about states that a node is never in.
+_FLAGS = (_NO_WRITES, b"allow-oom", b"allow-stale", b"no-cluster", b"allow-cross-slot-keys")
+
+
+def keys_of(words: list[bytes]) -> list[bytes]:
+    """Return the keys among the words of EVAL or EVALSHA."""
+    count = integer_of(words[2]) if len(words) > 2 else None
+    return words[3 : 3 + count] if count is not None and 0 < count <= len(words) - 3 else []
+
+
+def called_by(command: Command, words: list[bytes]) -> tuple[str, ...]:
+    """Return the commands that a built-in script calls; others are looked at as they run."""
+    if command.name not in {"eval", "evalsha"}:
+        return ()
+    script = SCRIPTS.get(digest_of(words[1]) if command.name == "eval" else words[1].lower())
+    return () if script is None else script.calls
+
+
+def resolve(client: Client, words: list[bytes]) -> list[bytes] | bytes:
+    """Put the script in the place of its name, or give the error to answer."""
+    name = words[0].lower()
+    is_named, is_read = name.startswith(b"evalsha"), name.endswith(b"_ro")
+    digest = words[1].lower() if is_named else digest_of(words[1])
+    if len(digest) != _DIGEST_SIZE:
+        return _NO_SCRIPT
+    refusal = _count_refusal(words)
+    if refusal is not None:
+        return refusal
+    if digest in SCRIPTS and not is_read:
+        return [name, digest, *words[2:]]
+    scripts = client.door.scripts
+    text = scripts.find(digest) if is_named else words[1]
+    if text is None:
+        return _NO_SCRIPT
+    flags = _flags_of(text)
+    if isinstance(flags, bytes):
+        return flags
+    if digest not in scripts:
+        client.door.calls.ask(_ignore, "keep_script", text)
+    if flags is not None:
+        if is_read and _NO_WRITES not in flags:
+            return _MAY_WRITE
+        is_read = _NO_WRITES in flags
+    keys = keys_of(words)
+    script = _script(client, text, keys, words[3 + len(keys) :], is_read=is_read)
+    return [*words_of(script), *words[2:]]
+
+
+def _flags_of(text: bytes) -> list[bytes] | bytes | None:
+    """Return the flags of a first line like `#!lua flags=a,b`, an error, or None without one."""
+    if not text.startswith(b"#!"):
+        return None
+    line, newline, _ = text.partition(b"\n")
+    if not newline or len(line) > RESP_LINE_BYTES_MAX:
+        return error("ERR Invalid script shebang")
+    words = split_words(line)
+    if not words:
+        return error("ERR Invalid engine in script shebang")
+    if words[0] != b"#!lua":
+        return error(f"ERR Unexpected engine in script shebang: {words[0].decode('latin-1')}")
+    flags: list[bytes] = []
+    for option in words[1:]:
+        if not option.startswith(b"flags="):
+            return error(f"ERR Unknown lua shebang option: {option.decode('latin-1')}")
+        names = option.removeprefix(b"flags=")
+        for flag in names.split(b",") if names else ():
+            if flag not in _FLAGS:
+                return error(f"ERR Unexpected flag in script shebang: {flag.decode('latin-1')}")
+            flags.append(flag)
+    return flags
+
+
+def _ignore(_: object) -> None:
+    """Nobody waits until all nodes know a script: who asks one that does not sends it again."""
+
+
+def _script(
+    client: Client,
+    text: bytes,
+    keys: list[bytes],
+    arguments: list[bytes],
+    *,
+    is_read: bool = False,
+    only_compiles: bool = False,
+) -> Script:
+    return Script(
+        text,
+        tuple(keys),
+        tuple(arguments),
+        client.database.number,
+        client.database.tag_of(keys[0] if keys else b""),
+        is_read,
+        only_compiles,
+        b"" if client.guard is None else client.guard.rights,
+    )
+
+
+def _count_refusal(words: list[bytes]) -> bytes | None:
+    count = integer_of(words[2])
+    if count is None:
+        return NOT_AN_INTEGER
+    if count > len(words) - 3:
+        return _TOO_MANY
+    return _NEGATIVE if count < 0 else None
+
+
+def plan_script(words: list[bytes], database: Database = SPREAD) -> Plan | bytes:
+    """Plan a script that `resolve` has found."""
+    keys = keys_of(words)
+    if words[0] != RUN_LUA:
+        return _plan_known(words, keys, database)
+    if not keys:
+        part = Part(database.tag_of(b""), (), words[:2])
+        return Plan((part,), writes=True, spread=Spread.REFUSED, keys=())
+    _check_tags(keys, database)
+    return plan_of(words[:2], keys, writes=True, database=database)
+
+
+def _check_tags(keys: list[bytes], database: Database) -> None:
+    """Refuse keys of several tags here: `plan_of` would name a step that no client sent."""
+    if len(keys) > 1 and len(set(map(database.tag_of, keys))) > 1:
+        raise tags_differ("a script, in database 0")
+
+
+def _plan_known(words: list[bytes], keys: list[bytes], database: Database) -> Plan | bytes:
+    _, needed, _, step, count = SCRIPTS[words[1]]
+    if len(keys) != count or len(words) - 3 - count < needed:
+        wanted = "1 key" if count == 1 else f"{count} keys"
+        return error(f"ERR this script needs {wanted} and {needed} arguments")
+    _check_tags(keys, database)
+    return plan_of([step, *words[1:]], keys, writes=True, database=database)
+
+
+def evaluate(client: Client, words: list[bytes]) -> bytes | Operation:
+    """EVAL script numkeys [key ...] [argument ...], and its kin."""
+    resolved = resolve(client, words)
+    return (
+        resolved if isinstance(resolved, bytes) else run_planned(plan_script, client, resolved)
+    )
+
+
+def script(client: Client, words: list[bytes]) -> bytes | Operation:
+    """SCRIPT subcommand."""
+    return run_subcommand(client, words, SCRIPT)
+
+
+class Loading(Operation):
+    """SCRIPT LOAD under way."""
+
+    def __init__(self, client: Client, text: bytes) -> None:
+        super().__init__(client)
+        self._text = text
+
+    def compiled(self, answer: bytes | AnelError) -> None:
+        """Have all nodes keep the script, if it is one."""
+        if answer == OK:
+            self.client.door.calls.ask(self._kept, "keep_script", self._text)
+        else:
+            self.finish(answer if isinstance(answer, bytes) else failure(answer))
+
+    def _kept(self, _: object) -> None:
+        self.finish(bulk(digest_of(self._text)))
+
+
+def load(client: Client, words: list[bytes]) -> bytes | Operation:
+    """SCRIPT LOAD script."""
+    text = words[2]
+    digest = digest_of(text)
+    if digest in SCRIPTS:
+        return bulk(digest)
+    flags = _flags_of(text)
+    if isinstance(flags, bytes):
+        return flags
+    found = _script(client, text, [], [], only_compiles=True)
+    plan = plan_script([*words_of(found), b"0"], client.database)
+    assert isinstance(plan, Plan)
+    operation = Loading(client, text)
+    start_program(client, plan, plan.parts[0], operation.compiled)
+    return operation.reply or operation
+
+
+def exists(client: Client, words: list[bytes]) -> bytes:
+    """SCRIPT EXISTS sha1 [sha1 ...]."""
+    scripts = client.door.scripts
+    known: list[Value] = [
+        int(digest in SCRIPTS or digest in scripts) for digest in map(bytes.lower, words[2:])
+    ]
+    return encode(known, client.protocol)
+
+
+def flush(client: Client, words: list[bytes]) -> bytes | Operation:
+    """SCRIPT FLUSH [ASYNC | SYNC]."""
+    if len(words) > 3 or (len(words) == 3 and words[2].upper() not in {b"ASYNC", b"SYNC"}):
+        return _FLUSH_OPTION
+    operation = Operation(client)
+    client.door.calls.ask(lambda _: operation.finish(OK), "forget_scripts")
+    return operation.reply or operation
+
+
+_NOTE = (
+    "All keys that a script uses, named or not, must have the same hash tag in database 0. It may "
+    "take a second and 64 MiB, and is ended without having changed anything if it takes more."
+)
+
+
+def _command(name: str, arguments: str, since: str, summary: str) -> Command:
+    is_read = name.endswith("_ro")
+    return Command(
+        name,
+        arguments,
+        -3,
+        evaluate,
+        (*(SLOW_READ if is_read else DELETE), "noscript", "movablekeys"),
+        "scripting",
+        since,
+        summary,
+        is_barrier=True,
+        complexity="Depends on the script",
+        plan=plan_script,
+        resolve=resolve,
+        find_keys=keys_of,
+        note=_NOTE,
+    )
+
+
+SCRIPT = Command(
+    "script",
+    "subcommand ...",
+    -2,
+    script,
+    (),
+    "scripting",
+    "2.6.0",
+    "A container for script commands.",
+    subcommands=(
+        subcommand(
+            "script|load", "script", 3, load, "2.6.0", "Keep a script and return its SHA-1."
+        ),
+        subcommand(
+            "script|exists",
+            "sha1 [sha1 ...]",
+            -3,
+            exists,
+            "2.6.0",
+            "Return which scripts are kept.",
+        ),
+        subcommand(
+            "script|flush",
+            "[ASYNC | SYNC]",
+            -2,
+            flush,
+            "2.6.0",
+            "Forget all scripts, except those that are built in.",
+        ),
+    ),
+    complexity="Depends on the subcommand",
+)
+_BY_TEXT, _BY_NAME = (
+    "script numkeys [key ...] [argument ...]",
+    "sha1 numkeys [key ...] [argument ...]",
+)
+COMMANDS = (
+    _command("eval", _BY_TEXT, "2.6.0", "Run a Lua script."),
+    _command("evalsha", _BY_NAME, "2.6.0", "Run a Lua script by its SHA-1."),
+    _command("eval_ro", _BY_TEXT, "7.0.0", "Run a Lua script that only reads."),
+    _command("evalsha_ro", _BY_NAME, "7.0.0", "Run a Lua script that only reads by its SHA-1."),
+    SCRIPT,
+)

@@ -1,0 +1,191 @@
+"""Runs a script next to its partition's rows: each command that it calls, as clients' commands.
+
+::
+
+    SCRIPT words     Lua, in a process of its own          here, on the partition's rows
+                     redis.call("INCR", key)  ---------->  allowed? planned, run without writing
+                     ":2"                     <----------
+                     return 2                 ---------->  the run, for the program to do again
+"""
+
+from collections.abc import Callable
+from functools import lru_cache
+from hashlib import sha256
+from typing import Protocol
+
+import msgspec
+
+from anel.doors.resp.acl.guard import Guard
+from anel.doors.resp.acl.log import AclLog
+from anel.doors.resp.acl.rules import CommandNames, Selector
+from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.databases import database_of
+from anel.doors.resp.layout import check_keys
+from anel.doors.resp.plan import tags_differ
+from anel.doors.resp.programs.key_view import KeyView
+from anel.doors.resp.programs.scripts import SETRESP, Commands, Run, Script
+from anel.doors.resp.protocol.failure import failure
+from anel.doors.resp.protocol.numbers import integer_of
+from anel.doors.resp.protocol.reply import NULLS, OK, bulk, bulks, error
+from anel.errors import AnelError, InvalidRequest, NotSupported
+from anel.limits import RESP_REQUEST_BYTES_MAX
+
+_UNKNOWN = error("ERR Unknown Redis command called from script")
+_WRONG_ARITY = error("ERR Wrong number of args calling Redis command from script")
+_NOT_ALLOWED = error("ERR This Redis command is not allowed from script")
+_READ_ONLY = error("ERR Write commands are not allowed from read-only scripts.")
+_NO_COMMAND = error("ERR The user executing the script can't run this command or subcommand")
+_NO_KEY = error(
+    "ERR The user executing the script can't access at least one of the keys mentioned in the "
+    "command arguments"
+)
+_NO_CHANNEL = error(
+    "ERR The user executing the script can't publish to the channel mentioned in the command"
+)
+_DENIALS = {"command": _NO_COMMAND, "key": _NO_KEY, "channel": _NO_CHANNEL}
+_PUBLISH = ("publish", "spublish")
+_OVER = error("ERR the script is over: it will run again, or has failed")
+
+
+class Interpreters(Protocol):
+    """Run Lua outside of the node's process."""
+
+    def run(
+        self,
+        script: Script,
+        null: bytes,
+        call: Callable[[list[bytes]], bytes],
+        done: Callable[[bytes | AnelError], None],
+    ) -> None:
+        """Run a script.
+
+        Args:
+            script: What to run.
+            null: How its caller's version of the protocol writes nothing.
+            call: Runs a command that it calls.
+            done: Called once: with its reply, or with why there is none.
+        """
+
+
+def run_script(
+    interpreters: Interpreters,
+    view: KeyView,
+    script: Script,
+    done: Callable[[Run], None],
+) -> None:
+    """Run a script on a view; see `anel.doors.resp.programs.scripts.RunScript`."""
+    null = NULLS[view.protocol]
+    run = _Running(view, script)
+
+    def ended(reply: bytes | AnelError) -> None:
+        done(run.ended(reply) if isinstance(reply, bytes) else run.failed(reply))
+
+    interpreters.run(script, null, run.call, ended)
+
+
+class _Running:
+    """One run."""
+
+    def __init__(self, view: KeyView, script: Script) -> None:
+        self._script = script
+        self._database = database_of(script.tag)
+        self._guard = _guard(script.rights) if script.rights else None
+        self._now_ms, self._chance = view.now_ms, view.chance
+        self._size = 0
+        self._is_over = False
+        self._commands = Commands(view, self._now_ms, self._chance)
+
+    def call(self, words: list[bytes]) -> bytes:
+        """Run a command."""
+        self._size += sum(map(len, words))
+        if self._is_over:
+            return _OVER
+        try:
+            if self._size > RESP_REQUEST_BYTES_MAX:
+                raise InvalidRequest(
+                    f"a script may call commands of {RESP_REQUEST_BYTES_MAX} bytes in all"
+                )
+            if words[0] == SETRESP:
+                return self._step(words)
+            return self._refusal(words) or self._run(words)
+        except AnelError as reason:
+            return failure(reason)
+
+    def _refusal(self, words: list[bytes]) -> bytes | None:
+        command = BY_NAME.get(words[0].decode("latin-1").lower())
+        if command is None:
+            return _UNKNOWN
+        if not command.words_min <= len(words) <= command.words_max:
+            return _WRONG_ARITY
+        if "noscript" in command.flags and command.name not in {"ping", "echo"}:
+            return _NOT_ALLOWED
+        is_write = "write" in command.flags or command.name in _PUBLISH
+        if self._script.is_read and is_write:
+            return _READ_ONLY
+        denial = None if self._guard is None else self._guard.denial(words)
+        if denial is not None:
+            return _DENIALS[denial.reason]
+        return None if self._guard is None else self._guard.sort_refusal(words)
+
+    def _run(self, words: list[bytes]) -> bytes:
+        name = words[0].decode("latin-1").lower()
+        match name:
+            case "time":
+                seconds, ms = divmod(self._now_ms, 1_000)
+                return bulks([b"%d" % seconds, b"%d" % (ms * 1_000)])
+            case "ping" if len(words) == 1:
+                return b"+PONG\r\n"
+            case "ping" | "echo":
+                return bulk(words[1])
+            case "select" if integer_of(words[1]) == self._script.database:
+                return OK
+            case "publish" | "spublish":
+                return self._step([name.encode(), *words[1:]])
+            case "scan" | "keys" | "dbsize" | "randomkey":
+                if self._database.tag is None:
+                    raise NotSupported(
+                        f"{name.upper()} in a script needs a database in one partition, such as 1"
+                    )
+                return self._step([name.encode(), *words[1:]])
+            case _:
+                pass
+        make_plan = BY_NAME[name].plan
+        if make_plan is None:
+            raise NotSupported(f"{name.upper()} is not supported in scripts")
+        plan = make_plan(words, self._database)
+        if isinstance(plan, bytes):
+            return plan
+        check_keys(plan.keys)
+        if any(part.tag != self._script.tag for part in plan.parts):
+            raise tags_differ("a script, in database 0")
+        return plan.reply([self._step(part.words) for part in plan.parts])
+
+    def _step(self, words: list[bytes]) -> bytes:
+        try:
+            return self._commands.run(words)
+        except Exception:  # noqa: BLE001 - The program meets it again, and tells of it.
+            self._is_over = True
+            return _OVER
+
+    def failed(self, reason: AnelError) -> Run:
+        """Return that the program is to do nothing, and why."""
+        nothing = sha256().digest()
+        return Run(self._script, self._now_ms, self._chance, (), nothing, failure(reason))
+
+    def ended(self, reply: bytes) -> Run:
+        """Return what the program is to do."""
+        commands = self._commands
+        return Run(
+            self._script,
+            self._now_ms,
+            self._chance,
+            tuple(commands.done),
+            commands.replies,
+            reply,
+        )
+
+
+@lru_cache(maxsize=64)
+def _guard(rights: bytes) -> Guard:
+    selectors = msgspec.json.decode(rights, type=list[Selector])
+    return Guard(selectors, CommandNames(BY_NAME), BY_NAME, AclLog())

@@ -1,0 +1,254 @@
+"""Commands about the node: INFO, CONFIG GET, TIME."""
+
+from collections.abc import Iterable
+
+from anel.doors.resp.client import REDIS_VERSION, Client, Operation
+from anel.doors.resp.commands.command import ADMIN, ANY_TIME, Command, subcommand
+from anel.doors.resp.commands.subcommand import run_subcommand
+from anel.doors.resp.protocol.failure import wrong_arity
+from anel.doors.resp.protocol.glob import matcher
+from anel.doors.resp.protocol.reply import OK, Value, Verbatim, bulks, encode, error
+from anel.doors.resp.pubsub.event_classes import read_classes
+from anel.doors.resp.pubsub.subscriptions import Kind
+from anel.limits import RESP_BULK_BYTES_MAX, RESP_CONNECTIONS_MAX
+
+_EVENTS = "notify-keyspace-events"
+_DEFAULTS = (b"default", b"all", b"everything")
+
+
+def info(client: Client, words: list[bytes]) -> bytes:
+    """INFO [section ...]."""
+    wanted = [word.lower() for word in words[1:]]
+    is_whole = not wanted or any(word in _DEFAULTS for word in wanted)
+    texts = [
+        f"# {name}\r\n" + "".join(f"{key}:{value}\r\n" for key, value in lines)
+        for name, lines in _sections(client)
+        if is_whole or name.lower().encode() in wanted
+    ]
+    return encode(Verbatim("\r\n".join(texts).encode()), client.protocol)
+
+
+def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]]]]:
+    door = client.door
+    now_ms = client.backend.now_ms()
+    up_s = (now_ms - door.started_ms) // 1000
+    usage = door.usage()
+    clients = door.clients.values()
+    counts = door.subscriptions.counts_by_kind()
+    yield (
+        "Server",
+        {
+            "redis_version": REDIS_VERSION,
+            "anel_version": door.version,
+            "redis_mode": "standalone",
+            "arch_bits": 64,
+            "tcp_port": door.port,
+            "server_time_usec": now_ms * 1000,
+            "uptime_in_seconds": up_s,
+            "uptime_in_days": up_s // 86_400,
+        }.items(),
+    )
+    yield (
+        "Clients",
+        {
+            "connected_clients": len(clients),
+            "maxclients": RESP_CONNECTIONS_MAX,
+            "blocked_clients": sum(each.blocked is not None for each in clients),
+            "tracking_clients": len(door.tracking),
+        }.items(),
+    )
+    yield (
+        "Memory",
+        {
+            "used_memory": usage.resident_bytes,
+            "used_memory_human": _human(usage.resident_bytes),
+            "used_memory_rss": usage.resident_bytes,
+            "used_memory_rss_human": _human(usage.resident_bytes),
+            "used_memory_peak": usage.peak_bytes,
+            "used_memory_peak_human": _human(usage.peak_bytes),
+            "maxmemory": 0,
+            "maxmemory_human": "0B",
+            "maxmemory_policy": "noeviction",
+        }.items(),
+    )
+    yield "Persistence", {"loading": int(not client.backend.ready), "aof_enabled": 1}.items()
+    yield (
+        "Stats",
+        {
+            "total_connections_received": door.connections,
+            "total_commands_processed": door.commands,
+            "protocol_errors": door.protocol_errors,
+            "pubsub_channels": counts[Kind.CHANNEL],
+            "pubsub_patterns": counts[Kind.PATTERN],
+            "pubsubshard_channels": counts[Kind.SHARD],
+            "slow_subscribers": door.slow_subscribers,
+        }.items(),
+    )
+    yield "Replication", {"role": "master", "connected_slaves": 0}.items()
+    yield "CPU", {"used_cpu_sys": usage.system_s, "used_cpu_user": usage.user_s}.items()
+    yield "Cluster", {"cluster_enabled": 0}.items()
+    # Counting keys is a walk over the ring (DBSIZE): INFO must stay cheap, so no "db0" line.
+    yield "Keyspace", ()
+    yield "Anel", {"consistency": door.consistency.name, **door.facts()}.items()
+
+
+def _human(size: int) -> str:
+    """Write a size as Redis does."""
+    power = min(max(size.bit_length() - 1, 0) // 10, 4)
+    return f"{size / 1024**power:.2f}{'BKMGT'[power]}" if power else f"{size}B"
+
+
+def config_get(client: Client, words: list[bytes]) -> bytes:
+    """CONFIG GET pattern [pattern ...]."""
+    settings = _settings(client)
+    patterns = [matcher(word.lower()) for word in words[2:]]
+    chosen: dict[str, Value] = {
+        name: value
+        for name, value in settings.items()
+        if any(matches(name.encode()) for matches in patterns)
+    }
+    return encode(chosen, client.protocol)
+
+
+def resetstat(client: Client, words: list[bytes]) -> bytes:
+    """CONFIG RESETSTAT."""
+    door = client.door
+    door.commands = door.protocol_errors = door.slow_subscribers = 0
+    return OK
+
+
+class _Configuring(Operation):
+    """CONFIG SET under way."""
+
+    def done(self) -> None:
+        """Answer: all nodes know."""
+        self.finish(OK)
+
+
+def config_set(client: Client, words: list[bytes]) -> bytes | Operation:
+    """CONFIG SET parameter value [parameter value ...]."""
+    if len(words) % 2:
+        return wrong_arity("config|set")
+    wanted = {
+        name.decode("latin-1").lower(): value.decode("latin-1")
+        for name, value in zip(words[2::2], words[3::2], strict=True)
+    }
+    settings = _settings(client)
+    for name, value in wanted.items():
+        if name not in settings:
+            return error(f"ERR Unknown option or number of arguments for CONFIG SET - '{name}'")
+        if name != _EVENTS and value != settings[name]:
+            return error(
+                f"ERR CONFIG SET failed (possibly related to argument '{name}') - it is set in "
+                "the node's settings file, see docs/reference/config.md"
+            )
+    if _EVENTS not in wanted:
+        return OK
+    classes = read_classes(wanted[_EVENTS])
+    if classes is None:
+        return error(
+            f"ERR CONFIG SET failed (possibly related to argument '{_EVENTS}') - Invalid event "
+            "class character. Use 'Ag$lshzxeKEtmdn'."
+        )
+    operation = _Configuring(client)
+    client.door.events.configure(classes, operation.done)
+    return operation.reply or operation
+
+
+def _settings(client: Client) -> dict[str, str]:
+    """Return what clients ask for, as this node behaves."""
+    return {
+        "appendonly": "yes",
+        "bind": "127.0.0.1",
+        "cluster-enabled": "no",
+        "databases": str(len(client.door.databases)),
+        "maxclients": str(RESP_CONNECTIONS_MAX),
+        "maxmemory": "0",
+        "maxmemory-policy": "noeviction",
+        _EVENTS: client.door.events.classes,
+        "port": str(client.door.port),
+        "proto-max-bulk-len": str(RESP_BULK_BYTES_MAX),
+        "requirepass": "",
+        "save": "",
+        "slowlog-log-slower-than": "-1",
+        "timeout": "0",
+    }
+
+
+def time(client: Client, words: list[bytes]) -> bytes:
+    """TIME: seconds and microseconds, to the millisecond."""
+    now_ms = client.backend.now_ms()
+    return bulks((b"%d" % (now_ms // 1000), b"%d" % (now_ms % 1000 * 1000)))
+
+
+def config(client: Client, words: list[bytes]) -> bytes | Operation:
+    """CONFIG subcommand."""
+    return run_subcommand(client, words, CONFIG)
+
+
+CONFIG = Command(
+    "config",
+    "subcommand ...",
+    -2,
+    config,
+    (),
+    "server",
+    "2.0.0",
+    "A container for configuration commands.",
+    subcommands=(
+        subcommand(
+            "config|get",
+            "pattern [pattern ...]",
+            -3,
+            config_get,
+            "2.0.0",
+            "Return the values of Redis settings that clients look up.",
+            flags=ADMIN,
+        ),
+        subcommand(
+            "config|set",
+            "parameter value [parameter value ...]",
+            -4,
+            config_set,
+            "2.0.0",
+            "Set which keyspace events all nodes tell.",
+            flags=ADMIN,
+        ),
+        subcommand(
+            "config|resetstat",
+            "",
+            2,
+            resetstat,
+            "2.0.0",
+            "Begin to count connections and commands anew.",
+            flags=ADMIN,
+        ),
+    ),
+    complexity="Depends on the subcommand",
+    note="`CONFIG SET` changes `notify-keyspace-events`, for all nodes; else settings are changed in the configuration file.",
+)
+COMMANDS = (
+    CONFIG,
+    Command(
+        "info",
+        "[section ...]",
+        -1,
+        info,
+        ("loading", "stale"),
+        "server",
+        "1.0.0",
+        "Return information about this node.",
+        note="Has no key count: use DBSIZE.",
+        extra_categories=("@dangerous",),
+    ),
+    Command(
+        "time",
+        "",
+        1,
+        time,
+        ANY_TIME,
+        "server",
+        "2.6.0",
+        "Return this node's time, accurate to the millisecond.",
+    ),
+)

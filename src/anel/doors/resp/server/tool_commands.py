@@ -1,0 +1,229 @@
+"""What tools ask beside INFO and CONFIG: ROLE, WAIT, RANDOMKEY, SLOWLOG, LATENCY, MONITOR, OBJECT.
+
+Source: redis-server 7.0.15.
+"""
+
+from hashlib import blake2b
+
+from anel.doors.backend import Page
+from anel.doors.resp.client import Client, Operation
+from anel.doors.resp.commands.command import (
+    ADMIN,
+    ANY_TIME,
+    SLOW_READ,
+    Command,
+    Keys,
+    subcommand,
+)
+from anel.doors.resp.commands.data_command import container, data_command
+from anel.doors.resp.commands.subcommand import run_subcommand
+from anel.doors.resp.layout import KEY_HASH_SIZE, head_of
+from anel.doors.resp.protocol.failure import NOT_AN_INTEGER
+from anel.doors.resp.protocol.numbers import integer_of
+from anel.doors.resp.protocol.reply import OK, ZERO, bulk, encode, error
+from anel.doors.resp.server.scan import Walk, begin, start_at
+
+_NOTHING = b"*0\r\n"
+
+
+def role(client: Client, words: list[bytes]) -> bytes:
+    """ROLE: every node takes writes, and has no replicas of its own."""
+    return encode([b"master", 0, []], client.protocol)
+
+
+def wait(client: Client, words: list[bytes]) -> bytes:
+    """WAIT numreplicas timeout: the writes before it were acknowledged by a majority."""
+    if integer_of(words[1]) is None:
+        return NOT_AN_INTEGER
+    timeout = integer_of(words[2])
+    if timeout is None:
+        return error("ERR timeout is not an integer or out of range")
+    if timeout < 0:
+        return error("ERR timeout is negative")
+    return b":%d\r\n" % (client.backend.copies(client.table.keyspace) // 2)
+
+
+class RandomKey(Walk):
+    """RANDOMKEY under way: the first key after a random token, around the ring."""
+
+    def __init__(self, client: Client) -> None:
+        size = 8 if client.database.tag is None else KEY_HASH_SIZE
+        chosen = blake2b(b"%d" % client.backend.now(), digest_size=size).digest()
+        place = int.from_bytes(chosen, "big")
+        if client.database.tag is None:
+            start = start_at(client, place)
+        else:
+            start = client.database.start_at(client.table.id, place)
+        super().__init__(client, start)
+        self._is_second_round = False
+
+    def _take(self, page: Page) -> bytes | None:
+        now_ms = self.client.backend.now_ms()
+        for store_key, raw in page.rows:
+            key = self._database.key_of(store_key)
+            if key is not None and head_of(raw, now_ms) is not None:
+                return bulk(key)
+        if page.resume is None:
+            if self._is_second_round:
+                return self.client.null
+            self._is_second_round = True
+            self._next, _ = self._database.bounds(self._table.id)
+        return None
+
+
+def randomkey(client: Client, words: list[bytes]) -> bytes | Operation:
+    """RANDOMKEY."""
+    return begin(RandomKey(client))
+
+
+def monitor(client: Client, words: list[bytes]) -> bytes:
+    """MONITOR."""
+    client.door.monitors[client] = None
+    return OK
+
+
+def nothing(client: Client, words: list[bytes]) -> bytes:
+    """Answer that nothing was recorded."""
+    return _NOTHING
+
+
+def slowlog(client: Client, words: list[bytes]) -> bytes | Operation:
+    """SLOWLOG subcommand."""
+    return run_subcommand(client, words, SLOWLOG)
+
+
+def latency(client: Client, words: list[bytes]) -> bytes | Operation:
+    """LATENCY subcommand."""
+    return run_subcommand(client, words, LATENCY)
+
+
+SLOWLOG = Command(
+    "slowlog",
+    "subcommand ...",
+    -2,
+    slowlog,
+    (),
+    "server",
+    "2.2.12",
+    "A container for slow log commands.",
+    subcommands=(
+        subcommand(
+            "slowlog|get", "[count]", -2, nothing, "2.2.12", "Return an empty log.", flags=ADMIN
+        ),
+        subcommand("slowlog|len", "", 2, lambda *_: ZERO, "2.2.12", "Return 0.", flags=ADMIN),
+        subcommand("slowlog|reset", "", 2, lambda *_: OK, "2.2.12", "Do nothing.", flags=ADMIN),
+    ),
+    complexity="Depends on the subcommand",
+    note="Always empty, as with `slowlog-log-slower-than -1`.",
+)
+LATENCY = Command(
+    "latency",
+    "subcommand ...",
+    -2,
+    latency,
+    (),
+    "server",
+    "2.8.13",
+    "A container for latency diagnostics commands.",
+    subcommands=(
+        subcommand(
+            "latency|latest", "", 2, nothing, "2.8.13", "Return no events.", flags=ADMIN
+        ),
+        subcommand(
+            "latency|history", "event", 3, nothing, "2.8.13", "Return no events.", flags=ADMIN
+        ),
+        subcommand(
+            "latency|reset",
+            "[event ...]",
+            -2,
+            lambda *_: ZERO,
+            "2.8.13",
+            "Return 0.",
+            flags=ADMIN,
+        ),
+    ),
+    complexity="Depends on the subcommand",
+    note="Always empty, as with `latency-monitor-threshold 0`.",
+)
+
+
+def _about_a_key(
+    group: str, name: str, since: str, summary: str, note: str, **subcommands: str
+) -> Command:
+    """Make a command whose subcommands run as programs: what each returns, by name."""
+    words = f"{' | '.join(subcommands).upper()} key"
+    made = data_command(group, name, words, -2, SLOW_READ, since, summary, Keys(2, 2, 1), note)
+    arity = 3 if name == "object" else -3
+    return container(made, ((sub, "key", arity, text) for sub, text in subcommands.items()))
+
+
+OBJECT = _about_a_key(
+    "generic",
+    "object",
+    "2.2.3",
+    "Return what Redis would say of a key's representation.",
+    "`IDLETIME` is the time since the last write; `ENCODING` goes by the length.",
+    encoding="Return the encoding that Redis would choose.",
+    freq="Always an error: access frequencies are not recorded.",
+    idletime="Return the seconds since the last write.",
+    refcount="Return 1.",
+)
+MEMORY = _about_a_key(
+    "server",
+    "memory",
+    "4.0.0",
+    "Estimate how many bytes a key and its value take.",
+    "Only `USAGE`: about what one copy takes on disk.",
+    usage="Estimate how many bytes a key and its value take.",
+)
+COMMANDS = (
+    SLOWLOG,
+    LATENCY,
+    Command(
+        "role",
+        "",
+        1,
+        role,
+        (*ANY_TIME, "noscript"),
+        "server",
+        "2.8.12",
+        "Return the role of this node: always master.",
+        extra_categories=("@admin", "@dangerous"),
+    ),
+    Command(
+        "wait",
+        "numreplicas timeout",
+        3,
+        wait,
+        ("noscript",),
+        "connection",
+        "3.0.0",
+        "Return how many more nodes surely hold this connection's writes.",
+        is_barrier=True,
+        note="Answers at once: a write is acknowledged when a majority has it.",
+    ),
+    Command(
+        "randomkey",
+        "",
+        1,
+        randomkey,
+        SLOW_READ,
+        "generic",
+        "1.0.0",
+        "Return a random key.",
+        is_barrier=True,
+    ),
+    Command(
+        "monitor",
+        "",
+        1,
+        monitor,
+        ADMIN,
+        "server",
+        "1.0.0",
+        "Show every command that this node runs for clients.",
+        note="Of one node.",
+    ),
+    OBJECT,
+    MEMORY,
+)
