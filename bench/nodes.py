@@ -16,9 +16,9 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from anel.agreement.election import BEAT_MS
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.layout import prefix_of_tag
+from anel.raft.election import BEAT_MS
 from anel.simulation.ring import SYNC_MS_MIN, Machine, SimulatedRing
 from anel.simulation.workloads.conditional_collections import DoorCalls
 from anel.simulation.world import Weather, World, uncollected

@@ -3,13 +3,13 @@
 from collections.abc import Callable
 from random import Random
 
-from anel.agreement.groups import Groups
-from anel.agreement.member import Member
 from anel.doors.resp.layout import prefix_of_tag
 from anel.doors.resp.programs.payload import one_command
 from anel.env import NodeId
 from anel.errors import AnelError
 from anel.node.node import Node
+from anel.raft.groups import Groups
+from anel.raft.member import Member
 from anel.simulation.checkers import linearizability
 from anel.simulation.checkers.sequential import Action, Add, Get
 from anel.simulation.ring import SimulatedRing, table_of

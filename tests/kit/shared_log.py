@@ -6,8 +6,8 @@ from anel.data.log_entry import EntryKind
 from anel.data.schema.schema_state import Stamp
 from anel.env import Env, NodeId
 from anel.errors import RequestRefused
-from anel.node.log_spread import LogReport
-from anel.node.ring_log import Decided, Make
+from anel.metadata.log import Decided, Make
+from anel.metadata.log_gossip import LogReport
 
 
 class SharedLog:

@@ -1,10 +1,10 @@
 """A ring that agrees by groups, asked in CQL."""
 
-from anel.agreement.holding import by_keyspace
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.cql.call import Outcome, Rows
 from anel.errors import AnelError
 from anel.limits import LEAVES
+from anel.raft.ranges.ownership import by_keyspace
 from anel.simulation.ring import SimulatedRing
 from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
 from anel.simulation.workloads.cql_clients import number as number_of

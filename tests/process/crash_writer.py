@@ -26,11 +26,11 @@ from queue import Empty, SimpleQueue
 from random import Random
 from typing import TypeAlias
 
-from anel.agreement.frames import ENTRY, pack_item
-from anel.agreement.journal import Journal
-from anel.agreement.log import GroupLog
 from anel.data import mutation, row
 from anel.errors import DiskFailed
+from anel.raft.log import GroupLog
+from anel.raft.messages import ENTRY, pack_item
+from anel.raft.write_batch import Journal
 from anel.storage.rocks import RocksStore
 from anel.storage.syncer import Done
 

@@ -5,8 +5,8 @@ from pathlib import Path
 from cassandra.cluster import Session
 
 from anel.data.replication import Replication, by_datacenter, simple
+from anel.metadata.schema_changes import Done
 from anel.node.node import Node
-from anel.node.schema_changes import Done
 from anel.testing.local_ring import LocalRing
 from tests.process.cql_client import driver
 from tests.process.live_ring import addresses, all_are_up, is_dead_for_all, started

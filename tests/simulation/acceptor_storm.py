@@ -12,13 +12,13 @@ from dataclasses import dataclass, field
 from functools import partial
 from random import Random
 
-from anel.coordinator.paxos.program import Language, Moment, Outcome, Program
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW
 from anel.errors import AnelError, OutcomeUnknown
 from anel.internode.messages import MessageType
 from anel.node.node import Node
+from anel.programs.program import Language, Moment, Outcome, Program
 from anel.simulation.ring import Machine, Parts, SimulatedRing, table_of
 from anel.simulation.world import CALM, MS, Weather, World, uncollected
 

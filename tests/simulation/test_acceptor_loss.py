@@ -1,21 +1,22 @@
 """Nodes that lose their disks vote again, and no counter forgets or repeats a number.
 
 Random storms seldom meet the races that each step of the way back is there for: the scripted
-cases in tests/unit/coordinator/paxos/test_acceptor_refill.py do.
+cases in tests/unit/paxos/test_acceptor_refill.py do.
 """
 
 import pytest
 
-from anel.coordinator.paxos import pruning, unpruned
-from anel.coordinator.paxos.acceptor import Acceptor
-from anel.coordinator.paxos.acceptor_state import is_pruned
-from anel.coordinator.paxos.ballot import NO_BALLOT, ballot_at, time_of
-from anel.coordinator.paxos.kept_states import STATE
-from anel.coordinator.paxos.value import Change, pack_value
 from anel.coordinator.replica import Replica
 from anel.data import row
 from anel.data.mutation import ROW
-from anel.internode.paxos_messages import Accept, Ask
+from anel.paxos import unpruned
+from anel.paxos.acceptor import Acceptor
+from anel.paxos.acceptor_state import is_pruned
+from anel.paxos.ballot import NO_BALLOT, ballot_at, time_of
+from anel.paxos.messages import Accept, Ask
+from anel.paxos.state_store import STATE
+from anel.paxos.value import Change, pack_value
+from anel.rounds import pruning
 from anel.simulation.ring import SimulatedRing, table_of
 from anel.simulation.world import World, uncollected
 from tests.simulation.acceptor_storm import KEYS, AcceptorStorm, Call, judged

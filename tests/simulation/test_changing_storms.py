@@ -154,7 +154,7 @@ def rows_come_from_one_replica(patch: Patch) -> None:
         return sources_of(*args, **named)[:1]
 
     patch.setattr("anel.repair.range_transfer.sources_of", first)
-    patch.setattr("anel.node.ring_changes.is_covered", lambda *_: True)
+    patch.setattr("anel.metadata.ring_changes.is_covered", lambda *_: True)
 
 
 def a_place_is_taken_in_another_datacenter(patch: Patch) -> None:
@@ -170,7 +170,7 @@ def a_place_is_taken_in_another_datacenter(patch: Patch) -> None:
         return sources_of(node, move, is_able=is_able)
 
     patch.setattr("anel.repair.range_transfer.sources_of", former)
-    patch.setattr("anel.node.ring_changes.sources_of", former)
+    patch.setattr("anel.metadata.ring_changes.sources_of", former)
 
 
 def any_replicas_are_a_quorum(patch: Patch) -> None:

@@ -5,11 +5,11 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from anel.agreement.election import Election
-from anel.agreement.evaluation import AppliedRows
-from anel.agreement.frames import VOTE
-from anel.agreement.journal import Journal
 from anel.env import NodeId
+from anel.raft.election import Election
+from anel.raft.evaluation import AppliedRows
+from anel.raft.messages import VOTE
+from anel.raft.write_batch import Journal
 from anel.simulation.script import Fault, with_changes
 from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted

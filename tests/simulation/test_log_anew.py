@@ -10,7 +10,7 @@ import pytest
 from anel.data.log_entry import Position
 from anel.env import NodeId
 from anel.errors import AnelError, InvalidRequest, LogUnavailable, NotReady
-from anel.node.log_anew import LEAP, LogAnew
+from anel.metadata.log_recovery import LEAP, LogAnew
 from anel.node.node import Node
 from anel.simulation.ring import Parts
 from anel.simulation.world import CALM, Weather

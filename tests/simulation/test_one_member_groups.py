@@ -5,9 +5,9 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from anel.agreement.evaluation import AppliedRows
-from anel.agreement.journal import Journal
-from anel.coordinator.paxos import overwrites
+from anel.programs import overwrites
+from anel.raft.evaluation import AppliedRows
+from anel.raft.write_batch import Journal
 from anel.simulation.script import with_changes
 from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted

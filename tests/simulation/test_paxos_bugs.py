@@ -13,19 +13,20 @@ from typing import Any, NamedTuple, TypeAlias
 
 import pytest
 
-from anel.coordinator.paxos import conditional, forward, outcomes
-from anel.coordinator.paxos.acceptor import Acceptor
-from anel.coordinator.paxos.acceptor_state import AcceptorState
-from anel.coordinator.paxos.ballot import NO_BALLOT
-from anel.coordinator.paxos.lead import Lead, Proposal
-from anel.coordinator.paxos.proposer import Proposer
-from anel.coordinator.paxos.repeats import Repeats
-from anel.coordinator.paxos.rounds import Scope
-from anel.coordinator.paxos.serial_read import SerialRead
-from anel.coordinator.paxos.value import noted, pack_value, records_of
 from anel.env import NodeId
 from anel.errors import Overloaded
-from anel.internode.paxos_messages import Report
+from anel.paxos import forward, outcomes
+from anel.paxos.acceptor import Acceptor
+from anel.paxos.acceptor_state import AcceptorState
+from anel.paxos.ballot import NO_BALLOT
+from anel.paxos.duplicates import Repeats
+from anel.paxos.messages import Report
+from anel.paxos.proposal import Lead, Proposal
+from anel.paxos.proposer import Proposer
+from anel.paxos.round import Scope
+from anel.paxos.serial_read import SerialRead
+from anel.paxos.value import noted, pack_value, records_of
+from anel.programs import runner as conditional
 from anel.simulation.script import Kind, Step, draw_step
 from anel.simulation.storms.conditional_script import ConditionalScript, draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted
@@ -77,7 +78,7 @@ def unsynced_read(patch: Patch) -> None:
 
 
 def unfinished_round_ignored(patch: Patch) -> None:
-    patch.setattr("anel.coordinator.paxos.proposer.unfinished", lambda reports, last: ())
+    patch.setattr("anel.paxos.proposer.unfinished", lambda reports, last: ())
 
 
 def unknown_told_as_failed(patch: Patch) -> None:

@@ -11,13 +11,13 @@ from typing import Any
 
 import pytest
 
-from anel.coordinator.paxos.acceptor import Acceptor
-from anel.coordinator.paxos.acceptor_state import AcceptorState
-from anel.coordinator.paxos.pruning import Pruning
 from anel.doors.resp.layout import prefix_of_tag
 from anel.doors.resp.programs.payload import one_command
-from anel.internode.paxos_messages import Accept, Ask
 from anel.node.node import Node
+from anel.paxos.acceptor import Acceptor
+from anel.paxos.acceptor_state import AcceptorState
+from anel.paxos.messages import Accept, Ask
+from anel.rounds.pruning import Pruning
 from anel.simulation.checkers.linearizability import check
 from anel.simulation.checkers.sequential import Action, Add, Get, Outcome
 from anel.simulation.ring import Machine, Parts, SimulatedRing, table_of

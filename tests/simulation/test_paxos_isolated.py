@@ -2,14 +2,14 @@
 
 import pytest
 
-from anel.coordinator.paxos.program import Language, Program
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import TOKEN_BIAS
 from anel.errors import AnelError
 from anel.node.node import Node
+from anel.programs.program import Language, Program
 from anel.simulation.ring import Parts, SimulatedRing, table_of
 from anel.simulation.world import MS, World
-from tests.unit.coordinator.paxos.toy import SUFFIX, evaluate
+from tests.unit.paxos.toy import SUFFIX, evaluate
 
 WITHIN_MS = 1_000
 EVERY_MS = 20

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import pytest
 
-from anel.coordinator.paxos.acceptor import Acceptor
+from anel.paxos.acceptor import Acceptor
 from anel.simulation.checkers.sequential import Add, CompareAndSet, Get, Put
 from anel.simulation.script import Kind, with_changes
 from anel.simulation.storms.conditional_script import draw_conditional_script

@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from anel.coordinator.clearance import Clearance
 from anel.data import mutation, row
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.resp.layout import expiring_row
 from anel.env import NodeId
 from anel.internode.messages import Origin, Status, pack_move
+from anel.node.purge_barrier import Clearance
 from anel.repair import anti_entropy, leaves
 from anel.repair.batch_log import pack_batch
 from anel.repair.purge_bounds import PurgeBounds

@@ -15,11 +15,11 @@ from msgspec.structs import replace
 from anel.data.log_entry import Position
 from anel.errors import AnelError, RequestRefused, Unavailable
 from anel.internode.messages import Status
-from anel.node import log_program
-from anel.node.log_book import LogBook
-from anel.node.log_program import Asked, Head, Verdict
-from anel.node.log_spread import LogReport, LogSpread
-from anel.node.ring_log import RingLog
+from anel.metadata import log_program
+from anel.metadata.log import RingLog
+from anel.metadata.log_gossip import LogReport, LogSpread
+from anel.metadata.log_program import Asked, Head, Verdict
+from anel.metadata.log_store import LogBook
 from anel.simulation.storms.log_storm import LogStorm, play_log
 from tests.kit.ring import WholeRing
 

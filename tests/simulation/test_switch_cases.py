@@ -10,14 +10,14 @@ from typing import Any
 
 import pytest
 
-from anel.agreement.from_rounds import FromRounds
-from anel.agreement.holding import Group
 from anel.data.consistency import ConsistencyLevel
 from anel.env import NodeId
 from anel.internode.messages import MessageType
 from anel.node.node import Node
+from anel.raft.ranges.ownership import Group
 from anel.ring.ring import META, Ring
 from anel.ring.ring_view import Location, RingView
+from anel.rounds.migration import FromRounds
 from anel.simulation.checkers.linearizability import check
 from anel.simulation.checkers.sequential import Action, Add, Get, Outcome
 from anel.simulation.ring import Machine, Parts, SimulatedRing, view_of

@@ -8,7 +8,7 @@
     position       up to where a node knows the log, and a digest over all entries up to there:
                    two nodes at one index have one digest, or one of them has skipped something
 
-The log is totally ordered; `anel.node.ring_log` says how, decision 0017 why.
+The log is totally ordered; `anel.metadata.log` says how, decision 0017 why.
 
 Source: CORRECTNESS 20; Lamport, Malkhi and Zhou, "Reconfiguring a State Machine" (2010).
 """

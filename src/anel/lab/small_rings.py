@@ -12,7 +12,6 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Protocol, TypeVar
 
-from anel.coordinator.paxos.program import Language, Moment, Outcome, Program
 from anel.data import mutation, row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.schema import REDIS
@@ -20,6 +19,7 @@ from anel.data.token import murmur3_token
 from anel.env import NodeId
 from anel.errors import AnelError
 from anel.node.node import Node
+from anel.programs.program import Language, Moment, Outcome, Program
 from anel.simulation.ring import (
     COLUMN,
     Parts,

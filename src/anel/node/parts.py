@@ -14,19 +14,8 @@ Each part says in its own file what it is for; what the node does with them, `an
 from collections.abc import Callable
 from functools import cached_property, partial
 
-from anel.agreement.from_rounds import FromRounds
-from anel.agreement.groups import Groups
-from anel.agreement.keyspaces import Keyspaces
-from anel.agreement.lost_ranges import LostRanges
 from anel.coordinator.batch_replay import BatchReplay
-from anel.coordinator.clearance import Clearance
 from anel.coordinator.coordinator import Coordinator
-from anel.coordinator.paxos.acceptor import Acceptor
-from anel.coordinator.paxos.acceptor_move import AcceptorMove
-from anel.coordinator.paxos.acceptor_refill import AcceptorRefill
-from anel.coordinator.paxos.conditional import Conditional
-from anel.coordinator.paxos.program import Language
-from anel.coordinator.paxos.pruning import Pruning
 from anel.coordinator.replica import Replica
 from anel.data.consistency import ConsistencyLevel
 from anel.data.log_entry import LOG_TABLE_ID, EntryKind
@@ -36,24 +25,31 @@ from anel.env import Env, NodeId
 from anel.internode.messages import MessageType
 from anel.internode.requests import Requests
 from anel.membership.membership import Membership
-from anel.node import log_program
-from anel.node.agreement_switch import AgreementSwitch
+from anel.metadata import log_program
+from anel.metadata.change_requests import RingWishes
+from anel.metadata.electorate import Electorate
+from anel.metadata.log import RingLog
+from anel.metadata.log_gossip import LogSpread
+from anel.metadata.log_recovery import LogAnew, Silence
+from anel.metadata.log_store import LogBook
+from anel.metadata.ring_changes import RingChanges
+from anel.metadata.roles import RoleBook
+from anel.metadata.schema import SchemaBook
 from anel.node.belonging import Belonging
 from anel.node.chord_port import ChordPort
 from anel.node.door_calls import DoorCalls
 from anel.node.durable_clock import durable_clock
-from anel.node.electorate import Electorate
-from anel.node.log_anew import LogAnew, Silence
-from anel.node.log_book import LogBook
-from anel.node.log_spread import LogSpread
 from anel.node.own_states import Feature, nodes_without
-from anel.node.ring_changes import RingChanges
-from anel.node.ring_log import RingLog
-from anel.node.ring_wishes import RingWishes
-from anel.node.role_agreement import RoleBook
-from anel.node.schema_agreement import SchemaBook
+from anel.node.purge_barrier import Clearance
 from anel.node.settings import NodeSettings
 from anel.node.shared_traces import SharedTraces
+from anel.paxos.acceptor import Acceptor
+from anel.paxos.acceptor_refill import AcceptorRefill
+from anel.programs.program import Language
+from anel.programs.runner import Conditional
+from anel.raft.groups import Groups
+from anel.raft.ranges.keyspaces import Keyspaces
+from anel.raft.ranges.lost_ranges import LostRanges
 from anel.registry import CHORD, load
 from anel.repair.anti_entropy import AntiEntropy
 from anel.repair.batch_log import BatchLog
@@ -69,6 +65,10 @@ from anel.repair.services import RepairServices
 from anel.ring.admission import Admission
 from anel.ring.next_members import Newcomer
 from anel.ring.ring import Ring
+from anel.rounds.acceptor_move import AcceptorMove
+from anel.rounds.migration import FromRounds
+from anel.rounds.pruning import Pruning
+from anel.rounds.switch import AgreementSwitch
 from anel.storage.store import Store
 
 

@@ -49,7 +49,7 @@ class Debt(NamedTuple):
 
 
 class LaggingPartitions(Protocol):
-    """Those with conditional writes that a replica lacks (`anel.coordinator.paxos.lagging`).
+    """Those with conditional writes that a replica lacks (`anel.rounds.lagging`).
 
     Attributes:
         healed: How many were counted once and are not any more.

@@ -108,7 +108,7 @@ def unpack_kept(kept: bytes) -> Kept:
 
 
 class Clearance(Protocol):
-    """What this node keeps for others (`anel.coordinator.clearance`)."""
+    """What this node keeps for others (`anel.node.purge_barrier`)."""
 
     async def wait(self, instant: int) -> None:
         """End once nothing issued up to an instant is kept here for anyone."""

@@ -37,7 +37,7 @@ _log = logging.getLogger("anel.repair")
 
 
 class Voter(Protocol):
-    """The node's part in conditional writes (`anel.coordinator.paxos.acceptor_refill`)."""
+    """The node's part in conditional writes (`anel.paxos.acceptor_refill`)."""
 
     @property
     def is_needed(self) -> bool:

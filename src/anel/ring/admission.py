@@ -3,7 +3,7 @@
     found    a first node without seeds: a ring of one, epoch 1
     adopt    a ring whose members were all known before their first start (`Ring.adopt`)
     join     dial the seeds, RING_PULL, RING_JOIN at a member, which has the ring's log decide
-             it (`anel.node.ring_changes`); the rows come then, and the node serves meanwhile
+             it (`anel.metadata.ring_changes`); the rows come then, and the node serves meanwhile
 
 A busy or silent ring is asked again, after a pause with some chance in it; a refusal ends with
 a ConfigurationError that says what to do.

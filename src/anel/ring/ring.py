@@ -3,7 +3,7 @@
     adopt      take a later view, from a join or from a peer that has it
     pull       ask a peer for its view, when a message showed that its epoch differs
 
-The ring's log decides every view but the first (`anel.node.ring_changes`), so one epoch has one
+The ring's log decides every view but the first (`anel.metadata.ring_changes`), so one epoch has one
 view. Should two meet all the same, neither node takes the other's, and both say so. A node that
 is told of a view without it has left the ring, or was removed: it keeps its last view, at which
 nobody answers it any more.

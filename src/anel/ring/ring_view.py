@@ -100,12 +100,12 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
         placed: Keyspaces that the ring has placed, in order of name.
         change: What is under way; None while the ring is stable.
         lives: Of members that lost their disk, which life the present one has; None in a ring
-            that does not agree by groups (`anel.agreement`).
+            that does not agree by groups (`anel.raft`).
         is_database_0_single: All keys of Redis's database 0 are one partition.
         over: By node, its latest life whose votes nobody waits for: an operator has accepted the
             loss of what only that disk knew.
         is_switching: Groups have yet to take over ranges from the rounds by which the ring agreed
-            before (`anel.agreement.from_rounds`). Until then it does not change.
+            before (`anel.rounds.migration`). Until then it does not change.
     """
 
     ring_id: bytes

@@ -21,7 +21,7 @@ Done: TypeAlias = Callable[[RequestRefused | RequestFailed | None], None]
 
 
 class Roles:
-    """The roles, kept in memory; `anel.node.role_agreement` has the ones that all nodes share.
+    """The roles, kept in memory; `anel.metadata.roles` has the ones that all nodes share.
 
     Attributes:
         version: Grows with each change.

@@ -23,7 +23,7 @@ from anel.data.token import murmur3_token
 from anel.env import NodeId
 from anel.limits import HINTS_BYTES_MAX_PER_NODE, PURGE_INTERVAL_S
 from anel.membership.timing import Timing
-from anel.node.log_book import INCARNATION, META
+from anel.metadata.log_store import INCARNATION, META
 from anel.node.node import Node
 from anel.node.settings import NodeSettings
 from anel.ring.allocation import initial_tokens

@@ -7,12 +7,6 @@ that looks at the ring's rules first, and has what was acknowledged recorded.
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypeAlias
 
-from anel.coordinator.paxos.batch import Asked, Batch
-from anel.coordinator.paxos.context import PaxosContext
-from anel.coordinator.paxos.lead import Proposal
-from anel.coordinator.paxos.port import ConditionalPort, Ran
-from anel.coordinator.paxos.program import Evaluator, Language, Program
-from anel.coordinator.paxos.proposer import Proposer
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import KEY_TABLE, PREFIX_HEAD_SIZE, TABLE_SIZE, prefix_of_key
 from anel.data.schema.keyspace import Table
@@ -24,8 +18,14 @@ from anel.doors.kit.http import Request as HttpRequest
 from anel.doors.kit.http import Respond, Response
 from anel.doors.resp.layout import key_of
 from anel.errors import AnelError
-from anel.internode.paxos_messages import Accept
 from anel.node.node import Node
+from anel.paxos.batch import Asked, Batch
+from anel.paxos.context import PaxosContext
+from anel.paxos.messages import Accept
+from anel.paxos.proposal import Proposal
+from anel.paxos.proposer import Proposer
+from anel.programs.port import ConditionalPort, Ran
+from anel.programs.program import Evaluator, Language, Program
 from anel.runtime.host.cql_backend import CqlNode
 from anel.runtime.host.door_backend import DoorBackend
 from anel.runtime.net.faults import FaultyServer

@@ -16,8 +16,8 @@ from anel.data.schema.schema import Table
 from anel.env import Address
 from anel.errors import AnelError, NotReady, Unavailable
 from anel.limits import VNODES_PER_NODE
+from anel.metadata.schema_changes import Done
 from anel.node.node import Node
-from anel.node.schema_changes import Done
 from anel.registry import INTERNODE, base_ports
 from anel.ring.allocation import initial_tokens
 from anel.runtime.leaving import Departure

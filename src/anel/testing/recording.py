@@ -10,10 +10,10 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NamedTuple, TypeAlias
 
-from anel.coordinator.paxos.value import Value
 from anel.data import row
 from anel.data.mutation import FIRST_ROW_KIND, decode, merge_record
 from anel.data.schema.keyspace import Table
+from anel.paxos.value import Value
 
 BYTES_MAX = 64 << 20  # Of keys and records: as much as a whole node takes.
 STALE_KEPT_MAX = 1_000  # The others are counted.

@@ -15,7 +15,7 @@ from anel.data.schema.schema import Schema
 from anel.data.schema.schema import encode as encode_schema
 from anel.data.schema.schema_state import KeyspaceDefinition, TableDefinition
 from anel.limits import LEAVES
-from anel.node.schema_agreement import META as SCHEMA
+from anel.metadata.schema import META as SCHEMA
 from anel.repair.purging import _STATE, FORMAT, META, Phase
 from anel.ring.ring import META as RING
 from anel.ring.ring_view import encode as encode_view

@@ -18,10 +18,6 @@ from collections.abc import Callable, Sequence
 from random import Random
 
 from anel.coordinator.coordinator import Coordinator
-from anel.coordinator.paxos.acceptor import Acceptor
-from anel.coordinator.paxos.acceptor_refill import AcceptorRefill
-from anel.coordinator.paxos.conditional import Conditional
-from anel.coordinator.paxos.pruning import Pruning
 from anel.coordinator.replica import Replica
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
@@ -36,11 +32,15 @@ from anel.internode.messages import REPLY, MessageType, request_of
 from anel.internode.requests import Requests
 from anel.lab.fingers.router import Router
 from anel.lab.modes.own_place import OwnPlace
+from anel.paxos.acceptor import Acceptor
+from anel.paxos.acceptor_refill import AcceptorRefill
+from anel.programs.runner import Conditional
 from anel.repair.batch_log import BatchLog
 from anel.repair.services import RepairServices, RepairTable, Tables
 from anel.ring.allocation import initial_tokens
 from anel.ring.ring_view import Location, Member, ring_view
 from anel.ring.token_map import Placement, TokenMap
+from anel.rounds.pruning import Pruning
 from anel.storage.memory import MemoryStore
 from tests.kit.nodes import FixedRing
 from tests.unit.coordinator.disk import Disk, Event

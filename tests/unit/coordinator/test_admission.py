@@ -9,7 +9,7 @@ from anel.errors import Overloaded
 from anel.internode.messages import MessageType
 from anel.limits import ADMISSION_PLACE_MS, ADMISSION_WAIT_MS, PAXOS_RUNNING_MAX
 from tests.unit.coordinator.cluster import Cluster
-from tests.unit.coordinator.paxos.toy import cluster, run
+from tests.unit.paxos.toy import cluster, run
 
 
 class Crowd:

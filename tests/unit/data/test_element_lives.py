@@ -2,8 +2,6 @@
 
 import pytest
 
-from anel.coordinator.paxos.program import Moment
-from anel.coordinator.paxos.single_copy import HeldRows
 from anel.data import mutation
 from anel.data.element_lives import ElementLives
 from anel.data.redis_rows import KEY_EXPIRY, life_of
@@ -12,6 +10,8 @@ from anel.doors.resp.element_rows import Element, State, element_row, life_start
 from anel.doors.resp.layout import Head, KeyType, head_row, prefix_of_tag, suffix_of
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.programs.payload import one_command
+from anel.programs.program import Moment
+from anel.rounds.single_copy import HeldRows
 from anel.storage.memory import MemoryStore
 
 PREFIX = prefix_of_tag(REDIS_TABLE_ID, b"t")

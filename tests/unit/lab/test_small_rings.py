@@ -2,7 +2,6 @@
 
 import pytest
 
-from anel.coordinator.paxos.program import Moment
 from anel.data.consistency import ConsistencyLevel
 from anel.errors import Unavailable
 from anel.internode.messages import MessageType
@@ -18,6 +17,7 @@ from anel.lab.small_rings import (
     read,
     write,
 )
+from anel.programs.program import Moment
 
 ONE, QUORUM = ConsistencyLevel.ONE, ConsistencyLevel.QUORUM
 

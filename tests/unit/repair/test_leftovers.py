@@ -5,17 +5,17 @@ from typing import Any
 
 import pytest
 
-from anel.coordinator.paxos.ballot import NO_BALLOT, ballot_at
-from anel.coordinator.paxos.value import Change, pack_value
 from anel.data import mutation, row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.log_entry import EntryKind
 from anel.env import NodeId
 from anel.flow import pause
 from anel.internode.messages import Status
-from anel.internode.paxos_messages import Accept, Verdict
 from anel.limits import LEAVES
-from anel.node.ring_log import Decided, Make
+from anel.metadata.log import Decided, Make
+from anel.paxos.ballot import NO_BALLOT, ballot_at
+from anel.paxos.messages import Accept, Verdict
+from anel.paxos.value import Change, pack_value
 from anel.repair.exchange import Exchange
 from anel.repair.leftovers import Leftovers
 from anel.simulation.checkers.inspection import strays

@@ -22,16 +22,16 @@ from typing import Any, NamedTuple
 
 from anel.cli.backup.groups import late_rows
 from anel.cli.failures import CommandFailed
-from anel.coordinator.paxos.acceptor_state import unpack_state
-from anel.coordinator.paxos.ballot import NO_BALLOT, Ballot
-from anel.coordinator.paxos.kept_states import STATE
-from anel.coordinator.paxos.value import records_of, unpack_value
 from anel.data.mutation import TABLE_SIZE, decode, merge_record, prefix_of_key
 from anel.data.replication import Replication
 from anel.data.schema.schema import Schema, Table
 from anel.data.schema.schema import decode as decode_schema
 from anel.env import NodeId
-from anel.node.schema_agreement import META as SCHEMA_META
+from anel.metadata.schema import META as SCHEMA_META
+from anel.paxos.acceptor_state import unpack_state
+from anel.paxos.ballot import NO_BALLOT, Ballot
+from anel.paxos.state_store import STATE
+from anel.paxos.value import records_of, unpack_value
 from anel.repair.batch_log import PREFIX as BATCHES
 from anel.repair.batch_log import unpack_batch
 from anel.repair.hint_store import PREFIX as HINTS

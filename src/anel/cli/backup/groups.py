@@ -13,11 +13,11 @@ from typing import NamedTuple
 
 import msgspec
 
-from anel.agreement.frames import ENTRY, items_in, step_in
-from anel.agreement.groups import RECORD
-from anel.agreement.holding import Group, Open
-from anel.agreement.log import GROUP, state_in
 from anel.data.mutation import stamp_of_record, suffix_in
+from anel.raft.groups import RECORD
+from anel.raft.log import GROUP, state_in
+from anel.raft.messages import ENTRY, items_in, step_in
+from anel.raft.ranges.ownership import Group, Open
 from anel.storage.store import Record
 from anel.storage.store_copy import StoreCopy
 

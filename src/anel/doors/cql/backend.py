@@ -6,7 +6,6 @@ Source: what cassandra-driver and cqlsh read from the system tables.
 from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol
 
-from anel.coordinator.paxos.port import ConditionalPort
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Index
 from anel.data.schema.schema import Keyspace, Table
@@ -16,6 +15,7 @@ from anel.doors.backend import Table as DoorTable
 from anel.doors.cql.schema_port import SchemaPort
 from anel.env import Address, Callback, NodeId
 from anel.errors import AnelError
+from anel.programs.port import ConditionalPort
 
 
 class NodeFacts(NamedTuple):

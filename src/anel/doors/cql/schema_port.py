@@ -1,4 +1,4 @@
-"""The schema as the CQL door reads and changes it (`anel.node.schema_agreement.SchemaBook`)."""
+"""The schema as the CQL door reads and changes it (`anel.metadata.schema.SchemaBook`)."""
 
 from collections.abc import Callable
 from typing import Protocol, TypeAlias

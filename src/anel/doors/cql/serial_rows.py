@@ -14,8 +14,6 @@ Source: Cassandra's `StorageProxy.legacyReadWithPaxos`; CORRECTNESS 15 and 16.
 from collections.abc import Callable
 
 from anel.coordinator.fault import guarded
-from anel.coordinator.paxos.port import ConditionalPort
-from anel.coordinator.paxos.program import Language, Program
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import PREFIX_HEAD_SIZE, prefix_of_key
 from anel.data.schema.keyspace import Table
@@ -26,6 +24,8 @@ from anel.doors.backend import Table as DoorTable
 from anel.doors.cql.backend import RowSource
 from anel.doors.cql.conditional.payload import READ, decode_answer
 from anel.errors import AnelError
+from anel.programs.port import ConditionalPort
+from anel.programs.program import Language, Program
 
 _ROUNDS = {
     ConsistencyLevel.QUORUM: ConsistencyLevel.SERIAL,

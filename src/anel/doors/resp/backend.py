@@ -3,11 +3,11 @@
 from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
-from anel.coordinator.paxos.port import ProgramPort
 from anel.data.schema.keyspace import Table
 from anel.doors.backend import Backend
 from anel.doors.resp.ring_calls import DoorCalls
 from anel.env import Address, Callback, NodeId, Timer
+from anel.programs.port import ProgramPort
 
 
 class NodePlace(NamedTuple):

@@ -17,7 +17,6 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from anel.coordinator.fault import guarded
-from anel.coordinator.paxos.program import Language, Program
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.backend import RespBackend
@@ -27,6 +26,7 @@ from anel.doors.resp.plan import items_of
 from anel.doors.resp.programs.leased_pops import LEASES
 from anel.doors.resp.programs.payload import one_command, with_ordered_keys
 from anel.errors import AnelError, NotReady
+from anel.programs.program import Language, Program
 
 # Time for a client to store the element elsewhere, as Celery does over another connection.
 _HOLD_MS = 1_000

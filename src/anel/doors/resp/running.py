@@ -14,7 +14,6 @@ from functools import partial
 from typing import TypeVar
 
 from anel.coordinator.fault import fault, guarded
-from anel.coordinator.paxos.program import Language, Moment, Program
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.command import Run
@@ -38,6 +37,7 @@ from anel.doors.resp.protocol.reply import OK, array
 from anel.doors.resp.waiting_room import NOTHING
 from anel.errors import AnelError, CorruptData, WriteTimeout
 from anel.limits import RESP_REPLY_BYTES_MAX
+from anel.programs.program import Language, Moment, Program
 
 T = TypeVar("T")
 

@@ -5,7 +5,7 @@
     plain table    a write at QUORUM with the rows' own timestamps: what was written or deleted
                    later stays, and doing it twice is once
     serial table   a program for each partition that puts rows where there are none
-                   (`anel.coordinator.paxos.absent_rows`)
+                   (`anel.programs.restore`)
 
 Tombstones are issued anew, as if the deletion were repeated now: a purge then waits until all
 replicas have them. No promise, ballot, hint or clock of the old ring comes along.
@@ -19,9 +19,6 @@ from itertools import groupby
 
 from anel.coordinator.merged_page import MergedPage
 from anel.coordinator.page import Extent
-from anel.coordinator.paxos import absent_rows
-from anel.coordinator.paxos.absent_rows import Restored
-from anel.coordinator.paxos.program import Language, Program
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import (
@@ -41,6 +38,9 @@ from anel.doors.http.restore import Begun, Outcome, Put, TableFacts
 from anel.errors import AnelError, InvalidRequest, Unconfirmed, UnknownTable
 from anel.limits import RANGE_RECORDS_MAX
 from anel.node.node import Node
+from anel.programs import restore as absent_rows
+from anel.programs.program import Language, Program
+from anel.programs.restore import Restored
 from anel.storage.store import Record
 from anel.storage.summary import after
 

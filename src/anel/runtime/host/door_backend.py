@@ -4,13 +4,13 @@ from collections.abc import Callable
 from typing import Protocol
 
 from anel.config import ANYWHERE, parse_address
-from anel.coordinator.paxos.port import ConditionalPort
 from anel.data.schema.schema import Table
 from anel.doors.resp.backend import NodePlace
 from anel.env import Address, Callback, NodeId, Timer
 from anel.membership.endpoint import Standing
 from anel.node.node import Node
 from anel.node.own_states import Feature, nodes_without
+from anel.programs.port import ConditionalPort
 from anel.ring.ring_view import RingView
 from anel.security.logins import Logins
 

@@ -2,9 +2,9 @@
 
 from collections.abc import Callable
 
-from anel.coordinator.paxos.port import ConditionalPort
 from anel.node.node import Node
 from anel.node.own_states import Feature, nodes_without
+from anel.programs.port import ConditionalPort
 from anel.runtime.host.bucket_backend import BucketNode
 
 

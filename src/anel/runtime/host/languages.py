@@ -7,12 +7,12 @@ all nodes, also simulated ones, know all languages, whatever doors they open.
 from collections.abc import Callable
 from functools import partial
 
-from anel.coordinator.paxos import absent_rows
-from anel.coordinator.paxos.program import Evaluator, Language
 from anel.doors.cql.conditional import evaluator as cql
 from anel.doors.http.files import naming
 from anel.doors.resp.programs import evaluator as resp
 from anel.doors.resp.programs.scripts import RunScript
+from anel.programs import restore as absent_rows
+from anel.programs.program import Evaluator, Language
 
 EVALUATORS: dict[Language, Evaluator] = {
     Language.RESP: resp.evaluate,

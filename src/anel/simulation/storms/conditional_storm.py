@@ -13,10 +13,10 @@ Source: Herlihy and Wing, "Linearizability" (TOPLAS 1990); CORRECTNESS 15 to 19.
 from dataclasses import asdict, dataclass, field
 from functools import partial
 
-from anel.coordinator.paxos.conditional import Conditional
 from anel.doors.resp.layout import lasting_head_of, prefix_of_tag, suffix_of
 from anel.doors.resp.protocol.reply import OK
 from anel.node.node import Node
+from anel.programs.runner import Conditional
 from anel.ring.ring_view import RingView
 from anel.simulation.checkers import linearizability
 from anel.simulation.checkers.conditional_judging import simplified

@@ -18,8 +18,8 @@ from functools import partial
 from anel.data.log_entry import EntryKind, LogEntry, Position
 from anel.data.schema.schema import Column, Schema, TableDefinition, decode
 from anel.errors import AnelError, ChangeUnknown, RequestRefused, Unavailable, Unconfirmed
+from anel.metadata.schema_changes import Change
 from anel.node.node import Node
-from anel.node.schema_changes import Change
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.ring import Machine, Parts
 from anel.simulation.storm import Options, Storm, Verdict, draw_options

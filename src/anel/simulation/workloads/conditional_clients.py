@@ -16,8 +16,6 @@ from enum import Enum
 from functools import partial
 from typing import TypeAlias
 
-from anel.coordinator.paxos.port import Ran
-from anel.coordinator.paxos.program import Language, Program
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.resp.layout import plain_value, prefix_of_tag, string_row, suffix_of
 from anel.doors.resp.programs.payload import (
@@ -39,6 +37,8 @@ from anel.errors import (
     WriteFailed,
     WriteTimeout,
 )
+from anel.programs.port import Ran
+from anel.programs.program import Language, Program
 from anel.simulation.checkers.sequential import (
     NEVER,
     UNKNOWN,

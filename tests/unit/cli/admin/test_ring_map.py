@@ -11,7 +11,7 @@ from anel.ring.partitioner import arc_end
 from tests.kit.contact import FixedContact
 
 FIGURE = json.loads(
-    (Path(__file__).resolve().parents[2] / "golden/chord_m5.json").read_text(encoding="utf-8")
+    (Path(__file__).resolve().parents[3] / "golden/chord_m5.json").read_text(encoding="utf-8")
 )
 BITS, NODES = FIGURE["m"], FIGURE["nodes"]
 IDS = [f"{place:032x}" for place in NODES]

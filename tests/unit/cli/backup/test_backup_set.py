@@ -8,17 +8,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from anel.agreement.frames import ENTRY, pack_item
-from anel.agreement.groups import RECORD
-from anel.agreement.holding import group_of
-from anel.agreement.log import GROUP
 from anel.cli.backup.backup import backup
 from anel.cli.backup.backup_set import BackupSet
 from anel.cli.failures import CommandFailed
-from anel.coordinator.paxos.acceptor_state import AcceptorState, pack_state
-from anel.coordinator.paxos.ballot import Ballot, ballot_at
-from anel.coordinator.paxos.kept_states import STATE
-from anel.coordinator.paxos.value import Change, pack_value
 from anel.data import row
 from anel.data.mutation import ROW, one_row, prefix_of
 from anel.data.replication import simple
@@ -26,7 +18,15 @@ from anel.data.schema.keyspace import Table
 from anel.data.schema.schema import Schema, Stamp, encode
 from anel.data.schema.schema_state import Column, KeyspaceDefinition, TableDefinition
 from anel.data.token import murmur3_token
-from anel.node.schema_agreement import META as SCHEMA
+from anel.metadata.schema import META as SCHEMA
+from anel.paxos.acceptor_state import AcceptorState, pack_state
+from anel.paxos.ballot import Ballot, ballot_at
+from anel.paxos.state_store import STATE
+from anel.paxos.value import Change, pack_value
+from anel.raft.groups import RECORD
+from anel.raft.log import GROUP
+from anel.raft.messages import ENTRY, pack_item
+from anel.raft.ranges.ownership import group_of
 from anel.repair.hint_store import FORMAT, PREFIX
 from anel.ring.next_members import left
 from anel.ring.ring import META as RING

@@ -6,7 +6,6 @@ Statements are planned by the test: `FakePlan` answers what it is told to, at on
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from anel.coordinator.paxos.port import ConditionalPort
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Index, Keyspace, Table
 from anel.data.types.parse import parse_type
@@ -18,6 +17,7 @@ from anel.doors.cql.protocol import wire
 from anel.doors.cql.protocol.segment import SegmentDecoder, segments
 from anel.doors.cql.session import CqlSession
 from anel.env import Callback, NodeId
+from anel.programs.port import ConditionalPort
 from tests.kit.logins import logins
 from tests.unit.doors.cql.schema_in_memory import SchemaInMemory, facts
 

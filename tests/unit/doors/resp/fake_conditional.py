@@ -4,8 +4,11 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from anel.coordinator.paxos.port import Ran
-from anel.coordinator.paxos.program import (
+from anel.data.consistency import ConsistencyLevel
+from anel.data.schema.keyspace import Table
+from anel.errors import AnelError
+from anel.programs.port import Ran
+from anel.programs.program import (
     Evaluator,
     Language,
     Moment,
@@ -13,10 +16,7 @@ from anel.coordinator.paxos.program import (
     UnreadyError,
     UnsureError,
 )
-from anel.coordinator.paxos.rows import Rows
-from anel.data.consistency import ConsistencyLevel
-from anel.data.schema.keyspace import Table
-from anel.errors import AnelError
+from anel.programs.rows import Rows
 
 if TYPE_CHECKING:
     from tests.unit.doors.resp.fake_node import FakeNode

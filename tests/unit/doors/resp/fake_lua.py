@@ -3,11 +3,11 @@
 from collections.abc import Callable
 from functools import partial
 
-from anel.coordinator.paxos.program import Language
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.programs.scripts import Script
 from anel.doors.resp.server.script_runs import run_script
 from anel.errors import AnelError
+from anel.programs.program import Language
 from anel.runtime.lua.child import Interpreter
 from anel.runtime.lua.frames import Job
 from tests.unit.doors.resp.fake_node import FakeNode

@@ -9,7 +9,6 @@ from random import Random
 from typing import Any, NamedTuple
 
 from anel.config import Passwords
-from anel.coordinator.paxos.program import Language
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, decode, merge_record
 from anel.data.schema import keyspace as schema
@@ -23,6 +22,7 @@ from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.session import RespSession
 from anel.env import Callback, NodeId
 from anel.errors import AnelError
+from anel.programs.program import Language
 from anel.security.logins import Logins
 from anel.security.password import Cost
 from anel.security.roles import Roles

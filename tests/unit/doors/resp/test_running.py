@@ -2,12 +2,12 @@
 
 import pytest
 
-from anel.coordinator.paxos.program import Language
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.resp import running
 from anel.doors.resp.layout import prefix_of_tag, suffix_of
 from anel.errors import AnelError, OutcomeUnknown, Overloaded, Unavailable
 from anel.limits import RESP_FANOUT_MAX
+from anel.programs.program import Language
 from tests.unit.doors.resp.fake_conditional import FakeConditional
 from tests.unit.doors.resp.fake_node import FakeConnection, FakeNode, open_door
 

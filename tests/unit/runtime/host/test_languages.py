@@ -1,10 +1,10 @@
 """Every node knows the languages of all doors."""
 
-from anel.coordinator.paxos import absent_rows
-from anel.coordinator.paxos.program import Language
 from anel.doors.cql.conditional import evaluator as cql
 from anel.doors.http.files import naming
 from anel.doors.resp.programs import evaluator as resp
+from anel.programs import restore as absent_rows
+from anel.programs.program import Language
 from anel.runtime.host.languages import teach
 from anel.simulation.ring import SimulatedRing
 from anel.simulation.world import World

@@ -1,7 +1,7 @@
 """A run of conditional writes is judged, counted, told, and never ends without an answer."""
 
-from anel.coordinator.paxos.proposer import Proposer
 from anel.node.node import Node
+from anel.paxos.proposer import Proposer
 from anel.simulation.ring import Parts
 from anel.simulation.script import draw_script
 from anel.simulation.storms.conditional_script import (

@@ -4,11 +4,11 @@ from random import Random
 
 import pytest
 
-from anel.coordinator.paxos.program import Moment
 from anel.doors.resp.layout import suffix_of
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.programs.payload import one_command, replies_of, transaction
 from anel.errors import RemoteProtocolError
+from anel.programs.program import Moment
 from anel.simulation.checkers.sequential import (
     Action,
     Add,

@@ -4,9 +4,9 @@ from collections.abc import Callable
 
 import pytest
 
-from anel.coordinator.paxos.program import Program
 from anel.data.consistency import ConsistencyLevel
 from anel.errors import AnelError, OutcomeUnknown, Overloaded, ReadTimeout, WriteTimeout
+from anel.programs.program import Program
 from anel.simulation.checkers.sequential import (
     NEVER,
     UNKNOWN,

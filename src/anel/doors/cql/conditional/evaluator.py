@@ -6,24 +6,24 @@
                                       no:  nothing, and the rows that were checked
 
 A pure function of the payload, the rows and the moment, the same on every node: it knows
-neither a schema nor a clock. `anel.coordinator.paxos` runs it, as often as rounds need.
+neither a schema nor a clock. `anel.paxos` runs it, as often as rounds need.
 
 Source: Cassandra's `CQL3CasRequest`; CORRECTNESS 16 and 18.
 """
 
 from collections.abc import Mapping
 
-from anel.coordinator.paxos.program import Moment, Outcome
 from anel.data.mutation import STATIC
 from anel.doors.cql.conditional.judging import Judge
 from anel.doors.cql.conditional.payload import Answer, Status, decode_payload, encode_answer
 from anel.doors.cql.conditional.row_steps import PartitionWriter, Refused
+from anel.programs.program import Moment, Outcome
 
 _APPLIED = encode_answer(Answer(Status.APPLIED))
 
 
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
-    """Evaluate a program; see `anel.coordinator.paxos.program.Evaluator`.
+    """Evaluate a program; see `anel.programs.program.Evaluator`.
 
     Raises:
         CorruptData: The payload or a row cannot be read.

@@ -17,7 +17,6 @@ import operator as operators
 from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
 
-from anel.coordinator.paxos.program import Moment
 from anel.data import row
 from anel.data.mutation import STATIC
 from anel.data.row import Entry, Kind, LiveRow
@@ -37,6 +36,7 @@ from anel.doors.cql.conditional.payload import (
 )
 from anel.doors.cql.redis_data import shown
 from anel.doors.cql.statements.select.cell_values import unpack_elements, value_of_cells
+from anel.programs.program import Moment
 
 _COLUMNS_CACHED = 1000  # Lists of condition columns: as many as statements that run often.
 _COMPARISONS: dict[str, Callable[[bytes, bytes], bool]] = {

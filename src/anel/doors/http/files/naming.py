@@ -12,10 +12,10 @@ from collections.abc import Mapping
 
 import msgspec
 
-from anel.coordinator.paxos.program import Moment, Outcome
 from anel.data import row
 from anel.errors import CorruptData
 from anel.files.rows import ONLY_ROW, File, read_file, written
+from anel.programs.program import Moment, Outcome
 
 ANY = b"*"
 _DONE, _REFUSED = b"\x01", b"\x00"
@@ -48,7 +48,7 @@ encode = msgspec.msgpack.Encoder().encode
 
 
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
-    """Evaluate a program; see `anel.coordinator.paxos.program.Evaluator`.
+    """Evaluate a program; see `anel.programs.program.Evaluator`.
 
     Raises:
         CorruptData: The payload or the row cannot be read.

@@ -11,8 +11,6 @@ from functools import partial
 from typing import Protocol, TypeAlias
 
 from anel.coordinator.fault import guarded
-from anel.coordinator.paxos.port import ConditionalPort
-from anel.coordinator.paxos.program import Language, Program
 from anel.data import mutation
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
@@ -45,6 +43,8 @@ from anel.files.rows import (
     written,
 )
 from anel.limits import FILE_CACHE_BYTES, FILE_WRITE_TRIES_MAX
+from anel.programs.port import ConditionalPort
+from anel.programs.program import Language, Program
 from anel.storage.summary import after
 
 Done: TypeAlias = Callable[[AnelError | None], None]

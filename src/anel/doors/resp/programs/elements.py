@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from itertools import islice
 from math import inf
 
-from anel.coordinator.paxos.rows import Rows, overlaid
 from anel.data.clustering import decode_bytes
 from anel.data.row import is_deleted
 from anel.doors.resp.element_rows import Element, element_of, element_row, escaped, life_start
 from anel.doors.resp.layout import deletion_row
+from anel.programs.rows import Rows, overlaid
 
 _END = b"\0\0"
 _PAST_KINDS = b"\xff"

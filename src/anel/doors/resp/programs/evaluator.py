@@ -10,7 +10,6 @@ Source: CORRECTNESS 14, 15 and 18.
 from collections.abc import Mapping
 from functools import partial
 
-from anel.coordinator.paxos.program import Moment, Outcome
 from anel.doors.resp.layout import ordered_key, plain_value, string_row, suffix_of
 from anel.doors.resp.programs.changes import Change, changes
 from anel.doors.resp.programs.key_view import KeyView
@@ -30,6 +29,7 @@ from anel.doors.resp.programs.scripts import RAN, SCRIPT, RunScript, replay, unr
 from anel.doors.resp.programs.steps import run_step
 from anel.doors.resp.protocol.reply import OK, bulk
 from anel.limits import RESP_ANSWER_BYTES_MAX
+from anel.programs.program import Moment, Outcome
 
 _COMMAND = bytes((FORMAT, Kind.COMMAND))
 _SET = b"\0\0\0\3\0\0\0\3set"  # How many words, and the first.
@@ -44,7 +44,7 @@ def evaluate(
     moment: Moment,
     run_script: RunScript | None = None,
 ) -> Outcome:
-    """Evaluate a program; see `anel.coordinator.paxos.program.Evaluator`.
+    """Evaluate a program; see `anel.programs.program.Evaluator`.
 
     Args:
         payload: As there, like the next two.

@@ -16,8 +16,6 @@ from struct import Struct
 
 from msgspec.structs import replace
 
-from anel.coordinator.paxos.program import Moment
-from anel.coordinator.paxos.rows import Rows, overlaid
 from anel.data import row
 from anel.data.clustering import decode_bytes
 from anel.data.mutation import ROW
@@ -42,6 +40,8 @@ from anel.doors.resp.protocol.failure import WRONG_TYPE
 from anel.doors.resp.protocol.reply import NULL_ARRAYS, NULLS
 from anel.errors import CorruptData, InvalidRequest, NotSupported
 from anel.limits import PAXOS_CHANGE_BYTES_MAX, RESP_REQUEST_BYTES_MAX
+from anel.programs.program import Moment
+from anel.programs.rows import Rows, overlaid
 
 _VERSION = Struct(">Q?")
 _ABSENT_STAMP = 0

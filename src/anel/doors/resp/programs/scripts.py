@@ -17,12 +17,12 @@ from typing import TypeAlias, TypeVar
 
 import msgspec
 
-from anel.coordinator.paxos.program import Prepared, UnreadyError
 from anel.doors.resp.programs.changes import Change, changes
 from anel.doors.resp.programs.key_view import KeyView, needs_groups
 from anel.doors.resp.programs.steps import run_step
 from anel.doors.resp.protocol.reply import OK
 from anel.errors import AnelError, CorruptData, NotSupported, Overloaded
+from anel.programs.program import Prepared, UnreadyError
 
 T = TypeVar("T")
 

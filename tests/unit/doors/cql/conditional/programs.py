@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping
 
-from anel.coordinator.paxos.program import Moment
 from anel.data import row
 from anel.data.mutation import ROW, STATIC, merge_record
 from anel.data.row import Entry
@@ -19,6 +18,7 @@ from anel.doors.cql.conditional.payload import (
     decode_answer,
     encode_payload,
 )
+from anel.programs.program import Moment
 
 NOW_MS = 1_700_000_000_000
 AT = NOW_MS * 1000

@@ -2,12 +2,12 @@
 
 import pytest
 
-from anel.coordinator.paxos.program import UnsureError
 from anel.data import row, undeclared
 from anel.data.row import Entry, Kind
 from anel.data.types.parse import parse_type
 from anel.doors.cql.conditional.judging import Judge
 from anel.doors.cql.conditional.payload import Operator, Payload
+from anel.programs.program import UnsureError
 from tests.unit.doors.cql.conditional.programs import (
     AT,
     FIRST,

@@ -3,9 +3,6 @@
 from collections.abc import Callable
 
 from anel.coordinator.merged_page import overlaid_rows
-from anel.coordinator.paxos.ballot import STEP_US
-from anel.coordinator.paxos.port import Ran, SingleCopyPort
-from anel.coordinator.paxos.program import Evaluator, Language, Moment, Program
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import merge_record
@@ -13,6 +10,9 @@ from anel.data.schema.keyspace import Table
 from anel.doors.cql.conditional.evaluator import evaluate
 from anel.doors.cql.door import CqlDoor
 from anel.errors import AnelError
+from anel.paxos.ballot import STEP_US
+from anel.programs.port import Ran, SingleCopyPort
+from anel.programs.program import Evaluator, Language, Moment, Program
 from tests.unit.doors.cql.statements.rows_node import Client, RowsNode
 
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from anel.coordinator.paxos.program import Moment
 from anel.doors.resp.layout import suffix_of
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.programs.payload import one_command
 from anel.errors import NotSupported
+from anel.programs.program import Moment
 from tests.unit.doors.resp.fake_node import FakeConnection
 
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from anel.coordinator.paxos.program import Moment
 from anel.doors.resp.layout import suffix_of
 from anel.doors.resp.programs import evaluator, payload
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.limits import MIB
+from anel.programs.program import Moment
 from tests.unit.doors.resp.fake_node import FakeConnection, FakeNode
 
 MOMENT = Moment(1_000, 5_000, 0)

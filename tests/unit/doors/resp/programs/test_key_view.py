@@ -2,7 +2,6 @@
 
 import pytest
 
-from anel.coordinator.paxos.program import Moment, UnsureError
 from anel.data import row
 from anel.data.redis_rows import TYPE, VALUE
 from anel.doors.resp.layout import (
@@ -16,6 +15,7 @@ from anel.doors.resp.layout import (
 )
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
 from anel.errors import CorruptData
+from anel.programs.program import Moment, UnsureError
 
 NOW_MS = 5_000
 MOMENT = Moment(timestamp=1_000, now_ms=NOW_MS, skew_ms=0)

@@ -4,12 +4,12 @@ import pytest
 from redis.asyncio.lock import Lock as AsyncLock
 from redis.lock import Lock
 
-from anel.coordinator.paxos.program import Moment
 from anel.doors.resp.layout import suffix_of
 from anel.doors.resp.programs import payload
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.programs.known_scripts import SCRIPTS
 from anel.doors.resp.server.script_commands import digest_of
+from anel.programs.program import Moment
 from tests.unit.doors.resp.fake_node import FakeConnection
 
 RELEASE = b"c3f8721cbb97f72bc19e972846bd7aaf91901658"

@@ -18,7 +18,6 @@ from typing import NamedTuple
 
 import msgspec
 
-from anel.coordinator.paxos.program import Program
 from anel.data.mutation import PREFIX_HEAD_SIZE, ROW, STATIC
 from anel.data.schema.keyspace import Table, UserType, names_in, quoted
 from anel.data.schema.table_shape import ShapeColumn, TableShape
@@ -39,6 +38,7 @@ from anel.doors.cql.statements.modify.program_run import Draft, ProgramRun
 from anel.doors.cql.statements.select.row_reader import Cells, RowReader
 from anel.doors.cql.statements.select.row_sinks import pack_values
 from anel.errors import InvalidRequest
+from anel.programs.program import Program
 
 APPLIED = "[applied]"
 _TRUE, _FALSE = b"\1", b"\0"

@@ -14,7 +14,6 @@ Source: Cassandra's `CQL3CasRequest`.
 
 from collections.abc import Sequence
 
-from anel.coordinator.paxos.program import Language, Program
 from anel.data.row import Entry, Kind
 from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.doors.cql.call import Call
@@ -40,6 +39,7 @@ from anel.doors.cql.redis_data import check_write, is_redis_data
 from anel.doors.cql.statements.modify.changes import check_key, check_size
 from anel.doors.cql.statements.modify.writing import Run, Writing
 from anel.limits import PAXOS_SUBS_MAX
+from anel.programs.program import Language, Program
 
 _READING = (PutAt, RemoveValues, Count, AddTo)
 

@@ -9,8 +9,6 @@ Source: Cassandra's `ModificationStatement.executeWithCondition` and `BatchState
 from collections.abc import Iterator
 
 from anel.coordinator.fault import guarded
-from anel.coordinator.paxos.port import ConditionalPort
-from anel.coordinator.paxos.program import Program
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
 from anel.data.schema.table_shape import TableShape
@@ -31,6 +29,8 @@ from anel.errors import (
     WriteTimeout,
 )
 from anel.limits import CQL_READS_BEFORE_WRITE_MAX, CQL_WRITES_PER_SLICE
+from anel.programs.port import ConditionalPort
+from anel.programs.program import Program
 
 # After the first three drivers send the request again by themselves.
 _NOTHING_DONE = (Unavailable, Overloaded, NotReady, InvalidRequest)

@@ -5,10 +5,10 @@ from itertools import dropwhile, islice, takewhile
 from math import inf
 from typing import NamedTuple, TypeAlias
 
-from anel.coordinator.paxos.rows import ManyDeletedError
 from anel.doors.resp.element_rows import MEMBER, SCORE, ordered
 from anel.doors.resp.layout import KeyType
 from anel.doors.resp.programs.members import Members
+from anel.programs.rows import ManyDeletedError
 
 Scored: TypeAlias = tuple[bytes, bytes]
 """A member and its score, as Redis writes it."""

@@ -1,0 +1,1 @@
+"""The ring's log and what it decides: schema, roles and ring changes."""

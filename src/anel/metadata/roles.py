@@ -1,0 +1,152 @@
+"""The ring's roles on one node: durable, read locally, changed through the ring's log.
+
+An entry has each role that it changes as it is from then on, or says that it is gone. Its maker
+looks at the roles again whenever another entry came first, so of two changes that exclude each
+other the second one is refused.
+
+Nodes of releases without `Feature.ROLES` stop at such an entry. So there is none before every
+member has said that it knows it; until then roles cannot be made, and nobody can log in.
+
+Source: decision 0028.
+"""
+
+from collections.abc import Callable
+
+import msgspec
+
+from anel.data.log_entry import EntryKind
+from anel.data.schema.schema_state import Stamp
+from anel.env import Callback, NodeId, short
+from anel.errors import CorruptData, InvalidRequest, RequestFailed, RequestRefused
+from anel.limits import ROLES_BYTES_MAX
+from anel.metadata.log import RingLog
+from anel.metadata.log_gossip import LogSpread
+from anel.security.role import Role
+from anel.security.roles import Done, Make, Roles
+from anel.storage.store import Store
+
+META = b"roles"  # On disk: never change.
+
+_encoder = msgspec.msgpack.Encoder(order="deterministic")
+_changes_decoder = msgspec.msgpack.Decoder(dict[str, Role | None])
+_state_decoder = msgspec.msgpack.Decoder(list[Role])
+
+
+class RoleBook(Roles):
+    """The roles, and the applier of the log's ROLES entries.
+
+    Args:
+        store: Where they are kept.
+        log: Decides changes.
+        spread: Tells the others of one.
+        lacking: Lists the members whose release knows no roles.
+    """
+
+    def __init__(
+        self,
+        store: Store,
+        log: RingLog,
+        spread: LogSpread,
+        *,
+        lacking: Callable[[], list[NodeId]],
+    ) -> None:
+        super().__init__()
+        self._store = store
+        self._log = log
+        self._spread = spread
+        self._lacking = lacking
+        self._encoded = b""  # Empty until there has been an entry.
+
+    def load(self) -> None:
+        """Read the roles from disk.
+
+        Raises:
+            CorruptData: They cannot be read.
+        """
+        kept = self._store.get_meta(META)
+        if kept is not None:
+            self._show(kept)
+
+    def when_known(self, callback: Callback) -> None:
+        """Call back once this node has heard of the log, and so of the roles; perhaps at once."""
+        if self._log.position is not None:
+            callback()
+            return
+
+        def look() -> None:
+            if self._log.position is not None:
+                self._log.listeners.remove(look)
+                callback()
+
+        self._log.listeners.append(look)
+
+    def change(self, summary: str, make: Make, done: Done) -> None:
+        """Change roles; `done` gets None once the change is on disk here and told to all."""
+
+        def entry(_: Stamp) -> tuple[str, bytes] | None:
+            if not self._encoded:
+                self._check_releases()
+            changes = {name: role for name, role in make().items() if role != self.get(name)}
+            if not changes:
+                return None
+            body = _encoder.encode(changes)
+            if len(self._encoded) + len(body) > ROLES_BYTES_MAX and any(changes.values()):
+                raise InvalidRequest(
+                    f"the roles take {len(self._encoded)} bytes, at most {ROLES_BYTES_MAX} "
+                    "are allowed: drop roles, or grant permissions on keyspaces instead of "
+                    "tables"
+                )
+            return summary, body
+
+        def decided(outcome: RequestRefused | RequestFailed | None) -> None:
+            if outcome is None:
+                self._spread.tell_all()
+                self._store.when_durable(lambda: done(None), forced=True)
+            else:
+                done(outcome)
+
+        self._log.propose(EntryKind.ROLES, entry, decided)
+
+    def _check_releases(self) -> None:
+        lacking = self._lacking()
+        if lacking:
+            raise InvalidRequest(
+                "roles need all nodes to run a release that supports them; these do not or "
+                f"have not responded: {', '.join(map(short, lacking))}; upgrade them (anel "
+                "status), then retry"
+            )
+
+    # ------------------------------------------------------------------ the log's applier
+
+    def apply(self, body: bytes) -> None:
+        """Take in a decided change."""
+        try:
+            changes = _changes_decoder.decode(body)
+        except (msgspec.DecodeError, UnicodeDecodeError) as error:
+            raise CorruptData(f"a change of roles cannot be read: {error}") from error
+        present = {role.name: role for role in self} | changes
+        self._keep(_encoder.encode([role for _, role in sorted(present.items()) if role]))
+        self.take(changes)
+
+    def state(self) -> bytes:
+        """Return all roles; nothing while there has been no entry."""
+        return self._encoded
+
+    def install(self, state: bytes) -> None:
+        """Take in all roles in the place of those known here."""
+        if state != self._encoded:
+            self._show(state)
+            self._keep(state)
+
+    def _keep(self, encoded: bytes) -> None:
+        self._encoded = encoded
+        self._store.put_meta(META, encoded or None)
+
+    def _show(self, encoded: bytes) -> None:
+        try:
+            roles = _state_decoder.decode(encoded) if encoded else []
+        except (msgspec.DecodeError, UnicodeDecodeError) as error:
+            raise CorruptData(f"the roles cannot be read: {error}") from error
+        self._encoded = encoded
+        gone = {role.name: None for role in self}
+        self.take(gone | {role.name: role for role in roles})

@@ -1,0 +1,522 @@
+"""One replica as an acceptor: promises, accepts, learns what was chosen, and says what it has.
+
+::
+
+    prepare(b)          only if b's time is later than all promised; promised = b
+    accept(b, v, before, next)
+                        unless more was promised: what was chosen before is brought into the
+                        rows, v is accepted and `next` promised, all in one record
+    commit(b, v)        v was chosen: into the rows
+    read                state and rows, once no promise or acceptance of theirs is unsynced
+    prune(b)            all replicas have committed b: its value is dropped, the floor raised
+
+Whatever `durability` says, a promise or an acceptance is on disk before it is answered. The
+state lies among the store's named states and is written in one batch with the rows it speaks
+of. A node whose store was damaged does not vote until its states have come back from all others
+(`acceptor_refill`); meanwhile these have taken its `guard`: nothing up to it is begun any more.
+When to prune is the matter of `pruning`.
+
+Source: Lamport, "Paxos Made Simple" (2001); CORRECTNESS 5, 12, 16 and 17.
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from typing import TypeAlias
+
+from anel.coordinator.ports import RingPort, SchemaPort
+from anel.coordinator.replica import Replica
+from anel.data.mutation import token_of_key
+from anel.env import Callback, Env, NodeId
+from anel.errors import CorruptData, DiskFailed, InvalidRequest, Overloaded
+from anel.internode.messages import MessageType, Status, request_of
+from anel.limits import CLOCK_DRIFT_MS_MAX
+from anel.paxos.acceptor_state import AcceptorState, pack_state
+from anel.paxos.ballot import NO_BALLOT, Ballot, ballot_at, time_of
+from anel.paxos.messages import (
+    Accept,
+    Ask,
+    Report,
+    Verdict,
+    pack_report,
+    pack_verdict,
+    unpack_accept,
+    unpack_ask,
+    unpack_commit,
+)
+from anel.paxos.pending import PendingPartitions
+from anel.paxos.state_store import STATE, KeptStates
+from anel.paxos.systems import SystemPartitions
+from anel.paxos.unpruned import Unpruned
+from anel.paxos.value import Value, checked_value, records_of, unpack_value
+from anel.programs.partition_rows import records_in
+from anel.storage.store import Record, Store
+
+FLOOR = b"paxos-floor"
+GUARD = b"paxos-guard"  # Raised for others that lost their promises.
+LOST = b"paxos-lost"  # There while promises are lost with a damaged store.
+EXCUSED = b"paxos-excused"
+
+Judged: TypeAlias = Callable[[Verdict], None]
+Reported: TypeAlias = Callable[[Report], None]
+
+_REFUSED = {
+    InvalidRequest: Status.TOO_LARGE,
+    CorruptData: Status.DAMAGED,
+    DiskFailed: Status.DISK_FAILED,
+    Overloaded: Status.OVERLOADED,
+}
+_FAULTS = (InvalidRequest, CorruptData, DiskFailed, Overloaded)
+_OK = Verdict(Status.OK)
+
+
+class Acceptor:
+    """This node as an acceptor.
+
+    Attributes:
+        store: Where the states lie, among the rows.
+        states: They.
+        floor: Nothing up to it is promised where a partition has no promise of its own.
+        guard: Nothing up to it is promised anywhere.
+        has_lost: Promises were lost with a damaged store: it does not vote.
+        excused: What was chosen up to it may be missing here: an operator accepted that loss.
+        pending: The partitions with something accepted that was not seen chosen.
+        unpruned: The partitions whose states may be pruned some time.
+        systems: By table id, who owns partitions that are no table's.
+        held: How many states are known to be here.
+        outbid: How many ballots were refused.
+        pruned: How many states were pruned.
+        is_over: Tells of a table whether Raft groups decide its partitions by now: then this node
+            takes part in no more rounds of theirs.
+        is_single_copy: Tells whether this node has a partition's only copy: then nobody else
+            proposes for it (`anel.rounds.single_copy`).
+    """
+
+    def __init__(
+        self,
+        env: Env,
+        store: Store,
+        ring: RingPort,
+        schema: SchemaPort,
+        *,
+        replica: Replica,
+        is_over: Callable[[bytes], bool] = lambda _: False,
+    ) -> None:
+        self._env = env
+        self.store = store
+        self.states = KeptStates(store)
+        self._ring = ring
+        self._schema = schema
+        self._replica = replica
+        self._fenced = replica.fences.standing
+        self._table_by_id = schema.table_by_id
+        self._unsynced: dict[bytes, int] = {}
+        self.systems: dict[bytes, SystemPartitions] = {}
+        self.floor: Ballot = store.get_meta(FLOOR) or NO_BALLOT
+        self.guard: Ballot = store.get_meta(GUARD) or NO_BALLOT
+        self.excused: Ballot = store.get_meta(EXCUSED) or NO_BALLOT
+        self.unpruned = Unpruned(env.now_ns)
+        self.pending = PendingPartitions(env, store, STATE)
+        self.held = 0
+        self.outbid = 0
+        self.pruned = 0
+        self.is_over = is_over
+        self.is_single_copy: Callable[[bytes], bool] = lambda _: False
+        if store.recovering:
+            store.put_meta(LOST, b"")
+        self.has_lost = store.get_meta(LOST) is not None
+
+    # ------------------------------------------------------------------ from other nodes
+
+    def on_prepare(self, peer: NodeId, message: bytes) -> None:
+        """Serve PAXOS_PREPARE."""
+        ask = unpack_ask(message)
+        report = partial(self._report, peer, MessageType.PAXOS_PREPARE, request_of(message))
+        if self.is_single_copy(ask.prefix):
+            report(Report(Status.RECOVERING))  # Of an earlier release, or the ring has changed.
+        else:
+            self.prepare(ask, report)
+
+    def on_read(self, peer: NodeId, message: bytes) -> None:
+        """Serve PAXOS_READ."""
+        report = partial(self._report, peer, MessageType.PAXOS_READ, request_of(message))
+        self.read(unpack_ask(message), report)
+
+    def on_accept(self, peer: NodeId, message: bytes) -> None:
+        """Serve PAXOS_ACCEPT.
+
+        Raises:
+            CorruptData: The value is none: kept, it would stop whoever reads the partition.
+        """
+        request = request_of(message)
+        verdict = partial(self._judge, peer, MessageType.PAXOS_ACCEPT, request)
+        accept = unpack_accept(message)
+        changes = checked_value(accept.value)
+        if self.is_single_copy(accept.prefix):
+            verdict(Verdict(Status.RECOVERING))  # As above.
+        else:
+            self.accept(accept, verdict, changes=changes)
+
+    def on_commit(self, peer: NodeId, message: bytes) -> None:
+        """Serve PAXOS_COMMIT."""
+        request = request_of(message)
+        commit = unpack_commit(message)
+        if commit.value is not None:
+            checked_value(commit.value)
+        self.commit(
+            commit,
+            partial(self._judge, peer, MessageType.PAXOS_COMMIT, request) if request else None,
+        )
+
+    def _report(self, peer: NodeId, kind: MessageType, request: int, report: Report) -> None:
+        self._pull(peer, report.status)
+        self._env.send(peer, pack_report(kind, request, report))
+
+    def _judge(self, peer: NodeId, kind: MessageType, request: int, verdict: Verdict) -> None:
+        self._pull(peer, verdict.status)
+        self._env.send(peer, pack_verdict(kind, request, verdict))
+
+    def _pull(self, peer: NodeId, status: Status) -> None:
+        if status is Status.WRONG_EPOCH:
+            self._ring.pull(peer)
+
+    # ------------------------------------------------------------------ from this node
+
+    def prepare(self, ask: Ask, done: Reported) -> None:
+        """Promise to accept nothing below a ballot, and report."""
+        if self._holds(ask.prefix, self.prepare, ask, done):
+            return
+        status = self.refusal(ask.epoch, ask.prefix)
+        if status is not Status.OK:
+            done(Report(status))
+            return
+        try:
+            state = self.state(ask.prefix)
+            limit = self._limit(state)
+            if not self._may_promise(ask.ballot, limit):
+                self.outbid += 1
+                done(Report(Status.OUTBID, limit))
+                return
+            state.promised = ask.ballot
+            report = self._report_of(ask, state)
+            self._keep(ask.prefix, state, then=partial(done, report))
+        except _FAULTS as error:
+            done(Report(_REFUSED[type(error)]))
+
+    def accept(self, accept: Accept, done: Judged, *, changes: Value | None = None) -> None:
+        """Accept a value, take in the chosen one before it, promise the next ballot.
+
+        Args:
+            accept: The value and its ballots.
+            done: Told once it is on disk, or refused.
+            changes: The value, where it has been read.
+        """
+        prefix, ballot = accept.prefix, accept.ballot
+        if self._holds(prefix, self.accept, accept, done, changes=changes):
+            return
+        status = self.refusal(accept.epoch, prefix)
+        if status is not Status.OK:
+            done(Verdict(status))
+            return
+        try:
+            state = self.state(prefix)
+            if ballot in (state.accepted, state.committed):  # Repeated.
+                self._when_synced(partial(done, _OK))
+                return
+            limit = self._limit(state)
+            if not self._may_accept(ballot, state, limit):
+                self.outbid += 1
+                done(Verdict(Status.OUTBID, limit))
+                return
+            records = self._learn_before(accept, state)
+            state.accept(ballot, accept.value, changes)
+            state.promised = accept.next_ballot
+            self._keep(prefix, state, records, then=partial(done, _OK))
+        except _FAULTS as error:
+            done(Verdict(_REFUSED[type(error)]))
+
+    def commit(self, ask: Ask, done: Judged | None) -> None:
+        """Bring a chosen value into the rows; `done` is told once that is on disk."""
+        prefix = ask.prefix
+        if self._holds(prefix, self.commit, ask, done):
+            return
+        status = self.refusal(ask.epoch, prefix)
+        try:
+            if status is Status.OK:
+                state = self.state(prefix)
+                value = ask.value
+                if value is None and state.accepted == ask.ballot:
+                    value = state.accepted_value
+                if value is not None and self._is_news(state, ask.ballot):
+                    self._put(prefix, state, self._learn(prefix, state, ask.ballot, value))
+        except _FAULTS as error:
+            status = _REFUSED[type(error)]
+        if done is None:
+            return
+        if status is Status.OK:
+            self._when_synced(partial(done, Verdict(status)))
+        else:
+            done(Verdict(status))
+
+    def read(self, ask: Ask, done: Reported) -> None:
+        """Report, once what is reported is on disk."""
+        if self._holds(ask.prefix, self.read, ask, done):
+            return
+        status = self.refusal(ask.epoch, ask.prefix)
+        if status is not Status.OK:
+            done(Report(status))
+            return
+        try:
+            state = self.state(ask.prefix)
+            report = self._report_of(ask, state)
+            self.states.give_back(ask.prefix, state)
+        except _FAULTS as error:
+            done(Report(_REFUSED[type(error)]))
+            return
+        if self._is_unsynced(ask.prefix):
+            self._when_synced(partial(done, report))
+        elif self.is_single_copy(ask.prefix):
+            self.when_held(ask.prefix, ask.suffixes, partial(done, report))
+        else:
+            done(report)
+
+    def prune(self, asks: Sequence[Ask]) -> list[bool]:
+        """Forget what all replicas have, and raise the floor to these promises, in one batch.
+
+        Returns:
+            For each whether its state is pruned now.
+        """
+        changes: list[tuple[bytes, bytes | None]] = []
+        try:
+            pruned = [self._prune_one(ask, changes) for ask in asks]
+            if changes:
+                self.store.put_metas([(FLOOR, self.floor), *changes])
+        except _FAULTS:  # Noted by the store; what is counted too much is only counted.
+            return [False] * len(asks)
+        return pruned
+
+    def _prune_one(self, ask: Ask, changes: list[tuple[bytes, bytes | None]]) -> bool:
+        prefix = ask.prefix
+        if self.refusal(ask.epoch, prefix) is not Status.OK:
+            return False
+        state = self.state(prefix)
+        if state.committed != ask.ballot or self._is_far(state.promised):
+            return False
+        if state.accepted <= state.committed and not state.is_pruned:
+            self._raise_floor(state.promised or NO_BALLOT)
+            self.states.unpruned -= state.is_unpruned
+            state.prune()
+            packed = pack_state(state)
+            changes.append((STATE + prefix, packed))
+            self.held -= packed is None
+            self.pruned += 1
+            self.unpruned.forget(prefix)
+        return state.is_pruned
+
+    def state(self, prefix: bytes) -> AcceptorState:
+        """Read one partition's state, as its table's last truncation left it."""
+        state = self.states.read(prefix)
+        truncated_at = self._truncated_at(prefix)
+        if truncated_at:
+            state.truncate(truncated_at)
+        return state
+
+    def merge(self, mutation: bytes) -> None:
+        """Merge what no round had to decide."""
+        self.store.apply(mutation, False)
+
+    def when_held(self, prefix: bytes, suffixes: Iterable[bytes], callback: Callback) -> None:
+        """Call back once these records are as durable as the setting asks."""
+        store = self.store
+        if store.waits and not all(store.is_durable(prefix + suffix) for suffix in suffixes):
+            store.when_durable(callback)
+        else:
+            callback()
+
+    def take_over(self, prefix: bytes, state: AcceptorState, value: bytes | None) -> None:
+        """Keep a state that was put together from other acceptors', `value` being committed."""
+        changes = () if value is None else unpack_value(value)
+        state.truncated_at = self._truncated_at(prefix)
+        self._put(prefix, state, records_of(changes, self._void_to(prefix, state)).items())
+
+    def forget(self, states: Sequence[tuple[bytes, bytes]]) -> None:
+        """Remove states, given as the store has them: nobody asks for them any more."""
+        self.states.remove(states)
+        self.held -= len(states)
+        for name, _ in states:
+            self.pending.note(name[len(STATE) :], is_finished=True)
+
+    def take_floor(self, ballot: Ballot) -> None:
+        """Begin nothing up to another's floor where there is no promise; synced soon."""
+        if ballot > self.floor:
+            self.floor = ballot
+            self.store.put_meta(FLOOR, ballot)
+
+    def raise_guard(self, ballot: Ballot) -> None:
+        """Begin nothing up to a ballot any more; durable with the next sync."""
+        if ballot > self.guard:
+            self.guard = ballot
+            self.store.put_meta(GUARD, ballot)
+
+    def excuse(self, ballot: Ballot) -> None:
+        """Go on without what was chosen up to a ballot, where it is missing here."""
+        self.excused = max(self.excused, ballot)
+        self.store.put_meta(EXCUSED, self.excused)
+
+    def recover(self, floor: Ballot) -> None:
+        """Vote again once that is on disk: nothing up to `floor` is promised any more."""
+        self.floor = max(self.floor, floor)
+        self.store.put_metas([(FLOOR, self.floor), (LOST, None)])
+
+        def recovered() -> None:
+            self.has_lost = False
+
+        self.store.when_durable(recovered, forced=True)
+
+    # ------------------------------------------------------------------ the rules, one each
+
+    def _may_promise(self, ballot: Ballot, limit: Ballot) -> bool:
+        return ballot[:8] > limit[:8]  # Their times.
+
+    def _may_accept(self, ballot: Ballot, state: AcceptorState, limit: Ballot) -> bool:
+        if state.promised is None or limit != state.promised:
+            return self._may_promise(ballot, limit)
+        return ballot >= limit
+
+    def _learn_before(self, accept: Accept, state: AcceptorState) -> Iterable[Record]:
+        if not self._is_news(state, accept.before):
+            return ()
+        if accept.before_value is None:
+            if accept.before <= self.excused or self._is_coming(accept.prefix):
+                return ()  # Others have it in their rows, which are on their way.
+            raise CorruptData("a commit that all replicas had is missing here")
+        return self._learn(accept.prefix, state, accept.before, accept.before_value)
+
+    def _is_coming(self, prefix: bytes) -> bool:
+        """Return whether this node is a new acceptor of a partition on the move."""
+        table = self._table_by_id(prefix[:16])
+        keyspace = None if table is None else self._schema.keyspace(table.keyspace)
+        if keyspace is None:
+            return False
+        token = token_of_key(prefix)
+        sides = self._ring.token_map.sides(token, keyspace.replication)
+        return sides is not None and self._ring.self_id not in sides.old
+
+    def _when_synced(self, callback: Callback) -> None:
+        self.store.when_durable(callback, forced=True)
+
+    def _is_unsynced(self, prefix: bytes) -> bool:
+        return prefix in self._unsynced
+
+    def _is_far(self, ballot: Ballot | None) -> bool:
+        """Return whether a ballot must not become the floor: all partitions would follow it.
+
+        Ballots rise above the clocks where rows have timestamps of the future.
+        """
+        latest_us = self._env.wall_us() + CLOCK_DRIFT_MS_MAX * 1000
+        return ballot is not None and time_of(ballot) > latest_us
+
+    def _raise_floor(self, promised: Ballot) -> None:
+        self.floor = max(self.floor, promised)
+
+    # ------------------------------------------------------------------ how
+
+    def _holds(
+        self, prefix: bytes, again: Callable[..., None], *given: object, **named: object
+    ) -> bool:
+        """Keep a call behind a truncation's fence; the coordinator's timeout bounds it."""
+        table = prefix[:16]
+        if table not in self._fenced:
+            return False
+        return self._replica.fences.hold(table, partial(again, *given, **named))
+
+    def refusal(self, epoch: int, prefix: bytes) -> Status:
+        """Say why this node takes no part in a partition's rounds now; OK: it does."""
+        status = self.obstacle(epoch, prefix)
+        if status is Status.OK and self.is_over(prefix[:16]):
+            return Status.RECOVERING
+        return status
+
+    def obstacle(self, epoch: int, prefix: bytes) -> Status:
+        """Say why this node can answer for no partition of a table now; OK: it can."""
+        table = prefix[:16]
+        if table in self.systems:
+            return self.systems[table].refusal(prefix)
+        if epoch != self._ring.epoch:
+            return Status.WRONG_EPOCH
+        if self._table_by_id(table) is None:
+            return Status.UNKNOWN_TABLE
+        if table in self._fenced:
+            return Status.OVERLOADED  # Too many wait behind the fence.
+        if self.has_lost or self._replica.store.recovering:
+            return Status.RECOVERING
+        return Status.OK
+
+    def _truncated_at(self, prefix: bytes) -> int:
+        table = self._table_by_id(prefix[:16])
+        return 0 if table is None else table.truncated_at
+
+    def _limit(self, state: AcceptorState) -> Ballot:
+        """Nothing is begun at or before the table's truncation either: it would be void."""
+        limit = max(state.limit(self.floor), self.guard)
+        truncated_at = state.truncated_at
+        if truncated_at and truncated_at >= time_of(limit):
+            return ballot_at(truncated_at, NodeId(bytes(16)))
+        return limit
+
+    def _learn(
+        self, prefix: bytes, state: AcceptorState, ballot: Ballot, value: bytes
+    ) -> Iterable[Record]:
+        """Take a chosen value into the state; give the records that go with it."""
+        known = state.accepted_changes if ballot == state.accepted else None
+        changes = unpack_value(value) if known is None else known
+        state.commit(ballot, value, changes, self.floor)
+        return records_of(changes, self._void_to(prefix, state)).items()
+
+    def _void_to(self, prefix: bytes, state: AcceptorState) -> int:
+        """Up to when changes are no news: all replicas have them, or what came after them."""
+        if prefix[:16] in self.systems:
+            return 0
+        return max(state.truncated_at, self._replica.bounds.purged)
+
+    def _is_news(self, state: AcceptorState, chosen: Ballot) -> bool:
+        return chosen > state.committed and time_of(chosen) > state.truncated_at
+
+    def _put(self, prefix: bytes, state: AcceptorState, records: Iterable[Record] = ()) -> None:
+        was_kept = state.is_kept
+        self.states.write(prefix, state, records)
+        self.held += not was_kept
+        self.unpruned.note(prefix)
+        self.pending.note(prefix, is_finished=state.accepted <= state.committed)
+
+    def _keep(
+        self,
+        prefix: bytes,
+        state: AcceptorState,
+        records: Iterable[Record] = (),
+        *,
+        then: Callback,
+    ) -> None:
+        """Write a state that has promised something, and go on once that is on disk."""
+        self._put(prefix, state, records)
+        unsynced = self._unsynced
+        unsynced[prefix] = unsynced.get(prefix, 0) + 1
+
+        def synced() -> None:
+            unsynced[prefix] -= 1
+            if not unsynced[prefix]:
+                del unsynced[prefix]
+            then()
+
+        self._when_synced(synced)
+
+    def _report_of(self, ask: Ask, state: AcceptorState) -> Report:
+        return Report(
+            Status.OK,
+            NO_BALLOT,
+            state.accepted,
+            state.accepted_value,
+            state.committed,
+            state.committed_value,
+            [origin for _, origin in sorted(state.ledger.items())],
+            records_in(self.store, ask.prefix, ask.suffixes),
+        )

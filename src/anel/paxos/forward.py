@@ -1,0 +1,158 @@
+"""A program on its way to the proposer and back."""
+
+from typing import Protocol
+
+from anel.coordinator.services import Services
+from anel.data.consistency import ConsistencyLevel
+from anel.env import NodeId
+from anel.errors import OutcomeUnknown, Overloaded, ReadTimeout
+from anel.internode.messages import Status
+from anel.limits import PAXOS_SILENT_MS
+from anel.paxos.batch import Asked
+from anel.paxos.context import PaxosCounters
+from anel.paxos.messages import Run, pack_run, unpack_ran
+from anel.paxos.round import Scope
+from anel.programs.errors import unpack_failure
+
+SILENCES_MAX = 3
+
+
+class Passing(Protocol):
+    """Who passes programs on (`anel.programs.runner.Conditional`)."""
+
+    counters: PaxosCounters
+
+    def pass_on(self, asked: Asked) -> None:
+        """Give a program to the proposer of its partition, wherever it is."""
+
+    def scope(self, prefix: bytes, level: ConsistencyLevel) -> Scope | None:
+        """Return who takes part in a partition's rounds."""
+
+    def note_silent(self, node: NodeId) -> None:
+        """Pass a proposer over for a while."""
+
+    def note_heard(self, node: NodeId) -> None:
+        """A proposer answered."""
+
+    def was_heard(self, node: NodeId, within_ms: int) -> bool:
+        """Return whether a proposer answered anything of late."""
+
+
+class Forward:
+    """A program on its way to the proposer and back."""
+
+    __slots__ = (
+        "_asked",
+        "_conditional",
+        "_is_over",
+        "_node",
+        "_request",
+        "_services",
+        "_silences",
+    )
+
+    def __init__(self, conditional: Passing, services: Services, asked: Asked) -> None:
+        self._conditional = conditional
+        self._services = services
+        self._asked = asked
+        self._is_over = False
+        self._node = services.self_id
+        self._request = 0
+        self._silences = 0
+
+    def sent_to(self, node: NodeId, epoch: int) -> bool:
+        """Send it; False when no link is there, and nothing was sent."""
+        services = self._services
+        asked = self._asked
+        program = asked.program
+        self._node = node
+        self._request = services.requests.start(self, services.write_timeout_ms)
+        run = Run(
+            self._request,
+            epoch,
+            program.prefix[:16],
+            asked.level,
+            asked.commit_level,
+            program.language,
+            program.writes,
+            program.prefix,
+            program.suffixes,
+            program.payload,
+        )
+        if not services.env.send(node, pack_run(run)):
+            services.requests.finish(self._request)
+            return False
+        self._watch()
+        return True
+
+    def _watch(self) -> None:
+        env = self._services.env
+        silent_ms = PAXOS_SILENT_MS + env.random.randrange(PAXOS_SILENT_MS // 4)
+        env.set_timer(silent_ms, self._silent)
+
+    def on_reply(self, peer: NodeId, message: bytes) -> None:
+        """Take the answer."""
+        if self._is_over or peer != self._node:
+            return
+        self._conditional.note_heard(peer)
+        status, answer = unpack_ran(message)
+        self._end()
+        if status is Status.OK:
+            self._asked.done(answer)
+        elif status is Status.FAILED:
+            self._asked.done(unpack_failure(answer))
+        else:  # Nothing was done there: the ring views differ, or it is being refilled.
+            if status is Status.WRONG_EPOCH:
+                self._services.ring.pull(peer)
+            else:
+                self._conditional.note_silent(peer)
+            self._services.retry.add(self._again)
+
+    def on_link_down(self, peer: NodeId) -> None:
+        """It was sent, and nobody will say what came of it."""
+        if not self._is_over and peer == self._node:
+            self._end()
+            self._conditional.note_silent(peer)
+            self._lost()
+
+    def on_deadline(self) -> None:
+        """Likewise."""
+        if not self._is_over:
+            self._end()
+            self._conditional.note_silent(self._node)
+            self._lost()
+
+    def _silent(self) -> None:
+        if self._is_over:
+            return
+        self._silences += 1
+        is_busy = self._conditional.was_heard(self._node, PAXOS_SILENT_MS)
+        if is_busy and self._silences < SILENCES_MAX:
+            self._watch()
+            return
+        self._conditional.note_silent(self._node)
+        if not self._asked.program.writes:  # It may run twice: the next replica is asked.
+            self._end()
+            self._again()
+
+    def _lost(self) -> None:
+        asked = self._asked
+        if not asked.program.writes:
+            self._again()
+            return
+        self._conditional.counters.unknown += 1
+        scope = self._conditional.scope(asked.program.prefix, asked.level)
+        asked.done(OutcomeUnknown(asked.level, 1 if scope is None else scope.required, 0))
+
+    def _again(self) -> None:
+        asked = self._asked
+        if self._services.env.now_ns() < asked.deadline_ns:
+            self._conditional.pass_on(asked)
+        elif asked.program.writes:
+            asked.done(Overloaded("no proposer accepted the request: nothing was done"))
+        else:
+            asked.done(ReadTimeout(asked.level, 1, 0))
+
+    def _end(self) -> None:
+        self._is_over = True
+        self._services.requests.finish(self._request)

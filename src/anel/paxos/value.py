@@ -1,0 +1,149 @@
+"""What a round decides: a list of changes, as bytes, each under the ballot it was made at.
+
+::
+
+    value  = count(2) change*
+    change = origin(24) count(2) record*
+    record = suffix_size(2) suffix value_size(4) value      as in anel.data.mutation
+
+A change keeps its origin when a later round proposes it again, so that it counts once: the
+partition's ledger has the latest origin of each proposer (CORRECTNESS 18).
+"""
+
+import struct
+from collections.abc import Iterable, Mapping, Sequence
+from struct import Struct
+from typing import NamedTuple, TypeAlias
+
+from anel.data.mutation import encode, merge_record
+from anel.data.sized import read_sized, sized
+from anel.env import NodeId
+from anel.errors import CorruptData
+from anel.paxos.ballot import SIZE, Ballot, node_of, time_of
+from anel.storage.record_forms import check
+from anel.storage.store import Record
+
+Ledger: TypeAlias = Mapping[NodeId, Ballot]
+"""The latest origin ballot of each node that ever changed the partition."""
+
+_ONE = b"\x00\x01"
+_U16 = Struct(">H")
+_U32 = Struct(">I")
+
+
+class Change(NamedTuple):
+    """What one batch of programs changes.
+
+    Attributes:
+        origin: The ballot at which it was evaluated.
+        records: (suffix, value) to merge.
+    """
+
+    origin: Ballot
+    records: Sequence[Record]
+
+
+Value: TypeAlias = tuple[Change, ...]
+
+
+def pack_value(value: Iterable[Change]) -> bytes:
+    """Write a value."""
+    changes = tuple(value)
+    if len(changes) == 1:  # Nearly always.
+        return _ONE + changes[0].origin + pack_records(changes[0].records)
+    parts = [_U16.pack(len(changes))]
+    for origin, records in changes:
+        parts += (origin, pack_records(records))
+    return b"".join(parts)
+
+
+def pack_records(records: Sequence[Record]) -> bytes:
+    """Write records, their number first."""
+    parts = [_U16.pack(len(records))]
+    for suffix, value in records:
+        parts += (sized(suffix), _U32.pack(len(value)), value)
+    return b"".join(parts)
+
+
+def unpack_records(data: bytes, at: int) -> tuple[list[Record], int]:
+    """Read records at an offset; give them and where they end."""
+    count = _U16.unpack_from(data, at)[0]
+    at += 2
+    records = []
+    for _ in range(count):
+        suffix, value_at = read_sized(data, at)
+        at = value_at + 4 + _U32.unpack_from(data, value_at)[0]
+        records.append((suffix, data[value_at + 4 : at]))
+    return records, at
+
+
+def unpack_value(data: bytes) -> Value:
+    """Read a value.
+
+    Raises:
+        CorruptData: The bytes are none.
+    """
+    try:
+        changes = []
+        at = 2
+        for _ in range(_U16.unpack_from(data)[0]):
+            origin = data[at : at + SIZE]
+            records, at = unpack_records(data, at + SIZE)
+            changes.append(Change(origin, records))
+    except struct.error as error:
+        raise CorruptData("truncated value") from error
+    if at != len(data):
+        raise CorruptData("the bytes of a value do not add up")
+    return tuple(changes)
+
+
+def checked_value(data: bytes) -> Value:
+    """Read what another node calls a value; refuse one that nobody could read, or merge.
+
+    Raises:
+        CorruptData: It is no value, or a record in it is none.
+    """
+    value = unpack_value(data)
+    for _, records in value:
+        for suffix, record in records:
+            check(suffix, record)
+    return value
+
+
+def noted(ledger: Ledger, value: Value) -> dict[NodeId, Ballot]:
+    """Return the ledger once a value's changes are in it."""
+    after = dict(ledger)
+    for origin, _ in value:
+        node = node_of(origin)
+        if after.get(node, b"") < origin:
+            after[node] = origin
+    return after
+
+
+def merged_ledgers(ledger: Ledger, other: Ledger) -> dict[NodeId, Ballot]:
+    """Return the latest ballots that either ledger has."""
+    after = dict(ledger)
+    for node, origin in other.items():
+        after[node] = max(after.get(node, b""), origin)
+    return after
+
+
+def records_of(value: Value, truncated_at: int) -> dict[bytes, bytes]:
+    """Merge a value's records; changes of before the table's truncation are void."""
+    merged: dict[bytes, bytes] = {}
+    for origin, records in value:
+        if time_of(origin) > truncated_at:
+            for suffix, record in records:
+                other = merged.get(suffix)
+                merged[suffix] = (
+                    record if other is None else merge_record(suffix, other, record)
+                )
+    return merged
+
+
+def mutation_of(prefix: bytes, value: Value, truncated_at: int) -> bytes | None:
+    """Return the mutation that brings a value into the store; None when it changes nothing."""
+    records = records_of(value, truncated_at)
+    if not records:
+        return None
+    return encode(max(time_of(origin) for origin, _ in value), prefix, list(records.items()))

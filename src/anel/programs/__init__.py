@@ -1,0 +1,1 @@
+"""Programs: atomic reads and writes of one partition, on which replicas agree."""

@@ -1,0 +1,247 @@
+"""Evaluate programs on a leader's applied rows: on what the entries before have left."""
+
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import chain, islice
+from typing import Any
+
+from anel.data import row
+from anel.data.covers import Covers
+from anel.data.mutation import FIRST_ROW_KIND, STATIC, TABLE_SIZE, decode_deletion, merge_record
+from anel.errors import InvalidRequest
+from anel.limits import (
+    CLOCK_DRIFT_MS_MAX,
+    PAXOS_CHANGE_BYTES_MAX,
+    ROW_BYTES_MAX,
+    TOMBSTONES_SCANNED_MAX,
+)
+from anel.programs.partition_rows import too_large
+from anel.programs.program import Moment, Outcome, Program
+from anel.programs.rows import Rows, overlaid, pages
+from anel.raft.member import GroupContext
+from anel.storage.store import Page, Record
+
+FEW_ROWS = 256  # So many are read or written in a millisecond or two.
+_NEVER = 1 << 62
+_PAST_ROWS = b"\xff"
+
+
+class AppliedRows(Rows):
+    """A partition at its leader.
+
+    Attributes:
+        lacking: Of a plain table, rows that the replicas did not have as they are.
+
+    Args:
+        context: The groups'.
+        program: Names the partition and the first rows.
+        written: What programs before it write in the same entry, by store key.
+    """
+
+    __slots__ = (
+        "_context",
+        "_covers",
+        "_has_scanned",
+        "_prefix",
+        "_unwritten",
+        "_written",
+        "lacking",
+    )
+
+    def __init__(
+        self,
+        context: GroupContext,
+        program: Program,
+        written: Mapping[bytes, bytes],
+    ) -> None:
+        self._context = context
+        self._prefix = program.prefix
+        self._written = written
+        self._unwritten: list[bytes] | None = None
+        self._has_scanned = False
+        self._covers: Covers | None = None
+        newest = 0
+        if context.store.has_tombstones(program.prefix[:TABLE_SIZE]):
+            tombstones = list(
+                islice(self._present(b"", STATIC, False), TOMBSTONES_SCANNED_MAX + 1)
+            )
+            if len(tombstones) > TOMBSTONES_SCANNED_MAX:
+                raise too_large()
+            newest = max(
+                (decode_deletion(value).timestamp for _, value in tombstones), default=0
+            )
+            self._covers = Covers(tombstones) if tombstones else None
+        Rows.__init__(self, {suffix: self._read(suffix) for suffix in program.suffixes})
+        self.lacking: list[Record] = []
+        if program.held is not None:
+            self._merge(program.held.rows)
+        if newest > self.newest:
+            self.newest = newest
+
+    @property
+    def are_durable(self) -> bool:
+        """Whether all that was read is known to be on disk."""
+        store, prefix = self._context.store, self._prefix
+        return store.is_synced or (
+            not self._has_scanned and all(store.is_durable(prefix + suffix) for suffix in self)
+        )
+
+    def _merge(self, held: Mapping[bytes, bytes]) -> None:
+        """Take in what a quorum holds of the named rows, and note what it lacks."""
+        for suffix, value in held.items():
+            here = self._merged(suffix)
+            self[suffix] = merged = self._shown(
+                suffix, merge_record(suffix, here, value) if value else here
+            )
+            if merged != value:
+                self.lacking.append((suffix, merged))
+            if merged:
+                self.newest = max(self.newest, row.stamp_of(merged))
+
+    @property
+    def as_stored(self) -> Mapping[bytes, bytes]:
+        """The rows that were read, unless tombstones were laid over them."""
+        return self if self._covers is None else {}
+
+    def _read(self, suffix: bytes) -> bytes:
+        if len(self) > FEW_ROWS:
+            self._context.keep_leading()
+        value = self._merged(suffix)
+        return value if self._covers is None else self._shown(suffix, value)
+
+    def _read_many(self, suffixes: list[bytes]) -> list[bytes]:
+        self._context.keep_leading()
+        keys = [self._prefix + suffix for suffix in suffixes]
+        if self._covers is None and self._written.keys().isdisjoint(keys):
+            return self._context.journal.rows(keys)
+        return super()._read_many(suffixes)
+
+    def _merged(self, suffix: bytes) -> bytes:
+        key = self._prefix + suffix
+        value = self._context.journal.row(key)
+        if key in self._written:
+            value = merge_record(suffix, value, self._written[key])
+        return value
+
+    def _shown(self, suffix: bytes, value: bytes) -> bytes:
+        """Return a row with the tombstones over it."""
+        covered = self._covers.over(suffix) if self._covers and value else None
+        if covered is None:
+            return value
+        return row.merge(value, row.encode([row.row_deletion(covered, covered)]))
+
+    def _scan(self, start: bytes, end: bytes, backward: bool) -> Iterator[Record]:
+        for suffix, value in self._present(start, end, backward):
+            yield suffix, self._shown(suffix, value)
+
+    def _present(self, start: bytes, end: bytes, backward: bool) -> Iterator[Record]:
+        """Read records as they are, tombstones of ranges too."""
+        self._has_scanned = True
+        prefix, store = self._prefix, self._context.store
+        size = len(prefix)
+        first, last = prefix + start, prefix + end
+        changed = self._changed(first, last)
+        if backward:
+            changed.reverse()
+        above = ((key, self._merged(key[size:])) for key in changed)
+
+        def page(*bounds: Any) -> Page:
+            self._context.keep_leading()
+            return store.page_back(*bounds) if backward else store.page(*bounds)
+
+        below = pages(page, first, last, backward)
+        for key, value in overlaid(below, above, backward=backward):
+            yield key[size:], value
+
+    def _changed(self, first: bytes, last: bytes) -> list[bytes]:
+        """List the keys in a range of rows that the store does not have as they are."""
+        if self._unwritten is None:  # While a program runs nothing else changes them.
+            prefix = self._prefix
+            waiting = self._context.journal.waiting(prefix, prefix + _PAST_ROWS)
+            written = (key for key in self._written if key.startswith(prefix))
+            self._unwritten = sorted({*waiting, *written})
+        keys = self._unwritten
+        return keys[bisect_left(keys, first) : bisect_left(keys, last)]
+
+
+class Evaluation:
+    """Evaluates programs one after another, each on what was kept of those before it.
+
+    Args:
+        context: The groups'.
+        own_since: The stamp since which this leader's clock chose all expiries.
+    """
+
+    def __init__(self, context: GroupContext, own_since: int) -> None:
+        self._context = context
+        self._own_since = own_since
+        self._read_us = context.env.wall_us()
+        self._now_ms = self._read_us // 1000
+        self._written: dict[bytes, bytes] = {}  # By store key.
+
+    def run(self, program: Program, stamp: int) -> tuple[Outcome, AppliedRows]:
+        """Evaluate one program; return what came of it, and the rows that it read.
+
+        Args:
+            program: What to evaluate.
+            stamp: For what it writes.
+
+        Raises:
+            UnsureError: Whether something has expired depends on the clock.
+            InvalidRequest: It reads or writes too much.
+        """
+        language, _, _, payload, writes, held = program
+        rows = AppliedRows(self._context, program, self._written)
+        own_since = self._own_since if held is None else _NEVER  # Others write here, too.
+        skew_ms = 0
+        if writes:
+            for value in rows.values():
+                if value:
+                    oldest = row.oldest_stamp_of(value)
+                    if oldest is not None and oldest < own_since:
+                        skew_ms = CLOCK_DRIFT_MS_MAX
+        evaluator = self._context.evaluators[language]
+        while True:
+            # Rows may be of the future: restored, or written by a client with a time of its own.
+            if rows.newest >= stamp:
+                stamp = rows.newest + 1
+            outcome = evaluator(payload, rows, Moment(stamp, self._now_ms, skew_ms))
+            if rows.newest < stamp or not outcome.records:
+                break
+        if outcome.records:
+            _check(outcome, rows)
+        return outcome, rows
+
+    def read(self, program: Program) -> tuple[Outcome, AppliedRows]:
+        """Evaluate a program that writes nothing; its random choices go by its stamp."""
+        self._read_us += 1
+        return self.run(program, self._read_us)
+
+    def keep(self, prefix: bytes, records: Iterable[Record]) -> None:
+        """Make a program's unapplied writes visible to the programs after it."""
+        written = self._written
+        for suffix, value in records:
+            key = prefix + suffix
+            written[key] = (
+                merge_record(suffix, written[key], value) if key in written else value
+            )
+            if suffix[0] < FIRST_ROW_KIND:
+                self._context.store.expect_tombstones(prefix[:TABLE_SIZE])
+
+
+def _check(outcome: Outcome, rows: Mapping[bytes, bytes]) -> None:
+    """Refuse a change that is too large."""
+    size = sum(map(len, chain.from_iterable(outcome.records)))
+    if size + max(map(len, rows.values()), default=0) > ROW_BYTES_MAX:
+        for suffix, value in outcome.records:
+            merged = merge_record(suffix, rows.get(suffix, b""), value)
+            if len(merged) > ROW_BYTES_MAX:
+                raise InvalidRequest(
+                    f"the row would have {len(merged)} bytes, at most {ROW_BYTES_MAX} are "
+                    "allowed"
+                )
+    if size > PAXOS_CHANGE_BYTES_MAX:
+        raise InvalidRequest(
+            f"a conditional request may change at most {PAXOS_CHANGE_BYTES_MAX} bytes, not "
+            f"{size}"
+        )

@@ -1,0 +1,109 @@
+"""Following a leader: its entries are taken in order, and acknowledged once they are on disk.
+
+An entry is taken only behind the one that the leader has before it. Where another leader's
+entries stand in its place, they were never committed, and go.
+
+An entry that opens ranges is taken only by who has all their rows. So once it is committed a
+majority has them, and so has each later leader.
+
+Source: Ongaro and Ousterhout (2014), section 5.3.
+"""
+
+from functools import partial
+
+from anel.env import NodeId
+from anel.internode.messages import MessageType
+from anel.raft.election import SILENT_MS_MAX
+from anel.raft.member import Member
+from anel.raft.messages import APPEND, APPENDED, ENTRY, LACKS_ROWS, items_in, step_in
+from anel.raft.ranges.ownership import Open
+
+
+class Follower:
+    """A member while another one leads."""
+
+    def __init__(self, member: Member) -> None:
+        self.member = member
+
+    def follow(self, leader: NodeId, term: int) -> bool:
+        """Follow who leads in a term; False where a later term is known."""
+        member = self.member
+        if term < member.log.term:
+            return False
+        member.hear_term(term)
+        now_ns = member.context.env.now_ns()
+        if member.leader != leader:
+            member.leader = leader
+            member.matched = member.log.applied  # Those every leader has.
+            if member.group.members[0] in (leader, member.context.self_id):
+                member.yields = 0
+        elif leader in member.context.unlinked:
+            return True  # It was on its way when the leader was killed, perhaps.
+        elif member.pause_ns < now_ns - member.heard_ns < SILENT_MS_MAX * 1_000_000:
+            # A longer one was this node's own standstill: nobody waits so long for a leader.
+            member.pause_ns = now_ns - member.heard_ns
+        member.heard_ns = now_ns
+        return True
+
+    def on_append(self, peer: NodeId, message: bytes) -> None:
+        """Take an entry."""
+        _, _, term, before, before_term, committed = APPEND.unpack_from(message)
+        log = self.member.log
+        if not self.follow(peer, term):
+            self._reply(peer, log.term, 0, is_taken=False)
+            return
+        if before > log.last:
+            self._reply(peer, term, log.last, is_taken=False)
+            return
+        index = before
+        if before >= log.applied:
+            if log.term_at(before) != before_term:
+                self._reply(peer, term, max(before - 1, log.applied), is_taken=False)
+                return
+            if len(message) > APPEND.size:
+                if self.member.context.journal.is_full:
+                    return  # It is sent again once the disk keeps up.
+                index += 1
+                if not self._take(index, message[APPEND.size :]):
+                    self._reply(peer, term, before, is_taken=LACKS_ROWS)
+                    return
+        else:  # It was chosen, and is in the rows.
+            index = log.applied
+        member = self.member
+        member.matched = max(member.matched, index)
+        member.commit(min(committed, member.matched))
+        member.context.journal.when_synced(
+            partial(self._reply, peer, term, index, is_taken=True, applied=log.applied)
+        )
+
+    def _take(self, index: int, entry: bytes) -> bool:
+        log = self.member.log
+        if index <= log.last and log.term_at(index) == ENTRY.unpack_from(entry)[0]:
+            return True
+        items = items_in(entry)  # What does not add up is refused before it is in the log.
+        if index <= log.last:
+            log.remove_from(index)
+        step = step_in(entry)
+        if isinstance(step, Open) and not self.member.context.has_rows(step):
+            return False
+        log.append(entry, items)
+        return True
+
+    def _reply(
+        self, peer: NodeId, term: int, index: int, *, is_taken: int, applied: int = 0
+    ) -> None:
+        member = self.member
+        kind = MessageType.GROUP_APPENDED
+        message = APPENDED.pack(kind, member.group.id, term, index, is_taken, applied)
+        member.context.env.send(peer, message)
+
+    def on_beat(
+        self, peer: NodeId, term: int, committed: int, question: int
+    ) -> tuple[int, int, int, int, int]:
+        """Hear that somebody leads; answer at once, for reads wait for it."""
+        member = self.member
+        log = member.log
+        if self.follow(peer, term):
+            member.commit(min(committed, member.matched))
+        applied = 0 if member.context.journal.is_held_up else log.applied
+        return member.group.id, log.term, question, member.matched, applied

@@ -1,0 +1,188 @@
+"""Programs on tables that ordinary writes change as well, which no log orders.
+
+::
+
+    before    a quorum of the replicas is read, as an ordinary read does: `Held`
+    evaluate  on that, merged with the leader's applied rows, which have all that was chosen
+    after     what the program changed is written to the replicas at the commit level, as an
+              ordinary write, and then answered; likewise what a program saw and the quorum
+              lacked: who then reads at a quorum sees what the answer was about
+
+So programs are linearizable among themselves, and between them and ordinary writes the greater
+timestamp wins.
+
+Source: CORRECTNESS 15.
+"""
+
+from collections.abc import Callable, Sequence
+from typing import NamedTuple, Protocol
+
+from anel.coordinator.read import ReadOperation
+from anel.coordinator.services import Failure, Services
+from anel.coordinator.write import WriteOperation
+from anel.data.consistency import ConsistencyLevel
+from anel.data.mutation import TABLE_SIZE, encode, merge_record
+from anel.data.schema.keyspace import Keyspace, Table
+from anel.errors import AnelError, OutcomeUnknown, ReadTimeout, Unavailable, UnknownTable
+from anel.programs.program import Held, Language, Program
+from anel.storage.store import Record
+
+
+class Owed(NamedTuple):
+    """Rows that the replicas are to have before a program is answered.
+
+    Attributes:
+        issued: When they were written or seen, at the latest.
+        records: They, by suffix.
+    """
+
+    issued: int
+    records: Sequence[Record]
+
+    @classmethod
+    def of(
+        cls, held: Held, stamp: int, records: Sequence[Record], lacking: Sequence[Record]
+    ) -> "Owed":
+        """Return what a program changed, and what it saw while the replicas lacked it.
+
+        Args:
+            held: What was read of the replicas for it.
+            stamp: Of its changes.
+            records: They.
+            lacking: Rows that it saw, and that a quorum did not have as they are.
+        """
+        if not lacking:
+            return cls(stamp, records)
+        rows = dict(lacking)
+        for suffix, value in records:
+            rows[suffix] = merge_record(suffix, rows.get(suffix, b""), value)
+        return cls(held.read_at, sorted(rows.items()))
+
+
+class PlainPort(Protocol):
+    """What a leader needs to know of the replicas."""
+
+    def concerns(self, program: Program) -> bool:
+        """Return whether a program is to see rows of a plain table."""
+
+    def read(self, program: Program, done: Callable[[Program | AnelError], None]) -> None:
+        """Read the rows that a program names of a quorum; give it with them."""
+
+    def is_old(self, program: Program) -> bool:
+        """Return whether what was read may have been truncated or purged since."""
+
+    def write(
+        self,
+        program: Program,
+        owed: Owed,
+        level: ConsistencyLevel,
+        done: Callable[[AnelError | None], None],
+    ) -> None:
+        """Write rows as they are to the replicas."""
+
+
+class PlainTables:
+    """The port on one node."""
+
+    def __init__(self, services: Services) -> None:
+        self._services = services
+
+    def _table(self, program: Program) -> Table | None:
+        return self._services.schema.table_by_id(program.prefix[:TABLE_SIZE])
+
+    def _keyspace(self, program: Program) -> Keyspace | None:
+        table = self._table(program)
+        return None if table is None else self._services.schema.keyspace(table.keyspace)
+
+    def concerns(self, program: Program) -> bool:
+        """Return whether a program is to see rows of a plain table."""
+        if program.language is Language.RESP or program.language is Language.NOTHING:
+            return False
+        table = self._table(program)
+        return table is not None and not table.is_serial
+
+    def read(self, program: Program, done: Callable[[Program | AnelError], None]) -> None:
+        """Read the rows that a program names of a quorum; give it with them."""
+        services = self._services
+        table, keyspace = self._table(program), self._keyspace(program)
+        if table is None or keyspace is None:
+            done(UnknownTable("the table is gone"))
+            return
+        held = Held({}, services.clock.last_us, table.truncated_at)
+        waiting = len(program.suffixes)
+        if not waiting:
+            done(program._replace(held=held))
+            return
+
+        def take(suffix: bytes, value: bytes | Failure) -> None:
+            nonlocal waiting
+            if waiting <= 0:
+                return
+            if isinstance(value, bytes):
+                held.rows[suffix] = value
+                waiting -= 1
+                if not waiting:
+                    done(program._replace(held=held))
+            else:
+                waiting = 0
+                done(value)
+
+        for suffix in program.suffixes:
+            services.in_flight += 1
+            ReadOperation(
+                services,
+                keyspace,
+                table,
+                ConsistencyLevel.QUORUM,
+                program.prefix + suffix,
+                lambda value, suffix=suffix: take(suffix, value),  # type: ignore[misc]
+            ).start()
+
+    def is_old(self, program: Program) -> bool:
+        """Return whether what was read may have been truncated or purged since."""
+        held, table = program.held, self._table(program)
+        assert held is not None
+        return (
+            table is None
+            or table.truncated_at != held.truncated_at
+            or not self._services.replica.bounds.lets_pass(held.read_at)
+        )
+
+    def write(
+        self,
+        program: Program,
+        owed: Owed,
+        level: ConsistencyLevel,
+        done: Callable[[AnelError | None], None],
+    ) -> None:
+        """Write rows as they are to the replicas; an answer about them waits for it."""
+        services = self._services
+        keyspace = self._keyspace(program)
+        if keyspace is None:
+            done(UnknownTable("the table is gone"))
+            return
+        mutation = encode(owed.issued, program.prefix, owed.records)
+
+        def written(failure: Failure | None) -> None:
+            if failure is None:
+                done(None)
+                return
+            if isinstance(failure, Unavailable):  # Nothing was sent, and it was chosen.
+                services.in_flight += 1
+                WriteOperation(
+                    services,
+                    keyspace,
+                    mutation,
+                    ConsistencyLevel.ANY,
+                    done=lambda _: None,
+                    server_stamped=False,
+                ).start()
+            kind = OutcomeUnknown if program.writes else ReadTimeout
+            required = getattr(failure, "required", 1)
+            done(kind(level, required, getattr(failure, "received", 0)))
+
+        services.in_flight += 1
+        operation = WriteOperation(
+            services, keyspace, mutation, level, done=written, server_stamped=False
+        )
+        services.env.post(operation.start)  # Once what is applied in this tick is written.

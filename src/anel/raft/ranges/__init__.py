@@ -1,0 +1,1 @@
+"""Which Raft group serves which token ranges, and how ranges are handed over."""

@@ -1,0 +1,179 @@
+"""Where ranges are, as this node's groups say, and where the ring wishes them.
+
+What the ring wishes is worked out here from its view; what a group has stands in its log alone.
+"""
+
+from bisect import bisect_right
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
+from functools import lru_cache
+from typing import NamedTuple, TypeAlias
+
+from anel.data.replication import Replication
+from anel.env import NodeId
+from anel.limits import LEAVES
+from anel.raft.member import Member
+from anel.raft.ranges.ownership import Group, Span, group_of
+from anel.ring.ring_view import RingView
+from anel.ring.token_map import TokenMap
+
+Owned: TypeAlias = tuple[tuple[int, int, int], ...]
+
+
+class Wish(NamedTuple):
+    """Leaves, first to last, and the group in which the ring wishes them."""
+
+    first: int
+    last: int
+    group: Group
+
+
+class Owners:
+    """Which of this node's groups has each leaf, as far as it knows.
+
+    A member that is behind may still believe that its group has what has left it: of two groups
+    the one that opened a range later has it.
+    """
+
+    def __init__(self, members: Iterable[Member] = ()) -> None:
+        runs = sorted(
+            (
+                (since, first, last, member)
+                for member in members
+                for first, last, since in member.log.holding.own
+            ),
+            key=lambda run: run[:3],
+        )
+        bounds = sorted({0, *(run[1] for run in runs), *(run[2] + 1 for run in runs)})
+        index = {leaf: at for at, leaf in enumerate(bounds)}
+        owners: list[Member | None] = [None] * len(bounds)
+        for _, first, last, member in runs:
+            start, end = index[first], index[last + 1]
+            owners[start:end] = [member] * (end - start)
+        self._starts, self._owners = bounds, owners
+
+    def of(self, leaf: int) -> Member | None:
+        """Return who has a leaf; None where no group of this node does."""
+        return self._owners[bisect_right(self._starts, leaf) - 1]
+
+    def within(self, first: int, last: int) -> Iterator[Member | None]:
+        """Yield the owners of some leaves, in order."""
+        start, end = bisect_right(self._starts, first) - 1, bisect_right(self._starts, last)
+        yield from self._owners[start:end]
+
+
+class Wishes:
+    """Where the ring wishes the ranges of some keyspaces.
+
+    Args:
+        wishes: In order of leaves.
+    """
+
+    def __init__(self, wishes: Sequence[Wish] = ()) -> None:
+        self._wished = wishes
+        self._starts = [wish.first for wish in wishes]
+        self._in_place: dict[int, Owned] = {}  # By group: ranges that are where they should be.
+
+    def elsewhere(self, member: Member) -> tuple[Group, tuple[Span, ...]] | None:
+        """Return a group, and what a member's group has that is wished there; None for nothing."""
+        own = member.log.holding.own
+        if self._in_place.get(member.group.id) is own:
+            return None
+        elsewhere: dict[int, tuple[Group, list[Span]]] = {}
+        for first, last, _ in own:
+            for wish in self._between(first, last):
+                if wish.group.id != member.group.id:
+                    spans = elsewhere.setdefault(wish.group.id, (wish.group, []))[1]
+                    spans.append((max(first, wish.first), min(last, wish.last)))
+        if not elsewhere:
+            self._in_place[member.group.id] = own
+            return None
+        group, spans = elsewhere[min(elsewhere)]
+        return group, _joined(spans)
+
+    def _between(self, first: int, last: int) -> Iterator[Wish]:
+        at = max(bisect_right(self._starts, first) - 1, 0)
+        while at < len(self._wished) and self._wished[at].first <= last:
+            if self._wished[at].last >= first:
+                yield self._wished[at]
+            at += 1
+
+    def are_at(self, node: NodeId, spans: Iterable[Span]) -> bool:
+        """Return whether a node is in every group in which some ranges are wished."""
+        return all(
+            node in wish.group.members for span in spans for wish in self._between(*span)
+        )
+
+    def are_met_at(self, node: NodeId, owners: Owners) -> bool:
+        """Return whether a node's groups have all that is wished in them."""
+        return bool(self._wished) and all(
+            node not in group.members
+            or all(
+                owner is not None and owner.group.id == group.id
+                for owner in owners.within(first, last)
+            )
+            for first, last, group in self._wished
+        )
+
+
+def wishes_in(number: int, view: RingView, replication: Replication) -> list[Wish]:
+    """Return the group in which each range of a keyspace is wished.
+
+    Args:
+        number: The keyspace's.
+        view: The ring's; while it changes, where ranges are to be counts.
+        replication: How the keyspace is placed.
+    """
+    start = number * LEAVES
+    return [
+        Wish(start + first, start + last, group)
+        for first, last, group in _placed(view, replication)
+    ]
+
+
+@lru_cache(maxsize=16)  # There may be a thousand keyspaces, but few ways to place them.
+def _placed(view: RingView, replication: Replication) -> list[Wish]:
+    lives = dict(view.lives or ())
+    wishes: list[Wish] = []
+    known: dict[tuple[NodeId, ...], Group] = {}
+    for part in TokenMap(view).ranges(replication):
+        replicas = part.replicas if part.sides is None else part.sides.new
+        if not part.leaves:
+            continue
+        if replicas not in known:  # The first copy leads, if it can.
+            members = (*replicas[:1], *sorted(replicas[1:]))
+            known[replicas] = group_of(members, [lives.get(node, 0) for node in members])
+        wishes.append(Wish(part.leaves.start, part.leaves.stop - 1, known[replicas]))
+    return wishes
+
+
+def within(spans: Iterable[Span], wishes: Iterable[Wish]) -> list[Wish]:
+    """Return the parts of wishes that lie in some spans, both in order."""
+    found = []
+    left = deque(spans)
+    for first, last, group in wishes:
+        while left and left[0][1] < first:
+            left.popleft()
+        for start, end in left:
+            if start > last:
+                break
+            found.append(Wish(max(first, start), min(last, end), group))
+    return found
+
+
+def spans_by_group(wishes: Iterable[Wish]) -> list[tuple[Group, tuple[Span, ...]]]:
+    """Return all that is wished in each group."""
+    found: dict[int, tuple[Group, list[Span]]] = {}
+    for first, last, group in wishes:
+        found.setdefault(group.id, (group, []))[1].append((first, last))
+    return [(group, _joined(spans)) for group, spans in found.values()]
+
+
+def _joined(spans: Iterable[Span]) -> tuple[Span, ...]:
+    joined: list[Span] = []
+    for first, last in spans:
+        if joined and joined[-1][1] == first - 1:
+            joined[-1] = (joined[-1][0], last)
+        else:
+            joined.append((first, last))
+    return tuple(joined)

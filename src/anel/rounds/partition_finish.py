@@ -1,0 +1,179 @@
+"""Bring what was chosen in a partition into the stores of a quorum, so that plain reads see it.
+
+::
+
+    ask all acceptors for their states
+        a quorum has committed one and the same top ballot    finished
+        a quorum is there, some have only accepted it         it is chosen: commit it, with acks
+        they differ                                           again; then the proposer finishes
+                                                              what it finds, and again
+
+An acceptor takes in what was chosen before when it accepts, and a quorum accepts: so when the
+last chosen value is in the rows of a quorum, each one before it is, too, if not of the same.
+
+Source: CORRECTNESS 15 and 16.
+"""
+
+from collections.abc import Callable, Mapping
+from functools import partial
+
+from anel.data.consistency import ConsistencyLevel
+from anel.env import NodeId
+from anel.errors import AnelError, ReadTimeout, UnknownTable
+from anel.internode.messages import MessageType, Status
+from anel.paxos.ballot import NO_BALLOT
+from anel.paxos.batch import Asked
+from anel.paxos.context import PaxosContext
+from anel.paxos.messages import (
+    Ask,
+    Report,
+    Verdict,
+    pack_ask,
+    pack_commit,
+    unpack_report,
+    unpack_verdict,
+)
+from anel.paxos.round import Question, Round, Scope
+from anel.programs.program import ALL_ACCEPTORS, Language, Program
+
+TRIES = 3
+_PAUSE_MS = 8
+_LOST = Report(Status.FAILED)
+_LOST_VERDICT = Verdict(Status.FAILED)
+
+
+class PartitionFinish:
+    """Finishes the pending proposal of one partition.
+
+    Args:
+        context: The node's.
+        prefix: The partition's.
+        level: SERIAL or LOCAL_SERIAL.
+        deadline_ns: When nobody waits for it any more.
+        propose: Sends a program through the proposer.
+        done: Called once: None, or why it is not known to be finished.
+    """
+
+    def __init__(
+        self,
+        context: PaxosContext,
+        prefix: bytes,
+        level: ConsistencyLevel,
+        deadline_ns: int,
+        *,
+        propose: Callable[[Asked], None],
+        done: Callable[[AnelError | None], None],
+    ) -> None:
+        self._context = context
+        self._prefix = prefix
+        self._level = level
+        self._deadline_ns = deadline_ns
+        self._propose = propose
+        self._done = done
+        self._tries = 0
+
+    def start(self, *, whole: bool) -> None:
+        """Begin.
+
+        Args:
+            whole: Let the proposer hear all acceptors first, not a quorum: so that what one of
+                them has accepted alone is finished, too.
+        """
+        if whole:
+            self._through_proposer(ALL_ACCEPTORS)
+        else:
+            self._ask()
+
+    def _ask(self) -> None:
+        scope = self._context.scope_of(self._prefix, self._level)
+        if scope is None:
+            self._done(UnknownTable("the table is gone"))
+            return
+        self._tries += 1
+        reports: dict[NodeId, Report] = {}
+        left = list(scope.acceptors)
+
+        def take(peer: NodeId, report: Report) -> None:
+            left.remove(peer)
+            if report.status is Status.OK:
+                reports[peer] = report
+                if self._is_agreed(scope, reports):
+                    polled.end()
+                    return
+            if not left:
+                polled.end()
+                self._again()
+
+        ask = Ask(scope.epoch, NO_BALLOT, self._prefix)
+        question = Question(
+            lambda request: pack_ask(MessageType.PAXOS_READ, request, ask),
+            partial(self._context.acceptor.read, ask),
+            unpack_report,
+            _LOST,
+        )
+        polled = Round(self._context.services, question, take=take, late=self._again)
+        polled.ask(scope.acceptors)
+
+    def _is_agreed(self, scope: Scope, reports: Mapping[NodeId, Report]) -> bool:
+        """Go on once a quorum is at one top ballot, the greatest; tell whether it is."""
+        top = max(report.top for report in reports.values())
+        agreed = {node: report for node, report in reports.items() if report.top == top}
+        if not scope.is_met_by(agreed):
+            return False
+        if scope.is_met_by([node for node, each in agreed.items() if each.committed == top]):
+            self._done(None)
+        else:
+            value = next(r.accepted_value for r in agreed.values() if r.accepted == top)
+            self._commit(scope, Ask(scope.epoch, top, self._prefix, (), value))
+        return True
+
+    def _commit(self, scope: Scope, ask: Ask) -> None:
+        """Bring a chosen value into the rows; one who has gone beyond it has told of it."""
+        acked: list[NodeId] = []
+        left = list(scope.acceptors)
+
+        def take(peer: NodeId, verdict: Verdict) -> None:
+            left.remove(peer)
+            if verdict.status is Status.OK:
+                acked.append(peer)
+            if scope.is_met_by(acked):
+                polled.end()
+                self._done(None)
+            elif not left:
+                polled.end()
+                self._again()
+
+        question = Question(
+            lambda request: pack_commit(request, ask),
+            partial(self._context.acceptor.commit, ask),
+            unpack_verdict,
+            _LOST_VERDICT,
+        )
+        polled = Round(self._context.services, question, take=take, late=self._again)
+        polled.ask(scope.acceptors)
+
+    def _again(self) -> None:
+        env = self._context.services.env
+        if env.now_ns() >= self._deadline_ns:
+            self._give_up()
+        elif self._tries < TRIES:
+            env.set_timer(1 + env.random.randrange(_PAUSE_MS), self._ask)
+        else:
+            self._through_proposer(b"")
+
+    def _through_proposer(self, payload: bytes) -> None:
+        def ran(answer: bytes | AnelError) -> None:
+            if isinstance(answer, AnelError):
+                self._done(answer)
+            else:
+                self._ask()
+
+        self._tries = 0
+        program = Program(Language.NOTHING, self._prefix, (), payload, writes=False)
+        self._propose(
+            Asked(program, self._level, ConsistencyLevel.QUORUM, ran, self._deadline_ns)
+        )
+
+    def _give_up(self) -> None:
+        scope = self._context.scope_of(self._prefix, self._level)
+        self._done(ReadTimeout(self._level, 1 if scope is None else scope.required, 0))

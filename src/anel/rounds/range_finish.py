@@ -1,0 +1,191 @@
+"""Before a range of a serial table is read: finish the rounds under way in it.
+
+::
+
+    ask all replicas of the range: where have you accepted what you have not seen chosen?
+    finish those partitions (`PartitionFinish`)
+    then read, of replicas that have answered
+
+What was chosen before the read began had been accepted by a quorum; of any quorum of those
+asked, one at least had accepted it: it has it in its rows now, or it named the partition, or it
+has seen something later chosen, which others among them accepted before: with it in their rows.
+So the rows have all that was answered before the read began. They need not be of one instant.
+
+Source: CORRECTNESS 11, 15 and 16.
+"""
+
+from collections import deque
+from collections.abc import Callable, Iterable
+from typing import TypeAlias
+
+from anel.coordinator.services import Failure, Services
+from anel.data.consistency import ConsistencyLevel
+from anel.env import NodeId
+from anel.errors import AnelError, ReadFailed, ReadTimeout, RequestFailed, RequestRefused
+from anel.internode.messages import MessageType, Status, body_of, pack_control
+from anel.limits import PAXOS_ROUND_MS
+from anel.paxos.round import Scope
+from anel.rounds.range_messages import AskPending, PendingAnswer
+
+AT_ONCE = 16  # Partitions that are being finished.
+GRACE_MS = 20  # For the replicas that have not answered when a quorum has.
+
+FinishPartition: TypeAlias = Callable[[bytes, Callable[[AnelError | None], None]], None]
+RangeFinished: TypeAlias = Callable[[tuple[NodeId, ...] | Failure], None]
+"""Takes the replicas that may be read now, a quorum at least, or why there are none.
+
+Nobody at all: some refuse for a moment (the ring changes, a node has just started, a truncation
+is under way), so it is worth trying again soon.
+"""
+
+
+class RangeFinish:
+    """Finishes the pending proposals of one range.
+
+    Args:
+        services: The coordinator's.
+        scope: The replicas of all of the range.
+        level: SERIAL or LOCAL_SERIAL.
+        extent: The store keys from where on, and before where.
+        here: Asks this node's own acceptor.
+        finish_pending: Finishes one partition.
+        done: Called once.
+    """
+
+    def __init__(
+        self,
+        services: Services,
+        scope: Scope,
+        level: ConsistencyLevel,
+        *,
+        extent: tuple[bytes, bytes],
+        here: Callable[[AskPending], PendingAnswer],
+        finish_pending: FinishPartition,
+        done: RangeFinished,
+    ) -> None:
+        self._services = services
+        self._scope = scope
+        self._level = level
+        self._extent = extent
+        self._here = here
+        self._finish_pending = finish_pending
+        self._done = done
+        self._request = 0
+        self._waiting: list[NodeId] = []
+        self._answered: dict[NodeId, PendingAnswer] = {}
+        self._named: dict[bytes, None] = {}
+        self._queue: deque[bytes] = deque()
+        self._finishing = 0
+        self._is_refused = False
+        self._has_ended_asking = False
+        self._has_ended = False
+
+    def start(self) -> None:
+        """Ask the replicas."""
+        services = self._services
+        asked = AskPending(self._scope.epoch, *self._extent)
+        self._request = services.requests.start(self, PAXOS_ROUND_MS)
+        message = pack_control(MessageType.PAXOS_PENDING, self._request, asked)
+        self_id = services.self_id
+        self._waiting = [
+            node
+            for node in self._scope.acceptors
+            if node == self_id
+            or (services.liveness.is_alive(node) and services.env.send(node, message))
+        ]
+        if self_id in self._waiting:
+            self._take(self_id, self._here(asked))
+        elif not self._waiting:
+            self._go_on()
+
+    def on_reply(self, peer: NodeId, message: bytes) -> None:
+        """Take a replica's answer."""
+        self._take(peer, body_of(message, PendingAnswer))
+
+    def on_link_down(self, peer: NodeId) -> None:
+        """One will not answer."""
+        if peer in self._waiting:
+            self._waiting.remove(peer)
+            self._look()
+
+    def on_deadline(self) -> None:
+        """Too few answered in time, or some did not at all."""
+        self._go_on()
+
+    def _take(self, peer: NodeId, answer: PendingAnswer) -> None:
+        if peer not in self._waiting or self._has_ended_asking:
+            return
+        self._waiting.remove(peer)
+        if answer.status is Status.OK:
+            self._answered[peer] = answer
+            if self._scope.is_met_by(self._answered) and self._waiting:
+                self._services.env.set_timer(GRACE_MS, self._go_on)
+        elif answer.status is Status.WRONG_EPOCH:
+            self._is_refused = True
+            self._services.ring.pull(peer)
+        elif answer.status is Status.OVERLOADED:
+            self._is_refused = True
+        self._look()
+
+    def _look(self) -> None:
+        if not self._waiting:
+            self._go_on()
+
+    def _go_on(self) -> None:
+        """Finish what was named."""
+        if self._has_ended_asking:
+            return
+        self._has_ended_asking = True
+        self._services.requests.finish(self._request)
+        if not self._scope.is_met_by(self._answered):
+            if self._is_refused:
+                self._end(())
+                return
+            self._end(ReadTimeout(self._level, self._scope.required, len(self._answered)))
+            return
+        named = (prefix for answer in self._answered.values() for prefix in answer.prefixes)
+        self._queue.extend(dict.fromkeys(named))
+        self._pump()
+
+    def _pump(self) -> None:
+        while self._queue and self._finishing < AT_ONCE and not self._has_ended:
+            self._finishing += 1
+            self._finish_pending(self._queue.popleft(), self._finished)
+        if not self._queue and not self._finishing:
+            self._finish()
+
+    def _finished(self, failure: AnelError | None) -> None:
+        self._finishing -= 1
+        if failure is None:
+            self._pump()
+        elif isinstance(failure, (RequestRefused, RequestFailed)):
+            self._end(failure)
+        else:
+            self._end(ReadFailed(str(failure), self._level, self._scope.required, 0))
+
+    def _finish(self) -> None:
+        if any(answer.more for answer in self._answered.values()):
+            again = RangeFinish(
+                self._services,
+                self._scope,
+                self._level,
+                extent=self._extent,
+                here=self._here,
+                finish_pending=self._finish_pending,
+                done=self._done,
+            )
+            self._has_ended = True
+            self._services.env.post(again.start)
+        else:
+            self._end(tuple(self._answered))
+
+    def _end(self, outcome: tuple[NodeId, ...] | Failure) -> None:
+        if not self._has_ended:
+            self._has_ended = True
+            self._done(outcome)
+
+
+def answer_of(prefixes: Iterable[bytes], count_max: int) -> PendingAnswer:
+    """Answer with so many prefixes at most."""
+    found = list(prefixes)
+    return PendingAnswer(Status.OK, found[:count_max], len(found) > count_max)

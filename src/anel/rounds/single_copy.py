@@ -1,0 +1,272 @@
+"""Conditional requests on a partition that this node holds alone: one copy needs no rounds.
+
+A program is evaluated on the rows as they are, and what it changes is merged before anything
+else runs, for the node's loop is one thread. The answer waits for the sync that the durability
+setting asks for, as an ordinary write's does, and so does one that tells of unsynced rows.
+
+Rounds are needed all the same, and this stands back, while something accepted in a partition
+was not seen chosen, while a proposer of this node is at work there, and while this node takes
+no part in rounds. Nobody else proposes for such a partition (`Conditional.pass_on`).
+
+Source: CORRECTNESS 5, 9 and 15.
+"""
+
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
+
+from anel.data.mutation import encode, one_row, token_of_key
+from anel.data.schema.keyspace import Table
+from anel.errors import AnelError, CorruptData, DiskFailed, InvalidRequest, Overloaded
+from anel.internode.messages import Origin, Status
+from anel.paxos.batch import (
+    Asked,
+    Batch,
+    Evaluated,
+    Instant,
+    evaluate,
+    until_expired_ms,
+)
+from anel.paxos.context import GroupsPort, PaxosContext
+from anel.paxos.partition_view import PartitionView
+from anel.paxos.proposer import Proposer
+from anel.programs.overwrites import Overwrites
+from anel.programs.partition_rows import records_in
+from anel.programs.preparing import Preparing
+from anel.programs.program import UnreadyError
+from anel.programs.rows import Rows, pages
+from anel.storage.store import Record, Store
+
+_OK = Status.OK
+_NEVER_US = 1 << 62
+_READINGS_MAX = 3  # A program names its rows, or learns of the others at its first evaluation.
+
+
+class HeldRows(Rows):
+    """A partition of which this node holds the only copy.
+
+    Args:
+        store: The node's.
+        prefix: The partition's.
+        named: The rows that the program names.
+    """
+
+    def __init__(self, store: Store, prefix: bytes, named: Mapping[bytes, bytes]) -> None:
+        super().__init__(named)
+        self._store = store
+        self._prefix = prefix
+
+    def _read(self, suffix: bytes) -> bytes:
+        view = PartitionView()
+        view.learn([suffix], [records_in(self._store, self._prefix, [suffix])])
+        return view.shown([suffix])[suffix]
+
+    def _scan(self, start: bytes, end: bytes, backward: bool) -> Iterator[Record]:
+        prefix, store = self._prefix, self._store
+        page = store.page_back if backward else store.page
+        found = pages(page, prefix + start, prefix + end, backward)
+        if store.has_tombstones(prefix[:16]):
+            return (
+                (suffix, self._read(suffix))
+                for suffix in [key[len(prefix) :] for key, _ in found]
+            )
+        return ((key[len(prefix) :], value) for key, value in found)
+
+
+class SingleCopy:
+    """What needs no rounds on one node.
+
+    Args:
+        context: The node's.
+        proposers: The node's, by prefix; those that are idle are forgotten here, for what they
+            know is true no more.
+
+    Attributes:
+        groups: Where a ring agrees by groups: the store may lack rows that they agreed on.
+    """
+
+    def __init__(self, context: PaxosContext, proposers: dict[bytes, Proposer]) -> None:
+        self._context = context
+        self.groups: GroupsPort | None = None
+        self._proposers = proposers
+        services = context.services
+        self._alone = (services.self_id,)
+        self._keyspace = services.schema.keyspace
+        self._ring = services.ring
+        self._replica = services.replica
+        self._clock = services.clock
+        self._acceptor = context.acceptor
+        self._preparing = Preparing(services.env)
+        self._overwrites = Overwrites(services)
+        self._epoch = 0
+        self._own_since = 0
+
+    def is_only_here(self, prefix: bytes) -> bool:
+        """Return whether this node holds the only copy that there should be of a partition."""
+        table = self._context.services.schema.table_by_id(prefix[:16])
+        # Before it has a ring: who asks has heard sooner than this node that it was let in.
+        return table is not None and self._ring.epoch > 0 and self._is_alone(table, prefix)
+
+    def _is_alone(self, table: Table, prefix: bytes) -> bool:
+        keyspace = self._keyspace(table.keyspace)
+        if keyspace is None:
+            return False
+        ring, replication = self._ring, keyspace.replication
+        if ring.token_map.nodes == self._alone and replication.strategy == "SimpleStrategy":
+            return True  # A ring of one node: the token does not matter.
+        return ring.replicas(token_of_key(prefix), replication) == self._alone
+
+    def _is_free(self, table: Table, prefix: bytes) -> bool:
+        """Return whether nothing about a partition is to be decided by rounds now."""
+        acceptor = self._acceptor
+        pending = acceptor.pending
+        if (
+            not self._is_alone(table, prefix)
+            or not pending.is_whole
+            or (self.groups is not None and self.groups.is_held_up)
+            or prefix in pending
+            or acceptor.obstacle(self._ring.epoch, prefix) is not _OK
+        ):
+            return False
+        proposer = self._proposers.get(prefix)
+        if proposer is not None:
+            if not proposer.is_idle:
+                return False
+            del self._proposers[prefix]
+        return True
+
+    # ------------------------------------------------------------------ one row, quickly
+
+    def serves(self, table: Table) -> bool:
+        """Return whether any partition of a table may have its only copy here."""
+        keyspace = self._keyspace(table.keyspace)
+        return keyspace is not None and (
+            len(self._ring.token_map.nodes) == 1 or keyspace.replication.total == 1
+        )
+
+    def read(self, table: Table, prefix: bytes, suffix: bytes) -> bytes | None:
+        """Read one raw row, b"" where there is none; None: ask by a program."""
+        if not self._is_free(table, prefix):
+            return None
+        return self._replica.read_now(prefix + suffix)
+
+    def overwrite(
+        self,
+        table: Table,
+        prefix: bytes,
+        suffix: bytes,
+        row_at: Callable[[int], bytes],
+        done: Callable[[bool], None],
+    ) -> bool:
+        """Write one row, whatever is there; see `SingleCopyPort`."""
+        clock = self._clock
+        if not self._is_free(table, prefix) or prefix in self._preparing.waiting:
+            return False
+        if self._overwrites.add(table, prefix + suffix, row_at, done):
+            return True
+        stamp = clock.now()
+        if stamp > clock.ceiling_us:
+            return False  # The program waits for it.
+        mutation = one_row(stamp, prefix, suffix, row_at(stamp))
+
+        def on_ack(status: Status, dominant: int | None) -> None:
+            done(status is _OK and dominant is None)
+
+        self._replica.mutate(self._ring.epoch, Origin.CLIENT, mutation, on_ack)
+        return True
+
+    # ------------------------------------------------------------------ any program
+
+    def run(self, asked: Asked, again: Callable[[Asked], None]) -> bool:
+        """Run a program; False: it needs rounds, and nothing was done.
+
+        Args:
+            asked: The program.
+            again: Takes it once the clock may be used.
+        """
+        prefix = asked.program.prefix
+        table = self._context.services.schema.table_by_id(prefix[:16])
+        if table is None or not self._is_free(table, prefix):
+            return False
+        if asked.program.writes and prefix in self._preparing.waiting:
+            self._preparing.wait(prefix, partial(again, asked))
+            return True
+        clock = self._clock
+        stamp = clock.now()
+        if stamp > clock.ceiling_us:
+            clock.when_covered(partial(again, asked))
+            return True
+        batch = Batch([asked])
+        try:
+            evaluated = self._evaluate(table, batch, stamp)
+            if evaluated is None:
+                return False
+        except (InvalidRequest, CorruptData, DiskFailed, Overloaded):
+            return False  # A round meets it again, and says so.
+        except UnreadyError as unready:
+            self._context.services.in_flight += 1
+            self._preparing.begin(prefix, unready, partial(self._prepared, asked, again))
+            return True
+        if evaluated.unsure_until_ms:
+            env = self._context.services.env
+            env.set_timer(
+                until_expired_ms(evaluated.unsure_until_ms, env), partial(again, asked)
+            )
+            return True
+        if asked.program.writes:
+            counters = self._context.counters
+            counters.applied += evaluated.changed[0]
+            counters.not_applied += not evaluated.changed[0]
+        self._context.services.in_flight += 1
+        answer = partial(self._answer, asked, evaluated.answers[0])
+        written = [suffix for suffix, _ in evaluated.records]
+        self._acceptor.when_held(prefix, (*batch.suffixes, *written), answer)
+        return True
+
+    def _prepared(
+        self, asked: Asked, again: Callable[[Asked], None], payload: bytes | AnelError | None
+    ) -> None:
+        self._context.services.in_flight -= 1
+        if isinstance(payload, AnelError):
+            asked.done(payload)
+        elif payload is not None:
+            again(asked._replace(program=asked.program._replace(payload=payload)))
+
+    def _answer(self, asked: Asked, answer: bytes | AnelError) -> None:
+        self._context.services.in_flight -= 1
+        asked.done(answer)
+
+    def _evaluate(self, table: Table, batch: Batch, now_us: int) -> Evaluated | None:
+        """Evaluate a program and merge what it changes; None: its rows are not to be found."""
+        context = self._context
+        prefix = batch.asked[0].program.prefix
+        for _ in range(_READINGS_MAX):
+            view = PartitionView()
+            view.learn(
+                batch.suffixes, [records_in(self._acceptor.store, prefix, batch.suffixes)]
+            )
+            stamp = max(now_us, view.newest(batch.suffixes) + 1, table.truncated_at + 1)
+            wall_ms = context.services.env.wall_us() // 1000
+            instant = Instant(stamp, wall_ms, self._own_changes_since(table, now_us))
+            rows_of = partial(HeldRows, self._acceptor.store, prefix)
+            evaluated = evaluate(batch, view, context.evaluators, instant, rows_of)
+            if evaluated.newest:
+                now_us = evaluated.newest + 1
+                continue
+            if evaluated.missing:
+                batch.suffixes.update(dict.fromkeys(evaluated.missing))
+                continue
+            if evaluated.records:
+                self._acceptor.merge(encode(stamp, prefix, evaluated.records))
+            return evaluated
+        return None
+
+    def _own_changes_since(self, table: Table, now_us: int) -> int:
+        """Return since when what is in the rows was stamped and timed by this node's clock.
+
+        Since the first program of this life, or after the last change of the ring; never where
+        other nodes write, too.
+        """
+        if self._epoch != self._ring.epoch:
+            self._epoch = self._ring.epoch
+            self._own_since = now_us
+        return self._own_since if table.is_serial else _NEVER_US

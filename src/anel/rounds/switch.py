@@ -1,0 +1,145 @@
+"""A ring that agrees by rounds switches to Raft groups, for good.
+
+::
+
+    begin    an operator asks for it: the log takes a view from which on groups decide
+    open     each group takes over its ranges (`anel.rounds.migration`); who is in some tells
+             the others once these have all
+    end      the first living member has the log take the next view: the ring may change again
+
+Source: decision 0039.
+"""
+
+from collections.abc import Callable
+
+from anel.data.log_entry import EntryKind
+from anel.data.schema.keyspace import Keyspace
+from anel.data.schema.schema_state import Stamp
+from anel.env import Callback, NodeId, short
+from anel.errors import InvalidRequest, RequestFailed, RequestRefused
+from anel.membership.membership import Membership
+from anel.metadata.change_requests import Done
+from anel.metadata.log import RingLog
+from anel.raft.groups import Groups
+from anel.raft.ranges.keyspaces import Keyspaces
+from anel.ring.ring import Ring
+from anel.ring.ring_view import encode
+
+
+class AgreementSwitch:
+    """One node's part.
+
+    Args:
+        ring: The node's.
+        membership: Tells who lives.
+        log: Decides.
+        groups: The node's.
+        numbers: The keyspaces that groups agree on.
+        tell_all: Tells the others of a new entry of the log.
+        keyspaces: Lists those of the schema.
+        lacking: Lists the members whose release knows no groups.
+    """
+
+    def __init__(
+        self,
+        ring: Ring,
+        membership: Membership,
+        log: RingLog,
+        groups: Groups,
+        numbers: Keyspaces,
+        *,
+        tell_all: Callback,
+        keyspaces: Callable[[], list[Keyspace]],
+        lacking: Callable[[], list[NodeId]],
+    ) -> None:
+        self._ring = ring
+        self._membership = membership
+        self._log = log
+        self._groups = groups
+        self._numbers = numbers
+        self._keyspaces = keyspaces
+        self._lacking = lacking
+        self._tell_all = tell_all
+        self._is_ending = False
+
+    def begin(self, done: Done) -> None:
+        """Switch the ring to groups; `done` is called once it is decided."""
+
+        def make(_: Stamp) -> tuple[str, bytes] | None:
+            view = self._ring.view
+            if view.lives is not None:
+                return None
+            if view.change is not None:
+                raise InvalidRequest(
+                    f"the ring is changing ({view.change.what}): retry when it is done"
+                )
+            if lacking := self._lacking():
+                raise InvalidRequest(
+                    "Raft groups need all nodes to run a release that supports them; these do "
+                    f"not or have not responded: {', '.join(map(short, lacking))}; upgrade them "
+                    "(anel status), then retry"
+                )
+            return "replicas agree by Raft groups", encode(view.by_groups())
+
+        def decided(outcome: RequestRefused | RequestFailed | None) -> None:
+            if outcome is None:  # Clients wait until most nodes know.
+                self._tell_all()
+            done(outcome)
+
+        self._log.propose(EntryKind.RING, make, decided)
+
+    def beat(self) -> None:
+        """Report this node's progress; end the switch once all have finished."""
+        view = self._ring.view
+        if not view.is_switching:
+            return
+        # Who began a new life on another disk has no part in these groups.
+        if not self._groups.life and not self._groups.owed_by_rounds():
+            self._membership.update(by_groups=self.stage)
+        living = (node for node in self._ring.members if self._membership.is_alive(node))
+        is_first = next(living, None) == self._ring.self_id
+        if not is_first or self._is_ending or self._begin_others() or not self._have_all():
+            return
+
+        def make(_: Stamp) -> tuple[str, bytes] | None:
+            is_present = self._ring.view == view and self._have_all()
+            return (
+                ("Raft groups have all ranges", encode(view.switched())) if is_present else None
+            )
+
+        def ended(_: object) -> None:
+            self._is_ending = False
+
+        self._is_ending = True
+        self._log.propose(EntryKind.RING, make, ended)
+
+    @property
+    def stage(self) -> str:
+        """Name the ranges that there are to take over, by the last keyspace's number."""
+        return f"{self._ring.epoch} {self._numbers.names()[-1][0]}"
+
+    def _begin_others(self) -> bool:
+        """Switch the other keyspaces that rounds may know; return whether there were any."""
+        waiting = [
+            each for each in self._keyspaces() if self._numbers.number_of(each.name) is None
+        ]
+        for keyspace in waiting:
+            self._numbers.begin(keyspace, lambda _: None)
+        return bool(waiting)
+
+    def _have_all(self) -> bool:
+        """Return whether each group has told, by one of its members, that it has its ranges.
+
+        Those whose majority lost their disks never will: once an operator has accepted that, their
+        ranges begin anew after the switch (`anel.raft.ranges.lost_ranges`).
+        """
+        gone = dict(self._ring.view.over)
+        told = {}
+        for node in self._ring.members:
+            endpoint = self._membership.endpoint(node)
+            told[node] = endpoint is not None and endpoint.states.get("by_groups") == self.stage
+        return all(
+            any(told[node] for node in group.members)
+            or sum(node not in gone for node in group.members) < group.majority
+            for group, _ in self._groups.after_rounds()
+        )

@@ -1,0 +1,111 @@
+"""Under test: anel.raft.single_member: programs of the only copy change rows, and no log."""
+
+import pytest
+
+from anel.coordinator.fence import Stage, TruncateStep
+from anel.doors.resp.layout import prefix_of_tag
+from anel.errors import Overloaded
+from anel.raft.member import Member
+from anel.simulation.checkers.sequential import UNKNOWN, Action, Add, Get
+from anel.simulation.ring import SimulatedRing, table_of
+from anel.simulation.workloads.conditional_clients import (
+    ConditionalClients,
+    Request,
+    Result,
+    Workload,
+    partition_of,
+)
+from anel.simulation.world import World
+
+
+class OneNode:
+    """A node that is a ring, and its client."""
+
+    def __init__(self) -> None:
+        self.world = World(7)
+        self.ring = SimulatedRing(self.world, 1, replication=1)
+        self.ring.agreement = "groups"
+        self.ring.start_all()
+        self.machine = self.ring.machines[0]
+        assert self.world.run(1_000, lambda: self.machine.serves and bool(self.member.lead))
+        self.world.run(100)
+        self.clients = ConditionalClients(self.ring)
+        self.partition = partition_of(0, Workload.COUNT)
+
+    @property
+    def member(self) -> Member:
+        node = self.machine.node
+        assert node is not None
+        member = node.groups.owner_of(prefix_of_tag(table_of(node).id, b"p0"))
+        assert member is not None
+        return member
+
+    def ask(self, action: Action) -> Request:
+        return self.clients.ask(self.machine, self.partition, action)
+
+
+def test_programs_of_one_tick_see_each_other_and_no_entry_is_logged() -> None:
+    one = OneNode()
+    last = one.member.log.last
+    requests = [one.ask(Add(1)) for _ in range(3)]
+    one.world.run(20)
+    assert [request.answer for request in requests] == [1, 2, 3]
+    assert one.member.log.last == last
+
+
+def test_nobody_hears_of_a_change_before_it_is_on_disk() -> None:
+    one = OneNode()
+    one.machine.sync_ms = 50
+    count = one.ask(Add(1))
+    one.world.run(1)
+    total = one.ask(Get())
+    one.world.run(10)
+    assert count.ended == total.ended  # Neither has an answer.
+    one.world.run(200)
+    assert (count.answer, total.answer) == (1, 1)
+
+
+def test_a_disk_that_stands_still_leaves_nobody_without_an_answer() -> None:
+    one = OneNode()
+    one.machine.sync_ms = 60_000
+    requests = [one.ask(Add(1)), one.ask(Add(1))]
+    one.world.run(1)
+    requests.append(one.ask(Get()))
+    one.world.run(7_000)
+    assert [each.result for each in requests] == [Result.UNKNOWN, Result.UNKNOWN, Result.EMPTY]
+
+
+def test_a_read_waits_for_rows_that_the_disk_does_not_take(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def refuse(*_: object) -> None:
+        raise Overloaded("the disk cannot keep up")
+
+    one = OneNode()
+    monkeypatch.setattr(one.machine.store, "write_rows", refuse)
+    count = one.ask(Add(1))
+    one.world.run(50)
+    total = one.ask(Get())
+    one.world.run(50)
+    assert (count.answer, total.answer) == (UNKNOWN, UNKNOWN)
+    monkeypatch.undo()
+    one.world.run(100)
+    assert (count.answer, total.answer) == (1, 1)
+
+
+def test_a_program_on_a_table_that_is_being_truncated_waits_for_that() -> None:
+    one = OneNode()
+    node = one.machine.node
+    assert node is not None
+    table = table_of(node)
+    node.replica.fences.take(
+        TruncateStep(node.ring.epoch, table.id, b"fence", Stage.FENCE), lambda _: None
+    )
+    count = one.ask(Add(1))
+    one.world.run(100)
+    assert count.answer != 1
+    node.replica.fences.take(
+        TruncateStep(node.ring.epoch, table.id, b"fence", Stage.RELEASE), lambda _: None
+    )
+    one.world.run(100)
+    assert count.answer == 1
