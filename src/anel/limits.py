@@ -41,14 +41,14 @@ ADMISSION_WAIT_MS = 30_000  # For a place; past it Overloaded.
 SLICE_NS_MAX = 1_000_000  # Background work yields to clients after 1 ms (CORRECTNESS 23).
 
 # Conditional writes.
-PAXOS_CHANGE_BYTES_MAX = 17 * MIB  # Of one program: a row of the greatest size, with room.
+PROGRAM_CHANGE_BYTES_MAX = 17 * MIB  # Of one program: a row of the greatest size, with room.
 PAXOS_VALUE_BYTES_MAX = 18 * MIB  # Two of them and the rows read fit one frame.
-PAXOS_ROWS_BYTES_MAX = 24 * MIB  # Read by one program; see above.
-PAXOS_SUBS_MAX = 4_096  # Rows that one program reads: about 10 ms of the loop.
+PROGRAM_ROWS_BYTES_MAX = 24 * MIB  # Read by one program; see above.
+PROGRAM_ROWS_MAX = 4_096  # Rows that one program reads: about 10 ms of the loop.
 PAXOS_BATCH_MAX = 63  # Programs in one round: one microsecond each, below the next step.
 PAXOS_BATCH_BYTES_MAX = 1 * MIB  # Of their payloads, but for the first.
 PAXOS_QUEUE_MAX = 1_024  # Programs waiting for one partition; past it Overloaded.
-PAXOS_RUNNING_MAX = 32  # Programs asked of one node and under way; more wait for a place.
+PROGRAM_RUNNING_MAX = 32  # Programs asked of one node and under way; more wait for a place.
 PAXOS_PROPOSERS_MAX = 4_096  # Partitions whose lead and rows are kept; the idle go first.
 PAXOS_CACHE_BYTES_MAX = 32 * KIB  # Rows kept of one partition: 128 MiB at the very most.
 PAXOS_ROUND_MS = 1_000  # Without a quorum in it: prepare anew, with twice the time, up to

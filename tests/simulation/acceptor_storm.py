@@ -80,7 +80,7 @@ class AcceptorStorm:
     def _prepare(self, node: Node) -> None:
         if self.seed % 2:  # What was chosen stays accepted: the rows do not have it.
             node.handlers[MessageType.PAXOS_COMMIT] = lambda *_: None
-        node.conditional.register_evaluator(Language.RESP, evaluate)
+        node.programs.register_evaluator(Language.RESP, evaluate)
         self.prepare(node)
 
     def play(self) -> list[str]:
@@ -113,7 +113,7 @@ class AcceptorStorm:
                 self._call(machine, key, adds=False)
         self.world.run(10_000)
         self.pruned = sum(
-            machine.node.conditional.acceptor.pruned
+            machine.node.programs.acceptor.pruned
             for machine in self.ring.machines
             if machine.node is not None
         )
@@ -123,7 +123,7 @@ class AcceptorStorm:
             machine.serves
             and machine.node is not None
             and not machine.store.recovering
-            and not machine.node.conditional.acceptor.has_lost
+            and not machine.node.programs.acceptor.has_lost
             for machine in self.ring.machines
         )
 
@@ -164,7 +164,7 @@ class AcceptorStorm:
             b"add" if adds else b"get",
             adds,
         )
-        node.conditional.run(
+        node.programs.run(
             table, program, ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM, done
         )
         # The client of a node that dies is never answered: another takes its place.

@@ -26,7 +26,7 @@ from anel.paxos.proposer import Proposer
 from anel.paxos.round import Scope
 from anel.paxos.serial_read import SerialRead
 from anel.paxos.value import noted, pack_value, records_of
-from anel.programs import runner as conditional
+from anel.programs import runner
 from anel.simulation.script import Kind, Step, draw_step
 from anel.simulation.storms.conditional_script import ConditionalScript, draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted
@@ -139,13 +139,13 @@ def read_of_replicas_that_disagree(patch: Patch) -> None:
 
 
 def quorum_of_one(patch: Patch) -> None:
-    real = conditional.Conditional.scope
+    real = runner.ProgramRunner.scope
 
     def scope(self: Any, prefix: bytes, level: Any) -> Scope | None:
         found = real(self, prefix, level)
         return None if found is None else found._replace(required=1)
 
-    patch.setattr(conditional.Conditional, "scope", scope)
+    patch.setattr(runner.ProgramRunner, "scope", scope)
 
 
 # Storms.

@@ -16,13 +16,13 @@ EVERY_MS = 20
 
 
 def taught(node: Node) -> None:
-    node.conditional.register_evaluator(Language.RESP, evaluate)
+    node.programs.register_evaluator(Language.RESP, evaluate)
 
 
 def ask(node: Node, prefix: bytes, answers: list[bytes | AnelError]) -> None:
     serial, quorum = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
     program = Program(Language.RESP, prefix, (SUFFIX,), b"incr", writes=True)
-    node.conditional.run(table_of(node), program, serial, quorum, answers.append)
+    node.programs.run(table_of(node), program, serial, quorum, answers.append)
 
 
 @pytest.mark.parametrize("seed", range(3))

@@ -44,7 +44,7 @@ def quiet() -> Iterator[None]:
 
 
 def propose_here(node: Node) -> None:
-    node.conditional.pass_on = node.conditional.propose  # type: ignore[method-assign]
+    node.programs.pass_on = node.programs.propose  # type: ignore[method-assign]
 
 
 class Case:
@@ -107,7 +107,7 @@ def chosen_and_never_committed(_: int) -> bool:
     for machine in case.ring.machines:
         assert machine.node is not None
         machine.node.handlers[MessageType.PAXOS_COMMIT] = lambda *_: None
-        machine.node.conditional.acceptor.commit = lambda *_: None  # type: ignore[method-assign]
+        machine.node.programs.acceptor.commit = lambda *_: None  # type: ignore[method-assign]
     assert case.answered(case.b, Add(1)).result is Result.ANSWER
     case.switch(case.a)
     return case.judge()

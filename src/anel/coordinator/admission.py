@@ -6,7 +6,7 @@ that a request may take is counted from its beginning; one that waited for ADMIS
 refused, with nothing done. A request whose replicas do not answer loses its place after
 ADMISSION_PLACE_MS, though it goes on: it costs little, and others need not wait for it.
 
-Conditional writes have PAXOS_RUNNING_MAX places, pages of scans SCAN_PAGES_MAX. `paxos/turns.py`
+Conditional writes have PROGRAM_RUNNING_MAX places, pages of scans SCAN_PAGES_MAX. `paxos/turns.py`
 bounds the rounds of the partitions that a node proposes for, whoever asked.
 """
 

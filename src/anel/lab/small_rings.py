@@ -255,7 +255,7 @@ def _run(
 ) -> None:
     suffixes, writes = (suffix_of(key),), bool(value)
     program = Program(Language.RESP, _prefix(node, key), suffixes, value, writes)
-    node.conditional.run(table_of(node), program, SERIAL, QUORUM, done)
+    node.programs.run(table_of(node), program, SERIAL, QUORUM, done)
 
 
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
@@ -267,7 +267,7 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
 
 
 def _register(node: Node) -> None:
-    node.conditional.register_evaluator(Language.RESP, evaluate)
+    node.programs.register_evaluator(Language.RESP, evaluate)
 
 
 def _register_then(node: Node, done: Callable[[None], None]) -> None:

@@ -137,7 +137,7 @@ class Node(NodeParts):
         self.leftovers.start()
         self.pruning.start()
         self.purging.start()
-        self.conditional.acceptor.pending.load()
+        self.programs.acceptor.pending.load()
         self._beat = self.env.set_timer(BEAT_MS, self._on_beat)
         waiting, self._when_ready = self._when_ready, []
         for callback in waiting:
@@ -146,7 +146,7 @@ class Node(NodeParts):
     def _agree_by_groups(self) -> None:
         """Route conditional requests to the groups, if the ring agrees by them."""
         if self.groups.is_on:
-            self.conditional.hand_over(self.groups)
+            self.programs.hand_over(self.groups)
             self.groups.start()
             self.from_rounds.ring_changed(self.ring.view)
 
@@ -159,7 +159,7 @@ class Node(NodeParts):
 
     def leave(self) -> None:
         """Tell the others that this node stops, and take no more programs of theirs."""
-        self.conditional.leave()
+        self.programs.leave()
         self.membership.leave()
 
     def stop(self) -> None:

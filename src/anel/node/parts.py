@@ -46,7 +46,7 @@ from anel.node.shared_traces import SharedTraces
 from anel.paxos.acceptor import Acceptor
 from anel.paxos.acceptor_refill import AcceptorRefill
 from anel.programs.program import Language
-from anel.programs.runner import Conditional
+from anel.programs.runner import ProgramRunner
 from anel.raft.groups import Groups
 from anel.raft.ranges.keyspaces import Keyspaces
 from anel.raft.ranges.lost_ranges import LostRanges
@@ -91,7 +91,7 @@ class NodeParts:
         hints: The mutations it keeps for others.
         batches: The logged batches it keeps for their coordinators.
         coordinator: It as a coordinator: what the doors talk to.
-        conditional: What runs conditional requests.
+        programs: What runs conditional requests.
         groups: What decides them in a ring that agrees by groups.
         group_keyspaces: In which keyspaces.
         lost_ranges: Has those begin anew of which no group is left.
@@ -180,7 +180,7 @@ class NodeParts:
             batches=self.batches,
             replica=self.replica,
             clock=self.clock,
-            before_page=lambda *asked: self.conditional.before_page(*asked),
+            before_page=lambda *asked: self.programs.before_page(*asked),
             in_flight_max=settings.requests_in_flight_max,
             write_timeout_ms=settings.write_timeout_ms,
             read_timeout_ms=settings.read_timeout_ms,
@@ -193,14 +193,14 @@ class NodeParts:
             replica=self.replica,
             is_over=lambda table: self.groups.is_over(table),
         )
-        self.conditional = Conditional(self.coordinator.services, self._acceptor)
+        self.programs = ProgramRunner(self.coordinator.services, self._acceptor)
         self.group_keyspaces = Keyspaces(store, self.ring, self.schema.drops_of)
         self.groups = Groups(
             self.coordinator.services,
             store,
             self.ring,
             self.group_keyspaces,
-            self.conditional.evaluators,
+            self.programs.evaluators,
             reborn=lambda life, accepts_loss: self.ring_changes.reborn(life, accepts_loss),
             rows_came=lambda: self.leftovers.rows_came(),
         )
@@ -232,7 +232,7 @@ class NodeParts:
             repair,
             self._acceptor,
             finish_pending=self._finish_pending,
-            forget=self.conditional.forget,
+            forget=self.programs.forget,
         )
         self.purging = Purging(
             repair,
@@ -279,7 +279,7 @@ class NodeParts:
             env,
             book,
             self.ring,
-            self.conditional,
+            self.programs,
             voters=Electorate(self.ring, self.membership, book),
             is_silent=silence.covers,
             now=self.clock.now,
@@ -342,7 +342,7 @@ class NodeParts:
         self.schema.listeners.append(self.pruning.walk.schema_changed)
         self.membership.when_up.append(self.hint_replay.node_up)
         self.membership.when_up.append(self.schema.came_back)
-        self.conditional.register_evaluator(Language.LOG, log_program.evaluate)
+        self.programs.register_evaluator(Language.LOG, log_program.evaluate)
         self._acceptor.systems[LOG_TABLE_ID] = self.log
         self.log.appliers[EntryKind.SCHEMA] = self.schema
         self.log.appliers[EntryKind.RING] = self.ring_changes
@@ -381,8 +381,8 @@ class NodeParts:
             MessageType.PAXOS_ACCEPT: self._acceptor.on_accept,
             MessageType.PAXOS_COMMIT: self._acceptor.on_commit,
             MessageType.PAXOS_READ: self._acceptor.on_read,
-            MessageType.PAXOS_RUN: self.conditional.on_run,
-            MessageType.PAXOS_PENDING: self.conditional.on_pending,
+            MessageType.PAXOS_RUN: self.programs.on_run,
+            MessageType.PAXOS_PENDING: self.programs.on_pending,
             MessageType.PAXOS_TOPS: self.pruning.on_tops,
             MessageType.PAXOS_PRUNE: self.pruning.on_prune,
             MessageType.PAXOS_GUARD: self.acceptor_refill.on_guard,
@@ -430,7 +430,7 @@ class NodeParts:
         table = self.schema.table_by_id(prefix[:TABLE_SIZE])
         if table is not None:
             level = ConsistencyLevel.SERIAL
-            self.conditional.finish_pending(table, prefix, level, lambda _: None, whole=True)
+            self.programs.finish_pending(table, prefix, level, lambda _: None, whole=True)
 
     def _unfinished_log(self, prefix: bytes) -> tuple[bytes, int]:
         """Return what this voter has accepted and not committed, and the last entry it has."""

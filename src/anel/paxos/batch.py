@@ -15,17 +15,16 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import FIRST_ROW_KIND, merge_record
 from anel.env import Env
 from anel.errors import AnelError, InvalidRequest
-from anel.limits import CLOCK_DRIFT_MS_MAX, PAXOS_CHANGE_BYTES_MAX, ROW_BYTES_MAX
+from anel.limits import CLOCK_DRIFT_MS_MAX, PROGRAM_CHANGE_BYTES_MAX, ROW_BYTES_MAX
 from anel.paxos.ballot import Ballot
 from anel.paxos.partition_view import PartitionView
-from anel.programs.port import Ran
+from anel.programs.port import ProgramRequest
 from anel.programs.program import (
     ALL_ACCEPTORS,
     Evaluator,
     Language,
     Moment,
     Outcome,
-    Program,
     UnreadyError,
     UnsureError,
 )
@@ -36,16 +35,6 @@ Answers: TypeAlias = Sequence[bytes | AnelError]
 
 PAUSE_MS_MAX = 1_000
 SHORT_TRIES = 4
-
-
-class Asked(NamedTuple):
-    """One program that waits for its answer; the levels are as of `ConditionalPort.run`."""
-
-    program: Program
-    level: ConsistencyLevel
-    commit_level: ConsistencyLevel
-    done: Ran
-    deadline_ns: int
 
 
 @dataclass(slots=True)
@@ -60,7 +49,7 @@ class Batch:
         suffixes: The rows that its programs read or write, as far as known.
     """
 
-    asked: Sequence[Asked]
+    asked: Sequence[ProgramRequest]
     attempts: "dict[Ballot, Evaluated]" = field(default_factory=dict)
     tries: int = 0
     late: int = 0
@@ -218,9 +207,9 @@ def until_expired_ms(until_ms: int, env: Env) -> int:
 
 def _check_size(outcome: Outcome, view: PartitionView) -> None:
     size = sum(len(suffix) + len(value) for suffix, value in outcome.records)
-    if size > PAXOS_CHANGE_BYTES_MAX:
+    if size > PROGRAM_CHANGE_BYTES_MAX:
         raise InvalidRequest(
-            f"a conditional request may change at most {PAXOS_CHANGE_BYTES_MAX} bytes, not "
+            f"a conditional request may change at most {PROGRAM_CHANGE_BYTES_MAX} bytes, not "
             f"{size}"
         )
     for suffix, value in outcome.records:

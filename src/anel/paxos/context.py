@@ -14,9 +14,9 @@ from anel.env import Callback
 from anel.errors import UnknownTable
 from anel.limits import PAXOS_TURNS_MAX
 from anel.paxos.acceptor import Acceptor
-from anel.paxos.batch import Asked
 from anel.paxos.round import Scope
 from anel.paxos.round_limiter import Turns
+from anel.programs.port import ProgramRequest
 from anel.programs.program import Evaluator, Language
 
 
@@ -49,7 +49,7 @@ class GroupsPort(Protocol):
     def is_held_up(self) -> bool:
         """Whether the store lacks rows that were agreed on."""
 
-    def run(self, table: Table, asked: Asked) -> bool:
+    def run(self, table: Table, asked: ProgramRequest) -> bool:
         """Run a program; False: it is not theirs, and nothing was done."""
 
     def places_in(self, table: Table, extent: tuple[bytes, bytes]) -> list[bytes]:
@@ -72,7 +72,7 @@ class PaxosContext:
     acceptor: Acceptor
     evaluators: Mapping[Language, Evaluator]
     scope_of: Callable[[bytes, ConsistencyLevel], Scope | None]
-    run_by_groups: Callable[[Asked], bool]
+    run_by_groups: Callable[[ProgramRequest], bool]
     counters: PaxosCounters = field(default_factory=PaxosCounters)
     turns: Turns = field(default_factory=lambda: Turns(PAXOS_TURNS_MAX))
 

@@ -8,21 +8,21 @@ from anel.env import NodeId
 from anel.errors import OutcomeUnknown, Overloaded, ReadTimeout
 from anel.internode.messages import Status
 from anel.limits import PAXOS_SILENT_MS
-from anel.paxos.batch import Asked
 from anel.paxos.context import PaxosCounters
 from anel.paxos.messages import Run, pack_run, unpack_ran
 from anel.paxos.round import Scope
 from anel.programs.errors import unpack_failure
+from anel.programs.port import ProgramRequest
 
 SILENCES_MAX = 3
 
 
 class Passing(Protocol):
-    """Who passes programs on (`anel.programs.runner.Conditional`)."""
+    """Who passes programs on (`anel.programs.runner.ProgramRunner`)."""
 
     counters: PaxosCounters
 
-    def pass_on(self, asked: Asked) -> None:
+    def pass_on(self, asked: ProgramRequest) -> None:
         """Give a program to the proposer of its partition, wherever it is."""
 
     def scope(self, prefix: bytes, level: ConsistencyLevel) -> Scope | None:
@@ -51,8 +51,8 @@ class Forward:
         "_silences",
     )
 
-    def __init__(self, conditional: Passing, services: Services, asked: Asked) -> None:
-        self._conditional = conditional
+    def __init__(self, programs: Passing, services: Services, asked: ProgramRequest) -> None:
+        self._programs = programs
         self._services = services
         self._asked = asked
         self._is_over = False
@@ -94,7 +94,7 @@ class Forward:
         """Take the answer."""
         if self._is_over or peer != self._node:
             return
-        self._conditional.note_heard(peer)
+        self._programs.note_heard(peer)
         status, answer = unpack_ran(message)
         self._end()
         if status is Status.OK:
@@ -105,32 +105,32 @@ class Forward:
             if status is Status.WRONG_EPOCH:
                 self._services.ring.pull(peer)
             else:
-                self._conditional.note_silent(peer)
+                self._programs.note_silent(peer)
             self._services.retry.add(self._again)
 
     def on_link_down(self, peer: NodeId) -> None:
         """It was sent, and nobody will say what came of it."""
         if not self._is_over and peer == self._node:
             self._end()
-            self._conditional.note_silent(peer)
+            self._programs.note_silent(peer)
             self._lost()
 
     def on_deadline(self) -> None:
         """Likewise."""
         if not self._is_over:
             self._end()
-            self._conditional.note_silent(self._node)
+            self._programs.note_silent(self._node)
             self._lost()
 
     def _silent(self) -> None:
         if self._is_over:
             return
         self._silences += 1
-        is_busy = self._conditional.was_heard(self._node, PAXOS_SILENT_MS)
+        is_busy = self._programs.was_heard(self._node, PAXOS_SILENT_MS)
         if is_busy and self._silences < SILENCES_MAX:
             self._watch()
             return
-        self._conditional.note_silent(self._node)
+        self._programs.note_silent(self._node)
         if not self._asked.program.writes:  # It may run twice: the next replica is asked.
             self._end()
             self._again()
@@ -140,14 +140,14 @@ class Forward:
         if not asked.program.writes:
             self._again()
             return
-        self._conditional.counters.unknown += 1
-        scope = self._conditional.scope(asked.program.prefix, asked.level)
+        self._programs.counters.unknown += 1
+        scope = self._programs.scope(asked.program.prefix, asked.level)
         asked.done(OutcomeUnknown(asked.level, 1 if scope is None else scope.required, 0))
 
     def _again(self) -> None:
         asked = self._asked
         if self._services.env.now_ns() < asked.deadline_ns:
-            self._conditional.pass_on(asked)
+            self._programs.pass_on(asked)
         elif asked.program.writes:
             asked.done(Overloaded("no proposer accepted the request: nothing was done"))
         else:

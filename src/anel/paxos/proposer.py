@@ -29,19 +29,11 @@ from anel.limits import (
     PAXOS_BATCH_MAX,
     PAXOS_CACHE_BYTES_MAX,
     PAXOS_QUEUE_MAX,
-    PAXOS_SUBS_MAX,
     PAXOS_VALUE_BYTES_MAX,
+    PROGRAM_ROWS_MAX,
 )
 from anel.paxos.ballot import NO_BALLOT, STEP_US, Ballot, ballot_at, time_of
-from anel.paxos.batch import (
-    Answers,
-    Asked,
-    Batch,
-    Evaluated,
-    Instant,
-    evaluate,
-    until_expired_ms,
-)
+from anel.paxos.batch import Answers, Batch, Evaluated, Instant, evaluate, until_expired_ms
 from anel.paxos.commit import tell
 from anel.paxos.context import PaxosContext
 from anel.paxos.messages import (
@@ -68,6 +60,7 @@ from anel.paxos.value import (
     unpack_value,
 )
 from anel.programs.partition_rows import too_large
+from anel.programs.port import ProgramRequest
 
 _LOST_REPORT = Report(Status.FAILED)
 _LOST_VERDICT = Verdict(Status.FAILED)
@@ -84,7 +77,7 @@ class Proposer:
         self._context = context
         self._services = context.services
         self._prefix = prefix
-        self._queue: deque[Asked] = deque()
+        self._queue: deque[ProgramRequest] = deque()
         self._is_busy = False
         self._seen_us = 0
         self._own_since = 0
@@ -97,7 +90,7 @@ class Proposer:
         """Nothing is under way or waits: it may be forgotten."""
         return not self._is_busy and not self._queue
 
-    def add(self, asked: Asked) -> None:
+    def add(self, asked: ProgramRequest) -> None:
         """Take a program on."""
         if len(self._queue) >= PAXOS_QUEUE_MAX:
             asked.done(
@@ -134,7 +127,7 @@ class Proposer:
                 break
             size += len(queue[0].program.payload)
             rows += len(queue[0].program.suffixes)
-            if size > PAXOS_BATCH_BYTES_MAX or rows > PAXOS_SUBS_MAX:
+            if size > PAXOS_BATCH_BYTES_MAX or rows > PROGRAM_ROWS_MAX:
                 break
             chosen.append(queue.popleft())
         self._step(Batch(chosen))

@@ -20,13 +20,14 @@ from functools import partial
 from anel.env import NodeId
 from anel.internode.messages import MessageType, Status
 from anel.paxos.ballot import NO_BALLOT, time_of
-from anel.paxos.batch import Asked, Batch, Instant, evaluate
+from anel.paxos.batch import Batch, Instant, evaluate
 from anel.paxos.context import PaxosContext
 from anel.paxos.messages import Ask, Report, pack_ask, unpack_report
 from anel.paxos.partition_view import PartitionView
 from anel.paxos.round import Question, Round, Scope
 from anel.paxos.value import records_of, unpack_value
 from anel.programs.partition_rows import too_large
+from anel.programs.port import ProgramRequest
 
 TRIES = 3
 _PAUSE_MS = 8
@@ -44,7 +45,10 @@ class SerialRead:
     """
 
     def __init__(
-        self, context: PaxosContext, asked: Asked, fall_back: Callable[[Asked], None]
+        self,
+        context: PaxosContext,
+        asked: ProgramRequest,
+        fall_back: Callable[[ProgramRequest], None],
     ) -> None:
         self._context = context
         self._services = context.services

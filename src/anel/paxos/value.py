@@ -16,10 +16,10 @@ from struct import Struct
 from typing import NamedTuple, TypeAlias
 
 from anel.data.mutation import encode, merge_record
-from anel.data.sized import read_sized, sized
 from anel.env import NodeId
 from anel.errors import CorruptData
 from anel.paxos.ballot import SIZE, Ballot, node_of, time_of
+from anel.programs.partition_rows import pack_records, unpack_records
 from anel.storage.record_forms import check
 from anel.storage.store import Record
 
@@ -28,7 +28,6 @@ Ledger: TypeAlias = Mapping[NodeId, Ballot]
 
 _ONE = b"\x00\x01"
 _U16 = Struct(">H")
-_U32 = Struct(">I")
 
 
 class Change(NamedTuple):
@@ -55,26 +54,6 @@ def pack_value(value: Iterable[Change]) -> bytes:
     for origin, records in changes:
         parts += (origin, pack_records(records))
     return b"".join(parts)
-
-
-def pack_records(records: Sequence[Record]) -> bytes:
-    """Write records, their number first."""
-    parts = [_U16.pack(len(records))]
-    for suffix, value in records:
-        parts += (sized(suffix), _U32.pack(len(value)), value)
-    return b"".join(parts)
-
-
-def unpack_records(data: bytes, at: int) -> tuple[list[Record], int]:
-    """Read records at an offset; give them and where they end."""
-    count = _U16.unpack_from(data, at)[0]
-    at += 2
-    records = []
-    for _ in range(count):
-        suffix, value_at = read_sized(data, at)
-        at = value_at + 4 + _U32.unpack_from(data, value_at)[0]
-        records.append((suffix, data[value_at + 4 : at]))
-    return records, at
 
 
 def unpack_value(data: bytes) -> Value:

@@ -1,17 +1,22 @@
 """The rows of one partition that a program reads, as an acceptor has them."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
+from struct import Struct
 
 from anel.data.mutation import STATIC
+from anel.data.sized import read_sized, sized
 from anel.errors import InvalidRequest
-from anel.limits import PAXOS_ROWS_BYTES_MAX, TOMBSTONES_SCANNED_MAX
+from anel.limits import PROGRAM_ROWS_BYTES_MAX, TOMBSTONES_SCANNED_MAX
 from anel.storage.store import Record, Store
+
+_U16 = Struct(">H")
+_U32 = Struct(">I")
 
 
 def too_large() -> InvalidRequest:
     """Return why a program that reads too much of a partition is refused."""
     return InvalidRequest(
-        f"one request may read at most {PAXOS_ROWS_BYTES_MAX} bytes and "
+        f"one request may read at most {PROGRAM_ROWS_BYTES_MAX} bytes and "
         f"{TOMBSTONES_SCANNED_MAX} tombstones of a partition: select fewer rows at once"
     )
 
@@ -24,7 +29,9 @@ def records_in(store: Store, prefix: bytes, suffixes: Collection[bytes]) -> list
     """
     records: list[Record] = []
     if store.has_tombstones(prefix[:16]) and suffixes:
-        page = store.page(prefix, prefix + STATIC, TOMBSTONES_SCANNED_MAX, PAXOS_ROWS_BYTES_MAX)
+        page = store.page(
+            prefix, prefix + STATIC, TOMBSTONES_SCANNED_MAX, PROGRAM_ROWS_BYTES_MAX
+        )
         if page.more:
             raise too_large()
         records = [(key[len(prefix) :], value) for key, value in page.records]
@@ -34,6 +41,26 @@ def records_in(store: Store, prefix: bytes, suffixes: Collection[bytes]) -> list
         if value is not None:
             records.append((suffix, value))
             size += len(value)
-            if size > PAXOS_ROWS_BYTES_MAX:
+            if size > PROGRAM_ROWS_BYTES_MAX:
                 raise too_large()
     return records
+
+
+def pack_records(records: Sequence[Record]) -> bytes:
+    """Write records, their number first."""
+    parts = [_U16.pack(len(records))]
+    for suffix, value in records:
+        parts += (sized(suffix), _U32.pack(len(value)), value)
+    return b"".join(parts)
+
+
+def unpack_records(data: bytes, at: int) -> tuple[list[Record], int]:
+    """Read records at an offset; give them and where they end."""
+    count = _U16.unpack_from(data, at)[0]
+    at += 2
+    records = []
+    for _ in range(count):
+        suffix, value_at = read_sized(data, at)
+        at = value_at + 4 + _U32.unpack_from(data, value_at)[0]
+        records.append((suffix, data[value_at + 4 : at]))
+    return records, at

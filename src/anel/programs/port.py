@@ -1,7 +1,7 @@
 """What doors ask of conditional writes (`anel.programs.runner` does it)."""
 
 from collections.abc import Callable
-from typing import Protocol, TypeAlias
+from typing import NamedTuple, Protocol, TypeAlias
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
@@ -10,6 +10,16 @@ from anel.programs.program import Evaluator, Language, Program
 
 Ran: TypeAlias = Callable[[bytes | AnelError], None]
 """Takes a program's answer, or why there is none: `OutcomeUnknown` when it may still happen."""
+
+
+class ProgramRequest(NamedTuple):
+    """A program, its consistency levels (see `ProgramPort.run`) and its callback."""
+
+    program: Program
+    level: ConsistencyLevel
+    commit_level: ConsistencyLevel
+    done: Ran
+    deadline_ns: int
 
 
 class SingleCopyPort(Protocol):
@@ -75,7 +85,7 @@ class ProgramPort(Protocol):
         """
 
 
-class ConditionalPort(ProgramPort, Protocol):
+class ProgramRunnerPort(ProgramPort, Protocol):
     """Runs programs, and prepares reads of ranges."""
 
     @property

@@ -18,7 +18,7 @@ from typing import NamedTuple
 from anel.data import row
 from anel.data.row import Entry
 from anel.errors import CorruptData
-from anel.paxos.value import pack_records, unpack_records
+from anel.programs.partition_rows import pack_records, unpack_records
 from anel.programs.program import Moment, Outcome
 from anel.storage.store import Record
 

@@ -5,7 +5,7 @@ from itertools import filterfalse
 from math import inf
 
 from anel.data import row
-from anel.limits import PAXOS_ROWS_BYTES_MAX
+from anel.limits import PROGRAM_ROWS_BYTES_MAX
 from anel.programs.partition_rows import too_large
 from anel.storage.store import Page, Record
 
@@ -86,7 +86,7 @@ class Rows(dict[bytes, bytes]):
         if stamp > self.newest:
             self.newest = stamp
         self._size += len(raw)
-        if self._size > PAXOS_ROWS_BYTES_MAX:
+        if self._size > PROGRAM_ROWS_BYTES_MAX:
             raise too_large()
 
     def _read(self, suffix: bytes) -> bytes:

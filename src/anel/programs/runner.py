@@ -46,14 +46,13 @@ from anel.internode.messages import (
     request_of,
 )
 from anel.limits import (
-    PAXOS_CHANGE_BYTES_MAX,
     PAXOS_PENDING_AT_ONCE,
     PAXOS_PROPOSERS_MAX,
-    PAXOS_RUNNING_MAX,
-    PAXOS_SUBS_MAX,
+    PROGRAM_CHANGE_BYTES_MAX,
+    PROGRAM_ROWS_MAX,
+    PROGRAM_RUNNING_MAX,
 )
 from anel.paxos.acceptor import Acceptor
-from anel.paxos.batch import Asked
 from anel.paxos.context import GroupsPort, PaxosContext
 from anel.paxos.duplicates import Repeats
 from anel.paxos.forward import Forward
@@ -62,7 +61,7 @@ from anel.paxos.proposer import Proposer
 from anel.paxos.round import Scope
 from anel.paxos.serial_read import SerialRead
 from anel.programs.errors import pack_failure
-from anel.programs.port import Ran
+from anel.programs.port import ProgramRequest, Ran
 from anel.programs.program import Evaluator, Language, Program, nothing
 from anel.rounds.partition_finish import PartitionFinish
 from anel.rounds.plain_proposer import PlainProposer
@@ -81,8 +80,8 @@ _ROUNDS = {  # Of reads that see what was answered before them.
 }
 
 
-class Conditional:
-    """The port `anel.programs.port.ConditionalPort` on one node.
+class ProgramRunner:
+    """The port `anel.programs.port.ProgramRunnerPort` on one node.
 
     Attributes:
         acceptor: This node as an acceptor.
@@ -112,7 +111,7 @@ class Conditional:
         self.turns = self._context.turns
         self._proposers: OrderedDict[bytes, Proposer] = OrderedDict()
         self._silent_until_ns: dict[NodeId, int] = {}
-        self.admission = Admission(services.env, PAXOS_RUNNING_MAX)
+        self.admission = Admission(services.env, PROGRAM_RUNNING_MAX)
         self._is_leaving = False
         self._heard_ns: dict[NodeId, int] = {}
         self._repeats = Repeats(services.env)
@@ -155,12 +154,12 @@ class Conditional:
         if refusal is not None:
             done(refusal)
             return
-        asked = Asked(program, level, commit_level, done, self._deadline_ns(program))
+        asked = ProgramRequest(program, level, commit_level, done, self._deadline_ns(program))
         if table.is_serial and self.groups is not None and self.groups.run(table, asked):
             return
         self._context.when_located(program.prefix, partial(self._run, table, asked))
 
-    def _run(self, table: Table, asked: Asked) -> None:
+    def _run(self, table: Table, asked: ProgramRequest) -> None:
         program, level, commit_level, done, _ = asked
         if program.writes and self._context.is_plain(table.id):
             refusal = self._unavailable(table, program.prefix, commit_level)
@@ -175,7 +174,7 @@ class Conditional:
         self._services.in_flight += 1
         self.admission.enter(partial(self._begin, program, (level, commit_level), done))
 
-    def _run_by_groups(self, asked: Asked) -> bool:
+    def _run_by_groups(self, asked: ProgramRequest) -> bool:
         """Run a program by its group, where the ring agrees by groups by now."""
         table = self._services.schema.table_by_id(asked.program.prefix[:16])
         return self.groups is not None and table is not None and self.groups.run(table, asked)
@@ -202,7 +201,7 @@ class Conditional:
 
         if not self._context.is_plain(program.prefix[:16]):
             commit_level = ConsistencyLevel.QUORUM  # One for all, so that they go together.
-        asked = Asked(program, level, commit_level, ended, self._deadline_ns(program))
+        asked = ProgramRequest(program, level, commit_level, ended, self._deadline_ns(program))
         if program.writes:
             self.pass_on(asked)
         else:
@@ -226,7 +225,7 @@ class Conditional:
         """Finish what was begun in a partition.
 
         Args:
-            table: As for `ConditionalPort.finish_pending`, like the other arguments.
+            table: As for `ProgramRunnerPort.finish_pending`, like the other arguments.
             prefix: Likewise.
             level: Likewise.
             done: Likewise.
@@ -279,10 +278,10 @@ class Conditional:
                 done(ReadTimeout(level, 1, 0))
 
         def again() -> None:
-            if not groups.run(table, Asked(program, level, level, ended, deadline_ns)):
+            if not groups.run(table, ProgramRequest(program, level, level, ended, deadline_ns)):
                 done(UnknownTable("the table is gone"))
 
-        return groups.run(table, Asked(program, level, level, ended, deadline_ns))
+        return groups.run(table, ProgramRequest(program, level, level, ended, deadline_ns))
 
     def _finish_places(
         self,
@@ -413,11 +412,11 @@ class Conditional:
 
     # ------------------------------------------------------------------ to the proposer
 
-    def pass_on(self, asked: Asked) -> None:
+    def pass_on(self, asked: ProgramRequest) -> None:
         """Give a program to the proposer of its partition, wherever it is."""
         self._context.when_located(asked.program.prefix, partial(self._pass_on, asked))
 
-    def _pass_on(self, asked: Asked) -> None:
+    def _pass_on(self, asked: ProgramRequest) -> None:
         if self._run_by_groups(asked):
             return
         services = self._services
@@ -449,7 +448,7 @@ class Conditional:
         else:
             self.propose(asked)
 
-    def propose(self, asked: Asked) -> None:
+    def propose(self, asked: ProgramRequest) -> None:
         """Give a program to this node's own proposer of its partition, if it needs one."""
         if self.single_copy.run(asked, self.propose) or self._run_by_groups(asked):
             return
@@ -534,7 +533,7 @@ class Conditional:
         # Earlier than where it was asked: "nothing was done" must arrive there in time.
         deadline_ns = services.env.now_ns() + services.write_timeout_ms * 3 // 4 * _NS
         level, commit_level = ConsistencyLevel(run.level), ConsistencyLevel(run.commit_level)
-        self.propose(Asked(program, level, commit_level, done, deadline_ns))
+        self.propose(ProgramRequest(program, level, commit_level, done, deadline_ns))
 
     # ------------------------------------------------------------------ how
 
@@ -555,11 +554,13 @@ class Conditional:
             return NotSupported(f"this node does not know the language {_named(language)}")
         if level is not ConsistencyLevel.SERIAL and level is not _LOCAL:
             return InvalidRequest("conditional requests are at SERIAL or LOCAL_SERIAL")
-        if len(suffixes) > PAXOS_SUBS_MAX:
-            return InvalidRequest(f"a conditional request reads {PAXOS_SUBS_MAX} rows at most")
-        if len(payload) > PAXOS_CHANGE_BYTES_MAX:
+        if len(suffixes) > PROGRAM_ROWS_MAX:
             return InvalidRequest(
-                f"a conditional request has {PAXOS_CHANGE_BYTES_MAX} bytes at most"
+                f"a conditional request reads {PROGRAM_ROWS_MAX} rows at most"
+            )
+        if len(payload) > PROGRAM_CHANGE_BYTES_MAX:
+            return InvalidRequest(
+                f"a conditional request has {PROGRAM_CHANGE_BYTES_MAX} bytes at most"
             )
         return None
 

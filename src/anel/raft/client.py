@@ -19,8 +19,8 @@ from anel.data.mutation import TABLE_SIZE, token_of_key
 from anel.env import NodeId
 from anel.errors import AnelError, OutcomeUnknown, Overloaded, ReadTimeout, Unavailable
 from anel.limits import GROUP_RUNNING_MAX
-from anel.paxos.batch import Asked as Question
 from anel.programs.errors import unpack_failure
+from anel.programs.port import ProgramRequest as Question
 from anel.raft.election import SILENT_MS
 from anel.raft.member import GroupContext
 from anel.raft.messages import ANSWER, Asked, ProgramId, Reply, pack_ask

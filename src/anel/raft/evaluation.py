@@ -11,7 +11,7 @@ from anel.data.mutation import FIRST_ROW_KIND, STATIC, TABLE_SIZE, decode_deleti
 from anel.errors import InvalidRequest
 from anel.limits import (
     CLOCK_DRIFT_MS_MAX,
-    PAXOS_CHANGE_BYTES_MAX,
+    PROGRAM_CHANGE_BYTES_MAX,
     ROW_BYTES_MAX,
     TOMBSTONES_SCANNED_MAX,
 )
@@ -240,8 +240,8 @@ def _check(outcome: Outcome, rows: Mapping[bytes, bytes]) -> None:
                     f"the row would have {len(merged)} bytes, at most {ROW_BYTES_MAX} are "
                     "allowed"
                 )
-    if size > PAXOS_CHANGE_BYTES_MAX:
+    if size > PROGRAM_CHANGE_BYTES_MAX:
         raise InvalidRequest(
-            f"a conditional request may change at most {PAXOS_CHANGE_BYTES_MAX} bytes, not "
+            f"a conditional request may change at most {PROGRAM_CHANGE_BYTES_MAX} bytes, not "
             f"{size}"
         )

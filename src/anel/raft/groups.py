@@ -23,7 +23,7 @@ from anel.env import NodeId, Timer
 from anel.errors import CorruptData, Overloaded, RequestFailed, RequestRefused
 from anel.internode.messages import MessageType, pack_control
 from anel.limits import LEAVES
-from anel.paxos.batch import Asked as Question
+from anel.programs.port import ProgramRequest as Question
 from anel.programs.program import Evaluator, Language
 from anel.raft.client import Asking
 from anel.raft.dispatch import Messages, Part

@@ -18,7 +18,7 @@ from functools import partial
 from anel.coordinator.services import Services
 from anel.data.mutation import TABLE_SIZE
 from anel.errors import OutcomeUnknown, ReadTimeout
-from anel.paxos.batch import Asked as Question
+from anel.programs.port import ProgramRequest as Question
 from anel.programs.program import Language
 from anel.raft.evaluation import Evaluation
 from anel.raft.member import GroupContext, Member

@@ -22,7 +22,6 @@ from anel.env import NodeId
 from anel.errors import AnelError, ReadTimeout, UnknownTable
 from anel.internode.messages import MessageType, Status
 from anel.paxos.ballot import NO_BALLOT
-from anel.paxos.batch import Asked
 from anel.paxos.context import PaxosContext
 from anel.paxos.messages import (
     Ask,
@@ -34,6 +33,7 @@ from anel.paxos.messages import (
     unpack_verdict,
 )
 from anel.paxos.round import Question, Round, Scope
+from anel.programs.port import ProgramRequest
 from anel.programs.program import ALL_ACCEPTORS, Language, Program
 
 TRIES = 3
@@ -61,7 +61,7 @@ class PartitionFinish:
         level: ConsistencyLevel,
         deadline_ns: int,
         *,
-        propose: Callable[[Asked], None],
+        propose: Callable[[ProgramRequest], None],
         done: Callable[[AnelError | None], None],
     ) -> None:
         self._context = context
@@ -171,7 +171,9 @@ class PartitionFinish:
         self._tries = 0
         program = Program(Language.NOTHING, self._prefix, (), payload, writes=False)
         self._propose(
-            Asked(program, self._level, ConsistencyLevel.QUORUM, ran, self._deadline_ns)
+            ProgramRequest(
+                program, self._level, ConsistencyLevel.QUORUM, ran, self._deadline_ns
+            )
         )
 
     def _give_up(self) -> None:

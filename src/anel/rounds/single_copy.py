@@ -6,7 +6,7 @@ setting asks for, as an ordinary write's does, and so does one that tells of uns
 
 Rounds are needed all the same, and this stands back, while something accepted in a partition
 was not seen chosen, while a proposer of this node is at work there, and while this node takes
-no part in rounds. Nobody else proposes for such a partition (`Conditional.pass_on`).
+no part in rounds. Nobody else proposes for such a partition (`ProgramRunner.pass_on`).
 
 Source: CORRECTNESS 5, 9 and 15.
 """
@@ -18,19 +18,13 @@ from anel.data.mutation import encode, one_row, token_of_key
 from anel.data.schema.keyspace import Table
 from anel.errors import AnelError, CorruptData, DiskFailed, InvalidRequest, Overloaded
 from anel.internode.messages import Origin, Status
-from anel.paxos.batch import (
-    Asked,
-    Batch,
-    Evaluated,
-    Instant,
-    evaluate,
-    until_expired_ms,
-)
+from anel.paxos.batch import Batch, Evaluated, Instant, evaluate, until_expired_ms
 from anel.paxos.context import GroupsPort, PaxosContext
 from anel.paxos.partition_view import PartitionView
 from anel.paxos.proposer import Proposer
 from anel.programs.overwrites import Overwrites
 from anel.programs.partition_rows import records_in
+from anel.programs.port import ProgramRequest
 from anel.programs.preparing import Preparing
 from anel.programs.program import UnreadyError
 from anel.programs.rows import Rows, pages
@@ -176,7 +170,7 @@ class SingleCopy:
 
     # ------------------------------------------------------------------ any program
 
-    def run(self, asked: Asked, again: Callable[[Asked], None]) -> bool:
+    def run(self, asked: ProgramRequest, again: Callable[[ProgramRequest], None]) -> bool:
         """Run a program; False: it needs rounds, and nothing was done.
 
         Args:
@@ -223,7 +217,10 @@ class SingleCopy:
         return True
 
     def _prepared(
-        self, asked: Asked, again: Callable[[Asked], None], payload: bytes | AnelError | None
+        self,
+        asked: ProgramRequest,
+        again: Callable[[ProgramRequest], None],
+        payload: bytes | AnelError | None,
     ) -> None:
         self._context.services.in_flight -= 1
         if isinstance(payload, AnelError):
@@ -231,7 +228,7 @@ class SingleCopy:
         elif payload is not None:
             again(asked._replace(program=asked.program._replace(payload=payload)))
 
-    def _answer(self, asked: Asked, answer: bytes | AnelError) -> None:
+    def _answer(self, asked: ProgramRequest, answer: bytes | AnelError) -> None:
         self._context.services.in_flight -= 1
         asked.done(answer)
 

@@ -251,7 +251,7 @@ class NodeServer:
         return self._node is not None and bool(self._node.membership.unheard())
 
     def _is_proposing(self) -> bool:
-        return self._node is not None and not self._node.conditional.is_idle
+        return self._node is not None and not self._node.programs.is_idle
 
     def stop(self) -> None:
         """End in order: what was applied is on disk afterwards."""
@@ -324,7 +324,7 @@ class NodeServer:
         self._readiness = Readiness(node, self._takes_requests)
         # A script that takes too long gets its error before a write times out.
         self._lua = LuaProcesses(loop, config.limits.write_timeout_ms / 2_000)
-        teach(node.conditional.register_evaluator, partial(run_script, self._lua))
+        teach(node.programs.register_evaluator, partial(run_script, self._lua))
         node.membership.when_outlived.append(self._outlived)
         node.when_refused.append(lambda refusal: loop.call_soon(self._fatal, refusal))
         node.ring.when_left.append(partial(leave, self, loop))

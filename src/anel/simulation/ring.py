@@ -218,7 +218,7 @@ class SimulatedRing:
         env.when_failed = partial(self._cannot_go_on, index)
         machine.env = env
         machine.node = env.node = Node(env, machine.store, settings)
-        teach(machine.node.conditional.register_evaluator)
+        teach(machine.node.programs.register_evaluator)
         self.parts.prepare(machine.node)
         machine.node.ring.listeners.append(partial(self._tell_watchers, machine.node))
         if not self.anti_entropy:

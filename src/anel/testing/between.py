@@ -19,12 +19,12 @@ from anel.doors.kit.http import Respond, Response
 from anel.doors.resp.layout import key_of
 from anel.errors import AnelError
 from anel.node.node import Node
-from anel.paxos.batch import Asked, Batch
+from anel.paxos.batch import Batch
 from anel.paxos.context import PaxosContext
 from anel.paxos.messages import Accept
 from anel.paxos.proposal import Proposal
 from anel.paxos.proposer import Proposer
-from anel.programs.port import ConditionalPort, Ran
+from anel.programs.port import ProgramRequest, ProgramRunnerPort, Ran
 from anel.programs.program import Evaluator, Language, Program
 from anel.runtime.host.cql_backend import CqlNode
 from anel.runtime.host.door_backend import DoorBackend
@@ -49,12 +49,12 @@ class WatchedServer(FaultyServer):
 
     def _build(self) -> Node:
         node = super()._build()
-        programs = node.conditional
+        programs = node.programs
         programs.proposer = self._recorded(programs.proposer)
         programs.plain_proposer = self._recorded(programs.plain_proposer)
         run_alone = programs.single_copy.run
 
-        def run(asked: Asked, again: Callable[[Asked], None]) -> bool:
+        def run(asked: ProgramRequest, again: Callable[[ProgramRequest], None]) -> bool:
             # A partition with one copy needs no rounds, but the recording hears only of them.
             return not self.recording.is_on and run_alone(asked, again)
 
@@ -156,7 +156,7 @@ class WatchedServer(FaultyServer):
             lambda taken: truncate(table, taken),
             done,
         )
-        backend.conditional = WatchedPrograms(door, backend.conditional, self._run)
+        backend.programs = WatchedPrograms(door, backend.programs, self._run)
         if isinstance(backend, CqlNode):
             self._watch_batches(door, backend)
 
@@ -219,7 +219,7 @@ class WatchedPrograms:
     def __init__(
         self,
         door: str,
-        port: ConditionalPort,
+        port: ProgramRunnerPort,
         run: Callable[[Request, Callable[[Done], None], Done], None],
     ) -> None:
         self._door = door

@@ -149,7 +149,7 @@ class Judge:
     async def _finish_pending(self, prefix: bytes, until: float) -> AnelError | None:
         table = self._table(prefix)
         assert table is not None
-        level, finish_pending = ConsistencyLevel.SERIAL, self._first.conditional.finish_pending
+        level, finish_pending = ConsistencyLevel.SERIAL, self._first.programs.finish_pending
 
         def begin(done: Callable[[AnelError | None], None]) -> None:
             finish_pending(table, prefix, level, done)

@@ -34,7 +34,7 @@ from anel.lab.fingers.router import Router
 from anel.lab.modes.own_place import OwnPlace
 from anel.paxos.acceptor import Acceptor
 from anel.paxos.acceptor_refill import AcceptorRefill
-from anel.programs.runner import Conditional
+from anel.programs.runner import ProgramRunner
 from anel.repair.batch_log import BatchLog
 from anel.repair.services import RepairServices, RepairTable, Tables
 from anel.ring.allocation import initial_tokens
@@ -209,12 +209,12 @@ class Node:
             batches=self.batches,
             replica=self.replica,
             clock=self.clock,
-            before_page=lambda *asked: self.conditional.before_page(*asked),
+            before_page=lambda *asked: self.programs.before_page(*asked),
         )
         self.acceptor = Acceptor(
             self.env, self.store, self.ring, self.schema, replica=self.replica
         )
-        self.conditional = Conditional(self.coordinator.services, self.acceptor)
+        self.programs = ProgramRunner(self.coordinator.services, self.acceptor)
         self.acceptor.pending.load()
         repair = RepairServices(
             self.env, self.id, self.requests, self.store, self.ring, Schema, self
@@ -224,7 +224,7 @@ class Node:
             repair,
             self.acceptor,
             finish_pending=self._finish_pending,
-            forget=self.conditional.forget,
+            forget=self.programs.forget,
         )
         self.acceptor_refill = AcceptorRefill(repair, self.acceptor, self.clock)
         self._muted: dict[MessageType, Callable[[NodeId, bytes], None]] = {}
@@ -240,8 +240,8 @@ class Node:
             MessageType.PAXOS_ACCEPT: self.acceptor.on_accept,
             MessageType.PAXOS_COMMIT: self.acceptor.on_commit,
             MessageType.PAXOS_READ: self.acceptor.on_read,
-            MessageType.PAXOS_RUN: self.conditional.on_run,
-            MessageType.PAXOS_PENDING: self.conditional.on_pending,
+            MessageType.PAXOS_RUN: self.programs.on_run,
+            MessageType.PAXOS_PENDING: self.programs.on_pending,
             MessageType.PAXOS_TOPS: self.pruning.on_tops,
             MessageType.PAXOS_PRUNE: self.pruning.on_prune,
             MessageType.PAXOS_GUARD: self.acceptor_refill.on_guard,
@@ -255,7 +255,7 @@ class Node:
     def _finish_pending(self, prefix: bytes) -> None:
         table = self.schema.tables[prefix[:16]]
         level = ConsistencyLevel.SERIAL
-        self.conditional.finish_pending(table, prefix, level, lambda _: None, whole=True)
+        self.programs.finish_pending(table, prefix, level, lambda _: None, whole=True)
 
     def update(self, **states: str | int) -> None:
         """Tell the others of this node: nobody listens."""

@@ -7,7 +7,7 @@ import pytest
 from anel.coordinator.admission import Admission, Place
 from anel.errors import Overloaded
 from anel.internode.messages import MessageType
-from anel.limits import ADMISSION_PLACE_MS, ADMISSION_WAIT_MS, PAXOS_RUNNING_MAX
+from anel.limits import ADMISSION_PLACE_MS, ADMISSION_WAIT_MS, PROGRAM_RUNNING_MAX
 from tests.unit.coordinator.cluster import Cluster
 from tests.unit.paxos.toy import cluster, run
 
@@ -17,7 +17,7 @@ class Crowd:
 
     def __init__(self) -> None:
         self.made = Cluster(1, 1)
-        self.admission = Admission(self.made.nodes[0].env, PAXOS_RUNNING_MAX)
+        self.admission = Admission(self.made.nodes[0].env, PROGRAM_RUNNING_MAX)
         self.begun: list[int] = []
         self.refused: list[int] = []
         self.places: list[Place] = []
@@ -36,57 +36,57 @@ class Crowd:
 
 def test_who_comes_when_all_places_are_taken_waits_in_order() -> None:
     crowd = Crowd()
-    crowd.enter(*range(PAXOS_RUNNING_MAX + 3))
-    assert crowd.begun == list(range(PAXOS_RUNNING_MAX))
+    crowd.enter(*range(PROGRAM_RUNNING_MAX + 3))
+    assert crowd.begun == list(range(PROGRAM_RUNNING_MAX))
     crowd.places[7].leave()
     crowd.places[7].leave()  # Twice is once.
-    assert crowd.begun[PAXOS_RUNNING_MAX:] == [PAXOS_RUNNING_MAX]
+    assert crowd.begun[PROGRAM_RUNNING_MAX:] == [PROGRAM_RUNNING_MAX]
     crowd.places[0].leave()
     crowd.places[1].leave()
-    assert crowd.begun == list(range(PAXOS_RUNNING_MAX + 3))
+    assert crowd.begun == list(range(PROGRAM_RUNNING_MAX + 3))
     assert crowd.admission.waited == 3
 
 
 def test_a_bug_as_one_begins_does_not_keep_out_the_others() -> None:
     crowd = Crowd()
-    crowd.enter(*range(PAXOS_RUNNING_MAX))
+    crowd.enter(*range(PROGRAM_RUNNING_MAX))
     crowd.admission.enter(lambda place: {}["planted"])
     crowd.enter(100, 101)
     with pytest.raises(KeyError):
         crowd.places[0].leave()
     crowd.places[1].leave()
     crowd.places[2].leave()
-    assert crowd.begun[PAXOS_RUNNING_MAX:] == [100, 101]
+    assert crowd.begun[PROGRAM_RUNNING_MAX:] == [100, 101]
 
 
 def test_one_that_is_stuck_makes_room_and_leaves_no_second_time() -> None:
     crowd = Crowd()
-    crowd.enter(*range(PAXOS_RUNNING_MAX + 1))
+    crowd.enter(*range(PROGRAM_RUNNING_MAX + 1))
     crowd.made.advance(ADMISSION_PLACE_MS - 1)
-    assert len(crowd.begun) == PAXOS_RUNNING_MAX
+    assert len(crowd.begun) == PROGRAM_RUNNING_MAX
     crowd.made.advance(2)
-    assert len(crowd.begun) == PAXOS_RUNNING_MAX + 1
-    for place in crowd.places[:PAXOS_RUNNING_MAX]:
+    assert len(crowd.begun) == PROGRAM_RUNNING_MAX + 1
+    for place in crowd.places[:PROGRAM_RUNNING_MAX]:
         place.leave()  # They lost theirs before: nobody gets two for one.
-    crowd.enter(*range(100, 100 + PAXOS_RUNNING_MAX))
-    assert len(crowd.begun) == 2 * PAXOS_RUNNING_MAX
+    crowd.enter(*range(100, 100 + PROGRAM_RUNNING_MAX))
+    assert len(crowd.begun) == 2 * PROGRAM_RUNNING_MAX
 
 
 def test_one_that_waited_too_long_is_refused() -> None:
     crowd = Crowd()
-    crowd.enter(*range(PAXOS_RUNNING_MAX + 1))
+    crowd.enter(*range(PROGRAM_RUNNING_MAX + 1))
     waiting = crowd.admission
     crowd.made.timers.clear()  # Else those that are stuck make room before.
     crowd.made.advance(ADMISSION_WAIT_MS)
     crowd.places[0].leave()
-    assert crowd.refused == [PAXOS_RUNNING_MAX]
-    assert len(crowd.begun) == PAXOS_RUNNING_MAX
+    assert crowd.refused == [PROGRAM_RUNNING_MAX]
+    assert len(crowd.begun) == PROGRAM_RUNNING_MAX
     assert waiting.waited == 1
 
 
 def test_programs_that_end_as_they_begin_do_not_nest() -> None:
     crowd = Crowd()
-    crowd.enter(*range(PAXOS_RUNNING_MAX))
+    crowd.enter(*range(PROGRAM_RUNNING_MAX))
     ended: list[int] = []
 
     def begin(number: int, place: Place | None) -> None:
@@ -102,11 +102,11 @@ def test_programs_that_end_as_they_begin_do_not_nest() -> None:
 
 def test_a_burst_at_one_node_is_answered_though_its_end_waits_longer_than_a_write_may() -> None:
     made = cluster()
-    keys = [b"key%d" % number for number in range(4 * PAXOS_RUNNING_MAX)]
+    keys = [b"key%d" % number for number in range(4 * PROGRAM_RUNNING_MAX)]
     for node in made.nodes:
         node.mute(MessageType.PAXOS_ACCEPT)
-    stuck = [run(made, 0, b"incr", key=key) for key in keys[:PAXOS_RUNNING_MAX]]
-    late = [run(made, 0, b"incr", key=key) for key in keys[PAXOS_RUNNING_MAX:]]
+    stuck = [run(made, 0, b"incr", key=key) for key in keys[:PROGRAM_RUNNING_MAX]]
+    late = [run(made, 0, b"incr", key=key) for key in keys[PROGRAM_RUNNING_MAX:]]
     made.advance(ADMISSION_PLACE_MS - 1)
     assert not any(late)
     for node in made.nodes:

@@ -214,8 +214,8 @@ def test_what_a_dead_node_had_decided_is_found_by_a_voter(town: SchemaRing) -> N
     committed = town.world.run(
         5_000,
         lambda: any(
-            town.node(number).conditional.acceptor.state(_prefix(town)).top
-            > town.node(0).conditional.acceptor.state(_prefix(town)).committed
+            town.node(number).programs.acceptor.state(_prefix(town)).top
+            > town.node(0).programs.acceptor.state(_prefix(town)).committed
             for number in (1, 2)
         ),
     )
@@ -288,7 +288,7 @@ def test_a_node_that_does_not_know_the_log_yet_takes_no_change() -> None:
         node.env,
         LogBook(node.store),
         node.ring,
-        node.conditional,
+        node.programs,
         voters=node.log.voters,
         is_silent=lambda _: False,
         now=lambda: 1,

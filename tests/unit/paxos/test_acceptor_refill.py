@@ -37,7 +37,7 @@ def damage(made: Cluster, number: int) -> Node:
     store.found_corrupt = True
     store.damage = "a test broke it"
     node.use(store.crash(Random(1), sync=node.disk.sync))
-    node.conditional.register_evaluator(Language.RESP, evaluate)
+    node.programs.register_evaluator(Language.RESP, evaluate)
     return node
 
 

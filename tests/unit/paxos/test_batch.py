@@ -6,16 +6,17 @@ import pytest
 
 from anel.data.consistency import ConsistencyLevel
 from anel.errors import InternalError
-from anel.paxos.batch import Asked, Batch, Instant, evaluate
+from anel.paxos.batch import Batch, Instant, evaluate
 from anel.paxos.partition_view import PartitionView
+from anel.programs.port import ProgramRequest
 from anel.programs.program import Language, Moment, Outcome, Program
 from tests.unit.paxos import toy
 
 
-def asked(payload: bytes) -> Asked:
+def asked(payload: bytes) -> ProgramRequest:
     program = Program(Language.RESP, b"", (toy.SUFFIX,), payload, writes=True)
     levels = (ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM)
-    return Asked(program, *levels, lambda _: None, 0)
+    return ProgramRequest(program, *levels, lambda _: None, 0)
 
 
 def test_a_program_that_fails_is_answered_and_the_next_one_goes_on(

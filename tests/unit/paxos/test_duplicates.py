@@ -19,7 +19,7 @@ def forwarded(made: Cluster, request: int) -> None:
         request, 1, whole[:16], serial, serial, Language.RESP, True, whole, (SUFFIX,), b"incr"
     )
     proposer, other, _ = made.replicas(b"cart", 3)
-    made.nodes[proposer].conditional.on_run(node_id(other), pack_run(asked))
+    made.nodes[proposer].programs.on_run(node_id(other), pack_run(asked))
     made.run()
 
 

@@ -9,7 +9,7 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, one_row
 from anel.errors import AnelError, InvalidRequest, OutcomeUnknown, Overloaded
 from anel.internode.messages import MessageType
-from anel.limits import CLOCK_DRIFT_MS_MAX, PAXOS_RUNNING_MAX, PAXOS_SUBS_MAX
+from anel.limits import CLOCK_DRIFT_MS_MAX, PROGRAM_ROWS_MAX, PROGRAM_RUNNING_MAX
 from anel.paxos.ballot import time_of
 from anel.programs import partition_rows
 from anel.programs.program import Language, Moment, Outcome, Program
@@ -41,10 +41,10 @@ def test_the_second_write_costs_one_round_trip() -> None:
 def test_programs_that_wait_share_a_round_and_see_each_other() -> None:
     made = cluster()
     first = proposer_of(made)
-    answers = [run(made, first, b"incr") for _ in range(PAXOS_RUNNING_MAX)]
+    answers = [run(made, first, b"incr") for _ in range(PROGRAM_RUNNING_MAX)]
     made.run()
-    assert answers == [[b"%d" % (n + 1)] for n in range(PAXOS_RUNNING_MAX)]
-    assert made.nodes[first].conditional.counters.accepts == 2  # The first went alone.
+    assert answers == [[b"%d" % (n + 1)] for n in range(PROGRAM_RUNNING_MAX)]
+    assert made.nodes[first].programs.counters.accepts == 2  # The first went alone.
 
 
 def test_what_was_chosen_is_in_every_store() -> None:
@@ -90,7 +90,7 @@ def test_what_a_dead_proposer_left_accepted_is_finished_by_the_next() -> None:
     answers = run(made, second, b"incr")
     made.advance(50)
     assert answers == [b"7"]
-    assert made.nodes[second].conditional.counters.finished_others == 1
+    assert made.nodes[second].programs.counters.finished_others == 1
 
 
 def test_an_accept_whose_answers_were_lost_is_not_counted_twice() -> None:
@@ -107,7 +107,7 @@ def test_an_accept_whose_answers_were_lost_is_not_counted_twice() -> None:
     made.release(third, first)
     made.advance(1_000)
     assert answers == [b"2"]
-    assert made.nodes[first].conditional.counters.found_again == 1
+    assert made.nodes[first].programs.counters.found_again == 1
     assert [stored(made, number) for number in range(3)] == [b"2"] * 3
 
 
@@ -161,7 +161,7 @@ def test_what_others_timed_is_judged_with_the_greatest_skew() -> None:
         return evaluate(payload, rows, moment)
 
     for node in made.nodes:
-        node.conditional.register_evaluator(Language.RESP, noting)  # type: ignore[arg-type]
+        node.programs.register_evaluator(Language.RESP, noting)  # type: ignore[arg-type]
     run(made, first, b"incr")
     made.run()
     run(made, first, b"incr")
@@ -200,7 +200,7 @@ def test_what_has_expired_by_some_clocks_only_is_waited_for() -> None:
     made = cluster()
     first, second, third = made.replicas(b"cart", 3)
     for node in made.nodes:
-        node.conditional.register_evaluator(Language.RESP, lease)
+        node.programs.register_evaluator(Language.RESP, lease)
     ends_ms = made.nodes[first].env.wall_us() // 1000 + 100
     held = run(made, first, b"%d" % ends_ms)
     made.run()
@@ -221,7 +221,7 @@ def ask(made: Cluster, payload: bytes, *names: bytes) -> list[bytes | AnelError]
     suffixes = tuple(ROW + name for name in names)
     program = Program(Language.RESP, prefix(made), suffixes, payload, payload != b"measure")
     answers: list[bytes | AnelError] = []
-    made.nodes[proposer_of(made)].conditional.run(
+    made.nodes[proposer_of(made)].programs.run(
         SERIAL_TABLE, program, ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM, answers.append
     )
     return answers
@@ -241,11 +241,11 @@ def large(monkeypatch: pytest.MonkeyPatch) -> Cluster:
     """Make a cluster with three large rows, of which a program may read one."""
     made = cluster()
     for node in made.nodes:
-        node.conditional.register_evaluator(Language.RESP, fill_or_measure)
+        node.programs.register_evaluator(Language.RESP, fill_or_measure)
     for name in (b"a", b"b", b"c"):
         ask(made, b"fill", name)
         made.run()
-    monkeypatch.setattr(partition_rows, "PAXOS_ROWS_BYTES_MAX", 50_000)
+    monkeypatch.setattr(partition_rows, "PROGRAM_ROWS_BYTES_MAX", 50_000)
     return made
 
 
@@ -268,7 +268,7 @@ def test_programs_that_read_too_much_together_go_one_by_one(large: Cluster) -> N
 
 def test_a_round_takes_no_more_rows_than_one_program_may_name() -> None:
     made = cluster()
-    others = range(1, PAXOS_SUBS_MAX)
+    others = range(1, PROGRAM_ROWS_MAX)
     answers = [
         ask(made, b"cas 1 2", b"n", *(b"%d-%d" % (asked, at) for at in others))
         for asked in range(20)

@@ -44,7 +44,7 @@ def cluster(
     """Make nodes that speak the toy language."""
     made = Cluster(nodes, replication, places=places)
     for node in made.nodes:
-        node.conditional.register_evaluator(Language.RESP, evaluate)
+        node.programs.register_evaluator(Language.RESP, evaluate)
     return made
 
 
@@ -73,7 +73,7 @@ def run(
         not payload.startswith(b"get"),
     )
     answers: list[bytes | AnelError] = []
-    made.nodes[number].conditional.run(table, program, level, commit_level, answers.append)
+    made.nodes[number].programs.run(table, program, level, commit_level, answers.append)
     return answers
 
 
@@ -82,7 +82,7 @@ def finish_pending(
 ) -> list[AnelError | None]:
     """Ask a node to finish a partition; the list gets the outcome."""
     ended: list[AnelError | None] = []
-    made.nodes[number].conditional.finish_pending(
+    made.nodes[number].programs.finish_pending(
         table,
         prefix(made, table=table),
         ConsistencyLevel.SERIAL,

@@ -11,7 +11,7 @@ from anel.errors import (
 )
 from anel.internode.messages import MessageType
 from anel.programs.program import Language, Program
-from anel.programs.runner import Conditional
+from anel.programs.runner import ProgramRunner
 from tests.unit.coordinator.cluster import Cluster, node_id
 from tests.unit.paxos.toy import SUFFIX, cluster, evaluate, prefix, run
 
@@ -28,8 +28,8 @@ def test_programs_of_all_nodes_run_at_one_proposer() -> None:
         answers = run(made, number, b"incr")
         made.run()
         assert answers == [b"%d" % (number + 1)]
-    assert sum(node.conditional.counters.forwarded for node in made.nodes) == 2
-    assert sum(node.conditional.counters.prepares for node in made.nodes) == 1
+    assert sum(node.programs.counters.forwarded for node in made.nodes) == 2
+    assert sum(node.programs.counters.prepares for node in made.nodes) == 1
 
 
 def test_a_read_is_evaluated_where_it_is_asked() -> None:
@@ -40,7 +40,7 @@ def test_a_read_is_evaluated_where_it_is_asked() -> None:
     answers = run(made, other, b"get")
     made.run()
     assert answers == [b"7"]
-    assert made.nodes[other].conditional.counters.forwarded == 0
+    assert made.nodes[other].programs.counters.forwarded == 0
 
 
 def test_a_read_sees_what_is_accepted_and_not_yet_committed() -> None:
@@ -135,7 +135,7 @@ def test_a_proposer_that_answers_others_is_busy_and_not_silent() -> None:
     made = cluster()
     proposer, other = ends(made)
     late = prefix(made, b"cart")
-    port = made.nodes[proposer].conditional
+    port = made.nodes[proposer].programs
     propose = port.propose
     port.propose = lambda asked: (  # type: ignore[method-assign]
         None if asked.program.prefix == late else propose(asked)
@@ -144,11 +144,11 @@ def test_a_proposer_that_answers_others_is_busy_and_not_silent() -> None:
     for _ in range(5):
         made.advance(50)
         run(made, other, b"incr", key=b"cars")
-    assert not made.nodes[other].conditional.passes_over(node_id(proposer))
+    assert not made.nodes[other].programs.passes_over(node_id(proposer))
     for _ in range(15):
         made.advance(50)
         run(made, other, b"incr", key=b"cars")
-    assert made.nodes[other].conditional.passes_over(node_id(proposer))
+    assert made.nodes[other].programs.passes_over(node_id(proposer))
 
 
 def test_a_program_that_cannot_be_sent_goes_to_the_next_replica() -> None:
@@ -162,16 +162,16 @@ def test_a_program_that_cannot_be_sent_goes_to_the_next_replica() -> None:
 
 def test_requests_out_of_bounds_are_refused() -> None:
     made = cluster()
-    conditional: Conditional = made.nodes[0].conditional
+    programs: ProgramRunner = made.nodes[0].programs
     program = Program(Language.RESP, prefix(made), (SUFFIX,), b"incr", writes=True)
     serial, quorum = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
     answers: list[object] = []
     table = made.nodes[0].schema.tables[program.prefix[:16]]
-    conditional.run(table, program, quorum, quorum, answers.append)
+    programs.run(table, program, quorum, quorum, answers.append)
     many = program._replace(suffixes=(SUFFIX,) * 5_000)
-    conditional.run(table, many, serial, quorum, answers.append)
+    programs.run(table, many, serial, quorum, answers.append)
     made.nodes[0].coordinator.services.in_flight_max = 0
-    conditional.run(table, program, serial, quorum, answers.append)
+    programs.run(table, program, serial, quorum, answers.append)
     kinds = [type(answer) for answer in answers]
     assert kinds == [InvalidRequest, InvalidRequest, Overloaded]
 
@@ -182,11 +182,11 @@ def test_a_language_that_a_node_does_not_know_is_refused_at_once() -> None:
     refused = run(made, other, b"incr", language=Language.CQL)
     assert isinstance(refused[0], NotSupported)
     assert "CQL" in str(refused[0])
-    made.nodes[other].conditional.register_evaluator(Language.CQL, evaluate)
+    made.nodes[other].programs.register_evaluator(Language.CQL, evaluate)
     elsewhere = run(made, other, b"incr", language=Language.CQL)
     made.run()
     assert isinstance(elsewhere[0], NotSupported)
-    made.nodes[proposer].conditional.register_evaluator(Language.CQL, evaluate)
+    made.nodes[proposer].programs.register_evaluator(Language.CQL, evaluate)
     answers = run(made, other, b"incr", language=Language.CQL)
     made.run()
     assert answers == [b"1"]
@@ -195,7 +195,7 @@ def test_a_language_that_a_node_does_not_know_is_refused_at_once() -> None:
 def test_a_proposer_that_ends_in_order_leaves_no_outcome_unknown() -> None:
     made = cluster()
     proposer, other = ends(made)
-    leaving = made.nodes[proposer].conditional
+    leaving = made.nodes[proposer].programs
     for node in made.nodes:
         node.disk.pause()
     begun = run(made, other, b"incr")

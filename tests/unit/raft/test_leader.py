@@ -65,7 +65,7 @@ def test_many_programs_that_change_nothing_are_answered_at_once() -> None:
     town.ask(0, Add(1))  # While it is under way the others gather.
     town.world.run(5)
     for index in range(count):
-        town.node(index % 3).conditional.run(table, program, *levels, answers.append)
+        town.node(index % 3).programs.run(table, program, *levels, answers.append)
     assert town.world.run(200, lambda: len(answers) == count), len(answers)
 
 
@@ -123,7 +123,7 @@ def test_scans_wait_until_a_majority_can_read_what_was_chosen() -> None:
     table = table_of(town.node(0))
     prefix = prefix_of_tag(table.id, town.partition.tag)
     finished: list[AnelError | None] = []
-    town.node(0).conditional.finish_pending(
+    town.node(0).programs.finish_pending(
         table, prefix, ConsistencyLevel.SERIAL, finished.append
     )
     town.world.run(240)
@@ -140,14 +140,14 @@ def test_what_a_scan_waited_for_outlives_a_crash_of_all() -> None:
     table = table_of(town.node(0))
     prefix = prefix_of_tag(table.id, town.partition.tag)
     finished: list[AnelError | None] = []
-    town.node(0).conditional.finish_pending(
+    town.node(0).programs.finish_pending(
         table, prefix, ConsistencyLevel.SERIAL, finished.append
     )
     assert town.world.run(200, lambda: finished == [None])
     stores = [machine.store for machine in town.ring.machines]
     key = prefix + suffix_of(town.partition.tag)
     assert sum(bool(store.durable(key)) for store in stores) >= 2
-    town.node(0).conditional.finish_pending(
+    town.node(0).programs.finish_pending(
         table, prefix, ConsistencyLevel.SERIAL, finished.append
     )
     assert town.world.run(40, lambda: finished == [None, None])  # There is nothing new.
@@ -214,7 +214,7 @@ def test_scans_wait_while_fewer_decide_than_are_read() -> None:
     table = table_of(town.node(0))
     prefix = prefix_of_tag(table.id, town.partition.tag)
     finished: list[AnelError | None] = []
-    town.node(0).conditional.finish_pending(
+    town.node(0).programs.finish_pending(
         table, prefix, ConsistencyLevel.SERIAL, finished.append
     )
     town.world.run(1_000)
@@ -336,7 +336,7 @@ def test_programs_that_change_nothing_are_answered_at_once_when_ranges_move() ->
     town.ask(0, Get())  # While its question is under way the next one waits.
     town.world.run(0, lambda: bool(lead.reads.asking))
     levels = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
-    town.node(0).conditional.run(table, program, *levels, answers.append)
+    town.node(0).programs.run(table, program, *levels, answers.append)
     assert town.world.run(5, lambda: bool(lead.reads.gathered))
     lead.moved()
     assert town.world.run(SILENT_MS // 2, lambda: bool(answers))

@@ -19,7 +19,7 @@ def alone(nodes: int = 1) -> Cluster:
     """Make a ring whose partitions have one copy each."""
     made = cluster(nodes, 1)
     for node in made.nodes:
-        node.conditional.acceptor.pending.load()
+        node.programs.acceptor.pending.load()
     made.run()
     return made
 
@@ -42,9 +42,9 @@ def test_programs_run_one_after_another_without_a_round() -> None:
     ]
     made.run()
     assert answers == [[b"1"], [b"2"], [b"no"], [b"9"], [b"9"]]
-    counters = made.nodes[0].conditional.counters
+    counters = made.nodes[0].programs.counters
     assert (counters.prepares, counters.accepts, counters.applied) == (0, 0, 3)
-    assert made.nodes[0].conditional.acceptor.held == 0
+    assert made.nodes[0].programs.acceptor.held == 0
 
 
 def test_nobody_hears_of_a_change_before_it_is_on_disk() -> None:
@@ -61,7 +61,7 @@ def test_nobody_hears_of_a_change_before_it_is_on_disk() -> None:
 def test_other_nodes_ask_the_one_that_holds_it_even_if_it_was_silent() -> None:
     made = alone(3)
     node, other = holder(made)
-    made.nodes[other].conditional.note_silent(node.id)
+    made.nodes[other].programs.note_silent(node.id)
     answers = run(made, other, b"incr"), run(made, other, b"get")
     made.run()
     assert answers[0] == [b"1"]
@@ -74,7 +74,7 @@ def test_no_other_node_may_propose() -> None:
     node, other = holder(made)
     ballot = ballot_at(made.now_ns, node_id(other))
     ask = Ask(made.nodes[other].ring.epoch, ballot, prefix(made), [SUFFIX])
-    node.conditional.acceptor.on_prepare(
+    node.programs.acceptor.on_prepare(
         node_id(other), pack_ask(MessageType.PAXOS_PREPARE, 1, ask)
     )
     (answer,) = [message for _, to, message in made.sent if to == other][-1:]
@@ -84,21 +84,21 @@ def test_no_other_node_may_propose() -> None:
 def test_what_was_accepted_and_not_seen_chosen_is_finished_by_a_round_first() -> None:
     made = alone()
     node = made.nodes[0]
-    node.conditional.acceptor.pending.note(prefix(made), is_finished=False)
-    assert node.conditional.single_copy.read(SERIAL_TABLE, prefix(made), SUFFIX) is None
+    node.programs.acceptor.pending.note(prefix(made), is_finished=False)
+    assert node.programs.single_copy.read(SERIAL_TABLE, prefix(made), SUFFIX) is None
     answers = run(made, 0, b"incr")
     made.run()
     assert answers == [b"1"]
-    assert node.conditional.counters.accepts == 1
+    assert node.programs.counters.accepts == 1
     answers = run(made, 0, b"incr")  # The round is over: what its proposer knew is forgotten.
     made.run()
     assert answers == [b"2"]
-    assert node.conditional.counters.accepts == 1
+    assert node.programs.counters.accepts == 1
 
 
 def test_a_row_is_read_and_overwritten_without_a_program() -> None:
     made = alone()
-    single_copy = made.nodes[0].conditional.single_copy
+    single_copy = made.nodes[0].programs.single_copy
     outcomes: list[bool] = []
     assert single_copy.read(SERIAL_TABLE, prefix(made), SUFFIX) == b""
     assert single_copy.overwrite(SERIAL_TABLE, prefix(made), SUFFIX, five_at, outcomes.append)
@@ -119,7 +119,7 @@ def test_a_change_is_stamped_above_what_lies_ahead_of_the_clock(table: Table) ->
     node.replica.mutate(node.ring.epoch, Origin.CLIENT_STAMPED, future, lambda *_: None)
     made.run()
     outcomes: list[bool] = []
-    node.conditional.single_copy.overwrite(table, where, SUFFIX, five_at, outcomes.append)
+    node.programs.single_copy.overwrite(table, where, SUFFIX, five_at, outcomes.append)
     answers = run(made, 0, b"incr", table=table)
     made.run()
     assert outcomes == [False]  # A program has to do it.
@@ -128,7 +128,7 @@ def test_a_change_is_stamped_above_what_lies_ahead_of_the_clock(table: Table) ->
 
 def test_what_has_expired_by_some_clocks_only_is_waited_for() -> None:
     made = alone()
-    made.nodes[0].conditional.register_evaluator(Language.RESP, lease)
+    made.nodes[0].programs.register_evaluator(Language.RESP, lease)
     ends_ms = made.nodes[0].env.wall_us() // 1000 + 100
     run(made, 0, b"%d" % ends_ms, table=TABLE)  # Others write there, by clocks of their own.
     made.advance(110)

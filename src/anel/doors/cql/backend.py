@@ -15,7 +15,7 @@ from anel.doors.backend import Table as DoorTable
 from anel.doors.cql.schema_port import SchemaPort
 from anel.env import Address, Callback, NodeId
 from anel.errors import AnelError
-from anel.programs.port import ConditionalPort
+from anel.programs.port import ProgramRunnerPort
 
 
 class NodeFacts(NamedTuple):
@@ -111,7 +111,7 @@ class CqlBackend(RowSource, Backend, Protocol):
     """One node, as the CQL door sees it."""
 
     @property
-    def conditional(self) -> ConditionalPort | None:
+    def programs(self) -> ProgramRunnerPort | None:
         """What runs programs; None where nothing does: then what needs it is refused."""
 
     @property

@@ -70,7 +70,7 @@ class Catalog:
         )
         self.traces = Traces(backend.now, self.context, own.address, backend.share_trace)
         self.clients: dict[Client, None] = {}
-        strong = backend.conditional
+        strong = backend.programs
         self._serial_rows = None if strong is None else SerialRows(backend, strong)
         self._redis_rows = RedisRows(self._serial_rows or backend, backend.now_ms)
         self._shapes: dict[bytes, TableShape] = {}

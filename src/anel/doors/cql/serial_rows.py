@@ -24,7 +24,7 @@ from anel.doors.backend import Table as DoorTable
 from anel.doors.cql.backend import RowSource
 from anel.doors.cql.conditional.payload import READ, decode_answer
 from anel.errors import AnelError
-from anel.programs.port import ConditionalPort
+from anel.programs.port import ProgramRunnerPort
 from anel.programs.program import Language, Program
 
 _ROUNDS = {
@@ -52,7 +52,7 @@ class SerialRows:
         port: What runs programs.
     """
 
-    def __init__(self, source: RowSource, port: ConditionalPort) -> None:
+    def __init__(self, source: RowSource, port: ProgramRunnerPort) -> None:
         self._source = source
         self._port = port
 

@@ -32,7 +32,7 @@ class RespBackend(Backend, Protocol):
     """One node, as the Redis door sees it."""
 
     @property
-    def conditional(self) -> ProgramPort:
+    def programs(self) -> ProgramPort:
         """Runs programs."""
 
     @property

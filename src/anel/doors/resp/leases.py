@@ -138,7 +138,7 @@ class Leases:
         prefix, suffixes = prefix_of_tag(table.id, database.tag), (database.suffix_of(LEASES),)
         program = Program(Language.RESP, prefix, suffixes, payload, writes)
         levels = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
-        self._backend.conditional.run(table, program, *levels, guarded(done, done))
+        self._backend.programs.run(table, program, *levels, guarded(done, done))
 
 
 def _strings_of(answer: bytes | AnelError) -> list[bytes]:

@@ -61,7 +61,7 @@ def _set(plan: MakePlan, client: Client, words: list[bytes]) -> bytes | Operatio
     if (
         len(words) == 3
         and len(words[1]) <= SHORT_KEY_BYTES
-        and client.backend.conditional.single_copy.serves(client.table)
+        and client.backend.programs.single_copy.serves(client.table)
     ):
         operation = _Overwriting(client, plan, words)
         if write_string(client, words[1], words[2], operation.written):
@@ -73,7 +73,7 @@ def read_string(
     otherwise: Callable[[Client, list[bytes]], T], client: Client, words: list[bytes]
 ) -> bytes | T:
     """Return the reply to GET, or what `otherwise` gives where a program has to be asked."""
-    table, single_copy = client.table, client.backend.conditional.single_copy
+    table, single_copy = client.table, client.backend.programs.single_copy
     if not single_copy.serves(table):
         return otherwise(client, words)
     raw = single_copy.read(table, *client.database.place(table.id, words[1]))
@@ -118,7 +118,7 @@ def write_string(
         done(is_written)
 
     prefix, suffix = client.database.place(table.id, key)
-    single_copy = client.backend.conditional.single_copy
+    single_copy = client.backend.programs.single_copy
     return single_copy.overwrite(table, prefix, suffix, partial(string_row, value), written)
 
 
@@ -292,7 +292,7 @@ def run_program(
     # Everything of a serial table is decided by its rounds: the last level is not asked.
     serial = ConsistencyLevel.SERIAL
     take = guarded(done, done)
-    client.backend.conditional.run(table, program, serial, ConsistencyLevel.QUORUM, take)
+    client.backend.programs.run(table, program, serial, ConsistencyLevel.QUORUM, take)
 
 
 def _invalidate(

@@ -111,8 +111,8 @@ def _coordinated(node: Node) -> Iterator[tuple[str, str, float]]:
 
 
 def _conditional(node: Node) -> Iterator[tuple[str, str, float]]:
-    counters = node.conditional.counters
-    acceptor = node.conditional.acceptor
+    counters = node.programs.counters
+    acceptor = node.programs.acceptor
     yield "anel_paxos_rounds_total", "full", counters.prepares
     yield "anel_paxos_rounds_total", "fast", counters.fast_accepts
     yield "anel_paxos_reads_total", "", counters.serial_reads

@@ -205,7 +205,7 @@ class Restoring:
                 done(errors[0] if errors else Outcome(*map(sum, zip(*outcomes, strict=True))))
 
         levels = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
-        run = partial(self._node.conditional.run, table)
+        run = partial(self._node.programs.run, table)
         for prefix, rows in partitions:
             suffixes = tuple(suffix for suffix, _ in rows)
             payload = absent_rows.payload_of(rows)

@@ -10,7 +10,7 @@ from anel.env import Address, Callback, NodeId, Timer
 from anel.membership.endpoint import Standing
 from anel.node.node import Node
 from anel.node.own_states import Feature, nodes_without
-from anel.programs.port import ConditionalPort
+from anel.programs.port import ProgramRunnerPort
 from anel.ring.ring_view import RingView
 from anel.security.logins import Logins
 
@@ -38,7 +38,7 @@ class DoorBackend:
 
     Attributes:
         ready: Cleared when the node drains: nothing new is taken on.
-        conditional: What runs programs.
+        programs: What runs programs.
         door_calls: What carries calls between doors of the ring's nodes.
         logins: Who may enter.
     """
@@ -60,7 +60,7 @@ class DoorBackend:
         self.table_by_id: Callable[[bytes], Table | None] = node.schema.table_by_id
         self.post = env.post
         self.set_timer = env.set_timer
-        self.conditional: ConditionalPort = node.conditional
+        self.programs: ProgramRunnerPort = node.programs
         self.door_calls = node.door_calls
 
     def has_old_peers(self) -> bool:

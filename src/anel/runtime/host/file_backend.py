@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from anel.node.node import Node
 from anel.node.own_states import Feature, nodes_without
-from anel.programs.port import ConditionalPort
+from anel.programs.port import ProgramRunnerPort
 from anel.runtime.host.bucket_backend import BucketNode
 
 
@@ -16,7 +16,7 @@ class FileNode(BucketNode):
         self._node = node
         self.read_row: Callable[..., None] = node.coordinator.read_row
         self.set_timer = node.env.set_timer
-        self.conditional: ConditionalPort = node.conditional
+        self.programs: ProgramRunnerPort = node.programs
 
     def is_first(self) -> bool:
         """Return whether this node does what one of the ring has to do."""

@@ -28,7 +28,7 @@ def teach(
     """Make a node know all languages; call between making and starting it.
 
     Args:
-        register: Its `ConditionalPort.register_evaluator`.
+        register: Its `ProgramRunnerPort.register_evaluator`.
         run_script: Runs Lua scripts for it; imagined nodes have none.
     """
     for language, evaluator in EVALUATORS.items():

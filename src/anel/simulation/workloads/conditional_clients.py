@@ -305,7 +305,7 @@ class ConditionalClients:
         suffixes = tuple(map(suffix_of, partition.keys))
         prefix = prefix_of_tag(table.id, partition.tag)
         program = Program(Language.RESP, prefix, suffixes, payload, writes)
-        node.conditional.run(table, program, SERIAL, QUORUM, done)
+        node.programs.run(table, program, SERIAL, QUORUM, done)
 
     def _send(
         self, machine: Machine, request: Request, payload: bytes, *, is_watched: bool = False
@@ -331,7 +331,7 @@ class ConditionalClients:
         """Ask without a program, as the Redis door does where the only copy is at its node."""
         node, action, partition = machine.node, request.action, request.partition
         assert node is not None
-        table, single_copy = table_of(node), node.conditional.single_copy
+        table, single_copy = table_of(node), node.programs.single_copy
         if not isinstance(action, Get | Put) or not single_copy.serves(table):
             return False
         row = table, prefix_of_tag(table.id, partition.tag), suffix_of(partition.keys[0])

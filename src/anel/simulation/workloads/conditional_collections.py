@@ -279,7 +279,7 @@ def _error_in(reply: bytes) -> AnelError | None:
 
 def open_scripts(node: Node) -> None:
     """Register the one script that clients send with a simulated node."""
-    teach(node.conditional.register_evaluator, partial(run_script, _Interpreter(node)))
+    teach(node.programs.register_evaluator, partial(run_script, _Interpreter(node)))
 
 
 class _Interpreter:

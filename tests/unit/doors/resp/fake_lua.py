@@ -55,6 +55,6 @@ class Interpreters:
 
 
 def serve_scripts(node: FakeNode, lua: Interpreters) -> None:
-    node.conditional.register_evaluator(
+    node.programs.register_evaluator(
         Language.RESP, partial(evaluate, run_script=partial(run_script, lua))
     )

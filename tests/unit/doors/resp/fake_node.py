@@ -26,7 +26,7 @@ from anel.programs.program import Language
 from anel.security.logins import Logins
 from anel.security.password import Cost
 from anel.security.roles import Roles
-from tests.unit.doors.resp.fake_conditional import FakeConditional
+from tests.unit.doors.resp.fake_runner import FakeProgramRunner
 
 START_US = 1_700_000_000_000_000
 
@@ -100,8 +100,8 @@ class FakeNode:
         self.timers: list[Callback] = []  # Those of seconds, which the test lets ring.
         self.time_us = START_US
         self.redis: schema.Table | None = schema.Table(b"T" * 16, "redis", "data")
-        self.conditional = FakeConditional(self)
-        self.conditional.register_evaluator(Language.RESP, evaluate)
+        self.programs = FakeProgramRunner(self)
+        self.programs.register_evaluator(Language.RESP, evaluate)
         self.page_records_max = 500
         self.door_calls = FakeDoorCalls()
         self.ring_epoch = 7

@@ -26,7 +26,7 @@ def test_what_comes_meanwhile_is_one_program(slow: FakeConnection) -> None:
         client.send(b"INCR n")
     slow.node.settle()
     assert [client.take() for client in clients] == [b":%d\r\n" % n for n in range(1, 11)]
-    assert len(slow.node.conditional.programs) == 2
+    assert len(slow.node.programs.programs) == 2
     assert not slow.door.lines
 
 
@@ -35,7 +35,7 @@ def test_a_pipeline_on_one_key_takes_few_programs_also_behind_another_command(
 ) -> None:
     replies = answered(slow, b"DEL q", *[b"RPUSH q a"] * 300, b"LLEN q")
     assert replies == b"".join(b":%d\r\n" % n for n in (*range(301), 300))
-    assert len(slow.node.conditional.programs) < 15
+    assert len(slow.node.programs.programs) < 15
 
 
 def test_a_command_that_fails_leaves_its_neighbours_alone(slow: FakeConnection) -> None:
@@ -104,9 +104,9 @@ def test_pops_of_large_elements_do_not_make_one_huge_answer(
 ) -> None:
     answered(slow, [b"RPUSH", b"q", *[bytes(100)] * 21])
     monkeypatch.setattr(lines, "RESP_BATCH_BYTES_MAX", 250)
-    slow.node.conditional.programs.clear()
+    slow.node.programs.programs.clear()
     assert answered(slow, *[b"LPOP q"] * 21).count(bytes(100)) == 21
-    assert len(slow.node.conditional.programs) == 11
+    assert len(slow.node.programs.programs) == 11
 
 
 def test_a_client_with_noloop_is_not_told_of_its_own_pipeline(slow: FakeConnection) -> None:

@@ -8,8 +8,8 @@ from anel.doors.resp.layout import prefix_of_tag, suffix_of
 from anel.errors import AnelError, OutcomeUnknown, Overloaded, Unavailable
 from anel.limits import RESP_FANOUT_MAX
 from anel.programs.program import Language
-from tests.unit.doors.resp.fake_conditional import FakeConditional
 from tests.unit.doors.resp.fake_node import FakeConnection, FakeNode, open_door
+from tests.unit.doors.resp.fake_runner import FakeProgramRunner
 
 
 @pytest.fixture
@@ -17,8 +17,8 @@ def client() -> FakeConnection:
     return FakeConnection()
 
 
-def programs(client: FakeConnection) -> FakeConditional:
-    return client.node.conditional
+def programs(client: FakeConnection) -> FakeProgramRunner:
+    return client.node.programs
 
 
 def test_a_write_is_a_program_on_its_tag(client: FakeConnection) -> None:

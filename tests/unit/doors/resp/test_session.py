@@ -199,7 +199,7 @@ def test_quit_answers_what_came_before_it_and_nothing_after(slow: FakeConnection
     slow.node.settle()
     assert slow.take() == b"+OK\r\n+OK\r\n"
     assert slow.is_closed
-    assert len(slow.node.conditional.programs) == 1
+    assert len(slow.node.programs.programs) == 1
 
 
 def test_lost_framing_is_told_after_all_answers(slow: FakeConnection) -> None:

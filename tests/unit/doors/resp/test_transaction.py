@@ -22,7 +22,7 @@ def two() -> tuple[FakeConnection, FakeConnection]:
 
 
 def count_programs(client: FakeConnection) -> int:
-    return len(client.node.conditional.programs)
+    return len(client.node.programs.programs)
 
 
 def test_commands_of_one_tag_are_one_program(client: FakeConnection) -> None:

@@ -26,4 +26,4 @@ def test_simulated_nodes_know_them_before_they_serve() -> None:
     ring.start(0)
     node = ring.machines[0].node
     assert node is not None
-    assert node.conditional.languages >= {Language.RESP, Language.CQL}
+    assert node.programs.languages >= {Language.RESP, Language.CQL}

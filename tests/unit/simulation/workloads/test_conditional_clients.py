@@ -51,7 +51,7 @@ def ring_of(answer: bytes | AnelError | None) -> SimulatedRing:
         if answer is not None:
             done(answer)
 
-    node.conditional.run = run  # type: ignore[method-assign, assignment]
+    node.programs.run = run  # type: ignore[method-assign, assignment]
     return ring
 
 
@@ -98,7 +98,7 @@ def test_a_second_answer_is_complained_of() -> None:
     node = ring.machines[0].node
     assert node is not None
     answers: list[Callable[[bytes], None]] = []
-    node.conditional.run = lambda *given: answers.append(given[-1])  # type: ignore[method-assign]
+    node.programs.run = lambda *given: answers.append(given[-1])  # type: ignore[method-assign]
     clients = ConditionalClients(ring)
     clients.ask(ring.machines[0], COUNTER, Add(1))
     for _ in range(2):

@@ -43,7 +43,7 @@ from anel.files.rows import (
     written,
 )
 from anel.limits import FILE_CACHE_BYTES, FILE_WRITE_TRIES_MAX
-from anel.programs.port import ConditionalPort
+from anel.programs.port import ProgramRunnerPort
 from anel.programs.program import Language, Program
 from anel.storage.summary import after
 
@@ -58,7 +58,7 @@ class FileBackend(BucketBackend, Protocol):
     """A node, as files see it: what buckets ask of one, and more."""
 
     read_row: Callable[..., None]
-    conditional: ConditionalPort
+    programs: ProgramRunnerPort
 
     def set_timer(self, delay_ms: int, callback: Callback) -> object:
         """Run a callback after a while."""
@@ -166,7 +166,7 @@ class FileStore:
         prefix = prefix_of(table, path.encode())
         program = Program(Language.FILES, prefix, (ONLY_ROW,), payload, writes=bool(payload))
         levels = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
-        self.backend.conditional.run(table, program, *levels, guarded(ran, done))
+        self.backend.programs.run(table, program, *levels, guarded(ran, done))
 
     # ------------------------------------------------------------------ parts
 

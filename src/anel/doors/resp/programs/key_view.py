@@ -39,7 +39,7 @@ from anel.doors.resp.programs.elements import Elements
 from anel.doors.resp.protocol.failure import WRONG_TYPE
 from anel.doors.resp.protocol.reply import NULL_ARRAYS, NULLS
 from anel.errors import CorruptData, InvalidRequest, NotSupported
-from anel.limits import PAXOS_CHANGE_BYTES_MAX, RESP_REQUEST_BYTES_MAX
+from anel.limits import PROGRAM_CHANGE_BYTES_MAX, RESP_REQUEST_BYTES_MAX
 from anel.programs.program import Moment
 from anel.programs.rows import Rows, overlaid
 
@@ -304,10 +304,12 @@ class KeyView:
         for elements in self._lives.values():
             records = elements.records(self._moment.timestamp)
             # Some at a time: too much is refused before all of it is in memory.
-            while size <= PAXOS_CHANGE_BYTES_MAX and (some := list(islice(records, _AT_ONCE))):
+            while size <= PROGRAM_CHANGE_BYTES_MAX and (
+                some := list(islice(records, _AT_ONCE))
+            ):
                 size += sum(map(len, chain.from_iterable(some)))
                 found += some
-        if size > PAXOS_CHANGE_BYTES_MAX:
+        if size > PROGRAM_CHANGE_BYTES_MAX:
             raise _too_much()
         return tuple(found)
 
@@ -357,7 +359,7 @@ def needs_groups(what: str) -> NotSupported:
 
 def _too_much() -> InvalidRequest:
     return InvalidRequest(
-        f"a command or transaction may change at most {PAXOS_CHANGE_BYTES_MAX} bytes"
+        f"a command or transaction may change at most {PROGRAM_CHANGE_BYTES_MAX} bytes"
     )
 
 

@@ -17,7 +17,7 @@ from tests.unit.doors.cql.statements.rows_node import Client, RowsNode
 
 
 class MemoryPort:
-    """A `ConditionalPort` whose rounds are one step each.
+    """A `ProgramRunnerPort` whose rounds are one step each.
 
     Attributes:
         failure: What a program ends with instead of an answer, after it was done or not.
@@ -100,5 +100,5 @@ class ProgramsClient(Client):
         super().__init__()
         self.port = MemoryPort(self.node)
         self.port.register_evaluator(Language.CQL, evaluate)
-        self.node.conditional = self.port
+        self.node.programs = self.port
         self.door = CqlDoor(self.node)

@@ -29,9 +29,9 @@ def test_a_read_that_fails_is_told(client: FakeConnection, command: bytes) -> No
 def test_keys_of_one_tag_are_deleted_by_one_program(client: FakeConnection) -> None:
     client.send(b"MSET {t}a 1 {t}b 2 c 3", b"SET e 1 PX 10")
     client.node.pass_ms(10)
-    client.node.conditional.programs.clear()
+    client.node.programs.programs.clear()
     assert client.send(b"DEL {t}a {t}b c d e") == b":3\r\n"
-    assert [len(each.suffixes) for each in client.node.conditional.programs] == [2, 1, 1, 1]
+    assert [len(each.suffixes) for each in client.node.programs.programs] == [2, 1, 1, 1]
     assert client.send(b"DEL {t}a {t}b c d e") == b":0\r\n"
 
 

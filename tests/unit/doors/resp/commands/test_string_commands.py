@@ -26,7 +26,7 @@ def test_whatever_the_doors_level_writes_and_strong_reads_are_programs(
     client = FakeConnection(node, open_door(node, consistency=level))
     client.send(b"SET a 1", b"GET a", b"MGET a b", b"MSET a 1")
     assert node.levels == []
-    assert len(node.conditional.programs) == 5
+    assert len(node.programs.programs) == 5
 
 
 def test_at_any_reads_are_at_one() -> None:
@@ -63,16 +63,16 @@ def test_a_wrong_time_is_told_before_the_condition(client: FakeConnection) -> No
 
 def test_mset_is_one_program_for_each_tag(client: FakeConnection) -> None:
     client.send(b"MSET {t}a 1 {t}b 2 {u}c 3 d 4 {t}a 5")
-    assert [len(each.suffixes) for each in client.node.conditional.programs] == [2, 1, 1]
+    assert [len(each.suffixes) for each in client.node.programs.programs] == [2, 1, 1]
     assert client.send(b"GET {t}a") == b"$1\r\n5\r\n"
 
 
 def test_msetnx_past_the_bound_of_one_step_writes_nothing(client: FakeConnection) -> None:
     words = [word for at in range(RESP_PROGRAM_KEYS_MAX + 1) for word in (b"{t}%d" % at, b"")]
     assert client.send([b"MSETNX", *words]).startswith(b"-ERR Q3: ")
-    assert client.node.conditional.programs == []
+    assert client.node.programs.programs == []
     assert client.send([b"MSET", *words]) == b"+OK\r\n"
-    assert len(client.node.conditional.programs) == 2
+    assert len(client.node.programs.programs) == 2
 
 
 def test_mget_past_the_bound_is_an_error(client: FakeConnection) -> None:
@@ -114,14 +114,14 @@ def test_a_key_that_is_too_long_is_refused(client: FakeConnection) -> None:
     long = b"k" * 70_000
     for words in ([b"GET", long], [b"SET", long, b""], [b"MGET", b"a", long], [b"DEL", long]):
         assert client.send(words).startswith(b"-ERR Q3: the key is too long")
-    assert client.node.conditional.programs == []
+    assert client.node.programs.programs == []
 
 
 @pytest.mark.parametrize("is_here", [False, True])
 def test_long_keys_wait_until_all_nodes_know_them(
     client: FakeConnection, is_here: bool
 ) -> None:
-    client.node.conditional.single_copy.is_here = is_here
+    client.node.programs.single_copy.is_here = is_here
     long = b"k" * 40_000  # Stored twice: as the partition's key, and as the row's.
     writes = [
         [b"SET", long, b"1"],

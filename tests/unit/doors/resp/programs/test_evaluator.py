@@ -114,7 +114,7 @@ def test_a_lock_is_not_given_away_before_it_has_surely_expired() -> None:
     node = FakeNode()
     client = FakeConnection(node)
     client.send(b"SET lock me NX PX 1000")
-    node.conditional.skew_ms = 500  # Another node chose that.
+    node.programs.skew_ms = 500  # Another node chose that.
     node.pass_ms(999)
     assert client.send(b"SET lock you NX PX 1000") == NIL
     node.pass_ms(1)

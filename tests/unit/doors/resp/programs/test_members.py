@@ -17,7 +17,7 @@ def test_after_many_came_and_went_little_is_read() -> None:
         connection.send(b"SADD k %d" % number, b"SREM k %d" % number)
     assert sent(connection, "SMEMBERS k") == [b"stays"]
     assert sent(connection, "SRANDMEMBER k") == [b"stays"]
-    assert len(connection.node.conditional.rows_read) <= 3
+    assert len(connection.node.programs.rows_read) <= 3
 
 
 def test_a_scan_gives_all_that_stay_though_others_go() -> None:
@@ -56,4 +56,4 @@ def test_counting_common_members_stops_at_the_limit() -> None:
     many = b" ".join(b"%d" % at for at in range(300))
     connection.send(b"SADD {t}a " + many, b"SADD {t}b " + many)
     assert connection.send(b"SINTERCARD 2 {t}a {t}b LIMIT 2") == b":2\r\n"
-    assert connection.node.conditional.rows_scanned < 10
+    assert connection.node.programs.rows_scanned < 10

@@ -63,7 +63,7 @@ def check_programs(catalog: Catalog, columns: Sequence[Column], *, is_serial: bo
     Raises:
         NotSupported: It would be one.
     """
-    if catalog.backend.conditional is not None:
+    if catalog.backend.programs is not None:
         return
     if is_serial:
         raise NotSupported("serial tables are not supported yet (docs/reference/cql.md)")

@@ -77,7 +77,7 @@ class Modification(ABC):
         self.updates_statics = False
         self.updates_regulars = True
         self.is_program = conditions is not None or (
-            shape.table.is_serial and catalog.backend.conditional is not None
+            shape.table.is_serial and catalog.backend.programs is not None
         )
         if self.is_program:
             _check_program(shape, times, conditions)
@@ -236,7 +236,7 @@ def check_conditional(catalog: Catalog, *, is_conditional: bool) -> None:
     Raises:
         NotSupported: It was written.
     """
-    if is_conditional and catalog.backend.conditional is None:
+    if is_conditional and catalog.backend.programs is None:
         raise NotSupported(CONDITIONAL)
 
 

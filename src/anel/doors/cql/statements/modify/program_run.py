@@ -38,7 +38,7 @@ from anel.doors.cql.conditional.payload import (
 from anel.doors.cql.redis_data import check_write, is_redis_data
 from anel.doors.cql.statements.modify.changes import check_key, check_size
 from anel.doors.cql.statements.modify.writing import Run, Writing
-from anel.limits import PAXOS_SUBS_MAX
+from anel.limits import PROGRAM_ROWS_MAX
 from anel.programs.program import Language, Program
 
 _READING = (PutAt, RemoveValues, Count, AddTo)
@@ -67,7 +67,7 @@ class Draft:
         """Make the program."""
         suffixes = dict(self.suffixes)
         written = {write.suffix: None for write in self.writes}
-        if len(suffixes | written) <= PAXOS_SUBS_MAX:
+        if len(suffixes | written) <= PROGRAM_ROWS_MAX:
             suffixes |= written  # Rows that a proposer knows it need not read after.
         data = encode_payload(payload)
         return Program(Language.CQL, self.prefix, tuple(sorted(suffixes)), data, writes=True)

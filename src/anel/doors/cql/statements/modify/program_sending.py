@@ -29,7 +29,7 @@ from anel.errors import (
     WriteTimeout,
 )
 from anel.limits import CQL_READS_BEFORE_WRITE_MAX, CQL_WRITES_PER_SLICE
-from anel.programs.port import ConditionalPort
+from anel.programs.port import ProgramRunnerPort
 from anel.programs.program import Program
 
 # After the first three drivers send the request again by themselves.
@@ -201,9 +201,9 @@ def serial_level(call: Call) -> ConsistencyLevel:
     return call.serial_consistency or ConsistencyLevel.SERIAL
 
 
-def port_of(run: ProgramRun) -> ConditionalPort:
+def port_of(run: ProgramRun) -> ProgramRunnerPort:
     """Return what runs programs."""
-    port = run.catalog.backend.conditional
+    port = run.catalog.backend.programs
     assert port is not None, "statements that need it are not planned without it"
     return port
 

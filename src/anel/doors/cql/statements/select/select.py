@@ -255,7 +255,7 @@ def check_level(level: ConsistencyLevel, catalog: Catalog) -> None:
     """
     if level is ConsistencyLevel.ANY:
         raise InvalidRequest("ANY ConsistencyLevel is only supported for writes")
-    if level in SERIAL_LEVELS and catalog.backend.conditional is None:
+    if level in SERIAL_LEVELS and catalog.backend.programs is None:
         raise NotSupported("serial reads are not supported yet (docs/reference/cql.md)")
 
 

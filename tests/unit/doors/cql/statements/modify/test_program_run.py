@@ -9,7 +9,7 @@ from anel.data.schema.schema import redis_keyspace
 from anel.doors.cql.call import UNSET, VOID
 from anel.doors.cql.conditional.payload import decode_payload
 from anel.errors import InvalidRequest
-from anel.limits import PAXOS_SUBS_MAX
+from anel.limits import PROGRAM_ROWS_MAX
 from tests.unit.doors.cql.statements.programs_node import ProgramsClient
 
 COLUMNS = (
@@ -105,7 +105,7 @@ def test_a_program_names_the_rows_that_it_writes(client: ProgramsClient) -> None
 def test_of_more_rows_than_are_read_at_once_a_program_names_those_it_needs(
     client: ProgramsClient,
 ) -> None:
-    many = ", ".join(map(str, range(PAXOS_SUBS_MAX + 1)))
+    many = ", ".join(map(str, range(PROGRAM_ROWS_MAX + 1)))
     client.run(f"UPDATE serial SET v = 1 WHERE k = 1 AND c IN ({many})")
     assert client.port.ran[-1][1].suffixes == ()
 

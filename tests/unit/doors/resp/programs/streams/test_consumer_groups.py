@@ -14,13 +14,13 @@ def client() -> FakeConnection:
 
 def test_reading_and_acknowledging_cost_as_little_as_at_first(client: FakeConnection) -> None:
     def turn(number: int) -> int:
-        before = client.node.conditional.rows_scanned
+        before = client.node.programs.rows_scanned
         client.send(
             b"XADD s %d f v" % number,
             b"XREADGROUP GROUP g c COUNT 1 STREAMS s >",
             b"XACK s g %d" % number,
         )
-        return client.node.conditional.rows_scanned - before
+        return client.node.programs.rows_scanned - before
 
     first = [turn(number) for number in range(1, 5)]
     for number in range(5, 300):
@@ -34,9 +34,9 @@ def test_a_consumer_that_comes_back_does_not_walk_over_what_it_acknowledged(
     for number in range(1, 300):
         client.send(b"XADD s %d f v" % number, b"XREADGROUP GROUP g c STREAMS s >")
         client.send(b"XACK s g %d" % number)
-    before = client.node.conditional.rows_scanned
+    before = client.node.programs.rows_scanned
     assert client.send(b"XREADGROUP GROUP g c STREAMS s 0").endswith(b"*0\r\n")
-    assert client.node.conditional.rows_scanned - before < 5
+    assert client.node.programs.rows_scanned - before < 5
 
 
 def test_a_group_made_anew_knows_nothing_of_the_former(client: FakeConnection) -> None:
@@ -68,10 +68,10 @@ def test_one_entry_left_behind_costs_nothing_later(client: FakeConnection) -> No
     for number in range(2, 300):
         client.send(b"XADD s %d f v" % number, b"XREADGROUP GROUP g c STREAMS s >")
         client.send(b"XACK s g %d" % number)
-    before = client.node.conditional.rows_scanned
+    before = client.node.programs.rows_scanned
     assert client.send(b"XREADGROUP GROUP g dead STREAMS s 0").count(b"-0\r\n") == 1
     assert client.send(b"XACK s g 1") == b":1\r\n"
-    assert client.node.conditional.rows_scanned == before
+    assert client.node.programs.rows_scanned == before
 
 
 def test_claims_meet_nothing_that_was_acknowledged(client: FakeConnection) -> None:
@@ -80,10 +80,10 @@ def test_claims_meet_nothing_that_was_acknowledged(client: FakeConnection) -> No
         client.send(b"XADD s %d f v" % number, b"XREADGROUP GROUP g c STREAMS s >")
         client.send(b"XACK s g %d" % number)
     client.send(b"XADD s 300 f v", b"XREADGROUP GROUP g c STREAMS s >")
-    before = client.node.conditional.rows_scanned
+    before = client.node.programs.rows_scanned
     assert client.send(b"XPENDING s g - + 9").startswith(b"*2\r\n")
     assert client.send(b"XAUTOCLAIM s g d 0 0 JUSTID").count(b"-0\r\n") == 3  # And the cursor.
-    assert client.node.conditional.rows_scanned == before
+    assert client.node.programs.rows_scanned == before
 
 
 def test_who_waits_learns_that_the_group_is_gone(client: FakeConnection) -> None:
@@ -106,6 +106,6 @@ def test_claiming_does_not_walk_over_what_others_have_pending(client: FakeConnec
     client.send(b"XREADGROUP GROUP g dead COUNT 299 STREAMS s >")
     client.send(b"XREADGROUP GROUP g alive STREAMS s >")
     client.send(b"XAUTOCLAIM s g alive 0 0 COUNT 3")
-    assert len(client.node.conditional.rows_read) < 30
+    assert len(client.node.programs.rows_read) < 30
     owned = client.send(b"XPENDING s g 2 + 9 alive").split()
     assert [word for word in owned if word.endswith(b"-0")] == [b"2-0", b"3-0", b"300-0"]

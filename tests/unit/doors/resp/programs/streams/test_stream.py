@@ -18,9 +18,9 @@ def test_a_trimmed_stream_costs_as_little_as_at_first() -> None:
     connection = FakeConnection()
     for number in range(1, 300):
         connection.send(b"XADD s MAXLEN 3 %d f v" % number)
-    before = connection.node.conditional.rows_scanned
+    before = connection.node.programs.rows_scanned
     connection.send(b"XADD s MAXLEN 3 300 f v", b"XRANGE s - + COUNT 1")
-    assert connection.node.conditional.rows_scanned - before < 10
+    assert connection.node.programs.rows_scanned - before < 10
 
 
 def test_all_who_tail_a_stream_get_the_entry() -> None:

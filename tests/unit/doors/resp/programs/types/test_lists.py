@@ -40,9 +40,9 @@ def test_a_pop_reads_as_little_after_many_as_at_first() -> None:
     connection.send(words("RPUSH k " + " ".join(map(str, range(500)))))
     read = []
     for _ in range(400):
-        (program,) = connection.node.conditional.programs[-1:]
+        (program,) = connection.node.programs.programs[-1:]
         connection.send(words("LPOP k"))
-        read.append(len(connection.node.conditional.rows_read))
+        read.append(len(connection.node.programs.rows_read))
         assert program.suffixes
     assert set(read) == {2}
 
@@ -60,7 +60,7 @@ def test_a_search_ends_at_its_last_match(command: str, reply: bytes) -> None:
     connection = FakeConnection()
     connection.send(words("RPUSH k " + " ".join(map(str, range(500)))))
     assert connection.send(words(command)) == reply
-    assert connection.node.conditional.rows_scanned < 10
+    assert connection.node.programs.rows_scanned < 10
 
 
 def test_the_least_count_removes_all() -> None:

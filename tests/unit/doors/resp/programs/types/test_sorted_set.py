@@ -14,9 +14,9 @@ def test_a_queue_by_time_reads_little_after_many_came_and_went() -> None:
     for number in range(1, 300):
         connection.send(b"ZADD k %d job%d" % (number, number), b"ZPOPMIN k")
     connection.send(b"ZADD k 300 next")
-    scanned = connection.node.conditional.rows_scanned
+    scanned = connection.node.programs.rows_scanned
     assert strings_of(connection.send(b"ZPOPMIN k")) == [b"job299", b"299"]
-    assert connection.node.conditional.rows_scanned - scanned <= 4
+    assert connection.node.programs.rows_scanned - scanned <= 4
 
 
 @pytest.mark.parametrize("are_long", [False, True])
@@ -32,9 +32,9 @@ def test_a_leaderboard_does_not_read_all_former_scores(
         model[name] = score
         connection.send([b"ZADD", b"k", b"%d" % score, name])
     expected = sorted(model, key=lambda each: model[each])
-    scanned = connection.node.conditional.rows_scanned
+    scanned = connection.node.programs.rows_scanned
     assert strings_of(connection.send(b"ZRANGE k 0 -1")) == expected
-    assert (connection.node.conditional.rows_scanned - scanned > 40) == are_long
+    assert (connection.node.programs.rows_scanned - scanned > 40) == are_long
     assert strings_of(connection.send(b"ZRANGE k 0 -1 REV")) == expected[::-1]
     between = b"ZRANGEBYSCORE k (%d %d" % (model[expected[1]], model[expected[7]])
     assert strings_of(connection.send(between)) == expected[2:8]
@@ -85,4 +85,4 @@ def test_the_scores_of_a_few_friends_are_found_without_reading_the_leaderboard()
     assert strings_of(inter) == [b"u0", b"1", b"u7", b"15"]
     assert connection.send(b"ZINTERCARD 2 {t}all {t}friends") == b":2\r\n"
     assert strings_of(connection.send(b"ZDIFF 2 {t}friends {t}all")) == [b"other"]
-    assert connection.node.conditional.rows_scanned < 20
+    assert connection.node.programs.rows_scanned < 20

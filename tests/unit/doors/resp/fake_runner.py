@@ -85,11 +85,11 @@ class FakeRows(Rows):
         first, last = (bisect_left(keys, self._prefix + suffix) for suffix in (start, end))
         size = len(self._prefix)
         for at in range(last - 1, first - 1, -1) if backward else range(first, last):
-            self._node.conditional.rows_scanned += 1
+            self._node.programs.rows_scanned += 1
             yield keys[at][size:], self._node.rows[keys[at]]
 
 
-class FakeConditional:
+class FakeProgramRunner:
     """A `ProgramPort` of one node.
 
     Attributes:
