@@ -43,9 +43,9 @@ class Forward:
 
     __slots__ = (
         "_asked",
-        "_conditional",
         "_is_over",
         "_node",
+        "_programs",
         "_request",
         "_services",
         "_silences",
