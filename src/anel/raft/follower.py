@@ -105,5 +105,7 @@ class Follower:
         log = member.log
         if self.follow(peer, term):
             member.commit(min(committed, member.matched))
+        else:  # The reply carries the present term, in which the sender may lead again.
+            question = 0
         applied = 0 if member.context.journal.is_held_up else log.applied
         return member.group.id, log.term, question, member.matched, applied

@@ -61,7 +61,7 @@ from anel.raft.messages import (
 from anel.raft.plain_tables import Owed
 from anel.raft.ranges.handover import HandOver
 from anel.raft.ranges.ownership import Drop, Forget, Holding, Open, Step, without
-from anel.raft.read_index import Read, Reads
+from anel.raft.read_index import Read, Reads, first_sequence
 from anel.raft.snapshot import Copy, held_end, log_end
 
 _NS = 1_000_000
@@ -94,7 +94,7 @@ class Leader:
         self._flying: list[_Flying] = []
         self.reads = Reads(self._question)
         self._awaiting_applied: list[tuple[int, Read]] = []
-        self._number = 0
+        self._number = first_sequence(self._term)
         now_ns = context.env.now_ns()
         last = member.log.last
         self._heard = dict.fromkeys(member.others, 0)

@@ -15,6 +15,15 @@ from anel.raft.messages import Asked
 from anel.raft.plain_tables import Owed
 
 
+def first_sequence(term: int) -> int:
+    """Return the number from which the leader of `term` counts its heartbeats.
+
+    It is above the numbers of all earlier terms. A follower of an older release echoes the number
+    of a stale heartbeat together with its present term, and that must not confirm a read.
+    """
+    return term << 32
+
+
 class Read(NamedTuple):
     """A program that changes nothing.
 

@@ -7,6 +7,8 @@ Source: Ongaro and Ousterhout (2014), figure 8; Ongaro (2014), section 6.4.
 from collections.abc import Callable, Iterator
 from typing import Any
 
+import pytest
+
 from anel.env import NodeId
 from anel.internode.messages import MessageType, request_of
 from anel.limits import GROUP_LOG_MS
@@ -258,6 +260,58 @@ def reads_join_the_present_question(patch: Patch) -> None:
         real(reads)
 
     patch.setattr(Reads, "go", go)
+
+
+def heartbeat_of_an_old_term_comes_late(_: Patch) -> list[str]:
+    """A follower answers it in the present term, which the same node leads again."""
+    town = GroupRing()
+    town.add(0)
+    town.world.run(3_000)  # The first term's sequence numbers grow past those of the next.
+    town.delays = lambda source, peer, message: (
+        (source, peer) == (0, 2) and message[0] == MessageType.GROUP_BEAT
+    )
+    town.world.run(60)
+    town.delays = lambda *_: False
+    town.elect(0)
+    town.add(0)
+    town.deliver()
+    town.world.run(10)
+    town.delays = lambda _, peer, message: peer == 0 and message[0] == MessageType.GROUP_HEARD
+    town.world.run(60)
+    town.cut_off(0)
+    town.elect(1)
+    town.add(1)
+    town.ask(0, Get())
+    town.world.run(1)
+    town.loses = lambda source, peer, message: (
+        source == 0 or (peer == 0 and message[0] != MessageType.GROUP_HEARD)
+    )
+    town.deliver()
+    town.world.run(20)
+    town.heal()
+    town.get(2)
+    return town.complaints()
+
+
+def followers_echo_old_heartbeats(patch: Patch) -> None:
+    real = Follower.on_beat
+
+    def on_beat(
+        follower: Follower, peer: NodeId, term: int, committed: int, sequence: int
+    ) -> tuple[int, ...]:
+        group, own_term, _, matched, applied = real(follower, peer, term, committed, sequence)
+        return group, own_term, sequence, matched, applied
+
+    patch.setattr(Follower, "on_beat", on_beat)
+
+
+def sequences_restart_in_each_term(patch: Patch) -> None:
+    patch.setattr("anel.raft.leader.first_sequence", lambda _: 0)
+
+
+def old_heartbeats_confirm_reads(patch: Patch) -> None:
+    followers_echo_old_heartbeats(patch)
+    sequences_restart_in_each_term(patch)
 
 
 def leader_sleeps(_: Patch) -> list[str]:
@@ -522,6 +576,7 @@ SCHEDULES: Schedules = {
     deposed_leader_has_a_tail: (logs_are_not_matched,),
     old_append_comes_late: (old_terms_are_obeyed,),
     answer_to_an_older_question: (reads_join_the_present_question,),
+    heartbeat_of_an_old_term_comes_late: (old_heartbeats_confirm_reads,),
     leader_sleeps: (reads_are_from_memory,),
     new_leader_is_read_at_once: (leaders_serve_before_their_first_entry,),
     only_copy_is_read_early: (nothing_waits_for_the_fsync,),
@@ -546,3 +601,13 @@ def test_it_catches_a_planted_bug(monkeypatch: Patch, schedule: Schedule, plant:
     except AssertionError as error:  # Of the code itself: a chosen entry is gone.
         complaints = [str(error)]
     assert complaints
+
+
+@pytest.mark.parametrize(
+    "older_release", [followers_echo_old_heartbeats, sequences_restart_in_each_term]
+)
+def test_reads_are_fresh_beside_a_node_of_the_older_release(
+    monkeypatch: Patch, older_release: Plant
+) -> None:
+    older_release(monkeypatch)
+    assert heartbeat_of_an_old_term_comes_late(monkeypatch) == []
