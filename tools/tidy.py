@@ -33,7 +33,11 @@ RUN_AS_PROGRAMS = {
     "anel.rounds.plain_proposer": "tests/unit/rounds/test_plain_proposer.py",
     "anel.programs.preparing": "every test of a Lua script",
     FIRST_COPY.partition(":")[0]: "each test with a first-copy keyspace imports it",
-    **{door.module: "each test with a node opens this door" for door in DOORS.values()},
+    **{
+        module: "each test with a node opens this door"
+        for door in DOORS.values()
+        for module in door.modules
+    },
 }
 # Larger than a text should be, each for a reason that was weighed.
 LARGE_FILES = re.compile(r"^tests/(golden|formats|vectors)/|\.png$|^docs/.*\.svg$")

@@ -1,11 +1,14 @@
 """The doors of a node: the protocols that clients speak, each declared once.
 
 A new door is a folder under `anel.doors` and one `register` here. Its setting `listen.NAME`, its
-port in `anel up`, and its place in status, tables, page and metrics follow from that.
+port in `anel up`, and its place in status, tables, page and metrics follow from that. The
+registration names the door's code as text, so importing this module imports no door.
 """
 
+from collections.abc import Mapping
 from functools import cache
 from importlib import import_module
+from types import MappingProxyType
 from typing import Any, NamedTuple
 
 INTERNODE = "internode"  # Listens likewise, but for the other nodes.
@@ -30,6 +33,12 @@ class Door(NamedTuple):
             `OpenDoor`. It is imported when the door opens, never by declaring it.
         scheme: Of its URLs; empty: its name.
         is_slow: Its modules take long to import: the doors before it serve meanwhile.
+        evaluators: MODULE:FUNCTION of the evaluator for each of its program languages, by the
+            name of the `anel.programs.program.Language`. A node with the door turned off imports
+            it on the event loop when the first program arrives, so keep its imports light.
+        metrics: The help text of each metric that `OpenDoor.measures` reports, by name. Names
+            start with `anel_NAME_`, counters end in `_total`, and one `{label}` may follow.
+        samples: The module that has its sample data for the table of promises, `tests/promises`.
     """
 
     name: str
@@ -38,11 +47,14 @@ class Door(NamedTuple):
     factory: str
     scheme: str = ""
     is_slow: bool = False
+    evaluators: Mapping[str, str] = MappingProxyType({})
+    metrics: Mapping[str, str] = MappingProxyType({})
+    samples: str = ""
 
     @property
-    def module(self) -> str:
-        """The module of its factory."""
-        return self.factory.partition(":")[0]
+    def modules(self) -> list[str]:
+        """The modules to import before it opens: those of its factory and its evaluators."""
+        return [place.partition(":")[0] for place in (self.factory, *self.evaluators.values())]
 
     def open(self, host: object) -> Any:
         """Import the factory and have it make the door (`anel.doors.kit.door`)."""
@@ -83,6 +95,41 @@ def data_doors() -> list[Door]:
     return [door for door in DOORS.values() if door.name != "http"]
 
 
-register(Door("resp", 6379, "Redis", "anel.doors.resp.opening:open_door", scheme="redis"))
-register(Door("http", 8500, "HTTP", "anel.doors.http.opening:open_door"))
-register(Door("cql", 9042, "CQL", "anel.doors.cql.opening:open_door", is_slow=True))
+register(
+    Door(
+        "resp",
+        6379,
+        "Redis",
+        "anel.doors.resp.opening:open_door",
+        scheme="redis",
+        evaluators={"RESP": "anel.doors.resp.programs.evaluator:evaluate"},
+        samples="tests.promises.samples.resp",
+    )
+)
+register(
+    Door(
+        "http",
+        8500,
+        "HTTP",
+        "anel.doors.http.opening:open_door",
+        evaluators={"FILES": "anel.doors.http.files.naming:evaluate"},
+        samples="tests.promises.samples.http",
+    )
+)
+register(
+    Door(
+        "cql",
+        9042,
+        "CQL",
+        "anel.doors.cql.opening:open_door",
+        is_slow=True,
+        evaluators={"CQL": "anel.doors.cql.conditional.evaluator:evaluate"},
+        metrics={
+            "anel_cql_statements_total": "CQL statements and batches executed.",
+            "anel_cql_prepared": "Prepared statements in the cache.",
+            "anel_cql_prepared_evicted_total": "Prepared statements evicted because the cache was full.",
+            "anel_cql_protocol_errors_total": "CQL connections closed after a protocol error.",
+        },
+        samples="tests.promises.samples.cql",
+    )
+)

@@ -1,4 +1,4 @@
-"""Changes of the schema that clients ask for (`anel.doors.cql.schema_port`).
+"""Changes of the schema that clients ask for (`anel.doors.kit.schema_port`).
 
 What a change does is a function of `anel.data.schema.schema.Schema`. It is checked against what this
 node knows and proposed to the ring's log. When another change was decided first, it is checked

@@ -41,7 +41,8 @@ EXIT_WELL, EXIT_FAILED, EXIT_USAGE = 0, 1, 2
 
 for door in DOORS.values():  # `anel up` has them loaded before it gives the word to start.
     if not door.is_slow:
-        import_module(door.module)
+        for module in door.modules:
+            import_module(module)
 
 log = logging.getLogger("anel.process")
 

@@ -514,7 +514,7 @@ class NodeServer:
 
     async def _open_door(self, name: str) -> None:
         door, taken = DOORS[name], self._bound[name]
-        await load(self._loop, [door.module])
+        await load(self._loop, door.modules)
         assert self._make_host is not None
         opened: OpenDoor = door.open(self._make_host(opens=partial(self._admit, name)))
         self.stand_between(name, opened.shared)

@@ -1,6 +1,6 @@
 """Stands between the doors of a ring in this process and its nodes, for rules and recordings.
 
-Doors ask their node through a few functions (`anel.doors.backend`); each is replaced by one
+Doors ask their node through a few functions (`anel.doors.kit.backend`); each is replaced by one
 that looks at the ring's rules first, and has what was acknowledged recorded.
 """
 

@@ -1,4 +1,4 @@
-"""What the CQL door asks of its node beyond reading and writing: the ring, the schema, events.
+"""What the CQL door asks of its node beyond `Backend`: system tables, batches and events.
 
 Source: what cassandra-driver and cqlsh read from the system tables.
 """
@@ -8,11 +8,10 @@ from typing import NamedTuple, Protocol
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Index
-from anel.data.schema.schema import Keyspace, Table
+from anel.data.schema.schema import Table
 from anel.derived.index_search import Lookup
-from anel.doors.backend import Backend, Page
-from anel.doors.backend import Table as DoorTable
-from anel.doors.cql.schema_port import SchemaPort
+from anel.doors.kit.backend import Backend, Page
+from anel.doors.kit.backend import Table as DoorTable
 from anel.env import Address, Callback, NodeId
 from anel.errors import AnelError
 from anel.programs.port import ProgramRunnerPort
@@ -107,33 +106,22 @@ class RowSource(Protocol):
         """
 
 
-class CqlBackend(RowSource, Backend, Protocol):
+class CqlBackend(Backend, Protocol):
     """One node, as the CQL door sees it."""
 
     @property
-    def programs(self) -> ProgramRunnerPort | None:
-        """What runs programs; None where nothing does: then what needs it is refused."""
+    def programs(self) -> ProgramRunnerPort | None:  # type: ignore[override]
+        """Runs programs; None only in unit tests, where statements that need it are refused."""
 
     @property
     def cluster_name(self) -> str:
         """The cluster's name."""
-
-    @property
-    def schema(self) -> SchemaPort:
-        """The schema, to read and to change."""
-
-    @property
-    def ring_epoch(self) -> int:
-        """Grows with each change of members."""
 
     def self_facts(self) -> NodeFacts:
         """Tell about this node."""
 
     def peer_facts(self) -> list[NodeFacts]:
         """Tell about the other members, in order of node id."""
-
-    def replicas(self, keyspace: Keyspace, token: int) -> Sequence[NodeId]:
-        """List the replicas of a signed token, first copy first."""
 
     def hints(self) -> list[HintsFacts]:
         """List the hints kept here."""
@@ -171,16 +159,9 @@ class CqlBackend(RowSource, Backend, Protocol):
         One that is dead, or says nothing for a second, is not waited for.
         """
 
-    def now_ns(self) -> int:
-        """Return the monotonic time in nanoseconds: by which long work is cut into slices."""
-
     @property
     def when_trace_came(self) -> list[Callable[[bytes], None]]:
         """Callbacks to add to: called with each trace that another node shared."""
-
-    @property
-    def when_schema_changed(self) -> list[Callable[[], None]]:
-        """Callbacks to add to: called after each change of the schema, ours or a peer's."""
 
     @property
     def when_node_changed(self) -> list[Callable[[NodeFacts, str], None]]:

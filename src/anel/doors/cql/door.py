@@ -40,7 +40,7 @@ class CqlDoor(Catalog):
             CQL_STATEMENTS_CACHED_MAX,
             CQL_STATEMENTS_CACHED_MAX * CQL_STATEMENT_CACHED_BYTES_MAX,
         )
-        backend.when_schema_changed.append(self._schema_changed)
+        backend.schema.listeners.append(self._schema_changed)
         backend.when_node_changed.append(self.events.node_changed)
         backend.when_trace_came.append(self.traces.take)
         backend.logins.roles.listeners.append(self._roles_changed)
@@ -87,7 +87,9 @@ class CqlDoor(Catalog):
         tree = parse(text)[0] if statement is None else statement.tree
         if keyspace is not None and syntax.is_fully_named(tree):
             of_text = _id_of(text)
-            if of_text in wanted or (id_ not in wanted and not self.backend.has_old_peers()):
+            if of_text in wanted or (
+                id_ not in wanted and self.backend.all_nodes_support("LONG_KEYS")
+            ):
                 keyspace, id_ = None, of_text
                 statement = self.prepared.get(id_)
         if statement is None:

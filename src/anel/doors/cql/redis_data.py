@@ -23,8 +23,8 @@ from anel.data.row import Entry, Kind
 from anel.data.row_expiry import EXPIRY, LATER_EXPIRY
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.derived.index_search import Lookup
-from anel.doors.backend import Page, Table
 from anel.doors.cql.backend import RowSource
+from anel.doors.kit.backend import Page, Table
 from anel.errors import AnelError, InvalidRequest
 
 _STRING = b"\0"  # The type of all keys that there are yet.

@@ -19,10 +19,10 @@ from anel.data.mutation import PREFIX_HEAD_SIZE, prefix_of_key
 from anel.data.schema.keyspace import Table
 from anel.data.schema.table_shape import after
 from anel.derived.index_search import Lookup
-from anel.doors.backend import Page
-from anel.doors.backend import Table as DoorTable
 from anel.doors.cql.backend import RowSource
 from anel.doors.cql.conditional.payload import READ, decode_answer
+from anel.doors.kit.backend import Page
+from anel.doors.kit.backend import Table as DoorTable
 from anel.errors import AnelError
 from anel.programs.port import ProgramRunnerPort
 from anel.programs.program import Language, Program

@@ -26,7 +26,7 @@ class Metric(NamedTuple):
     is_of_door: bool = False
 
 
-# Counters end in _total, the only label is in braces, and anel_cql_... are those of that door.
+# Counters end in _total, the only label is in braces, and each door registers its own.
 _TABLE: Final = {
     "anel_ready": "1 while the node serves clients, else 0.",
     "anel_uptime_seconds": "Seconds since the process started.",
@@ -116,10 +116,6 @@ _TABLE: Final = {
     "anel_client_buffer_bytes": "Bytes buffered for clients: partly received requests and unsent responses.",
     "anel_client_buffers_relieved_total": "Client connections closed because client buffers exceeded limits.client_buffer_bytes.",
     "anel_connections_refused_total{door}": "Client connections refused because too many were open, by port.",
-    "anel_cql_statements_total": "CQL statements and batches executed.",
-    "anel_cql_prepared": "Prepared statements in the cache.",
-    "anel_cql_prepared_evicted_total": "Prepared statements evicted because the cache was full.",
-    "anel_cql_protocol_errors_total": "CQL connections closed after a protocol error.",
     "anel_messages_dropped_total": "Malformed messages from other nodes dropped by this node.",
 }
 
@@ -130,7 +126,13 @@ def _metric(key: str, meaning: str) -> tuple[str, Metric]:
     return name, Metric(kind, meaning, label, is_of_door=name.split("_")[1] in DOORS)
 
 
-METRICS: Final = dict(_metric(key, meaning) for key, meaning in _TABLE.items())
+def _declared() -> dict[str, Metric]:
+    """Return the node's metrics and those of the doors registered so far."""
+    tables = (_TABLE, *(door.metrics for door in DOORS.values()))
+    return dict(_metric(key, meaning) for table in tables for key, meaning in table.items())
+
+
+METRICS: Final = _declared()
 
 
 def render(measures: Iterable[tuple[str, str, float]]) -> tuple[str, bytes]:
@@ -140,22 +142,23 @@ def render(measures: Iterable[tuple[str, str, float]]) -> tuple[str, bytes]:
         The content type and the text.
 
     Raises:
-        KeyError: A measure is not in METRICS: add it there.
+        KeyError: A measure is declared neither here nor by its door's registration.
     """
     from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, core
     from prometheus_client.exposition import generate_latest
     from prometheus_client.registry import Collector
 
     families: dict[str, core.CounterMetricFamily | core.GaugeMetricFamily] = {}
+    metrics = _declared()
     told = list(measures)
     names = {name for name, _, _ in told}
     told += [
         (name, "", 0)
-        for name, metric in METRICS.items()
+        for name, metric in metrics.items()
         if metric.is_of_door and name not in names
     ]
     for name, label_value, value in told:
-        metric = METRICS[name]
+        metric = metrics[name]
         family = families.get(name)
         if family is None:
             is_counter = metric.kind == "counter"

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Protocol, TypeAlias
 
 from anel.config import NodeConfig
-from anel.doors.backend import Backend
+from anel.doors.kit.backend import Backend
 from anel.env import Address
 from anel.errors import AnelError
 from anel.security.logins import Logins

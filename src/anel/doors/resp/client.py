@@ -6,7 +6,8 @@ from typing import NamedTuple, Protocol, TypeAlias
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
-from anel.doors.resp.backend import RespBackend
+from anel.doors.kit.backend import Backend
+from anel.doors.kit.peer_calls import PeerCalls
 from anel.doors.resp.databases import DATABASES, SINGLE, Database
 from anel.doors.resp.leases import Leases
 from anel.doors.resp.plan import Plan
@@ -16,7 +17,6 @@ from anel.doors.resp.pubsub.event_classes import read_classes
 from anel.doors.resp.pubsub.keyspace_events import KeyspaceEvents
 from anel.doors.resp.pubsub.subscriptions import Names, Subscriptions
 from anel.doors.resp.pubsub.tracking import Mode, Tracking
-from anel.doors.resp.ring_calls import RingCalls
 from anel.doors.resp.server.cursors import Cursors
 from anel.doors.resp.server.script_texts import ScriptTexts
 from anel.doors.resp.waiting_room import WaitingRoom
@@ -111,7 +111,7 @@ class RespDoor:
 
     def __init__(
         self,
-        backend: RespBackend,
+        backend: Backend,
         users: Users,
         *,
         consistency: ConsistencyLevel = ConsistencyLevel.QUORUM,
@@ -136,7 +136,7 @@ class RespDoor:
         self.databases = SINGLE if backend.is_database_0_single else DATABASES
         self.started_ms = backend.now_ms()
         self.clients: dict[int, Client] = {}
-        self.calls = RingCalls(backend.door_calls)
+        self.calls = PeerCalls("resp", backend.door_calls)
         self.subscriptions = Subscriptions()
         self.calls.functions |= {
             "publish": self.subscriptions.publish,
@@ -315,7 +315,7 @@ class Client:
         self.tracking: Mode | None = None
         self.subscribed: tuple[Names, Names, Names] = ({}, {}, {})
         self.guard: Guard | None = None
-        self.backend: RespBackend = door.backend
+        self.backend: Backend = door.backend
         self.id = door.enter(self)
         self.address = address
         self.connected_ms = door.backend.now_ms()

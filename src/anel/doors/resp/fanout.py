@@ -5,7 +5,7 @@ from functools import partial
 from typing import Any, TypeAlias
 
 from anel.coordinator.fault import guarded
-from anel.doors.backend import Backend
+from anel.doors.kit.backend import Backend
 from anel.errors import AnelError
 from anel.limits import RESP_COMMANDS_PER_SLICE, RESP_FANOUT_MAX
 

@@ -30,7 +30,7 @@ from anel.data.mutation import ROW, prefix_of, prefix_of_key
 from anel.data.redis_rows import KEY_EXPIRY, TYPE, VALUE, tag_of
 from anel.data.row_expiry import EXPIRE_AT, EXPIRY, LATER, LATER_EXPIRY
 from anel.data.token import TOKEN_BIAS, murmur3_token
-from anel.doors.backend import Backend, check_long
+from anel.doors.kit.backend import Backend, check_long
 from anel.errors import InvalidRequest
 from anel.limits import PARTITION_KEY_BYTES_MAX
 

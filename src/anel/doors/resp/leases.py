@@ -19,7 +19,7 @@ from functools import partial
 from anel.coordinator.fault import guarded
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.schema import REDIS_TABLE_ID
-from anel.doors.resp.backend import RespBackend
+from anel.doors.kit.backend import Backend
 from anel.doors.resp.databases import Database
 from anel.doors.resp.layout import prefix_of_tag
 from anel.doors.resp.plan import items_of
@@ -46,7 +46,7 @@ class Leases:
 
     def __init__(
         self,
-        backend: RespBackend,
+        backend: Backend,
         databases: Sequence[Database],
         door_id: bytes,
         pushed: Callable[[Database, bytes, bytes], None],

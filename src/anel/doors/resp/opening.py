@@ -6,7 +6,6 @@ from typing import Protocol
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.kit.door import Host, OpenDoor
 from anel.doors.resp.acl.users import AclUsers
-from anel.doors.resp.backend import RespBackend
 from anel.doors.resp.client import RespDoor, Usage
 from anel.doors.resp.commands.command_table import BY_NAME
 from anel.doors.resp.session import RespSession
@@ -17,14 +16,10 @@ _FULL = b"-ERR max number of clients reached\r\n"
 
 
 class RespHost(Host, Protocol):
-    """A node whose backend runs programs, too."""
+    """A node that also reports its resource usage, for INFO."""
 
     def usage(self) -> Usage:
         """Return what the node's process uses of its machine."""
-
-    @property
-    def backend(self) -> RespBackend:
-        """What the door reads and writes through."""
 
 
 def open_door(host: RespHost) -> OpenDoor:

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Protocol
 
-from anel.doors.resp.ring_calls import SELF, RingCalls
+from anel.doors.kit.peer_calls import SELF, PeerCalls
 from anel.env import Callback, NodeId, Timer
 
 NOTHING = (b"*-1\r\n", b"$-1\r\n", b"_\r\n")
@@ -62,7 +62,7 @@ class WaitingRoom:
         hearers: Which nodes want to hear of a key, and until when.
     """
 
-    def __init__(self, world: World, calls: RingCalls) -> None:
+    def __init__(self, world: World, calls: PeerCalls) -> None:
         self._world = world
         self._calls = calls
         calls.functions |= {"await": self._awaited, "written": self._written}

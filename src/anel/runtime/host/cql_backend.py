@@ -5,10 +5,9 @@ from collections.abc import Callable, Sequence
 from anel.data.consistency import ConsistencyLevel
 from anel.data.log_entry import EntryKind
 from anel.data.schema.keyspace import Index
-from anel.data.schema.schema import Keyspace, Table
+from anel.data.schema.schema import Table
 from anel.derived.index_search import Lookup
 from anel.doors.cql.backend import HintsFacts, LogEntryFacts, NodeFacts, SummaryFacts
-from anel.doors.cql.schema_port import SchemaPort
 from anel.env import NodeId
 from anel.errors import AnelError
 from anel.limits import LEAVES, LOG_SLOTS
@@ -25,7 +24,6 @@ class CqlNode(DoorBackend):
 
     Attributes:
         cluster_name: As configured.
-        when_schema_changed: Called after each change of the schema.
         when_trace_came: Called with each trace that another node's door shared.
         when_node_changed: Called with whom it is about, and `up`, `down`, `joined` or `left`.
     """
@@ -33,8 +31,6 @@ class CqlNode(DoorBackend):
     def __init__(self, node: Node, env: DoorWorld, cluster_name: str, logins: Logins) -> None:
         super().__init__(node, env, logins)
         self.cluster_name = cluster_name
-        self.schema: SchemaPort = node.schema
-        self.when_schema_changed: list[Callable[[], None]] = node.schema.listeners
         self.when_node_changed: list[Callable[[NodeFacts, str], None]] = []
         self.when_trace_came: list[Callable[[bytes], None]] = node.traces.when_came
         self.share_trace = node.traces.share
@@ -59,10 +55,6 @@ class CqlNode(DoorBackend):
             return []
         own = node.settings.node
         return [self._facts(each) for each in holders_in(node.ring.view) if each != own]
-
-    def replicas(self, keyspace: Keyspace, token: int) -> Sequence[NodeId]:
-        """List the replicas of a signed token, first copy first."""
-        return self._node.ring.replicas(token, keyspace.replication)
 
     def hints(self) -> list[HintsFacts]:
         """List the hints kept here."""

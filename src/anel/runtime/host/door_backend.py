@@ -1,11 +1,12 @@
-"""A node as its doors see it (`anel.doors.backend.Backend`)."""
+"""A node as its doors see it (`anel.doors.kit.backend.Backend`)."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from anel.config import ANYWHERE, parse_address
-from anel.data.schema.schema import Table
-from anel.doors.resp.backend import NodePlace
+from anel.data.schema.schema import Keyspace, Table
+from anel.doors.kit.backend import NodePlace
+from anel.doors.kit.schema_port import SchemaPort
 from anel.env import Address, Callback, NodeId, Timer
 from anel.membership.endpoint import Standing
 from anel.node.node import Node
@@ -32,15 +33,9 @@ class DoorWorld(Protocol):
 
 
 class DoorBackend:
-    """Hands a door the parts of its node; the hot ones as bound methods, with no call between.
+    """Implements `Backend`, which documents the members; created once the node is ready.
 
-    It is made once the node is ready.
-
-    Attributes:
-        ready: Cleared when the node drains: nothing new is taken on.
-        programs: What runs programs.
-        door_calls: What carries calls between doors of the ring's nodes.
-        logins: Who may enter.
+    Hot calls are the node's own bound methods, which saves a Python call on every request.
     """
 
     def __init__(self, node: Node, env: DoorWorld, logins: Logins) -> None:
@@ -56,6 +51,7 @@ class DoorBackend:
         self.now = coordinator.now
         self.now_ms = env.wall_ms
         self.now_ns = env.now_ns
+        self.schema: SchemaPort = node.schema
         self.table: Callable[[str, str], Table | None] = node.schema.table
         self.table_by_id: Callable[[bytes], Table | None] = node.schema.table_by_id
         self.post = env.post
@@ -63,31 +59,38 @@ class DoorBackend:
         self.programs: ProgramRunnerPort = node.programs
         self.door_calls = node.door_calls
 
-    def has_old_peers(self) -> bool:
-        """Return whether a member's release does not know `Feature.LONG_KEYS`."""
+    def all_nodes_support(self, feature: str) -> bool:
+        """Return whether every node that owns tokens runs a release with a feature."""
         node = self._node
-        if not node.ring.is_formed:
-            return False
-        holders = [member.node for member in node.ring.view.members if member.tokens]
-        return bool(nodes_without(Feature.LONG_KEYS, holders, node.membership))
+        holders = holders_in(node.ring.view) if node.ring.is_formed else ()
+        return not nodes_without(Feature[feature], holders, node.membership)
+
+    @property
+    def ring_id(self) -> bytes:
+        """Identifies the ring."""
+        return self._node.ring.view.ring_id
 
     @property
     def ring_epoch(self) -> int:
-        """Grows with each change of members."""
+        """Increases with every change of the ring's membership."""
         return self._node.ring.epoch
+
+    @property
+    def uses_raft(self) -> bool:
+        """Programs run on Raft groups."""
+        return self._node.ring.view.lives is not None
 
     @property
     def is_database_0_single(self) -> bool:
         """All keys of database 0 are one partition."""
         return self._node.ring.view.is_database_0_single
 
-    def copies(self, keyspace: str) -> int:
-        """Return how many nodes hold each row of a keyspace."""
-        keyspaces = self._node.schema.keyspaces()
-        return next(each.replication_factor for each in keyspaces if each.name == keyspace)
+    def replicas(self, keyspace: Keyspace, token: int) -> Sequence[NodeId]:
+        """List the replicas of a signed token, the primary first."""
+        return self._node.ring.replicas(token, keyspace.replication)
 
-    def places(self) -> list[NodePlace]:
-        """List the members that hold rows and have told where their Redis door is."""
+    def places(self, door: str) -> list[NodePlace]:
+        """List the nodes that own tokens and advertise this door."""
         node = self._node
         own = node.settings.node
         found = []
@@ -95,7 +98,7 @@ class DoorBackend:
             endpoint = node.membership.own if each == own else node.membership.endpoint(each)
             if endpoint is None:
                 continue
-            address = reached_at(str(endpoint.states.get("resp", "")), endpoint.address)
+            address = reached_at(str(endpoint.states.get(door, "")), endpoint.address)
             if address is not None:
                 # A suspect is probably dead, and clients that are sent elsewhere lose nothing.
                 is_up = each == own or endpoint.standing is Standing.ALIVE

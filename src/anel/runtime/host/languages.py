@@ -1,37 +1,39 @@
-"""The languages of conditional requests, known to every node before it serves.
+"""Registers the evaluators of all languages with a node.
 
-A program is evaluated at its partition's proposer, which may have no door of its language: so
-all nodes, also simulated ones, know all languages, whatever doors they open.
+A program runs on the leader of its partition, which may have the program's door turned off. Every
+node therefore registers every language. An evaluator is imported when its door opens or, on a node
+without that door, when the first program in its language arrives.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 
-from anel.doors.cql.conditional import evaluator as cql
-from anel.doors.http.files import naming
 from anel.doors.resp.programs import evaluator as resp
 from anel.doors.resp.programs.scripts import RunScript
-from anel.programs import restore as absent_rows
-from anel.programs.program import Evaluator, Language
-
-EVALUATORS: dict[Language, Evaluator] = {
-    Language.RESP: resp.evaluate,
-    Language.CQL: cql.evaluate,
-    Language.RESTORE: absent_rows.evaluate,
-    Language.FILES: naming.evaluate,
-}
+from anel.programs import restore
+from anel.programs.program import Evaluator, Language, Moment, Outcome
+from anel.registry import DOORS, load
 
 
 def teach(
     register: Callable[[Language, Evaluator], None], run_script: RunScript | None = None
 ) -> None:
-    """Make a node know all languages; call between making and starting it.
+    """Register all languages; call it between creating a node and starting it.
 
     Args:
-        register: Its `ProgramRunnerPort.register_evaluator`.
-        run_script: Runs Lua scripts for it; imagined nodes have none.
+        register: The node's `ProgramRunnerPort.register_evaluator`.
+        run_script: Runs the Redis door's Lua scripts; most simulated nodes have none.
     """
-    for language, evaluator in EVALUATORS.items():
-        register(language, evaluator)
+    register(Language.RESTORE, restore.evaluate)
+    for door in DOORS.values():
+        for name, place in door.evaluators.items():
+            register(Language[name], partial(_evaluate, place))
     if run_script is not None:
         register(Language.RESP, partial(resp.evaluate, run_script=run_script))
+
+
+def _evaluate(
+    place: str, payload: bytes, rows: Mapping[bytes, bytes], moment: Moment
+) -> Outcome:
+    evaluator: Evaluator = load(place)
+    return evaluator(payload, rows, moment)

@@ -26,7 +26,8 @@ LOOK_NS = 10 * MS
 END_MS = 100  # Connections close, tasks end.
 
 for door in DOORS.values():  # A node would import them in a thread, and there are none here.
-    import_module(door.module)
+    for module in door.modules:
+        import_module(module)
 
 
 class StreamRing:

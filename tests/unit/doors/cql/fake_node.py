@@ -36,7 +36,6 @@ class FakeNode:
         self.schema = SchemaInMemory()
         self.posted: list[Callback] = []
         self.time_us = START_US
-        self.when_schema_changed = self.schema.listeners
         self.when_trace_came: list[Callable[[bytes], None]] = []
         self.shared: list[bytes] = []
         self.when_shared: list[Callback] = []
@@ -81,8 +80,8 @@ class FakeNode:
 
     is_database_0_single = False
 
-    def has_old_peers(self) -> bool:
-        return False
+    def all_nodes_support(self, feature: str) -> bool:
+        return True
 
     def peer_facts(self) -> list[NodeFacts]:
         return [facts(2)]

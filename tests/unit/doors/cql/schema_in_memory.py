@@ -7,7 +7,7 @@ from anel.data.schema.keyspace import Keyspace, Table
 from anel.data.schema.schema import KeyspaceDefinition, Schema
 from anel.data.schema.schema_state import IndexDefinition, Stamp
 from anel.doors.cql.backend import NodeFacts
-from anel.doors.cql.schema_port import Change, Done
+from anel.doors.kit.schema_port import Change, Done
 from anel.env import NodeId
 from anel.errors import RequestRefused
 

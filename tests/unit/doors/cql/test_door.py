@@ -68,8 +68,8 @@ class OldRing(FakeNode):
 
     is_database_0_single = False
 
-    def has_old_peers(self) -> bool:
-        return True
+    def all_nodes_support(self, feature: str) -> bool:
+        return False
 
 
 @pytest.mark.parametrize("text", NAMED)

@@ -13,8 +13,8 @@ from anel.data.mutation import ROW, prefix_of
 from anel.data.row import Entry, Kind
 from anel.data.schema.schema import REDIS, REDIS_TABLE_ID, redis_keyspace
 from anel.data.token import murmur3_token
-from anel.doors.backend import Page, Table
 from anel.doors.cql.redis_data import RedisRows, check_write, is_redis_data, shown
+from anel.doors.kit.backend import Page, Table
 from anel.doors.resp.layout import (
     deletion_row,
     expiring_row,

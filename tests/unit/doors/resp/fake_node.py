@@ -6,6 +6,7 @@ It answers at once, or, with `is_slow`, when the test says so.
 from bisect import bisect_left
 from collections.abc import Callable, Iterable
 from random import Random
+from types import SimpleNamespace
 from typing import Any, NamedTuple
 
 from anel.config import Passwords
@@ -13,9 +14,8 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, decode, merge_record
 from anel.data.schema import keyspace as schema
 from anel.data.schema.schema import REDIS_TABLE_ID
-from anel.doors.backend import Page, Table
+from anel.doors.kit.backend import NodePlace, Page, Table
 from anel.doors.resp.acl.users import AclUsers
-from anel.doors.resp.backend import NodePlace
 from anel.doors.resp.client import RespDoor
 from anel.doors.resp.commands.command_table import BY_NAME
 from anel.doors.resp.programs.evaluator import evaluate
@@ -105,14 +105,14 @@ class FakeNode:
         self.page_records_max = 500
         self.door_calls = FakeDoorCalls()
         self.ring_epoch = 7
+        self.schema = SimpleNamespace(
+            keyspace={"redis": SimpleNamespace(replication_factor=3)}.get
+        )
         self.is_database_0_single = False
         self.down: list[int] = []
 
-    def copies(self, keyspace: str) -> int:
-        assert keyspace == "redis"
-        return 3
-
-    def places(self) -> list[NodePlace]:
+    def places(self, door: str) -> list[NodePlace]:
+        assert door == "resp"
         return [
             NodePlace(
                 NodeId(bytes([at]) * 16),
@@ -124,8 +124,8 @@ class FakeNode:
             for at in (1, 2, 3)
         ]
 
-    def has_old_peers(self) -> bool:
-        return self.is_beside_old
+    def all_nodes_support(self, feature: str) -> bool:
+        return not self.is_beside_old
 
     def table(self, keyspace: str, name: str) -> schema.Table | None:
         assert (keyspace, name) == ("redis", "data")

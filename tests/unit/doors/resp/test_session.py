@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from msgspec import structs
 
 from anel.data.consistency import ConsistencyLevel
-from anel.doors.backend import Table
+from anel.doors.kit.backend import Table
 from anel.doors.resp.commands.command_table import BY_NAME
 from anel.doors.resp.layout import key_of
 from anel.errors import AnelError, Overloaded

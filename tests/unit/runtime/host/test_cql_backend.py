@@ -25,8 +25,8 @@ def test_a_member_that_tells_no_level_runs_an_earlier_release() -> None:
     env = town.ring.machines[0].env
     assert env is not None
     backend = CqlNode(town.node(0), env, "c", logins())
-    assert not backend.has_old_peers()
+    assert backend.all_nodes_support("LONG_KEYS")
     other = town.node(0).membership.endpoint(town.ring.machines[2].settings.node)
     assert other is not None
     del other.states["level"]
-    assert backend.has_old_peers()
+    assert not backend.all_nodes_support("LONG_KEYS")

@@ -1,24 +1,27 @@
-"""Every node knows the languages of all doors."""
+"""Every node knows the languages of all doors, and imports them only when it needs them."""
 
-from anel.doors.cql.conditional import evaluator as cql
-from anel.doors.http.files import naming
-from anel.doors.resp.programs import evaluator as resp
-from anel.programs import restore as absent_rows
+import subprocess
+import sys
+
 from anel.programs.program import Language
-from anel.runtime.host.languages import teach
+from anel.registry import DOORS, load
 from anel.simulation.ring import SimulatedRing
 from anel.simulation.world import World
 
 
-def test_a_node_is_taught_the_languages_of_all_doors() -> None:
-    known: dict[Language, object] = {}
-    teach(known.__setitem__)
-    assert known == {
-        Language.RESP: resp.evaluate,
-        Language.CQL: cql.evaluate,
-        Language.RESTORE: absent_rows.evaluate,
-        Language.FILES: naming.evaluate,
-    }
+def test_every_registered_evaluator_exists() -> None:
+    for door in DOORS.values():
+        assert all(callable(load(place)) for place in door.evaluators.values())
+
+
+def test_registering_the_languages_does_not_import_their_evaluators() -> None:
+    code = (
+        "import sys; from anel.runtime.host.languages import teach; teach(lambda *_: None); "
+        "print(*sys.modules)"
+    )
+    modules = subprocess.check_output([sys.executable, "-c", code], text=True).split()
+    assert "anel.registry" in modules
+    assert not [name for name in modules if name.startswith("anel.doors.cql")]
 
 
 def test_simulated_nodes_know_them_before_they_serve() -> None:
@@ -26,4 +29,5 @@ def test_simulated_nodes_know_them_before_they_serve() -> None:
     ring.start(0)
     node = ring.machines[0].node
     assert node is not None
-    assert node.programs.languages >= {Language.RESP, Language.CQL}
+    wanted = {Language.RESP, Language.CQL, Language.RESTORE, Language.FILES}
+    assert node.programs.languages >= wanted

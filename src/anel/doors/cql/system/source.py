@@ -13,8 +13,8 @@ from typing import NamedTuple
 from anel.coordinator.fault import guarded
 from anel.data.consistency import ConsistencyLevel
 from anel.derived.index_search import Lookup
-from anel.doors.backend import Page, Table
 from anel.doors.cql.system.system_table import Record
+from anel.doors.kit.backend import Page, Table
 from anel.env import Callback
 from anel.errors import AnelError
 from anel.limits import CQL_SYSTEM_ROWS_PER_SLICE

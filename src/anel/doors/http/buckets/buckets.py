@@ -29,8 +29,8 @@ from anel.data.mutation import ROW
 from anel.data.schema.schema import BUCKETS, BUCKETS_TABLE
 from anel.data.schema.schema_state import TableDefinition
 from anel.data.token import murmur3_token
-from anel.doors.backend import Page, Table
 from anel.doors.http.buckets.context import Context
+from anel.doors.kit.backend import Page, Table
 from anel.env import Callback
 from anel.errors import AlreadyExists, AnelError, Failed, NotReady, Timeout, Unavailable
 from anel.limits import BUCKET_ANSWER_BYTES_MAX, SIBLINGS_MAX

@@ -8,8 +8,8 @@ import msgspec
 from anel.coordinator.fault import guarded
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import PREFIX_HEAD_SIZE, prefix_of_key
-from anel.doors.backend import Page
 from anel.doors.http.files.store import FileStore
+from anel.doors.kit.backend import Page
 from anel.errors import AnelError, InvalidRequest
 from anel.files.rows import NAMES, read_file
 from anel.limits import FILES_LISTED_MAX

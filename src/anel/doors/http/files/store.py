@@ -15,9 +15,9 @@ from anel.data import mutation
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
 from anel.data.schema.schema import FILES
-from anel.doors.backend import Page
 from anel.doors.http.buckets.buckets import BucketBackend
 from anel.doors.http.files.naming import Change, encode, read_answer
+from anel.doors.kit.backend import Page
 from anel.env import Callback
 from anel.errors import (
     AnelError,

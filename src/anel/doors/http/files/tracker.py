@@ -22,10 +22,10 @@ from anel.data import row
 from anel.data.clustering import decode_bytes, encode_bytes
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, STATIC
-from anel.doors.backend import Page
 from anel.doors.http.failure import failure
 from anel.doors.http.files.store import FileStore
 from anel.doors.http.origin import refusal_of_origin
+from anel.doors.kit.backend import Page
 from anel.doors.kit.http import Request, Respond, Response
 from anel.errors import AnelError, InvalidRequest
 from anel.files.bencode import Value, encode

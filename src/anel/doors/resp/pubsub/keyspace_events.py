@@ -16,14 +16,14 @@ from enum import IntFlag
 from anel.coordinator.fault import guarded
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.schema import REDIS_TABLE_ID
-from anel.doors.resp.backend import RespBackend
+from anel.doors.kit.backend import Backend
+from anel.doors.kit.peer_calls import SELF, PeerCalls
 from anel.doors.resp.databases import Database
 from anel.doors.resp.layout import lasting_head_of
 from anel.doors.resp.pubsub.event_classes import is_wanted
 from anel.doors.resp.pubsub.expiries import Expiries
 from anel.doors.resp.pubsub.subscriptions import Kind, Subscriptions
 from anel.doors.resp.pubsub.tracking import Client, Tracking
-from anel.doors.resp.ring_calls import SELF, RingCalls
 from anel.env import Callback, NodeId, Timer
 from anel.errors import AnelError
 
@@ -65,10 +65,10 @@ class KeyspaceEvents:
 
     def __init__(
         self,
-        calls: RingCalls,
+        calls: PeerCalls,
         subscriptions: Subscriptions,
         tracking: Tracking,
-        backend: RespBackend,
+        backend: Backend,
         databases: Sequence[Database],
         classes: str,
     ) -> None:

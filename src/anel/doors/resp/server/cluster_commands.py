@@ -12,7 +12,7 @@ from binascii import crc_hqx
 from hashlib import blake2b
 
 from anel.data.redis_rows import tag_of
-from anel.doors.resp.backend import NodePlace
+from anel.doors.kit.backend import NodePlace
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.command import ANY_TIME, Command, subcommand
 from anel.doors.resp.commands.subcommand import run_subcommand
@@ -37,7 +37,7 @@ def _places(client: Client) -> list[NodePlace]:
     def rank(place: NodePlace) -> tuple[bool, bytes]:
         return not place.is_up, blake2b(place.node, key=host[:64], digest_size=8).digest()
 
-    return sorted(client.backend.places(), key=rank)
+    return sorted(client.backend.places("resp"), key=rank)
 
 
 def _id(place: NodePlace) -> str:
@@ -98,7 +98,7 @@ def info(client: Client, words: list[bytes]) -> bytes:
         "cluster_slots_ok": SLOTS,
         "cluster_slots_pfail": 0,
         "cluster_slots_fail": 0,
-        "cluster_known_nodes": len(client.backend.places()),
+        "cluster_known_nodes": len(client.backend.places("resp")),
         "cluster_size": 1,
         "cluster_current_epoch": epoch,
         "cluster_my_epoch": epoch,
@@ -109,7 +109,7 @@ def info(client: Client, words: list[bytes]) -> bytes:
 
 def myid(client: Client, words: list[bytes]) -> bytes:
     """CLUSTER MYID."""
-    (own,) = (place for place in client.backend.places() if place.is_self)
+    (own,) = (place for place in client.backend.places("resp") if place.is_self)
     return encode(_id(own), client.protocol)
 
 

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from anel.coordinator.fault import guarded
-from anel.doors.backend import Page
+from anel.doors.kit.backend import Page
 from anel.doors.resp.client import Acknowledgement, Client, Operation
 from anel.doors.resp.commands.command import DELETE, Command
 from anel.doors.resp.databases import Database

@@ -8,7 +8,7 @@ is there all the time is (the promise of Redis's SCAN). The loop gets its turn b
 from dataclasses import dataclass, replace
 
 from anel.coordinator.fault import guarded
-from anel.doors.backend import Page
+from anel.doors.kit.backend import Page
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.command import READ, SLOW_READ, Command
 from anel.doors.resp.layout import TYPE_NAMES, head_of

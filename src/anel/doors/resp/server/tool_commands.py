@@ -5,7 +5,7 @@ Source: redis-server 7.0.15.
 
 from hashlib import blake2b
 
-from anel.doors.backend import Page
+from anel.doors.kit.backend import Page
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.command import (
     ADMIN,
@@ -40,7 +40,9 @@ def wait(client: Client, words: list[bytes]) -> bytes:
         return error("ERR timeout is not an integer or out of range")
     if timeout < 0:
         return error("ERR timeout is negative")
-    return b":%d\r\n" % (client.backend.copies(client.table.keyspace) // 2)
+    keyspace = client.backend.schema.keyspace(client.table.keyspace)
+    assert keyspace is not None
+    return b":%d\r\n" % (keyspace.replication_factor // 2)
 
 
 class RandomKey(Walk):

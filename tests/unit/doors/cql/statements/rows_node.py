@@ -12,11 +12,11 @@ from anel.coordinator.merged_page import overlaid_rows
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import decode, merge_record, prefix_of_key
 from anel.derived.index_search import Lookup
-from anel.doors.backend import Page, Table
 from anel.doors.cql.call import Call, Outcome, Plan, Rows, Value
 from anel.doors.cql.door import CqlDoor
 from anel.doors.cql.grammar.parser import parse
 from anel.doors.cql.statements.planner import plan
+from anel.doors.kit.backend import Page, Table
 from anel.env import Callback
 from anel.errors import AnelError
 from tests.unit.doors.cql.fake_node import FakeNode

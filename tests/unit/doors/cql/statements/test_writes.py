@@ -235,7 +235,7 @@ def test_long_keys_wait_until_all_nodes_know_them(monkeypatch: pytest.MonkeyPatc
     ]
     for text, value in writes:
         bench.make(text, value)
-    monkeypatch.setattr(bench.node, "has_old_peers", lambda: True)
+    monkeypatch.setattr(bench.node, "all_nodes_support", lambda _: False)
     for text, value in writes:
         assert "until all nodes run this release" in bench.refusal(text, value)
 

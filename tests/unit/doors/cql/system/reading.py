@@ -8,7 +8,6 @@ from anel.data.row import decode, live
 from anel.data.schema.keyspace import Keyspace
 from anel.data.schema.schema_state import Kind
 from anel.data.schema.table_shape import TableShape, after
-from anel.doors.backend import Page
 from anel.doors.cql.backend import (
     CqlBackend,
     HintsFacts,
@@ -21,6 +20,7 @@ from anel.doors.cql.call import Call, Outcome, Rows
 from anel.doors.cql.door import CqlDoor
 from anel.doors.cql.grammar.parser import parse
 from anel.doors.cql.statements.planner import plan
+from anel.doors.kit.backend import Page
 from anel.env import NodeId
 from anel.errors import AnelError, RequestRefused
 from tests.unit.doors.cql.fake_node import FakeNode

@@ -11,7 +11,7 @@ from typing import TypeAlias
 from anel.doors.cql.call import VOID, Call, ColumnSpec, SchemaChange
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar.syntax import TableName
-from anel.doors.cql.schema_port import Done
+from anel.doors.kit.schema_port import Done
 from anel.errors import (
     AlreadyExists,
     InvalidRequest,

@@ -11,7 +11,6 @@ from anel.data.types.composite import UserTypeType
 from anel.doors.cql.call import VOID, Call, SchemaChange
 from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog
 from anel.doors.cql.grammar import syntax
-from anel.doors.cql.schema_port import Change
 from anel.doors.cql.statements.ddl.schema_plan import (
     SchemaPlan,
     answer,
@@ -27,6 +26,7 @@ from anel.doors.cql.statements.ddl.table_columns import (
 )
 from anel.doors.cql.statements.ddl.table_options import ID, SERIAL, check_options
 from anel.doors.cql.statements.type_names import type_named
+from anel.doors.kit.schema_port import Change
 from anel.errors import InvalidRequest, InvalidSetting
 
 

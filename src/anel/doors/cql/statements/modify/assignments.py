@@ -18,10 +18,10 @@ from anel.data.schema.table_shape import ShapeColumn
 from anel.data.types.composite import UserTypeType
 from anel.data.types.containers import ListType, MapType, SetType
 from anel.data.types.cql_type import CqlType
-from anel.doors.backend import check_long
 from anel.doors.cql.call import UNSET, Value
 from anel.doors.cql.statements.modify.writing import Writing
 from anel.doors.cql.statements.terms import Bound
+from anel.doors.kit.backend import check_long
 from anel.errors import InvalidRequest
 
 _COUNTER_MIN = -(1 << 63)

@@ -12,13 +12,13 @@ from anel.data.schema.table_shape import TableShape, after
 from anel.derived.folding import folded
 from anel.derived.index_entries import VALUE_BYTES_MAX, cut
 from anel.derived.index_search import Lookup
-from anel.doors.backend import Page
-from anel.doors.backend import Table as DoorTable
 from anel.doors.cql.backend import RowSource
 from anel.doors.cql.call import Call
 from anel.doors.cql.functions import Context
 from anel.doors.cql.statements.ddl.indexes import is_sai
 from anel.doors.cql.statements.select.relations import Refusals, Restriction
+from anel.doors.kit.backend import Page
+from anel.doors.kit.backend import Table as DoorTable
 from anel.errors import AnelError
 
 # Of storage-attached indexes: the types whose values are found by ranges too.

@@ -21,13 +21,13 @@ from typing import NamedTuple, TypeAlias
 from anel.coordinator.fault import fault
 from anel.data.mutation import PREFIX_HEAD_SIZE, STATIC, prefix_of_key
 from anel.data.schema.table_shape import TableShape, after
-from anel.doors.backend import Page
 from anel.doors.cql.backend import RowSource
 from anel.doors.cql.call import Call, Rows
 from anel.doors.cql.statements.select.key_ranges import KeyRange
 from anel.doors.cql.statements.select.paging import UNBOUNDED, PagingState, encode
 from anel.doors.cql.statements.select.row_reader import RowReader
 from anel.doors.cql.statements.select.row_sinks import RowView, Sink
+from anel.doors.kit.backend import Page
 from anel.env import Callback
 from anel.errors import AnelError, InvalidRequest
 from anel.limits import (

@@ -1,0 +1,185 @@
+"""The one interface through which every door uses its node.
+
+A door reads and writes rows, runs programs, changes the schema, sets timers and reaches the other
+nodes through a `Backend`, and so does no I/O of its own. The same door therefore runs on a real
+node, in the simulation, and against a fake in unit tests. A door's own backend protocol extends
+this one only with what no other door needs.
+
+Each `done` callback runs exactly once, on the node's only thread. It may run before the call
+returns (when the only replica is local) or much later.
+"""
+
+from collections.abc import Callable, Sequence
+from typing import NamedTuple, Protocol
+
+from anel.coordinator.merged_page import MergedPage as Page
+from anel.data.consistency import ConsistencyLevel
+from anel.data.schema.keyspace import Keyspace, Table
+from anel.derived.index_search import Lookup
+from anel.doors.kit.peer_calls import DoorCalls
+from anel.doors.kit.schema_port import SchemaPort
+from anel.env import Address, Callback, NodeId, Timer
+from anel.errors import AnelError, InvalidRequest
+from anel.limits import SHORT_KEY_BYTES_MAX
+from anel.programs.port import ProgramRunnerPort
+from anel.security.logins import Logins
+
+__all__ = ["Backend", "NodePlace", "Page", "Table", "check_long"]
+
+
+class NodePlace(NamedTuple):
+    """Where clients reach one door of one node.
+
+    Attributes:
+        address: The address that the door advertises to clients.
+        bus_port: The node's internode port.
+        is_up: The failure detector does not suspect the node.
+        is_self: It is the local node.
+    """
+
+    node: NodeId
+    address: Address
+    bus_port: int
+    is_up: bool
+    is_self: bool
+
+
+class Backend(Protocol):
+    """One node, as a door sees it."""
+
+    @property
+    def ready(self) -> bool:
+        """False while the node is loading or draining; a door then refuses new requests."""
+
+    @property
+    def logins(self) -> Logins:
+        """Authenticates clients and knows the permissions of their roles."""
+
+    # Schema.
+
+    @property
+    def schema(self) -> SchemaPort:
+        """Lists, creates and changes keyspaces and tables."""
+
+    def table(self, keyspace: str, name: str) -> Table | None:
+        """Return the current definition of a table, or None if it does not exist."""
+
+    def table_by_id(self, table: bytes) -> Table | None:
+        """Return the current definition of a table, or None if it was dropped."""
+
+    # Data.
+
+    @property
+    def programs(self) -> ProgramRunnerPort:
+        """Runs programs: linearizable reads and writes of one partition."""
+
+    def write(
+        self,
+        table: Table,
+        mutation: bytes,
+        level: ConsistencyLevel,
+        done: Callable[[AnelError | None], None],
+        *,
+        server_stamped: bool,
+    ) -> None:
+        """Apply a last-write-wins mutation to a plain table; `done` gets None on success.
+
+        `server_stamped` means that the timestamp came from `now()`, so the coordinator may write
+        again with a later one if a replica holds newer data (CORRECTNESS 9).
+        """
+
+    def read_row(
+        self,
+        table: Table,
+        key: bytes,
+        level: ConsistencyLevel,
+        done: Callable[[bytes | AnelError], None],
+    ) -> None:
+        """Read the row under a store key, merged from its replicas; b"" if there is none."""
+
+    def read_page(
+        self,
+        table: Table,
+        start: bytes,
+        end: bytes,
+        level: ConsistencyLevel,
+        done: Callable[[Page | AnelError], None],
+        *,
+        records_max: int,
+        backward: bool = False,
+        lookup: Lookup | None = None,
+    ) -> None:
+        """Read at most `records_max` rows with start <= store key < end, in key order.
+
+        A page may be short or empty although more rows follow; only `Page.resume` marks the end.
+        When reading backward, `resume` is the exclusive end of the next page. With a `lookup`
+        only the rows in that index are read, and some of them may not match any more.
+        """
+
+    def truncate(self, table: Table, done: Callable[[AnelError | None], None]) -> None:
+        """Delete all rows of a table; fails unless every node is up."""
+
+    # Time.
+
+    def now(self) -> int:
+        """Return a write timestamp in microseconds, greater than all earlier ones of this node."""
+
+    def now_ms(self) -> int:
+        """Return the wall clock in milliseconds since the Unix epoch; expiry is judged by it."""
+
+    def now_ns(self) -> int:
+        """Return the monotonic clock in nanoseconds, for measuring durations."""
+
+    def post(self, callback: Callback) -> None:
+        """Run a callback after the work that is already queued on the event loop."""
+
+    def set_timer(self, delay_ms: int, callback: Callback) -> Timer:
+        """Run a callback once, `delay_ms` from now, unless the timer is cancelled."""
+
+    # The other nodes.
+
+    @property
+    def door_calls(self) -> DoorCalls:
+        """Carries messages to the same door on other nodes; use it through `PeerCalls`."""
+
+    @property
+    def ring_id(self) -> bytes:
+        """Identifies the ring; the same on all its nodes."""
+
+    @property
+    def ring_epoch(self) -> int:
+        """Increases with every change of the ring's membership."""
+
+    @property
+    def uses_raft(self) -> bool:
+        """Programs run on Raft groups; False on a ring that still uses Paxos rounds."""
+
+    def places(self, door: str) -> Sequence[NodePlace]:
+        """List the nodes that own tokens and advertise this door, in order of node id."""
+
+    def replicas(self, keyspace: Keyspace, token: int) -> Sequence[NodeId]:
+        """List the replicas of a signed token, the primary first."""
+
+    def all_nodes_support(self, feature: str) -> bool:
+        """Return whether every node that owns tokens runs a release with a feature.
+
+        Args:
+            feature: The name of a member of `anel.node.own_states.Feature`, such as "FILES".
+        """
+
+    @property
+    def is_database_0_single(self) -> bool:
+        """All keys of Redis's database 0 are one partition; CQL can write those rows too."""
+
+
+def check_long(size: int, backend: Backend) -> None:
+    """Refuse a long store key while any node's release would mistake it for a damaged store.
+
+    Raises:
+        InvalidRequest: The key is too long until all nodes are upgraded.
+    """
+    if size > SHORT_KEY_BYTES_MAX and not backend.all_nodes_support("LONG_KEYS"):
+        raise InvalidRequest(
+            f"Key length of {size} is longer than maximum of {SHORT_KEY_BYTES_MAX} until all "
+            "nodes run this release"
+        )

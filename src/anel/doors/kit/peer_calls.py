@@ -1,0 +1,85 @@
+"""Remote procedure calls between the instances of one door on different nodes.
+
+Delivery is at most once and handlers answer immediately, so these calls suit notifications and
+statistics. Anything that must not be lost belongs in a table.
+"""
+
+from collections.abc import Callable, Iterable
+from typing import Any, Protocol
+
+import msgspec
+
+from anel.env import NodeId
+
+SELF = NodeId(b"")  # Stands for the local node, as a caller and as a key of results.
+
+
+class DoorCalls(Protocol):
+    """The node's transport for these calls; `anel.node.door_calls.DoorCalls` implements it."""
+
+    @property
+    def answerers(self) -> dict[str, Callable[[NodeId, bytes], bytes]]:
+        """The handler of incoming messages for each door, by the door's name."""
+
+    def ask(
+        self, door: str, question: bytes, done: Callable[[dict[NodeId, bytes]], None]
+    ) -> None:
+        """Send a request to every other live node, and collect the replies that come in time."""
+
+    def tell(self, door: str, news: bytes, peers: Iterable[NodeId]) -> None:
+        """Send a one-way message to some nodes."""
+
+    def reach_all(self) -> bool:
+        """Return whether every live node runs a release that understands these messages."""
+
+    def count_peers(self) -> int:
+        """Count the other members of the ring, dead or alive."""
+
+
+class PeerCalls:
+    """Calls functions by name on other nodes, with arguments and results in MessagePack.
+
+    Create one for each door: a second one of the same name replaces the first.
+
+    Attributes:
+        functions: The handlers that other nodes may call, by name. Each takes the caller's node
+            id and then the arguments. Names and arguments are a wire format, so they must keep
+            their meaning across releases. A call to an unknown name is ignored.
+        reach_all: See `DoorCalls.reach_all`.
+        count_peers: See `DoorCalls.count_peers`.
+    """
+
+    def __init__(self, door: str, calls: DoorCalls) -> None:
+        self._door = door
+        self._calls = calls
+        self.functions: dict[str, Callable[..., Any]] = {}
+        self.reach_all = calls.reach_all
+        self.count_peers = calls.count_peers
+        calls.answerers[door] = self._answer
+
+    def ask(
+        self, done: Callable[[dict[NodeId, Any]], None], name: str, *arguments: object
+    ) -> None:
+        """Call a function here and on every other live node, and pass the results to `done`.
+
+        The local result comes first, under `SELF`. Nodes that do not reply in time are left out.
+        """
+        own = self.functions[name](SELF, *arguments)
+
+        def on_replies(replies: dict[NodeId, bytes]) -> None:
+            results = {SELF: own}
+            for peer, reply in replies.items():
+                if reply:
+                    results[peer] = msgspec.msgpack.decode(reply)
+            done(results)
+
+        self._calls.ask(self._door, msgspec.msgpack.encode((name, *arguments)), on_replies)
+
+    def tell(self, peers: Iterable[NodeId], name: str, *arguments: object) -> None:
+        """Call a function on some nodes without waiting for a reply."""
+        self._calls.tell(self._door, msgspec.msgpack.encode((name, *arguments)), peers)
+
+    def _answer(self, peer: NodeId, request: bytes) -> bytes:
+        name, *arguments = msgspec.msgpack.decode(request)
+        function = self.functions.get(name)
+        return b"" if function is None else msgspec.msgpack.encode(function(peer, *arguments))
