@@ -105,3 +105,20 @@ def test_a_run_without_a_ring_imports_nothing_of_a_node(tmp_path: Path) -> None:
         [sys.executable, "-c", code], cwd=tmp_path, capture_output=True, text=True, check=True
     )
     assert told.stdout == "[]\n"
+
+
+def test_pytest_rewrites_the_assertions_of_tests_and_not_those_of_anel(
+    pytester: pytest.Pytester,
+) -> None:
+    pytester.makeconftest("import anel.limits")
+    pytester.makepyfile(
+        """
+        import anel.errors, anel.limits
+
+        def test_it():
+            assert type(__loader__).__name__ == "AssertionRewritingHook"
+            assert type(anel.errors.__loader__).__name__ == "SourceFileLoader"
+            assert type(anel.limits.__loader__).__name__ == "SourceFileLoader"
+        """
+    )
+    pytester.runpytest_subprocess("-W", "error").assert_outcomes(passed=1)

@@ -12,9 +12,11 @@ pytest loads this in every run of everyone who installed Anel: nothing of a node
 before a test asks for a ring.
 """
 
+import sys
 import uuid
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterator, Sequence
 from contextlib import ExitStack
+from importlib.machinery import ModuleSpec, PathFinder
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -29,6 +31,27 @@ if TYPE_CHECKING:
 NODES_DEFAULT = 3
 STORES = ("memory", "rocksdb")
 LINES_SHOWN = 20
+
+
+class _PlainImporter:
+    """Imports Anel's modules from their own bytecode, ahead of pytest's import hook.
+
+    pytest rewrites the assertions in all modules of a distribution that has a plugin. That
+    takes seconds of CPU for a node, in every run where the result cannot be cached.
+    """
+
+    def find_spec(
+        self, name: str, path: Sequence[str] | None, target: object = None
+    ) -> ModuleSpec | None:
+        return PathFinder.find_spec(name, path) if name.startswith("anel.") else None
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+    """Exempt Anel from assertion rewriting before a conftest.py can import it."""
+    importer = _PlainImporter()
+    sys.meta_path.insert(0, importer)
+    early_config.add_cleanup(lambda: sys.meta_path.remove(importer))
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
