@@ -4,6 +4,7 @@ import http.client
 import json
 import socket
 from collections.abc import Iterator
+from contextlib import closing
 from hashlib import sha256
 from random import Random
 from urllib.parse import quote
@@ -46,6 +47,29 @@ def test_a_file_is_the_same_at_every_node(ring: LocalRing) -> None:
         assert (response.status, response.headers["ETag"]) == (200, TAG)
         assert response.headers["Content-Type"] == "model/x"
         assert content == LARGE
+
+
+@pytest.mark.parametrize("content", [b"", b"small", LARGE], ids=["empty", "small", "large"])
+def test_a_connection_serves_the_next_request_after_a_download(
+    ring: LocalRing, content: bytes
+) -> None:
+    ask(ring.nodes[0], "PUT", "again", content)
+    address = ring.nodes[0].address("http")
+    with closing(http.client.HTTPConnection(*address, timeout=20)) as connection:
+        for _ in range(3):
+            connection.request("GET", "/files/again")
+            assert connection.getresponse().read() == content
+
+
+def test_a_client_that_has_closed_its_side_gets_the_file_and_then_the_end(
+    ring: LocalRing,
+) -> None:
+    ask(ring.nodes[0], "PUT", "last", b"content")
+    with socket.create_connection(ring.nodes[0].address("http"), timeout=20) as client:
+        client.sendall(b"GET /files/last HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        client.shutdown(socket.SHUT_WR)
+        with client.makefile("rb") as answer:
+            assert answer.read().endswith(b"\r\n\r\ncontent")
 
 
 @pytest.mark.parametrize(

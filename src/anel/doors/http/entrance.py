@@ -13,7 +13,6 @@ Source: RFC 7617 (Basic), RFC 6265bis (cookies).
 import binascii
 from base64 import b64decode
 from collections.abc import Callable
-from http.cookies import CookieError, SimpleCookie
 from typing import TypeAlias
 from urllib.parse import parse_qs
 
@@ -138,12 +137,14 @@ class Entrance:
         return Response(b"", status=303, headers=(("Location", "/"), ("Set-Cookie", cookie)))
 
     def pass_of(self, request: Request) -> str:
-        """Return the pass in a browser's cookie; empty: there is none."""
-        try:
-            found = SimpleCookie(request.headers.get("cookie", "")).get(self._cookie)
-        except CookieError:  # Another server's on this host.
-            return ""
-        return "" if found is None else found.value
+        """Return the pass in a browser's cookie, or an empty string."""
+        # Browsers also send the cookies of other servers on this host, with any characters in
+        # them. `http.cookies` would drop the whole header at the first one that it dislikes.
+        for cookie in request.headers.get("cookie", "").split(";"):
+            name, _, value = cookie.strip().partition("=")
+            if name == self._cookie:
+                return value
+        return ""
 
 
 def _name_and_password(given: str) -> tuple[str, str] | None:

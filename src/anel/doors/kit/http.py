@@ -45,9 +45,9 @@ _WITHOUT_CONTENT = (204, 304)  # These have no body, and say nothing of one.
 class Request(NamedTuple):
     """A whole request.
 
-    Header names are in lower case; repeated ones are joined by commas. A name of the query has
-    all that it was given. `user` is who logged in on the page; empty for others. A large body
-    is `incoming`, and `body` is empty. `raw_query` is for who reads bytes and not text.
+    Header names are in lower case; repeated ones are joined by commas, cookies by semicolons.
+    `query` has all values of each name, and `raw_query` the undecoded text. `user` is the role
+    that logged in on the page, or empty. A large body is in `incoming`, and `body` is empty.
     """
 
     method: str

@@ -165,7 +165,8 @@ class HttpSession(PacedSession):
         known = self._headers.get(key)
         if key == "host" and known is not None:
             raise HttpRefusal(400, "more than one Host header")
-        self._headers[key] = text if known is None else f"{known},{text}"
+        separator = "; " if key == "cookie" else ","  # RFC 9113, section 8.2.3.
+        self._headers[key] = text if known is None else known + separator + text
 
     def on_headers_complete(self) -> None:
         """Refuse what cannot be served before its body comes."""
@@ -367,6 +368,7 @@ class HttpSession(PacedSession):
             return
         if piece is None:
             self._source = None
+            self._write(b"")  # The listener resumes reading only after a write.
             self._answered(self._keeps_alive)
         elif isinstance(piece, AnelError):
             log.warning("an answer was cut short: %s", piece)

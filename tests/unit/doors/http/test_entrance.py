@@ -124,6 +124,16 @@ def test_a_person_logs_in_on_the_page_and_out_again() -> None:
     assert status_of(browser.ask("GET", "/status", Cookie=cookie)) == 401
 
 
+@pytest.mark.parametrize(
+    "other", ['g_state={"i_l":0}', "name=Ana Maria", "version=2", "nameless", 'a="', "a=1,2"]
+)
+def test_cookies_of_other_sites_on_the_same_host_do_not_hide_the_login(other: str) -> None:
+    browser = open_browser()
+    cookie = cookie_of(log_in(browser, "ana", "secret"))
+    for header in (f"{other}; {cookie}", f"{cookie}; {other}", f"{other}\r\nCookie: {cookie}"):
+        assert status_of(browser.ask("GET", "/status", Cookie=header)) == 200
+
+
 def test_under_tls_the_cookie_never_leaves_without() -> None:
     browser = open_browser()
     browser.is_secure = True
