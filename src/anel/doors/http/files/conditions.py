@@ -1,25 +1,20 @@
-"""What a request says of the file it is about: which one it knows, and which bytes it wants.
+"""Preconditions and ranges of a request for a file.
 
 Source: RFC 9110, sections 13 and 14.
 """
 
 import re
 from collections.abc import Mapping
+from datetime import UTC
 from email.utils import formatdate, parsedate_to_datetime
 
-from anel.doors.http.files.naming import ANY
+from anel.doors.http.files.naming import ANY, Change
 from anel.files.rows import File
 
-_TAG = re.compile(r'\s*+"([0-9a-f]{64})"\s*+')
+PRECONDITIONS = ("if-match", "if-none-match", "if-unmodified-since")
+
+_TAG = re.compile(r'\s*+(W/)?"([0-9a-f]{64})"\s*+')
 _RANGE = re.compile(r"\s*+bytes\s*+=\s*+([0-9]{0,19})\s*+-\s*+([0-9]{0,19})\s*+", re.IGNORECASE)
-
-
-def tags_in(header: str) -> tuple[bytes, ...]:
-    """Return the ETags in a header; one that no file can have is passed over."""
-    if header.strip() == "*":
-        return (ANY,)
-    found = (_TAG.fullmatch(part.removeprefix("W/")) for part in header.split(","))
-    return tuple(bytes.fromhex(tag[1]) for tag in found if tag)
 
 
 def tag_of(file: File) -> str:
@@ -32,39 +27,74 @@ def date_of(file: File) -> str:
     return formatdate(file.modified_ms // 1000, usegmt=True)
 
 
-def is_known(headers: Mapping[str, str], file: File) -> bool:
-    """Return whether the client has this very file."""
-    known = headers.get("if-none-match")
-    if known is not None:
-        tags = tags_in(known.replace("W/", ""))
+def is_unchanged(headers: Mapping[str, str], file: File) -> bool:
+    """Return whether If-Match holds or, without it, If-Unmodified-Since."""
+    if "if-match" in headers:
+        tags = _tags_in(headers["if-match"], weak=False)
         return ANY in tags or file.etag in tags
-    try:
-        since = parsedate_to_datetime(headers.get("if-modified-since", ""))
-        return file.modified_ms // 1000 <= since.timestamp()
-    except (ValueError, OverflowError):
-        return False
+    since_s = _seconds_in(headers.get("if-unmodified-since", ""))
+    return since_s is None or file.modified_ms // 1000 <= since_s
 
 
-def span_of(headers: Mapping[str, str], file: File) -> tuple[int, int] | None:
-    """Return the first byte wanted and the one after the last; None: there are none such.
+def is_known(headers: Mapping[str, str], file: File) -> bool:
+    """Return whether the client has this version, by If-None-Match or If-Modified-Since."""
+    if "if-none-match" in headers:
+        tags = _tags_in(headers["if-none-match"], weak=True)
+        return ANY in tags or file.etag in tags
+    since_s = _seconds_in(headers.get("if-modified-since", ""))
+    return since_s is not None and file.modified_ms // 1000 <= since_s
 
-    All of them are, too, where the range cannot be read, has several parts, or is of another
-    version (If-Range): a client must be ready for that.
+
+def guard_of(headers: Mapping[str, str], present: File | None) -> Change | None:
+    """Return a write's preconditions as a change without cells, or None if they fail already.
+
+    A change compares only ETags. So If-Unmodified-Since is checked here, against `present`,
+    and the change requires that the path still has that content.
     """
-    size = file.size
+    absent = _tags_in(headers.get("if-none-match", ""), weak=True)
+    if "if-match" in headers:
+        guard = Change({}, _tags_in(headers["if-match"], weak=False), absent)
+    elif _seconds_in(headers.get("if-unmodified-since", "")) is None:
+        guard = Change({}, None, absent)
+    elif present is None:
+        guard = Change({}, None, (ANY,))
+    elif is_unchanged(headers, present):
+        guard = Change({}, (present.etag,), absent)
+    else:
+        return None
+    return guard if guard.allows(present) else None
+
+
+def range_of(headers: Mapping[str, str], file: File) -> range | None:
+    """Return the bytes that a Range header selects; the range is empty if there are none.
+
+    Returns None if the whole file is to be sent: there is no such header, or it is invalid, has
+    several parts, or is meant for another version (If-Range).
+    """
     asked = _RANGE.fullmatch(headers.get("range", ""))
-    if asked is None or headers.get("if-range", tag_of(file)) not in (
-        tag_of(file),
-        date_of(file),
-    ):
-        return 0, size
+    version = headers.get("if-range")
+    if asked is None or version not in (None, tag_of(file), date_of(file)):
+        return None
     first, last = asked.groups()
     if not first:
-        if not last:
-            return 0, size
-        start, stop = max(0, size - int(last)), size
-    else:
-        start, stop = int(first), min(size, int(last) + 1) if last else size
-        if last and int(last) < start:
-            return 0, size
-    return (start, stop) if start < stop else None
+        return range(max(0, file.size - int(last)), file.size) if last else None
+    if not last:
+        return range(int(first), file.size)
+    return range(int(first), min(file.size, int(last) + 1)) if int(first) <= int(last) else None
+
+
+def _tags_in(header: str, *, weak: bool) -> tuple[bytes, ...]:
+    """Return the ETags in a header that a file can have, with or without the weak ones."""
+    if header.strip() == "*":
+        return (ANY,)
+    found = map(_TAG.fullmatch, header.split(","))
+    return tuple(bytes.fromhex(tag[2]) for tag in found if tag and (weak or not tag[1]))
+
+
+def _seconds_in(header: str) -> float | None:
+    """Return an HTTP date in seconds since the Unix epoch, or None if it is invalid."""
+    try:
+        date = parsedate_to_datetime(header)
+        return date.replace(tzinfo=date.tzinfo or UTC).timestamp()  # asctime has no zone.
+    except (ValueError, OverflowError):
+        return None

@@ -8,6 +8,7 @@
 """
 
 from base64 import b64encode
+from collections.abc import Callable
 from functools import partial
 from urllib.parse import quote, unquote_to_bytes
 
@@ -15,7 +16,15 @@ import msgspec
 
 from anel.coordinator.fault import fault, guarded
 from anel.doors.http.failure import failure
-from anel.doors.http.files.conditions import date_of, is_known, span_of, tag_of, tags_in
+from anel.doors.http.files.conditions import (
+    PRECONDITIONS,
+    date_of,
+    guard_of,
+    is_known,
+    is_unchanged,
+    range_of,
+    tag_of,
+)
 from anel.doors.http.files.download import Download
 from anel.doors.http.files.listing import Listing, list_files
 from anel.doors.http.files.naming import Change
@@ -77,7 +86,8 @@ class FileEndpoint:
         elif request.method == "PUT":
             self._put(request, check_path(path), respond)
         else:
-            self._change(request, check_path(path), {}, respond)
+            remove = partial(self._change, check_path(path), {}, respond)
+            self._check(request, path, respond, remove)
 
     # ------------------------------------------------------------------ reading
 
@@ -99,36 +109,32 @@ class FileEndpoint:
             respond(failure(file))
             return
         if file is None:
-            respond(failure(InvalidRequest("there is no such file"), 404))
+            respond(_missing())
             return
         headers = request.headers
-        if "if-match" in headers and not _change_of(headers, {}).allows(file):
-            respond(failure(InvalidRequest("the file has another ETag"), 412))
+        if not is_unchanged(headers, file):
+            respond(_unmet())
             return
         about: tuple[tuple[str, str], ...] = (
             ("ETag", tag_of(file)),
             ("Last-Modified", date_of(file)),
             ("Accept-Ranges", "bytes"),
-            (
-                "Digest",
-                f"SHA-256={b64encode(file.etag).decode()}",
-            ),  # RFC 3230: aria2 checks it.
+            ("Digest", f"SHA-256={b64encode(file.etag).decode()}"),  # RFC 3230, for aria2.
             _SANDBOX,
         )
         if is_known(headers, file):
             respond(Response(b"", status=304, headers=about))
             return
-        span = span_of(headers, file)
+        span, status = range_of(headers, file), 206
         if span is None:
+            span, status = range(file.size), 200
+        elif span:
+            about += (("Content-Range", f"bytes {span[0]}-{span[-1]}/{file.size}"),)
+        else:
             wrong = failure(InvalidRequest(f"the file has {file.size} bytes"), 416)
             respond(wrong._replace(headers=(("Content-Range", f"bytes */{file.size}"),)))
             return
-        start, stop = span
-        status = 200
-        if "range" in headers and stop - start < file.size:
-            status = 206
-            about += (("Content-Range", f"bytes {start}-{stop - 1}/{file.size}"),)
-        source = Download(self._store, file, start, stop)
+        source = Download(self._store, file, span.start, span.stop)
         respond(Response(b"", file.media_type, status, about, source))
 
     def _give_torrent(
@@ -164,6 +170,26 @@ class FileEndpoint:
 
     # ------------------------------------------------------------------ writing
 
+    def _check(
+        self, request: Request, path: str, respond: Respond, then: Callable[[Change], None]
+    ) -> None:
+        """Check a write's preconditions, and call `then` with those to be checked again."""
+
+        def found(present: File | AnelError | None) -> None:
+            if isinstance(present, AnelError):
+                respond(failure(present))
+            elif present is None and request.method == "DELETE":
+                respond(_missing())
+            elif (guard := guard_of(request.headers, present)) is None:
+                respond(_unmet())
+            else:
+                then(guard)
+
+        if request.headers.keys() & PRECONDITIONS:
+            self._store.find(path, found)
+        else:
+            then(Change({}))
+
     def _put(self, request: Request, path: str, respond: Respond) -> None:
         incoming = request.incoming
         assert incoming is not None
@@ -174,41 +200,32 @@ class FileEndpoint:
             return
         self._store.make_tables()
 
-        def stored(error: AnelError | None) -> None:
-            if error is not None:
-                respond(failure(error))
-            elif refusal := content_refusal(request.headers, upload.etag):
-                respond(failure(InvalidRequest(f"{refusal}; nothing was stored")))
-            else:
-                upload.add_torrent(path, named)
+        def receive(guard: Change) -> None:
+            def stored(error: AnelError | None) -> None:
+                if error is not None:
+                    respond(failure(error))
+                elif refusal := content_refusal(request.headers, upload.etag):
+                    respond(failure(InvalidRequest(f"{refusal}; nothing was stored")))
+                else:
+                    upload.add_torrent(path, named)
 
-        def named(info_hash: bytes | AnelError) -> None:
-            if isinstance(info_hash, AnelError):
-                respond(failure(info_hash))
-                return
-            now_ms = self._store.backend.now_ms()
-            about = upload.size, upload.etag, media_type, now_ms, upload.version, info_hash
-            self._change(request, path, file_cells(File(*about)), respond)
+            def named(info_hash: bytes | AnelError) -> None:
+                if isinstance(info_hash, AnelError):
+                    respond(failure(info_hash))
+                    return
+                now_ms = self._store.backend.now_ms()
+                about = upload.size, upload.etag, media_type, now_ms, upload.version, info_hash
+                self._change(path, file_cells(File(*about)), respond, guard)
 
-        upload = Upload(self._store, incoming, stored)
-
-        def looked(present: File | AnelError | None) -> None:
-            if isinstance(present, AnelError):
-                respond(failure(present))
-            elif not _change_of(request.headers, {}).allows(present):
-                respond(_unmet())  # Before the client has sent it all.
-            else:
-                incoming.begin(upload)
-
-        if request.headers.keys() & {"if-match", "if-none-match"}:
-            self._store.find(path, looked)
-        else:
+            upload = Upload(self._store, incoming, stored)
             incoming.begin(upload)
 
+        self._check(request, path, respond, receive)  # Before the client sends the body.
+
     def _change(
-        self, request: Request, path: str, cells: dict[bytes, bytes], respond: Respond
+        self, path: str, cells: dict[bytes, bytes], respond: Respond, guard: Change
     ) -> None:
-        """Name a file, or remove the name: the request's conditions are judged once more."""
+        """Name a file, or remove the name, atomically with a check of the preconditions."""
 
         def changed(outcome: tuple[bool, File | None] | AnelError) -> None:
             if isinstance(outcome, AnelError):
@@ -216,7 +233,7 @@ class FileEndpoint:
                 return
             is_done, former = outcome
             if former is None and not cells:
-                respond(failure(InvalidRequest("there is no such file"), 404))
+                respond(_missing())
             elif not is_done:
                 respond(_unmet())
             elif not cells:
@@ -225,16 +242,15 @@ class FileEndpoint:
                 tag = ("ETag", f'"{cells[b"etag"].hex()}"')
                 respond(Response(b"", status=204 if former else 201, headers=(tag,)))
 
-        self._store.change(path, _change_of(request.headers, cells), changed)
+        self._store.change(path, Change(cells, guard.matching, guard.absent), changed)
 
 
-def _change_of(headers: dict[str, str], cells: dict[bytes, bytes]) -> Change:
-    matching = tags_in(headers["if-match"]) if "if-match" in headers else None
-    return Change(cells, matching, tags_in(headers.get("if-none-match", "")))
+def _missing() -> Response:
+    return failure(InvalidRequest("there is no such file"), 404)
 
 
 def _unmet() -> Response:
-    wrong = "the condition in If-Match or If-None-Match does not hold; nothing was done"
+    wrong = "If-Match, If-None-Match or If-Unmodified-Since does not hold; nothing was done"
     return failure(InvalidRequest(wrong), 412)
 
 

@@ -34,7 +34,9 @@ from anel.limits import SWARM_PEERS_MAX
 
 ANNOUNCE, SCRAPE, SEEDS = "/announce", "/scrape", "/seeds"
 INTERVAL_S = 60  # A machine that joins late finds the others within it.
-_LIFE_S = 2 * INTERVAL_S
+_SEED_LIFE_S = 2 * INTERVAL_S
+# libtorrent announces every 300 s at most, whatever it is told. One announcement may get lost.
+_CLIENT_LIFE_S = 2 * 300 + INTERVAL_S
 _ANY_TORRENT = bytes(20)  # Where seeds stand, which give every file.
 _PEERS_DEFAULT = 50
 _ADDRESS_SIZES = {6: b"peers", 18: b"peers6"}  # An IP address and a port.
@@ -195,7 +197,8 @@ class Tracker:
             row_at = lambda at: row.encode([row.row_deletion(at, at)])  # noqa: E731
         else:
             cells, now_ms = {b"left": left.to_bytes(8, "big")}, self._store.backend.now_ms()
-            row_at = lambda at: written_for(cells, at, _LIFE_S, now_ms)  # noqa: E731
+            life_s = _SEED_LIFE_S if info_hash == _ANY_TORRENT else _CLIENT_LIFE_S
+            row_at = lambda at: written_for(cells, at, life_s, now_ms)  # noqa: E731
         self._store.write(PEERS, info_hash, ROW + encode_bytes(address), row_at, done)
 
     def _peers_of(

@@ -79,13 +79,16 @@ def test_a_file_is_read_at_another_node(library: Library) -> None:
         (f"bytes={PART_BYTES - 1}-{PART_BYTES}", 206, CONTENT[PART_BYTES - 1 :][:2]),
         (f"bytes={PART_BYTES}-", 206, CONTENT[PART_BYTES:]),
         ("bytes=-7", 206, CONTENT[-7:]),
-        ("bytes=0-", 200, CONTENT),
+        ("bytes=0-", 206, CONTENT),
+        (f"bytes=0-{len(CONTENT) - 1}", 206, CONTENT),
+        (f"bytes=-{len(CONTENT) + 1}", 206, CONTENT),
         ("bytes=5-4", 200, CONTENT),
         ("bytes=0-1,4-5", 200, CONTENT),
         ("lines=1-2", 200, CONTENT),
         (f"bytes={len(CONTENT)}-", 416, None),
         ("bytes=-0", 416, None),
     ],
+    ids=lambda value: "bytes" if isinstance(value, bytes) else None,
 )
 def test_a_range(library: Library, asked: str, status: int, expected: bytes | None) -> None:
     library.ask("PUT", "r", CONTENT)
@@ -95,6 +98,7 @@ def test_a_range(library: Library, asked: str, status: int, expected: bytes | No
         assert fields["Content-Range"] == f"bytes */{len(CONTENT)}"
     else:
         assert body == expected
+        assert ("Content-Range" in fields) == (status == 206)
 
 
 def test_conditions_are_judged_on_the_present_version(library: Library) -> None:
@@ -114,6 +118,55 @@ def test_conditions_are_judged_on_the_present_version(library: Library) -> None:
     assert library.ask("GET", "c", If_Modified_Since="yesterday")[0] == 200
     assert library.ask("DELETE", "c")[0] == 204
     assert library.ask("DELETE", "c")[0] == 404
+
+
+def test_if_match_takes_only_strong_tags_and_if_none_match_weak_ones_too(
+    library: Library,
+) -> None:
+    library.ask("PUT", "weak", CONTENT)
+    for method in ("GET", "PUT", "DELETE"):
+        assert library.ask(method, "weak", If_Match=f"W/{TAG}")[0] == 412
+    assert library.ask("GET", "weak", If_None_Match=f'"other", W/{TAG}')[0] == 304
+    assert library.ask("PUT", "weak", If_None_Match=f'"other", W/{TAG}')[0] == 412
+
+
+@pytest.mark.parametrize(
+    "old",
+    [
+        "Sun, 06 Nov 1994 08:49:37 GMT",
+        "Sunday, 06-Nov-94 08:49:37 GMT",
+        "Sun Nov  6 08:49:37 1994",
+    ],
+)
+def test_a_file_that_was_modified_since_is_left_alone(library: Library, old: str) -> None:
+    library.ask("PUT", "since", b"first")
+    for method in ("GET", "HEAD", "PUT", "DELETE"):
+        assert library.ask(method, "since", If_Unmodified_Since=old)[0] == 412
+    _, fields, body = library.ask("GET", "since")
+    assert body == b"first"
+    date, tag = fields["Last-Modified"], fields["ETag"]
+    assert library.ask("GET", "since", If_Unmodified_Since=date)[0] == 200
+    assert library.ask("GET", "since", If_Unmodified_Since="yesterday")[0] == 200
+    assert library.ask("GET", "since", If_Unmodified_Since=old, If_Match=tag)[0] == 200
+    assert library.ask("DELETE", "since", If_Unmodified_Since=date)[0] == 204
+    assert library.ask("DELETE", "since", If_Unmodified_Since=date)[0] == 404
+    assert library.ask("PUT", "since", b"new", If_Unmodified_Since=old)[0] == 201
+
+
+def test_a_file_that_is_modified_during_an_upload_stays(library: Library) -> None:
+    library.ask("PUT", "race", b"first")
+    date = library.ask("HEAD", "race")[1]["Last-Modified"]
+    slow = library.browsers[1]
+    headers = {"Content-Length": "4", "If-Unmodified-Since": date}
+    assert not slow.ask("PUT", ROOT + "race", **headers)
+    assert library.world.run(WAIT_MS, lambda: slow.session.is_receiving)
+    library.world.run(1000, lambda: False)
+    assert library.ask("PUT", "race", b"quick")[0] == 204
+    slow.session.receive(b"slow")
+    assert library.world.run(WAIT_MS, lambda: bool(slow.received))
+    answer, slow.received = slow.received, b""
+    assert status_of(answer) == 412
+    assert library.ask("GET", "race")[2] == b"quick"
 
 
 def test_equal_parts_are_kept_once(library: Library) -> None:

@@ -72,8 +72,22 @@ def test_clients_of_all_nodes_find_each_other(tracked: Tracked) -> None:
     tracked.announce("10.0.0.3", 6003, 5, more="&event=stopped")
     tracked.announce("fe80::1", 6004, 5, more="&event=stopped")
     assert tracked.announce("10.0.0.2", 6002, 0)[b"incomplete"] == 1
-    tracked.world.run(3 * INTERVAL_S * 1000, lambda: False)
-    assert tracked.announce("10.0.0.9", 6009, 0)[b"peers"] == b""
+
+
+def test_a_client_that_announces_as_rarely_as_libtorrent_stays_known(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    tracked = Tracked()
+    tracked.announce("10.0.0.1", 6001, 100)
+    backend = tracked.browsers[0].node.files.backend
+    announced_ms = backend.now_ms()
+
+    def known_after(seconds: int) -> Value:
+        monkeypatch.setattr(backend, "now_ms", lambda: announced_ms + seconds * 1000)
+        return tracked.announce("10.0.0.9", 0, 0)[b"incomplete"]
+
+    assert known_after(2 * 300) == 1  # One announcement may get lost.
+    assert known_after(3 * 300) == 0
 
 
 @pytest.mark.parametrize(
