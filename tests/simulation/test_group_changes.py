@@ -6,12 +6,14 @@
 import logging
 import os
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 
 import pytest
 
-from anel.simulation.script import with_changes, with_purges
+from anel.simulation.script import Kind, Step, with_changes, with_purges
+from anel.simulation.storm import Verdict
 from anel.simulation.storms.conditional_script import ConditionalScript, draw_conditional_script
-from anel.simulation.storms.conditional_storm import any_scripted
+from anel.simulation.storms.conditional_storm import ScriptedConditional, any_scripted
 from anel.simulation.workloads.conditional_clients import COLLECTIONS
 from tests.kit.ring import WAIT_MS, WholeRing
 from tests.simulation.test_long_storms import first_fresh_seed
@@ -84,3 +86,18 @@ def test_a_node_leaves_groups_of_which_a_member_lost_its_disk() -> None:
     assert town.world.run(WAIT_MS, lambda: not town.ring.machines[1].store.recovering)
     town.leave(0)
     town.becomes(1, 2, 3, 4)
+
+
+def test_the_calm_waits_for_an_alter_keyspace_that_is_not_decided_yet() -> None:
+    """Until the ring's log has decided it, the ring looks healed."""
+
+    class Watched(ScriptedConditional):
+        def _judge(self, healed_ms: float) -> Verdict:
+            views = [machine.node.ring.view for machine in self.ring.machines if machine.node]
+            assert all(view.epoch > 1 and view.change is None for view in views)
+            return super()._judge(healed_ms)
+
+    script = draw_conditional_script(1, agreement="groups", nodes=4, duration_ms=500, faults=())
+    steps = (Step(script.duration_ms - 1, Kind.PLACE, 1),)
+    run = Watched(replace(script, steps=steps, changes=True, datacenters=2, sites=4))
+    assert run.run().complaints == []

@@ -358,7 +358,7 @@ class Scripted(Storm):
     def _is_healed(self) -> bool:
         # A message that is still held may be half of a batch, and begin its replay.
         is_delivered = self.world.now_ns > self._held_until_ns
-        is_changed = not self._changing.wishes and not self.ring.lost_voters()
+        is_changed = self._changing.is_done and not self.ring.lost_voters()
         is_tidy = is_changed and not self._has_leftovers()
         is_tidy = is_tidy and (not self.script.switches or self._has_switched())
         return is_delivered and is_tidy and super()._is_healed() and not self._strangers()

@@ -242,7 +242,7 @@ class World:
 
         def establish() -> None:
             other = self._envs.get(peer)
-            if not env.is_alive or other is None or peer in env.links:
+            if other is None or peer in env.links:
                 return
             if self.cuts.get((env.node_id, peer)) or self.cuts.get((peer, env.node_id)):
                 self._retry(env, peer)
@@ -253,7 +253,8 @@ class World:
                 other.learn(env.node_id, env.address)
 
         delay = 0.2 + self._fate(env.node_id, peer, env.next_number(peer))[0] * 5
-        self.schedule(int(delay * MS), establish)
+        # As an event of the node, it waits behind a `link_down` that a busy node has not seen yet.
+        self.schedule(int(delay * MS), establish, env)
 
     def _break(self, env: "SimEnv", peer: NodeId) -> None:
         """End a link that one side has dropped; the other dials again, now a stranger."""

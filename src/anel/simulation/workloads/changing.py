@@ -13,11 +13,12 @@ Only one machine is dead for good at a time, for what two held alone is gone, an
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import product
 from random import Random
 
 from anel.data.replication import Replication, by_datacenter, simple
-from anel.errors import AnelError
+from anel.errors import AnelError, RequestFailed
 from anel.node.node import Node
 from anel.ring.ring_view import Location
 from anel.simulation.ring import Machine, SimulatedRing
@@ -45,6 +46,19 @@ class Wish:
     machine: Machine
 
 
+@dataclass(slots=True, eq=False)
+class Alteration:
+    """An ALTER KEYSPACE that has been neither decided nor refused.
+
+    Attributes:
+        through: The node whose answer is awaited; None after a failure.
+    """
+
+    keyspace: str
+    replication: Replication
+    through: Node | None = None
+
+
 class Changing:
     """The changes of one run.
 
@@ -56,7 +70,6 @@ class Changing:
 
     Attributes:
         doomed: Machines that are dead for good and still in the ring, by index.
-        wishes: What has not come true yet.
     """
 
     def __init__(
@@ -68,7 +81,13 @@ class Changing:
         self._places = places
         self._may_lose = may_lose
         self.doomed: dict[int, bool] = {}
-        self.wishes: list[Wish] = []
+        self._wishes: list[Wish] = []
+        self._alterations: list[Alteration] = []
+
+    @property
+    def is_done(self) -> bool:
+        """Whether nobody waits for a change, so that none can still begin."""
+        return not self._wishes and not self._alterations
 
     def play(self, step: Step, random: Random) -> str:
         """Wish for what a step says; tell in words what came of it."""
@@ -84,7 +103,7 @@ class Changing:
         if len(staying) <= self._copies + SPARED or not members or (is_death and self.doomed):
             return "nobody may go now"
         machine = random.choice(members)
-        self.wishes.append(Wish(kind, machine))
+        self._wishes.append(Wish(kind, machine))
         if not is_death:
             self._ask_all()
             return f"node {machine.index} is told to leave"
@@ -102,7 +121,7 @@ class Changing:
         return len(self._places) == 1 or left > COPIES_EACH_MAX
 
     def _staying(self) -> list[Machine]:
-        leaving = [wish.machine for wish in self.wishes]
+        leaving = [wish.machine for wish in self._wishes]
         return [each for each in self._ring.present if each not in leaving and _is_member(each)]
 
     def place(self, random: Random) -> str:
@@ -114,9 +133,21 @@ class Changing:
         node = random.choice(living)
         wanted = random.choice(_placements(staying))
         for keyspace in node.schema.keyspaces():
-            node.schema.alter_keyspace(keyspace.name, wanted, done=_heard)
+            self._alterations.append(Alteration(keyspace.name, wanted))
+            self._alter(self._alterations[-1], node)
         copies = (f"{count} in {name or 'any datacenter'}" for name, count in wanted.factors)
         return f"copies are wanted anew: {', '.join(copies)}"
+
+    def _alter(self, alteration: Alteration, through: Node) -> None:
+        alteration.through = through
+        done = partial(self._on_altered, alteration)
+        through.schema.alter_keyspace(alteration.keyspace, alteration.replication, done=done)
+
+    def _on_altered(self, alteration: Alteration, outcome: AnelError | None) -> None:
+        if isinstance(outcome, RequestFailed):
+            alteration.through = None
+        elif alteration in self._alterations:
+            self._alterations.remove(alteration)
 
     def start(self) -> None:
         """Begin to ask, once a second."""
@@ -134,7 +165,10 @@ class Changing:
         for newcomer in self._ring.present:
             if newcomer.node is not None and newcomer.node.refused is not None:
                 self._ring.dismiss(newcomer.index)  # Whose place it was to take is no more.
-        for wish in list(self.wishes):
+        for alteration in list(self._alterations):
+            if alteration.through not in living:
+                self._alter(alteration, latest)
+        for wish in list(self._wishes):
             machine = wish.machine
             if not latest.ring.view.concerns(machine.settings.node):
                 self._has_come_true(wish)
@@ -149,7 +183,7 @@ class Changing:
         machine = wish.machine
         is_death = wish.kind is not Kind.LEAVE
         if is_death or machine.is_gone:
-            self.wishes.remove(wish)
+            self._wishes.remove(wish)
         if is_death:
             self.doomed.pop(machine.index)
             self._ring.dismiss(machine.index)
