@@ -32,6 +32,15 @@ class Electorate:
         named = position.configuration.store_of(node)
         return self.stores().get(node, named) != named
 
+    def lost_for_good(self) -> list[NodeId]:
+        """List the voters that lost their stores, if the others are no majority without them."""
+        position = self._book.position
+        if position is None:
+            return []
+        configuration = position.configuration
+        lost = [node for node in configuration.nodes if self.has_lost_store(node)]
+        return lost if len(configuration.voters) - len(lost) < configuration.required else []
+
     def stores(self) -> dict[NodeId, bytes]:
         """Return the stores of the living members, as they tell of them."""
         stores = {self._ring.self_id: self._book.incarnation}

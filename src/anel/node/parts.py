@@ -251,6 +251,7 @@ class NodeParts:
             batches=self.batches,
             repair=self.anti_entropy,
             partitions=self.pruning.lagging,
+            group_lacks=self.groups.lacks,
             bytes_per_s=settings.repair_bytes_per_s,
         )
 

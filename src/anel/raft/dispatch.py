@@ -5,6 +5,7 @@ from functools import partial
 
 from anel.env import NodeId
 from anel.internode.messages import MessageType, body_of, pack_control, request_of
+from anel.raft.backlog import Backlog
 from anel.raft.election import Election
 from anel.raft.follower import Follower
 from anel.raft.leader import Leader
@@ -18,10 +19,11 @@ from anel.raft.snapshot import Incoming
 class Part:
     """This node's part in one group, in all its roles."""
 
-    __slots__ = ("election", "follower", "member")
+    __slots__ = ("backlog", "election", "follower", "member")
 
     def __init__(self, member: Member) -> None:
         self.member = member
+        self.backlog = Backlog(member)
         self.follower = Follower(member)
         self.election = Election(member, self._lead)
 

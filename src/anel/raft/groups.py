@@ -25,6 +25,7 @@ from anel.internode.messages import MessageType, pack_control
 from anel.limits import LEAVES
 from anel.programs.port import ProgramRequest as Question
 from anel.programs.program import Evaluator, Language
+from anel.raft.backlog import by_node
 from anel.raft.client import Asking
 from anel.raft.dispatch import Messages, Part
 from anel.raft.duplicates import Attempts
@@ -54,6 +55,7 @@ from anel.raft.ranges.ownership import (
 from anel.raft.ranges.placement import Owners, Wish, Wishes, spans_by_group, wishes_in, within
 from anel.raft.snapshot import Incoming
 from anel.raft.write_batch import Journal
+from anel.repair.debt import Lack
 from anel.ring.growing import REDIS_COPIES
 from anel.ring.ring import Ring
 from anel.ring.ring_view import RingView
@@ -600,6 +602,17 @@ class Groups:
                 missed.update(dict.fromkeys(dead))
         return list(missed)
 
+    def lacks(self) -> list[Lack]:
+        """List the nodes that lack committed writes of this node's groups."""
+        now_ns = self._env.now_ns()
+        backlogs = [part.backlog for part in self.parts.values()]
+        return by_node(
+            lack for each in backlogs for lack in each.lacks(now_ns, self._is_reachable)
+        )
+
+    def _is_reachable(self, node: NodeId) -> bool:
+        return node not in self._context.unlinked and self._services.liveness.is_alive(node)
+
     def is_logged(self, instant: int) -> bool:
         """Return whether a log here still has an entry of up to an instant: a member may lack it."""
         return any(member.log.oldest <= instant for member in self.members.values())
@@ -770,6 +783,7 @@ class Groups:
         for part in list(self.parts.values()):
             member = part.member
             member.log.tidy()
+            part.backlog.update(now_ns, self._is_reachable)
             lead = member.lead
             if lead is None:
                 if now_ns - member.heard_ns > STRANDED_MS * _MS and self._is_stranded(member):

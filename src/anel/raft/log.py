@@ -53,6 +53,7 @@ class GroupLog:
         vote: Whom this node voted for in it; None for nobody.
         last, last_term, last_stamp: Of the last entry.
         applied: The last entry whose changes are in the rows.
+        applied_writes, applied_bytes: Totals of the entries applied since this process started.
         cut, cut_term, cut_stamp: Of the last entry that is gone.
         answers: Of the applied entries.
         holding: What the group has, after the applied entries.
@@ -73,6 +74,7 @@ class GroupLog:
         self._ages: deque[tuple[int, int, int, int, int]] = deque()
         # Of each entry: index, since when, bytes, term, stamp.
         self._bytes = 0
+        self.applied_writes = self.applied_bytes = 0
         self._held = 1 << 63
         self._steps: dict[int, Step] = {}  # In entries not yet applied.
         self.term, self.vote = 0, _NOBODY
@@ -217,6 +219,8 @@ class GroupLog:
                     if prefix[:TABLE_SIZE] not in void:
                         self._journal.merge(prefix, records)
                 self.answers.add(index, items)
+                self.applied_writes += len(items)
+                self.applied_bytes += len(entry)
             self._fresh.pop(index, None)
             self._items.pop(index, None)
             self.applied = index

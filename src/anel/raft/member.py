@@ -99,10 +99,12 @@ class Lead(Protocol):
     Attributes:
         own_since: The stamp since which this node's clock chose all expiries in the rows.
         preparing: Programs that work something out, while others on their partition wait.
+        matched: The last entry that each member is known to have on disk.
     """
 
     own_since: int
     preparing: Preparing
+    matched: dict[NodeId, int]
 
     @property
     def is_alone(self) -> bool:

@@ -4,6 +4,7 @@
 
     hints            mutations kept for replicas that were away
     batches          logged batches that their coordinators have not taken back
+    groups           committed writes of Raft groups that a member lacks
     leaves           found to differ in the last comparisons: one write each, at the least
     partitions       with conditional writes that a replica lacks: one write each, likewise
 
@@ -12,7 +13,7 @@ The time follows from what was mended of late, a write at a time; before anythin
 bound on what repair may send. It holds from when the absent are back.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import NamedTuple, Protocol
 
 from anel.env import Env, NodeId
@@ -48,6 +49,20 @@ class Debt(NamedTuple):
     waits_for: tuple[NodeId, ...]
 
 
+class Lack(NamedTuple):
+    """What one node lacks of the writes of Raft groups (`anel.raft.backlog`).
+
+    Attributes:
+        writes, size_bytes: The part that this node counts; other nodes count the rest.
+        is_certain: False if the node has only not been seen since a restart, and may lack nothing.
+    """
+
+    node: NodeId
+    writes: int
+    size_bytes: int
+    is_certain: bool
+
+
 class LaggingPartitions(Protocol):
     """Those with conditional writes that a replica lacks (`anel.rounds.lagging`).
 
@@ -78,6 +93,7 @@ class DebtGauge:
         batches: Its batch log.
         repair: Its anti-entropy.
         partitions: What it knows of conditional writes that others lack.
+        group_lacks: Lists what other members of its Raft groups lack.
         bytes_per_s: Bound on what repair sends.
     """
 
@@ -92,6 +108,7 @@ class DebtGauge:
         batches: BatchLog,
         repair: AntiEntropy,
         partitions: LaggingPartitions,
+        group_lacks: Callable[[], list[Lack]],
         bytes_per_s: int,
     ) -> None:
         self._env = env
@@ -102,6 +119,7 @@ class DebtGauge:
         self._batches = batches
         self._repair = repair
         self._partitions = partitions
+        self._group_lacks = group_lacks
         self._bytes_per_s = bytes_per_s
         self._mended = 0
         self._looked_ns = env.now_ns()
@@ -126,10 +144,15 @@ class DebtGauge:
         partitions = len(self._partitions)
         rows = max(sum(self._repair.differing.values()), partitions)
         writes = sum(each.count for each in kept.values()) + len(self._batches) + rows
+        lacks = [lack for lack in self._group_lacks() if lack.writes]
+        writes += sum(lack.writes for lack in lacks)
         if not writes:
             return Debt(0, 0, 0.0, ())
         size = self._hints.size_bytes + self._batches.size_bytes + rows * self._row_bytes()
-        owed = dict.fromkeys([*kept, *self._partitions.targets()])
+        size += sum(lack.size_bytes for lack in lacks)
+        owed = dict.fromkeys(
+            [*kept, *self._partitions.targets(), *(lack.node for lack in lacks)]
+        )
         away = tuple(node for node in owed if not self._membership.is_alive(node))
         wait_ms = max(ROUND_MS, self._partitions.wait_ms if partitions else 0)
         by_rate = (

@@ -51,6 +51,7 @@ class Owing:
             batches=self.batches,
             repair=node.anti_entropy,
             partitions=self.partitions,
+            group_lacks=list,
             bytes_per_s=1_000,
         )
 

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from anel.cli.admin.status import change_text, gather, named
+from anel.cli.admin.status import change_text, gather, latest_change, named
 from anel.cli.contact import Contact, ask_all
 from anel.cli.failures import CommandFailed, NoAnswer, NodeFailed
 from anel.cli.local.control import tell
@@ -180,6 +180,7 @@ class Looker:
         self._doors = doors
         self._folder = folder
         self._said = ""
+        self._begun = ""  # The change whose progress has been shown.
 
     def say(self, line: str) -> None:
         """Write a line, unless it is the one that stands there."""
@@ -261,10 +262,11 @@ class Looker:
             time.sleep(LOOK_SECONDS)
 
     def _tell(self, reports: list[Node]) -> None:
-        changes = [report["change"] for report in reports if report["change"]]
-        if changes:
-            known = numbered(self._folder, reports[0]["nodes"])
-            self.say(change_text(max(changes, key=lambda each: len(each["nodes"])), known))
+        change = latest_change(reports)
+        if change is None or (change["what"] == self._begun and not change["nodes"]):
+            return
+        self._begun = change["what"]
+        self.say(change_text(change, numbered(self._folder, reports[0]["nodes"])))
 
 
 class _Lasting:

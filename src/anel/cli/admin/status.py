@@ -28,7 +28,7 @@ def status(contact: Contact, folder: DataFolder, *, as_json: bool) -> int:
     report = gather(contact, folder)
     emit(report, as_json=as_json, text=lambda: _text(report))
     well = all(node["state"] == UP and not node["damage"] for node in report["nodes"])
-    return EXIT_WELL if well else EXIT_FAILED
+    return EXIT_WELL if well and not report["problems"] else EXIT_FAILED
 
 
 def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
@@ -48,6 +48,8 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
     owns = {own.get("node"): own for own in (report, *answers.values())}
     report["debt"] = sum_of_debts([own["debt"] for own in owns.values() if own.get("debt")])
     report["chord"] = _added([own["chord"] for own in owns.values() if own.get("chord")])
+    # Nodes of earlier releases report no problems.
+    problems = dict.fromkeys(line for own in owns.values() for line in own.get("problems", ()))
     report["asked_all"] = all(answers.values())  # Some may want another login.
     report["nodes"] = numbered(folder, report["nodes"])
     for node in report["nodes"]:
@@ -76,11 +78,18 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
         (by_number(line, report["nodes"]) for line in _without_rumours(behind, report)),
         key=_naturally,
     )
+    report["problems"] = [by_number(line, report["nodes"]) for line in problems]
     report["next_step"] = _next_step(report, folder)
-    changes = [own["change"] for own in owns.values() if own.get("change")]
-    # Whoever drives the change knows how far each node is.
-    report["change"] = max(changes, key=lambda each: len(each["nodes"]), default=None)
+    report["change"] = latest_change([report, *filter(None, answers.values())])
     return report
+
+
+def latest_change(reports: list[dict[str, Any]]) -> dict[str, Any] | None:
+    """Return the ring change in progress, ignoring nodes that have not heard of its end yet."""
+    epoch = max(report["epoch"] for report in reports)
+    changes = [own["change"] for own in reports if own["epoch"] == epoch and own.get("change")]
+    # Only the node that drives the change knows how far each node is.
+    return max(changes, key=lambda each: len(each["nodes"]), default=None)
 
 
 def named(report: dict[str, Any], name: str) -> dict[str, Any]:
@@ -118,14 +127,22 @@ def _added(lookups: list[dict[str, int]]) -> dict[str, int] | None:
 
 
 def _without_rumours(behind: list[str], report: dict[str, Any]) -> list[str]:
-    """Leave out what others still say of nodes that have caught up by their own account."""
+    """Leave out what others still say of nodes that have caught up by their own account.
+
+    A guess that a node may lack writes is left out too if another node knows that it does.
+    """
     caught_up = [
         f"node {name} is still"
         for node in report["nodes"]
         if node["in_sync"]
         for name in (node["id"][:8], node.get("node"))
     ]
-    return [line for line in behind if not line.startswith(tuple(caught_up))]
+    guesses = [
+        line.replace(" lacks committed ", " may lack ")
+        for line in behind
+        if " lacks committed " in line
+    ]
+    return [line for line in behind if not line.startswith((*caught_up, *guesses))]
 
 
 def _naturally(line: str) -> list[tuple[int, str]]:
@@ -199,6 +216,8 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
             ("no pending writes on this node; `anel --user NAME status` also checks the others")
         ]
     pairs = [("works now", _works(report["keyspaces"])), ("replication", "\n".join(behind))]
+    if report.get("problems"):
+        pairs.insert(0, ("problem", "\n".join(report["problems"])))
     if report["change"]:
         pairs.append(("changing", change_text(report["change"], nodes)))
     if report["chord"]:

@@ -131,6 +131,7 @@ class StatusReport(msgspec.Struct):
 
     Attributes:
         behind: What is not yet everywhere, one sentence each; empty: all writes are fully replicated.
+        problems: What does not work although the nodes are up, and why; one sentence each.
         next_step: What a person should do now; empty: nothing.
         loop_lag_ms: The longest that the event loop was late within the last seconds.
         log: How far the ring's log is here, and whether the schema can change now.
@@ -150,6 +151,7 @@ class StatusReport(msgspec.Struct):
     nodes: list[NodeReport]
     keyspaces: list[KeyspaceReport] = []
     behind: list[str] = []
+    problems: list[str] = []
     next_step: str = ""
     loop_lag_ms: float = 0.0
     log: str = ""

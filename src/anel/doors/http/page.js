@@ -88,7 +88,9 @@
         item.textContent = line;
         return item;
       }));
-    put(byId("next"), status.next_step && `Next: ${status.next_step.replaceAll("`", "")}`);
+    const advice = (status.problems || []).map((problem) => `Problem: ${problem}.`);
+    if (status.next_step) advice.push(`Next: ${status.next_step}`);
+    put(byId("next"), advice.join(" ").replaceAll("`", ""));
   };
 
   const look = async () => {

@@ -157,7 +157,9 @@ def _can_work(keyspace: KeyspaceReport, level: str) -> bool:
 
 
 def _next(status: StatusReport) -> str:
-    return f"Next: {status.next_step}".replace("`", "") if status.next_step else ""
+    lines = [f"Problem: {problem}." for problem in status.problems]
+    lines += [f"Next: {status.next_step}"] if status.next_step else []
+    return " ".join(lines).replace("`", "")
 
 
 def _seen(text: str) -> str:

@@ -36,6 +36,7 @@ from anel.registry import DOORS
 from anel.ring.partitioner import Murmur3Partitioner, arc_end
 from anel.runtime.admin.key_lookup import REDIS, partition_key
 from anel.runtime.admin.measures import node_measures
+from anel.runtime.admin.problems import problems_of
 from anel.runtime.admin.restoring import Restoring
 from anel.runtime.admin.ring_orders import (
     about_to_be,
@@ -130,7 +131,10 @@ class NodeAdmin:
             faults_at=self._faults_at,
         )
         report.behind = list(self._behind(report))
-        report.next_step = _next_step(report, node.refill.waiting_for)
+        problems = problems_of(node)
+        report.problems = [problem.text for problem in problems]
+        remedy = problems[0].remedy if problems else ""
+        report.next_step = _next_step(report, node.refill.waiting_for) or remedy
         _call_by_number(report)
         return report
 
@@ -345,6 +349,10 @@ class NodeAdmin:
             return {}
         token_map = ring.token_map
         answering = {node: self._counts(node) for node in token_map.nodes}
+        # These nodes cannot rejoin their Raft groups until the log records their new disks.
+        is_agreed = keyspace.name == REDIS and self._node.groups.is_on
+        outsiders = self._node.log.voters.lost_for_good() if is_agreed else []
+        answering.update(dict.fromkeys(outsiders, False))
         tokens_by_able: dict[tuple[NodeId, ...], int] = {}
         total = 0
         for part in token_map.ranges(keyspace.replication):
@@ -373,6 +381,7 @@ class NodeAdmin:
                 own = short(self._node.settings.node)
                 yield f"{waiting} on node {own} for node {short(target)}"
         yield from self._lagging()
+        yield from self._behind_in_groups(report)
         digest = self._node.schema.digest
         for node in report.nodes:
             endpoint = self._node.membership.endpoint(NodeId(bytes.fromhex(node.id)))
@@ -391,6 +400,18 @@ class NodeAdmin:
                 f"node {short(self._node.settings.node)} dropped {self._node.hints.dropped} "
                 "hints because its hint store was full: anti-entropy repairs those writes"
             )
+
+    def _behind_in_groups(self, report: StatusReport) -> Iterator[str]:
+        """Name the nodes that lack writes of Raft groups; `debt` has the number."""
+        node = self._node
+        is_certain = {lack.node.hex(): lack.is_certain for lack in node.groups.lacks()}
+        redis = node.schema.keyspace(REDIS) if node.groups.is_on else None
+        misses_groups = redis is not None and redis.replication_factor < len(report.nodes)
+        for peer in report.nodes:
+            if is_certain.get(peer.id):
+                yield f"node {peer.id[:8]} lacks committed writes of its Raft groups"
+            elif peer.id in is_certain or (misses_groups and peer.state == "dead"):
+                yield f"node {peer.id[:8]} may lack writes of its Raft groups"
 
     def _lagging(self) -> Iterator[str]:
         own = short(self._node.settings.node)
@@ -427,6 +448,7 @@ def _call_by_number(report: StatusReport) -> None:
         return _SHORT_ID.sub(lambda found: numbers.get(found[0], found[0]), text)
 
     report.behind = [said(line) for line in report.behind]
+    report.problems = [said(line) for line in report.problems]
     report.next_step = said(report.next_step)
     if report.change is not None:
         report.change.what = said(report.change.what)

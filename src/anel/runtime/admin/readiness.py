@@ -6,12 +6,14 @@ some clients would know of no node at all.
 
 What is wrong with other nodes is not held against it, and once it was ready it stays so until it
 stops or its store is damaged: a peer that restarts must not take this node from its clients as well.
+The exception is a problem that does not pass until an operator acts (`anel.runtime.admin.problems`).
 """
 
 from collections.abc import Callable
 
 from anel.env import short
 from anel.node.node import Node
+from anel.runtime.admin.problems import problems_of
 
 # cassandra-driver connects again up to 2 s after it heard of a start, which takes a second itself.
 CLIENTS_RETURN_MS = 5_000
@@ -43,6 +45,9 @@ class Readiness:
             return waiting_for or "the node is starting or stopping"
         if node.store.recovering:
             return "the node's store is being refilled after damage"
+        for problem in problems_of(node):
+            if problem.stops_service:
+                return f"{problem.text}; {problem.remedy}"
         if self._was_ready:
             return ""
         own = node.ring.view.member(node.settings.node)

@@ -107,3 +107,24 @@ def test_a_leaving_that_not_all_have_heard_of_is_not_given_up(ring: FakeRing) ->
     ring.will_tell(5, 0, 1)
     with pytest.raises(NodeFailed, match="was cancelled"):
         ring_change.Looker(["h:0"], ring.folder, lambda _: None).until_gone("id1")
+
+
+def test_a_change_that_has_ended_does_not_begin_again(ring, monkeypatch):
+    def report(epoch, *progress, is_over=False):
+        nodes = [{"id": f"id{number}", "tokens": 16, "state": "up"} for number in range(3)]
+        parts = [{"node": "id2", "percent": percent} for percent in progress]
+        change = {"what": "it joins", "nodes": parts, "waiting_for": ""}
+        return {"epoch": epoch, "nodes": nodes, "change": None if is_over else change}
+
+    done = report(3, is_over=True)
+    looks = [
+        {"driver": report(2), "other": report(2)},
+        {"driver": report(2, 40), "other": report(2)},
+        {"driver": None, "other": report(2)},
+        {"driver": done, "other": report(2)},
+        {"driver": done, "other": done},
+    ]
+    monkeypatch.setattr(ring_change, "ask_all", lambda *_: looks.pop(0))
+    said = []
+    ring_change.add_nodes(ring.folder, 1, say=said.append)
+    assert said == ["it joins: it begins", "it joins: node 2 40 %"]

@@ -224,3 +224,11 @@ def test_a_change_is_told_with_who_lacks_how_much() -> None:
     assert told.endswith(
         "all rows are on their replicas; it waits for " + change["waiting_for"]
     )
+
+
+def test_a_problem_of_any_node_is_shown_and_fails_the_command(monkeypatch, folder, capsys):
+    seen = report(node("a", is_self=True), node("b"))
+    troubled = {**seen, "node": "b" * 32, "problems": ["the clock is wrong"]}
+    monkeypatch.setattr(status, "ask_all", lambda *_: {"a:1": seen, "b:1": troubled})
+    assert status.status(contact_of(seen), folder, as_json=False) == 1
+    assert "the clock is wrong" in capsys.readouterr().out

@@ -1,0 +1,127 @@
+"""Under test: anel.runtime.admin.admin: what a node reports of a ring of Raft groups is true."""
+
+import pytest
+
+from anel.doors.http.page import summary
+from anel.runtime.admin.admin import NodeAdmin
+from anel.runtime.admin.measures import node_measures
+from anel.runtime.admin.readiness import Readiness
+from anel.simulation.checkers.sequential import Add
+from anel.simulation.workloads.conditional_clients import (
+    ConditionalClients,
+    Result,
+    Workload,
+    partition_of,
+)
+from tests.kit.ring import WAIT_MS, WholeRing
+
+
+class ObservedRing(WholeRing):
+    def __init__(self, nodes=3):
+        super().__init__(nodes, rows=0, agreement="groups")
+        self.counters = ConditionalClients(self.ring)
+
+    def add(self, count, through=0):
+        """Increment so many keys, one after the other, and return the results."""
+        results = []
+        for number in range(count):
+            key = partition_of(number, Workload.COUNT)
+            request = self.counters.ask(self.ring.machines[through], key, Add(1))
+            assert self.world.run(WAIT_MS, lambda r=request: r.result is not Result.NOTHING)
+            results.append(request.result)
+        return results
+
+    def status(self, index):
+        return NodeAdmin(
+            self.node(index),
+            "test",
+            is_ready=lambda: True,
+            waits_for=str,
+            lag_ms=float,
+            own_measures=tuple,
+        ).status()
+
+    def debt(self):
+        return sum(
+            value
+            for machine in self.ring.living()
+            for name, _, value in node_measures(machine.node)
+            if name == "anel_debt_writes"
+        )
+
+    def name(self, index):
+        return f"node {self.ids[index].hex()[:8]}"
+
+
+@pytest.fixture
+def lagging():
+    """A ring whose node 1 is down, and lacks 50 of 60 writes."""
+    ring = ObservedRing()
+    ring.add(10)
+    ring.world.run(500)
+    assert (ring.debt(), ring.status(0).behind) == (0, [])
+    ring.ring.crash(1)
+    assert ring.add(50) == [Result.ANSWER] * 50
+    ring.world.run(500)
+    return ring
+
+
+def test_writes_that_a_dead_node_lacks_are_reported_until_it_has_them(lagging):
+    for _ in range(2):  # Also after the log has been truncated.
+        assert lagging.debt() == 50
+        for index in (0, 2):
+            status = lagging.status(index)
+            assert (
+                f"{lagging.name(1)} lacks committed writes of its Raft groups" in status.behind
+            )
+            assert "catching up" in summary(status)
+        lagging.world.run(15_000)
+    lagging.ring.start(1)
+    assert lagging.world.run(WAIT_MS, lambda: not lagging.node(0).groups.lacks())
+    lagging.world.run(10_000)
+    assert (lagging.debt(), lagging.status(0).behind) == (0, [])
+
+
+def test_the_last_living_member_still_counts_them(lagging):
+    lagging.ring.crash(0)
+    lagging.world.run(5_000)
+    assert lagging.debt() == 50
+
+
+def test_after_a_restart_nobody_claims_that_an_absent_node_has_everything(lagging):
+    for index in (0, 2):
+        lagging.ring.crash(index)
+        lagging.ring.start(index)
+    lagging.world.run(5_000)
+    assert any("lack" in line and "Raft groups" in line for line in lagging.status(0).behind)
+
+
+def test_a_log_that_lost_its_majority_is_named_with_its_remedy():
+    ring = ObservedRing()
+    ring.add(1)
+    for index in (0, 1):
+        ring.ring.crash(index)
+    for index in (0, 1):
+        ring.ring.lose_disk(index)
+    for index in (0, 1):
+        node = ring.node(index)
+        assert ring.world.run(WAIT_MS, lambda node=node: bool(node.refill.waiting_for))
+    for index in (0, 1):
+        ring.node(index).refill.accept_loss()
+        ring.node(index).groups.accept_loss()
+    ring.world.run(15_000)
+    assert ring.add(1, through=2) != [Result.ANSWER]
+    readiness = [Readiness(ring.node(index), lambda: True) for index in range(3)]
+    for index in range(3):
+        status = ring.status(index)
+        assert "Redis commands" in status.problems[0]
+        assert status.keyspaces[0].levels["QUORUM"] == 0
+        assert "anel ring --begin-log-anew" in status.next_step
+        assert "anel ring --begin-log-anew" in readiness[index].lacks()
+
+    ring.ask(lambda done: ring.node(2).log_anew.begin([], done))
+    assert ring.world.run(WAIT_MS, lambda: not any(each.lacks() for each in readiness))
+    ring.world.run(10_000)
+    assert ring.add(1, through=2) == [Result.ANSWER]
+    status = ring.status(0)
+    assert (status.problems, status.next_step, status.behind) == ([], "", [])
