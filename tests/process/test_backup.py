@@ -4,6 +4,7 @@ import json
 import shutil
 from pathlib import Path
 
+import redis
 from cassandra.cluster import Session
 
 from tests.process.cql_client import driver
@@ -103,8 +104,75 @@ def test_a_backup_comes_back_in_a_ring_of_another_size(tmp_path: Path) -> None:
         assert again.returncode == 1
         assert "is not empty" in again.stderr
         merged = json.loads(anel(*restore, "--merge", "--json").stdout)["tables"]
-        assert merged["shop.stock"] == {"written": 0, "same": 39, "kept": 0}
+        assert merged["shop.stock"] == {"written": 0, "same": 39, "kept": 0, "skipped": 1}
         assert rows(up) == before
+
+
+def collections(door: redis.Redis) -> list[object]:
+    return [
+        (door.llen("list"), door.lrange("list", 0, -1), door.ttl("list") > 0),
+        (door.hlen("hash"), door.hgetall("hash")),
+        (door.scard("set"), door.smembers("set")),
+        (door.zcard("zset"), door.zrange("zset", 0, -1, withscores=True)),
+        (door.xlen("stream"), door.xrange("stream"), door.xinfo_groups("stream")),
+        (door.get("string"), door.exists("deleted")),
+    ]
+
+
+def test_a_redis_key_is_restored_whole_or_kept_whole(tmp_path: Path) -> None:
+    data, backup = tmp_path / "data", str(tmp_path / "backup")
+
+    def restore(*options: str) -> dict[str, int]:
+        done = anel("restore", backup, "--data", str(data), "--json", *options)
+        assert done.returncode == 0, done.stderr
+        return json.loads(done.stdout)["tables"]["redis.data"]
+
+    with started(data, 1) as up, redis_client(up, 0) as door:
+        door.rpush("list", *range(1_200))  # Too many for one request.
+        door.expire("list", 6000)
+        door.hset("hash", mapping={"a": 1, "b": 2})
+        door.sadd("set", "a", "b")
+        door.zadd("zset", {"a": 1, "b": 2})
+        door.xadd("stream", {"field": "value"})
+        door.xgroup_create("stream", "group", 0)
+        door.set("string", "value")
+        door.sadd("deleted", "a")
+        door.delete("deleted")
+        before = collections(door)
+        assert anel("backup", "--data", str(data), "--to", backup).returncode == 0
+
+        door.sadd("set", "added later")
+        door.delete("list", "hash", "set", "zset", "stream")  # The elements stay on disk.
+        door.pexpire("string", 1)
+        wait_until(lambda: not door.exists("string"))
+        counts = restore()
+        assert collections(door) == before
+        assert not door.sismember("set", "added later")
+        assert counts["skipped"] == 3
+        assert counts["written"] + counts["skipped"] == restore("--check")["rows"]
+        assert restore("--merge") == counts | {"written": 0, "same": counts["written"]}
+
+        door.lset("list", 700, "changed")
+        door.hdel("hash", "a")
+        door.zrem("zset", "a")
+        door.zadd("zset", {"c": 3})  # The head is as it was.
+        changed = collections(door)
+        door.delete("set")
+        merged = restore("--merge")
+        assert collections(door) == changed
+        assert door.zscore("zset", "a") is None
+        assert (merged["written"], merged["kept"]) == (5, 1_201 + 5 + 7)
+
+
+def test_keys_that_a_ring_could_not_serve_are_refused(tmp_path: Path) -> None:
+    backup = str(tmp_path / "backup")
+    with started(tmp_path / "data", 1) as up, redis_client(up, 0) as door:
+        door.rpush("list", "a")
+        assert anel("backup", "--data", str(up.data), "--to", backup).returncode == 0
+    with started(tmp_path / "single", 1, "--redis-database-0", "single") as up:
+        refused = anel("restore", backup, "--data", str(up.data))
+        assert refused.returncode == 1
+        assert "--redis-database-0 spread" in refused.stderr
 
 
 def test_an_old_store_put_back_is_refilled_and_never_served(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Finds the elements of keys that have ended, for the purge.
+"""The lives of keys with elements: a purge or a restore leaves out those of lives that ended.
 
 Whoever deletes, overwrites or lets expire a key with elements touches its head row only. The
 elements lie after the head in key order, each under the *life* of the key that it belongs to;
@@ -13,11 +13,22 @@ Source: CORRECTNESS 8.
 from collections.abc import Callable
 
 from anel.data import row
-from anel.data.clustering import decode_bytes
+from anel.data.clustering import decode_bytes, encode_bytes
 from anel.data.mutation import ROW
 
 _HEAD = b"\0\0"
 _LIFE_SIZE = 8
+
+
+def head_suffix(suffix: bytes) -> bytes:
+    """Return the suffix of the head row that an element, or a head, belongs to."""
+    return suffix[: decode_bytes(suffix, 1)[1]] + _HEAD
+
+
+def with_life(suffix: bytes, life: bytes) -> bytes:
+    """Return the suffix that an element has in another life of its key."""
+    end = decode_bytes(suffix, 1)[1]
+    return suffix[:end] + encode_bytes(life + decode_bytes(suffix, end)[0][_LIFE_SIZE:])
 
 
 class ElementLives:

@@ -33,6 +33,17 @@ def life_of(head: bytes) -> bytes:
     return life.to_bytes(_LIFE_SIZE, "big")
 
 
+def head_with_life(head: bytes, life: bytes) -> bytes:
+    """Return a head row whose elements lie under another life; a string's stays as it is."""
+    if not life_of(head):
+        return head
+    written = (int.from_bytes(life, "big") - row.BIAS).to_bytes(_LIFE_SIZE, "big")
+    return row.encode(
+        cell._replace(value=written + cell.value[_LIFE_SIZE:]) if cell.name == VALUE else cell
+        for cell in row.decode(head)
+    )
+
+
 KEY_EXPIRY = RowExpiry(head=TYPE, ending=frozenset({TYPE, VALUE}), life_of=life_of)
 
 

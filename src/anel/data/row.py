@@ -567,3 +567,14 @@ def live(entries: Iterable[Entry], now_ms: int, covered_to: int | None = None) -
             cells[name, path] = entry
             exists = True
     return LiveRow(exists, cells)
+
+
+def live_entries(
+    entries: Sequence[Entry], now_ms: int, covered_to: int | None = None
+) -> list[Entry]:
+    """Return the cells that `live` finds, then the liveness marker if it is live, too."""
+    found = list(live(entries, now_ms, covered_to).cells.values())
+    markers = [each for each in entries if each.kind in _LIVENESS or each.kind == _ROW_DELETION]
+    if live(markers, now_ms, covered_to).exists:
+        found += [marker for marker in markers if marker.kind in _LIVENESS]
+    return found

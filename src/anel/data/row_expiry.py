@@ -11,11 +11,12 @@ The names of expiry cells sort before all others, so that a glance at a row's fi
 whether it may end.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from struct import Struct
 from typing import NamedTuple
 
-from anel.data.row import HEADER_SIZE, Entry, Kind, decode, stamp_of
+from anel.data import row
+from anel.data.row import HEADER_SIZE, Entry, Kind, decode, live_entries, stamp_of
 from anel.errors import CorruptData
 
 EXPIRY = b"\0expiry"  # On disk since format 1, like the forms of their values.
@@ -65,6 +66,24 @@ class RowExpiry(NamedTuple):
         if own is None or told is None:
             return told if own is None else own
         return min(own, told)  # No later expiry makes cells last that end by themselves.
+
+    def resolved(
+        self, entries: Sequence[Entry], now_ms: int, covered_to: int | None = None
+    ) -> list[Entry]:
+        """Return a row's live entries with at most one expiry cell; none if the row has ended.
+
+        The arguments are those of `anel.data.row.live`.
+        """
+        stored = live_entries(entries, 0, covered_to)
+        head = next((entry for entry in stored if entry.name == self.head), None)
+        end_ms = None if head is None else self.end_of(stored, head.timestamp)
+        if end_ms is not None and end_ms <= now_ms:
+            return []
+        found = live_entries(entries, now_ms, covered_to)
+        found = [entry for entry in found if entry.name not in (EXPIRY, LATER_EXPIRY)]
+        if head is None or end_ms is None:
+            return found
+        return [row.cell(EXPIRY, EXPIRE_AT.pack(end_ms), head.timestamp), *found]
 
     def has_ended(self, raw: bytes, instant: int) -> bool:
         """Return whether a row ended by an instant, microseconds, and nobody touched it since."""

@@ -25,6 +25,7 @@ class Feature(IntEnum):
     FILES = 4  # Programs that name files.
     INDEXES = 5  # A schema with indexes, and reads that use them.
     GROUPS = 6  # Raft groups, also in a ring that has agreed by rounds so far.
+    RESTORE_KEYS = 7  # Programs that restore Redis keys with their elements.
 
 
 def nodes_without(

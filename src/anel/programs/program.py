@@ -26,6 +26,7 @@ class Language(IntEnum):
     NOTHING = 4  # Asks and changes nothing: so that its round finishes what was begun.
     RESTORE = 5  # Rows of a backup, where there are none.
     FILES = 6  # Names of files; since `Feature.FILES`.
+    RESTORE_KEYS = 7  # Redis keys of a backup; since `Feature.RESTORE_KEYS`.
 
 
 ALL_ACCEPTORS = b"all"

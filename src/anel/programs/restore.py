@@ -16,7 +16,6 @@ from struct import Struct
 from typing import NamedTuple
 
 from anel.data import row
-from anel.data.row import Entry
 from anel.errors import CorruptData
 from anel.programs.partition_rows import pack_records, unpack_records
 from anel.programs.program import Moment, Outcome
@@ -64,26 +63,28 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     written = []
     same = kept = 0
     for suffix, value in given:
-        entries = row.decode(value)
-        wanted = _content(entries, moment.now_ms)
-        present = _content(row.decode(rows[suffix]), moment.now_ms - moment.skew_ms)
-        if wanted == present:
+        present = content(rows[suffix], moment.now_ms - moment.skew_ms)
+        if content(value, moment.now_ms) == present:
             same += 1
         elif present is not None:
             kept += 1
         else:
-            written.append((suffix, row.encode(_stamped(each, moment) for each in entries)))
+            written.append((suffix, stamped(value, moment)))
     return Outcome(_ANSWER.pack(len(written), same, kept), tuple(written))
 
 
-def _content(entries: Sequence[Entry], now_ms: int) -> object:
+def content(raw: bytes, now_ms: int = 0) -> object:
     """Return what a reader sees of a row, without its timestamps; None where there is none."""
-    live = row.live(entries, now_ms)
+    live = row.live(row.decode(raw), now_ms)
     if not live.exists:
         return None
     return {slot: (cell.value, cell.expiry_ms) for slot, cell in live.cells.items()}
 
 
-def _stamped(entry: Entry, moment: Moment) -> Entry:
-    issued = moment.timestamp if entry.issued else 0
-    return entry._replace(timestamp=moment.timestamp, issued=issued)
+def stamped(raw: bytes, moment: Moment) -> bytes:
+    """Return a row as if all of it were written at a moment."""
+    now = moment.timestamp
+    return row.encode(
+        entry._replace(timestamp=now, issued=now if entry.issued else 0)
+        for entry in row.decode(raw)
+    )

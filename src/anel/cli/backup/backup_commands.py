@@ -33,7 +33,9 @@ def backup(*, node: int | None, to: str | None, data: str, as_json: bool) -> Non
     help=("Restore only this keyspace; may be repeated."),
 )
 @click.option(
-    "--merge", is_flag=True, help=("Also restore into tables that hold rows; newer rows win.")
+    "--merge",
+    is_flag=True,
+    help=("Also restore into tables that hold rows; newer rows and existing keys stay."),
 )
 @click.option(
     "--partial",

@@ -8,7 +8,7 @@
 
 Of serial tables a value may have been chosen and be in no rows yet. Where rounds decide, an
 accepted one that no later commit has overtaken is taken in, as the next proposer would have;
-where Raft groups do, see `backup_groups`.
+where Raft groups do, see `anel.cli.backup.groups`.
 
 Source: CORRECTNESS 1, 12 and 16.
 """
@@ -94,6 +94,7 @@ class BackupSet:
     Attributes:
         schema: What all of them know together, and where the ring had keyspaces.
         taken_at: When the first copy was begun.
+        is_database_0_single: The ring kept Redis's database 0 in one partition.
 
     Args:
         folder: The backup, or the folder of one node's copy.
@@ -123,6 +124,7 @@ class BackupSet:
             self.copies.append(copy)
             self.schema = self.schema.merge(copy.schema)
         latest = max((copy.view for copy in self.copies), key=lambda view: view.epoch)
+        self.is_database_0_single = latest.is_database_0_single
         self._defined = self.schema
         self.schema = _as_placed(self._defined, latest)
         self._late = late_rows([copy.store for copy in self.copies])

@@ -9,6 +9,9 @@ The ring may be the same one or another, of any size. Where the restore has got 
 the backup's folder, so that the same command goes on after whatever stopped it; a table emptied
 since then begins anew. Writing a row twice changes nothing.
 
+Every row of the backup is accounted for: it is written, the ring has the same or keeps another,
+or it is skipped because it had been deleted or has expired.
+
 Source: CORRECTNESS 8.
 """
 
@@ -16,17 +19,21 @@ import json
 import sys
 import time
 from collections.abc import Iterable, Iterator
+from itertools import chain, groupby, islice, takewhile
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from anel.cli.backup.backup_set import BackupSet
 from anel.cli.backup.restore_link import RestoreLink
-from anel.cli.backup.rows import living
+from anel.cli.backup.rows import living, partition_of
 from anel.cli.contact import Contact
 from anel.cli.failures import CommandFailed
 from anel.cli.screen import emit, table_text
+from anel.data.element_lives import head_suffix
+from anel.data.mutation import FIRST_ROW_KIND, PREFIX_HEAD_SIZE, TABLE_SIZE
 from anel.data.schema.keyspace import Table
-from anel.data.schema.schema import Schema, encode
+from anel.data.schema.schema import REDIS, Schema, encode
+from anel.doors.resp.databases import database_of
 from anel.errors import AnelError
 from anel.limits import KIB, MIB, RANGE_RECORDS_MAX
 from anel.storage.folder import write_durably
@@ -35,6 +42,8 @@ from anel.storage.store import Record
 _BATCH_BYTES = 256 * KIB  # Or one row.
 _TOLD_S = 2.0  # Between two lines about progress, and two notes of it on disk.
 _ALL = "*"
+_OUTCOMES = ("written", "same", "kept")
+_COUNTS = (*_OUTCOMES, "skipped")
 
 
 class RestoreOptions(NamedTuple):
@@ -177,7 +186,7 @@ class _Restore:
         ring_id = contact.get("/status")["ring_id"]
         self._progress = Progress(options.backup / f"restoring-{ring_id[:16]}.json")
         self._pace = _Pace(options.mib_per_s)
-        self._counts = {_name(table): {"written": 0, "same": 0, "kept": 0} for table in tables}
+        self._counts = {_name(table): dict.fromkeys(_COUNTS, 0) for table in tables}
 
     def run(self) -> dict[str, dict[str, int]]:
         """Write all; where that ends early, the next run goes on there."""
@@ -203,7 +212,7 @@ class _Restore:
         for table, records in self._backup.waiting():
             if _name(table) in names:
                 for batch in _batches(records):
-                    self._put(table, batch)
+                    self._count(table, self._put(table, batch))
 
     def _begin(self) -> dict[str, dict[str, Any]]:
         """Have the ring make the tables, and see which are as an earlier run left them."""
@@ -214,6 +223,7 @@ class _Restore:
             begun_before = [name for name in known if name in self._counts]
             may_hold = [_ALL] if self._options.merge else begun_before
             begun = self._link.begin(encode(schema), may_hold)
+            self._check_database_0(is_single=begun.get("is_database_0_single"))
             facts: dict[str, dict[str, Any]] = begun["tables"]
             emptied = [
                 name
@@ -225,32 +235,139 @@ class _Restore:
             for name in emptied:
                 del known[name]
 
+    def _check_database_0(self, *, is_single: bool | None) -> None:
+        """Refuse keys of database 0 that the ring's Redis door would never find."""
+        if is_single is None or is_single == self._backup.is_database_0_single:
+            return
+        for table in self._tables:
+            if table.keyspace != REDIS or not table.has_elements:
+                continue
+            for key, _ in living(table, self._backup.records(table), _now_ms()):
+                if database_of(partition_of(key)[PREFIX_HEAD_SIZE - TABLE_SIZE :]).number == 0:
+                    had, has = ("spread", "single") if is_single else ("single", "spread")
+                    raise CommandFailed(
+                        f"Redis's database 0 is {had} in the backup and {has} in this ring; "
+                        f"restore into a ring made with --redis-database-0 {had}, or choose "
+                        "other keyspaces with --keyspace"
+                    )
+
     def _copy(self, table: Table, start: bytes) -> None:
-        name = _name(table)
-        records: Iterable[Record] = self._backup.records(table, start)
-        if table.is_serial:
-            records = living(table, records, int(time.time() * 1000))
-        for batch in _batches(records):
-            self._put(table, batch)
-            self._progress.tables[name][1] = batch[-1][0].hex()
-            if self._pace.is_time():
-                self._progress.save()
-                done = sum(self._counts[name].values())
-                sys.stderr.write(f"{name}: {done:,} rows\n")
-
-    def _put(self, table: Table, batch: list[Record]) -> None:
-        outcome = self._link.put(_name(table), batch)
+        """Write a table's rows after a key."""
         counts = self._counts[_name(table)]
-        for what in counts:
-            counts[what] += outcome[what]
-        self._pace.sent(sum(len(key) + len(value) for key, value in batch))
+        read = 0
+
+        def counted() -> Iterator[Record]:
+            nonlocal read
+            for record in self._backup.records(table, start):
+                read += 1
+                yield record
+
+        records = counted()
+        if table.is_serial:
+            records = living(table, chain(self._tombstones(table, start), records), _now_ms())
+        if table.has_elements:
+            self._copy_keys(table, records)
+        else:
+            for batch in _batches(records):
+                self._copy_batch(table, batch)
+        counts["skipped"] = read - sum(counts.values())
+
+    def _tombstones(self, table: Table, start: bytes) -> Iterator[Record]:
+        """Read the tombstones of the partition in which an earlier run stopped."""
+        if not start:
+            return iter(())
+        prefix = partition_of(start)
+        first_row = prefix + bytes((FIRST_ROW_KIND,))
+        records = self._backup.records(table, prefix)
+        return takewhile(lambda record: record[0] < first_row, records)
+
+    def _copy_keys(self, table: Table, records: Iterable[Record]) -> None:
+        """Write Redis keys: as many whole ones as fit into a request, and large ones in parts."""
+        batch: list[Record] = []
+        size = 0
+        for _, rows in groupby(records, key=lambda record: _head_key(record[0])):
+            head = next(rows)
+            parts = ([head, *part] for part in _batches(rows, RANGE_RECORDS_MAX - 1))
+            first, *second = list(islice(parts, 2)) or [[head]]
+            is_full = (
+                len(batch) + len(first) > RANGE_RECORDS_MAX
+                or size + _size(first) > _BATCH_BYTES
+            )
+            if batch and (is_full or second):
+                self._copy_batch(table, batch)
+                batch, size = [], 0
+            if second:
+                self._copy_large_key(table, first, chain(second, parts))
+            else:
+                batch += first
+                size += _size(first)
+        if batch:
+            self._copy_batch(table, batch)
+
+    def _copy_large_key(
+        self, table: Table, part: list[Record], later: Iterator[list[Record]]
+    ) -> None:
+        """Write one key in parts, each of which starts with the head; the last one decides."""
+        rows = len(part)
+        outcome: dict[str, Any] = {"staged": None, "kept": 0}
+        for following in later:
+            if not outcome["kept"]:
+                outcome = self._put(table, part, staged=outcome["staged"], has_more=True)
+            part = following
+            rows += len(part) - 1
+        if not outcome["kept"]:
+            outcome = self._put(table, part, staged=outcome["staged"])
+        self._count(table, {what: rows if outcome[what] else 0 for what in _OUTCOMES})
+        self._note(table, part[-1][0])
+
+    def _copy_batch(self, table: Table, batch: list[Record]) -> None:
+        self._count(table, self._put(table, batch))
+        self._note(table, batch[-1][0])
+
+    def _put(self, table: Table, batch: list[Record], **part: object) -> dict[str, Any]:
+        outcome = self._link.put(_name(table), batch, **part)
+        answered = sum(outcome[what] for what in _OUTCOMES)
+        if answered != len(batch):
+            raise CommandFailed(
+                f"the restore is incomplete: of {len(batch)} rows of {_name(table)} that were "
+                f"sent, the ring accounts for {answered}"
+            )
+        self._pace.sent(_size(batch))
+        return outcome
+
+    def _count(self, table: Table, outcome: dict[str, Any]) -> None:
+        for what in _OUTCOMES:
+            self._counts[_name(table)][what] += outcome[what]
+
+    def _note(self, table: Table, last: bytes) -> None:
+        """Note that all up to a key is done."""
+        name = _name(table)
+        self._progress.tables[name][1] = last.hex()
+        if self._pace.is_time():
+            self._progress.save()
+            sys.stderr.write(f"{name}: {sum(self._counts[name].values()):,} rows\n")
 
 
-def _batches(records: Iterable[Record]) -> Iterator[list[Record]]:
+def _now_ms() -> int:
+    return int(time.time() * 1000)
+
+
+def _head_key(key: bytes) -> bytes:
+    prefix = partition_of(key)
+    return prefix + head_suffix(key[len(prefix) :])
+
+
+def _size(records: Iterable[Record]) -> int:
+    return sum(len(key) + len(value) for key, value in records)
+
+
+def _batches(
+    records: Iterable[Record], records_max: int = RANGE_RECORDS_MAX
+) -> Iterator[list[Record]]:
     batch: list[Record] = []
     size = 0
     for key, value in records:
-        if batch and (len(batch) == RANGE_RECORDS_MAX or size + len(value) > _BATCH_BYTES):
+        if batch and (len(batch) == records_max or size + len(value) > _BATCH_BYTES):
             yield batch
             batch, size = [], 0
         batch.append((key, value))
@@ -265,10 +382,13 @@ def _text(counts: dict[str, dict[str, int]]) -> str:
     names = list(next(iter(counts.values())))
     rows = [(name, *(f"{count[what]:,}" for what in names)) for name, count in counts.items()]
     text = table_text(("table", *names), rows, right=tuple(range(1, len(names) + 1)))
-    kept = sum(count.get("kept", 0) for count in counts.values())
-    if kept:
-        text += (
-            f"\n\n{kept:,} rows were not written because the ring's serial tables hold "
-            "different values for them"
-        )
-    return text
+    reasons = {
+        "kept": "kept: the ring holds other values for these rows, or for their Redis keys",
+        "skipped": "skipped: these rows had been deleted or have expired",
+    }
+    notes = [
+        f"{total:,} {reason}"
+        for what, reason in reasons.items()
+        if (total := sum(count.get(what, 0) for count in counts.values()))
+    ]
+    return "\n".join([text, "", *notes]) if notes else text

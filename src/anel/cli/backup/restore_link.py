@@ -39,11 +39,11 @@ class RestoreLink:
         text = base64.b64encode(schema).decode()
         return self._ask({"do": "begin", "schema": text, "may_hold": list(may_hold)})
 
-    def put(self, table: str, records: Sequence[Record]) -> dict[str, int]:
-        """Write records."""
+    def put(self, table: str, records: Sequence[Record], **part: object) -> dict[str, Any]:
+        """Write records; `part` is `has_more` and `staged`, for a part of a large key."""
         encode = base64.b64encode
         pairs = [(encode(key).decode(), encode(value).decode()) for key, value in records]
-        return self._ask({"do": "put", "table": table, "records": pairs})
+        return self._ask({"do": "put", "table": table, "records": pairs, **part})
 
     def _ask(self, body: dict[str, Any]) -> dict[str, Any]:
         """Ask until there is an answer.

@@ -1,64 +1,65 @@
-"""What a row of a backup becomes on its way into a serial table: only what lives, as one write.
+"""The rows of a backup's serial table that a reader would see now, each as one write.
 
-Rounds give all that they write one new timestamp, so tombstones and what they cover stay
-behind, and a Redis key's expiry, which names the timestamp of the value it was set for, joins
-the value.
+A restore gives all that it writes a new timestamp, so whatever depends on the old timestamps is
+settled here: tombstones and what they cover stay behind, and a row's expiry joins its value.
+Only what a purge would remove is left out. Every other row is passed on, whatever it holds.
 
-Source: CORRECTNESS 14 and 15.
+Source: CORRECTNESS 8, 14 and 15.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import groupby
 
 from anel.data import row
 from anel.data.covers import Covers
-from anel.data.mutation import FIRST_ROW_KIND, prefix_of_key
-from anel.data.redis_rows import KEY_EXPIRY, TYPE
-from anel.data.row import Entry, Kind
-from anel.data.row_expiry import EXPIRE_AT, EXPIRY, LATER_EXPIRY
+from anel.data.element_lives import ElementLives
+from anel.data.mutation import FIRST_ROW_KIND, TABLE_SIZE, prefix_of_key
+from anel.data.row import Entry
 from anel.data.schema.keyspace import Table
 from anel.storage.store import Record
 
-_STAMP = 1  # Of all entries: the round puts its own in its place.
-_MARKERS = (Kind.ROW_DELETION, Kind.LIVENESS, Kind.EXPIRING_LIVENESS)
+_STAMP = 1  # Of all entries: the ring puts its own in its place.
+_END_OF_TIME = row.BIAS
+
+
+def partition_of(key: bytes) -> bytes:
+    """Return the part of a record's key that names its partition."""
+    return prefix_of_key(bytes(TABLE_SIZE) + key)[TABLE_SIZE:]
 
 
 def living(table: Table, records: Iterable[Record], now_ms: int) -> Iterator[Record]:
-    """Yield the rows of a table's records that live now, without tombstones.
+    """Yield the rows of a table's records that are neither deleted nor expired.
 
     Args:
         table: A serial one.
         records: In key order, keys without the table's id.
         now_ms: Wall clock.
     """
-    prefix = b""
-    tombstones: list[Record] = []
-    covers: Covers | None = None
-    for key, value in records:
-        whole = prefix_of_key(table.id + key)[len(table.id) :]
-        if whole != prefix:
-            prefix, tombstones, covers = whole, [], None
-        suffix = key[len(prefix) :]
-        if suffix[0] < FIRST_ROW_KIND:
-            tombstones.append((suffix, value))  # They come before all rows.
-            continue
-        covers = covers or Covers(tombstones)
-        entries = _live(table, row.decode(value), now_ms, covers.over(suffix))
-        if entries:
-            yield key, row.encode(entries)
+    life_of = None if table.row_expiry is None else table.row_expiry.life_of
+    for prefix, partition in groupby(records, key=lambda record: partition_of(record[0])):
+        tombstones: list[Record] = []
+        covers: Covers | None = None
+        lives = None if life_of is None else ElementLives(_END_OF_TIME, life_of)
+        for key, value in partition:
+            suffix = key[len(prefix) :]
+            if suffix[0] < FIRST_ROW_KIND:
+                tombstones.append((suffix, value))  # They come before all rows.
+                continue
+            covers = covers or Covers(tombstones)
+            left = row.encode(_live(table, row.decode(value), now_ms, covers.over(suffix)))
+            is_left_over = lives is not None and lives.is_left_over(suffix, value, left)
+            if left and not is_left_over:
+                yield key, left
 
 
 def _live(
     table: Table, entries: Sequence[Entry], now_ms: int, covered_to: int | None
 ) -> list[Entry]:
-    markers = [entry for entry in entries if entry.kind in _MARKERS]
-    found = list(row.live(entries, now_ms, covered_to).cells.values())
-    found = [entry for entry in found if not _is_dropped(table, entry)]
-    if table.keyspace == "redis":
-        found = _with_one_expiry(found, now_ms)
-        if not found:
-            return []
-    if row.live(markers, now_ms, covered_to).exists:
-        found += [entry for entry in markers if entry.kind is not Kind.ROW_DELETION]
+    entries = [entry for entry in entries if not _is_dropped(table, entry)]
+    if table.row_expiry is None:
+        found = row.live_entries(entries, now_ms, covered_to)
+    else:
+        found = table.row_expiry.resolved(entries, now_ms, covered_to)
     return [
         entry._replace(timestamp=_STAMP, issued=_STAMP if entry.issued else 0)
         for entry in found
@@ -68,18 +69,3 @@ def _live(
 def _is_dropped(table: Table, entry: Entry) -> bool:
     dropped = table.dropped.get(entry.name.decode("utf-8", "replace"))
     return dropped is not None and entry.timestamp <= dropped.dropped_at
-
-
-def _with_one_expiry(cells: list[Entry], now_ms: int) -> list[Entry]:
-    """Put what EXPIRE said into the cell that SET writes; a key that ended has no cells."""
-    head = next((cell for cell in cells if cell.name == TYPE), None)
-    if head is None:
-        return []
-    expiries = [cell for cell in cells if cell.name in (EXPIRY, LATER_EXPIRY)]
-    expire_at = KEY_EXPIRY.end_of(expiries, head.timestamp)
-    rest = [cell for cell in cells if cell not in expiries]
-    if expire_at is None:
-        return rest
-    if expire_at <= now_ms:
-        return []
-    return [row.cell(EXPIRY, EXPIRE_AT.pack(expire_at), head.timestamp), *rest]

@@ -75,6 +75,11 @@ class Table(msgspec.Struct, frozen=True):
         return self.serial or self.is_counter
 
     @property
+    def has_elements(self) -> bool:
+        """Whether its rows are heads of keys and their elements (`anel.data.element_lives`)."""
+        return self.row_expiry is not None and self.row_expiry.life_of is not None
+
+    @property
     def is_compact(self) -> bool:
         """Whether it was made WITH COMPACT STORAGE: rows exist only by their values."""
         return bool(self.options.get(COMPACT_STORAGE))

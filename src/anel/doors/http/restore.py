@@ -5,7 +5,9 @@
     {"do": "begin", "schema": BASE64, "may_hold": ["shop.orders"]}    -> Begun
     {"do": "put", "table": "shop.orders", "records": [[BASE64, BASE64], ...]} -> Outcome
 
-A record is a store key without its table's id, and a value (`anel.data.mutation`).
+A record is a store key without its table's id, and a value (`anel.data.mutation`). Redis keys
+come whole, or one key in several parts (`anel.programs.restore_keys`): each part but the last
+says `has_more`, and each but the first repeats the `staged` of the answer before.
 """
 
 from collections.abc import Callable, Sequence
@@ -26,11 +28,27 @@ class Begin(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", tag="beg
     may_hold: list[str] = []
 
 
+class Staged(msgspec.Struct, forbid_unknown_fields=True):
+    """How far a Redis key that comes in parts has got.
+
+    Attributes:
+        life: Under which its elements lie, microseconds.
+        issued: When the latest part was taken, microseconds.
+        last: The suffix of that part's last row.
+    """
+
+    life: Annotated[int, msgspec.Meta(ge=0, lt=1 << 62)]
+    issued: int
+    last: bytes
+
+
 class Put(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", tag="put"):
     """Records of one table, in key order."""
 
     table: str
     records: Annotated[list[tuple[bytes, bytes]], msgspec.Meta(max_length=RANGE_RECORDS_MAX)]
+    has_more: bool = False
+    staged: Staged | None = None
 
 
 class TableFacts(msgspec.Struct):
@@ -46,10 +64,11 @@ class TableFacts(msgspec.Struct):
 
 
 class Begun(msgspec.Struct):
-    """The ring is ready: its id, and its tables by KEYSPACE.TABLE."""
+    """The ring is ready: its id, its tables by KEYSPACE.TABLE, how it keeps database 0."""
 
     ring_id: str
     tables: dict[str, TableFacts]
+    is_database_0_single: bool = False
 
 
 class Outcome(msgspec.Struct):
@@ -58,6 +77,7 @@ class Outcome(msgspec.Struct):
     written: int = 0
     same: int = 0
     kept: int = 0
+    staged: Staged | None = None
 
 
 class RestorePort(Protocol):

@@ -6,6 +6,7 @@
                    later stays, and doing it twice is once
     serial table   a program for each partition that puts rows where there are none
                    (`anel.programs.restore`)
+    Redis keys     likewise, but key by key (`anel.programs.restore_keys`)
 
 Tombstones are issued anew, as if the deletion were repeated now: a purge then waits until all
 replicas have them. No promise, ballot, hint or clock of the old ring comes along.
@@ -14,16 +15,21 @@ Source: CORRECTNESS 8 and 15.
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from functools import partial
+from contextlib import suppress
 from itertools import groupby
+
+import msgspec
 
 from anel.coordinator.merged_page import MergedPage
 from anel.coordinator.page import Extent
 from anel.data import row
+from anel.data.clustering import decode_bytes
 from anel.data.consistency import ConsistencyLevel
+from anel.data.element_lives import head_suffix
 from anel.data.mutation import (
     FIRST_ROW_KIND,
     PREFIX_HEAD_SIZE,
+    ROW,
     TABLE_SIZE,
     decode_deletion,
     encode,
@@ -34,13 +40,15 @@ from anel.data.mutation import (
 )
 from anel.data.schema.schema import Schema, Table, decode
 from anel.data.token import murmur3_token
-from anel.doors.http.restore import Begun, Outcome, Put, TableFacts
-from anel.errors import AnelError, InvalidRequest, Unconfirmed, UnknownTable
+from anel.doors.http.restore import Begun, Outcome, Put, Staged, TableFacts
+from anel.env import short
+from anel.errors import AnelError, InvalidRequest, NotSupported, Unconfirmed, UnknownTable
 from anel.limits import RANGE_RECORDS_MAX
 from anel.node.node import Node
+from anel.node.own_states import Feature, nodes_without
 from anel.programs import restore as absent_rows
 from anel.programs.program import Language, Program
-from anel.programs.restore import Restored
+from anel.programs.restore_keys import Answer, Keys, Obstacle
 from anel.storage.store import Record
 from anel.storage.summary import after
 
@@ -97,6 +105,7 @@ class Restoring:
                 )
                 for table in tables
             },
+            self._node.ring.view.is_database_0_single,
         )
 
     def _look(self, tables: list[Table], done: Callable[[AnelError | None], None]) -> None:
@@ -109,9 +118,7 @@ class Restoring:
         held: list[bytes] = []
 
         def take(page: MergedPage) -> bool:
-            held.extend(
-                key for key, raw in page.rows if row.live(row.decode(raw), now_ms).exists
-            )
+            held.extend(key for key, raw in page.rows if _is_held(table, key, raw, now_ms))
             return not held
 
         def looked(error: AnelError | None) -> None:
@@ -151,8 +158,10 @@ class Restoring:
         ]
         if not partitions:
             done(Outcome())
+        elif table.has_elements:
+            self._put_keys(table, partitions, put, done)
         elif table.is_serial:
-            self._run(table, partitions, done)
+            self._put_rows(table, partitions, done)
         else:
             self._write(table, partitions, done)
 
@@ -184,36 +193,156 @@ class Restoring:
             mutations, level, ended, server_stamped=False, logged=False
         )
 
-    def _run(
+    def _put_rows(
         self,
         table: Table,
         partitions: Sequence[tuple[bytes, list[Record]]],
         done: Callable[[Outcome | AnelError], None],
     ) -> None:
-        waiting = len(partitions)
-        outcomes: list[Restored] = []
+        def ended(answers: list[bytes] | AnelError) -> None:
+            if isinstance(answers, AnelError):
+                done(answers)
+            else:
+                done(_total([absent_rows.answer_of(answer) for answer in answers]))
+
+        programs = [
+            Program(
+                Language.RESTORE,
+                prefix,
+                tuple(suffix for suffix, _ in rows),
+                absent_rows.payload_of(rows),
+                writes=True,
+            )
+            for prefix, rows in partitions
+        ]
+        self._run(table, programs, ended)
+
+    def _put_keys(
+        self,
+        table: Table,
+        partitions: Sequence[tuple[bytes, list[Record]]],
+        put: Put,
+        done: Callable[[Outcome | AnelError], None],
+    ) -> None:
+        self._check_releases()
+        issued = self._node.clock.now()
+        life, follows = issued, b""
+        if put.staged is not None:
+            # No purge ends without this node, which waits for the requests under way. So only
+            # one that it has heard of can take the earlier parts for left-overs.
+            if self._node.purging.progress.instant >= put.staged.issued:
+                raise _refusal(Obstacle.PART_IS_GONE)
+            life, follows = put.staged.life, put.staged.last
+            _head_of(follows)
+        programs = [
+            Program(
+                Language.RESTORE_KEYS,
+                prefix,
+                _heads(rows),
+                msgspec.msgpack.encode(Keys(rows, life, follows, put.has_more)),
+                writes=True,
+            )
+            for prefix, rows in partitions
+        ]
+
+        def ended(raw: list[bytes] | AnelError) -> None:
+            if isinstance(raw, AnelError):
+                done(raw)
+                return
+            answers = [msgspec.msgpack.decode(each, type=Answer) for each in raw]
+            obstacle = max(answer.obstacle for answer in answers)
+            outcome = _total(answers)
+            if put.has_more:
+                outcome.staged = Staged(life, issued, suffix_in(table.id + put.records[-1][0]))
+            done(_refusal(obstacle) if obstacle else outcome)
+
+        self._run(table, programs, ended)
+
+    def _check_releases(self) -> None:
+        membership = self._node.membership
+        older = nodes_without(Feature.RESTORE_KEYS, membership.live_peers(), membership)
+        if older:
+            raise InvalidRequest(
+                f"nodes {', '.join(map(short, older))} run a release that cannot restore Redis "
+                "keys whole; upgrade them, then run the same command again"
+            )
+
+    def _run(
+        self,
+        table: Table,
+        programs: Sequence[Program],
+        done: Callable[[list[bytes] | AnelError], None],
+    ) -> None:
+        """Run programs side by side; `done` gets all answers, or the first error."""
+        answers: list[bytes] = []
         errors: list[AnelError] = []
 
         def ended(answer: bytes | AnelError) -> None:
-            nonlocal waiting
-            waiting -= 1
             if isinstance(answer, AnelError):
                 errors.append(answer)
             else:
-                outcomes.append(absent_rows.answer_of(answer))
-            if not waiting:
-                done(errors[0] if errors else Outcome(*map(sum, zip(*outcomes, strict=True))))
+                answers.append(answer)
+            if len(answers) + len(errors) == len(programs):
+                done(errors[0] if errors else answers)
 
         levels = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
-        run = partial(self._node.programs.run, table)
-        for prefix, rows in partitions:
-            suffixes = tuple(suffix for suffix, _ in rows)
-            payload = absent_rows.payload_of(rows)
-            run(
-                Program(Language.RESTORE, prefix, suffixes, payload, writes=True),
-                *levels,
-                ended,
-            )
+        for program in programs:
+            self._node.programs.run(table, program, *levels, ended)
+
+
+def _total(answers: Sequence[absent_rows.Restored | Answer]) -> Outcome:
+    return Outcome(
+        sum(answer.written for answer in answers),
+        sum(answer.same for answer in answers),
+        sum(answer.kept for answer in answers),
+    )
+
+
+def _refusal(obstacle: Obstacle) -> AnelError:
+    if obstacle is Obstacle.NEEDS_GROUPS:
+        return NotSupported(
+            "the backup holds lists, hashes, sets, sorted sets or streams, which need a ring "
+            "that agrees by groups: run anel ring --use-groups, then the same command again"
+        )
+    return InvalidRequest(
+        "a large key was deleted or purged while it was being restored; run the same command "
+        "again: it resumes with that key"
+    )
+
+
+def _is_held(table: Table, key: bytes, raw: bytes, now_ms: int) -> bool:
+    """Return whether a row makes its table non-empty; elements count by their key's head."""
+    if table.row_expiry is None:
+        return row.live(row.decode(raw), now_ms).exists
+    suffix = suffix_in(key)
+    if table.has_elements and suffix != head_suffix(suffix):
+        return False
+    return bool(table.row_expiry.resolved(row.decode(raw), now_ms))
+
+
+def _heads(rows: Sequence[Record]) -> tuple[bytes, ...]:
+    """Return the suffixes of the keys' heads.
+
+    Raises:
+        InvalidRequest: An element does not follow its head.
+    """
+    heads: list[bytes] = []
+    for suffix, _ in rows:
+        head = _head_of(suffix)
+        if suffix == head:
+            heads.append(head)
+        elif heads[-1:] != [head]:
+            raise InvalidRequest(f"the element {suffix[:40].hex()} does not follow its key")
+    return tuple(heads)
+
+
+def _head_of(suffix: bytes) -> bytes:
+    """Return the suffix of a row's head, or refuse a suffix that is not a key and an element."""
+    with suppress(ValueError, IndexError):
+        element_at = decode_bytes(suffix, 1)[1]
+        if suffix[:1] == ROW and decode_bytes(suffix, element_at)[1] == len(suffix):
+            return head_suffix(suffix)
+    raise InvalidRequest(f"{suffix[:40].hex()} names neither a Redis key nor an element")
 
 
 def _check(key: bytes, value: bytes) -> None:

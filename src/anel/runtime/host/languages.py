@@ -10,7 +10,7 @@ from functools import partial
 
 from anel.doors.resp.programs import evaluator as resp
 from anel.doors.resp.programs.scripts import RunScript
-from anel.programs import restore
+from anel.programs import restore, restore_keys
 from anel.programs.program import Evaluator, Language, Moment, Outcome
 from anel.registry import DOORS, load
 
@@ -25,6 +25,7 @@ def teach(
         run_script: Runs the Redis door's Lua scripts; most simulated nodes have none.
     """
     register(Language.RESTORE, restore.evaluate)
+    register(Language.RESTORE_KEYS, restore_keys.evaluate)
     for door in DOORS.values():
         for name, place in door.evaluators.items():
             register(Language[name], partial(_evaluate, place))

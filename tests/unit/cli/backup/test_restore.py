@@ -11,7 +11,17 @@ from anel.cli.backup import restore as under_test
 from anel.cli.backup.restore import RestoreOptions, restore
 from anel.cli.contact import Contact
 from anel.cli.failures import CommandFailed
+from anel.data import row
 from anel.data.consistency import ConsistencyLevel
+from anel.data.mutation import (
+    PARTITION_DELETION,
+    ROW,
+    Deletion,
+    encode,
+    encode_deletion,
+    prefix_of,
+)
+from anel.data.token import murmur3_token
 from anel.errors import InvalidRequest, Unavailable
 from anel.storage.store import Record
 from tests.unit.cli.backup.test_backup_set import PLAIN, SERIAL, Kept, made, put
@@ -145,3 +155,30 @@ def test_a_keyspace_that_is_not_there_and_missing_copies_are_refused(
         restore(ring, options(backup / "home0"), as_json=True)
     restore(ring, options(backup / "home0", partial=True), as_json=True)
     assert len(ring.rows["shop.plain"]) == ROWS
+
+
+def test_rows_that_the_ring_does_not_account_for_fail_the_restore(
+    ring: FakeRing, backup: Path
+) -> None:
+    ring.put = lambda _, records: {"written": len(records) - 1, "same": 0, "kept": 0}
+    with pytest.raises(CommandFailed, match=r"of 500 rows .* accounts for 499"):
+        restore(ring, options(backup), as_json=True)
+
+
+def test_a_deleted_row_stays_deleted_when_a_restore_resumes_in_its_partition(
+    ring: FakeRing, tmp_path: Path
+) -> None:
+    prefix = prefix_of(SERIAL.id, murmur3_token(b"p"), b"p")
+    live, deleted = (row.encode([row.liveness(stamp)]) for stamp in (30, 10))
+    records = [
+        (PARTITION_DELETION, encode_deletion(Deletion(20, 20))),
+        *((ROW + b"%04d" % number, live) for number in range(600)),
+        (ROW + b"deleted", deleted),
+    ]
+    made(tmp_path, *([Kept([encode(30, prefix, records)])] * 2)).close()
+    ring.patience = 1
+    with pytest.raises(Unavailable):
+        restore(ring, options(tmp_path / "backup"), as_json=True)
+    ring.patience = 1 << 30
+    restore(ring, options(tmp_path / "backup"), as_json=True)
+    assert len(ring.rows["shop.serial"]) == 600

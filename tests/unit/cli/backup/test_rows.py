@@ -10,7 +10,7 @@ from anel.data.mutation import (
     encode_deletion,
     prefix_of,
 )
-from anel.data.redis_rows import TYPE, VALUE
+from anel.data.redis_rows import KEY_EXPIRY, TYPE, VALUE
 from anel.data.row_expiry import EXPIRY
 from anel.data.schema.keyspace import Table
 from anel.data.schema.schema_state import DroppedColumn
@@ -24,7 +24,7 @@ from anel.doors.resp.layout import (
 from anel.storage.store import Record
 
 ID = bytes(16)
-REDIS = Table(ID, "redis", "data", serial=True)
+REDIS = Table(ID, "redis", "data", serial=True, row_expiry=KEY_EXPIRY)
 STOCK = Table(
     ID, "shop", "stock", serial=True, dropped={"gone": DroppedColumn("int", dropped_at=50)}
 )
@@ -76,3 +76,8 @@ def test_cells_of_dropped_columns_stay_behind() -> None:
     cells = [row.cell(b"gone", b"1", 40), row.cell(b"v", b"1", 40), row.liveness(40)]
     found = one(STOCK, (prefix + ROW, row.encode(cells)))
     assert found == row.encode([row.cell(b"v", b"1", 1), row.liveness(1)])
+
+
+def test_a_row_of_an_unknown_shape_is_passed_on() -> None:
+    unknown = row.encode([row.cell(b"later release", b"1", 1)])
+    assert one(REDIS, (key(b"k"), unknown)) == unknown

@@ -1,7 +1,9 @@
 """Rows of a backup come into a ring of nodes as ordinary requests."""
 
 import pytest
+from msgspec.structs import replace
 
+from anel.config import Agreement
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, TABLE_SIZE, prefix_of
@@ -10,7 +12,9 @@ from anel.data.schema.schema import Schema, Stamp, encode
 from anel.data.schema.schema_state import Column, KeyspaceDefinition, TableDefinition
 from anel.data.token import murmur3_token
 from anel.doors.http.restore import Begun, Outcome, Put, TableFacts
-from anel.errors import AnelError, InvalidRequest, UnknownTable
+from anel.doors.resp import layout
+from anel.doors.resp.element_rows import Element, State, element_row, life_start
+from anel.errors import AnelError, InvalidRequest, NotSupported, UnknownTable
 from anel.runtime.admin.restoring import Restoring
 from tests.kit.ring import WholeRing
 
@@ -32,8 +36,8 @@ def record(key: bytes, value: bytes, timestamp: int) -> tuple[bytes, bytes]:
 class Ring:
     """A simulated ring, and one of its nodes that takes rows in."""
 
-    def __init__(self) -> None:
-        town = WholeRing(rows=0, settle_ms=5_000)
+    def __init__(self, agreement: Agreement = "groups") -> None:
+        town = WholeRing(rows=0, settle_ms=5_000, agreement=agreement)
         self.world, self.node = town.world, town.node(0)
         self.restoring = Restoring(self.node)
 
@@ -43,9 +47,9 @@ class Ring:
         assert self.world.run(30_000, lambda: bool(found))
         return found[0]
 
-    def put(self, table: str, *records: tuple[bytes, bytes]) -> Outcome | AnelError:
+    def put(self, table: str, *records: tuple[bytes, bytes], **part) -> Outcome | AnelError:
         found: list[Outcome | AnelError] = []
-        self.restoring.put(Put(table, list(records)), found.append)
+        self.restoring.put(Put(table, list(records), **part), found.append)
         assert self.world.run(30_000, lambda: bool(found))
         return found[0]
 
@@ -107,3 +111,60 @@ def test_what_is_no_record_of_the_table_is_refused(ring: Ring) -> None:
     with pytest.raises(UnknownTable):
         ring.put("shop.nothing", (key, value))
     assert ring.put("shop.plain") == Outcome()
+
+
+def list_rows(key: bytes) -> list[tuple[bytes, bytes]]:
+    """Return the head and the three elements of a list, as a backup has them."""
+    prefix, suffix = layout.place(bytes(TABLE_SIZE), key)
+    head = layout.Head(layout.KeyType.LIST, State(7, 3).pack(), 1, None)
+    rows = [(suffix, layout.head_row(head))] + [
+        (life_start(key, 7) + b"p%d\0\0" % number, element_row(Element(b"v"), 1))
+        for number in range(3)
+    ]
+    return [(prefix[TABLE_SIZE:] + suffix, raw) for suffix, raw in rows]
+
+
+def is_visible(ring: Ring, key: bytes) -> bool:
+    table = ring.node.schema.table("redis", "data")
+    found = []
+    name = b"".join(layout.place(table.id, key))
+    ring.node.coordinator.read_row(table, name, ConsistencyLevel.ALL, found.append)
+    assert ring.world.run(5_000, lambda: bool(found))
+    return layout.head_of(found[0], 0) is not None
+
+
+def test_a_key_in_parts_is_visible_only_after_its_last_part(ring: Ring) -> None:
+    head, first, *rest = list_rows(b"parts")
+    staged = ring.put("redis.data", head, first, has_more=True).staged
+    assert not is_visible(ring, b"parts")
+    assert ring.put("redis.data", head, *rest, staged=staged) == Outcome(written=3)
+    assert is_visible(ring, b"parts")
+    assert ring.put("redis.data", head, *rest, staged=staged) == Outcome(same=3)
+
+
+def test_a_key_whose_earlier_part_may_be_gone_is_not_completed() -> None:
+    ring = Ring()
+    head, first, *rest = list_rows(b"gone")
+    staged = ring.put("redis.data", head, first, has_more=True).staged
+    never_staged = replace(staged, life=staged.life + 1)
+    assert "deleted or purged" in str(ring.put("redis.data", head, *rest, staged=never_staged))
+    purging = ring.node.purging
+    purging.progress = purging.progress._replace(instant=staged.issued)
+    with pytest.raises(InvalidRequest, match="deleted or purged"):
+        ring.put("redis.data", head, *rest, staged=staged)
+    assert not is_visible(ring, b"gone")
+
+
+def test_an_element_without_its_key_is_refused(ring: Ring) -> None:
+    _, (key, value), *_ = list_rows(b"headless")
+    for wrong in (key, key[:-1]):
+        with pytest.raises(InvalidRequest):
+            ring.put("redis.data", (wrong, value))
+
+
+def test_a_ring_of_paxos_rounds_takes_strings_and_refuses_collections() -> None:
+    ring = Ring("rounds")
+    name = b"".join(layout.place(bytes(TABLE_SIZE), b"string"))[TABLE_SIZE:]
+    assert ring.put("redis.data", (name, layout.string_row(b"v", 1))) == Outcome(written=1)
+    assert isinstance(ring.put("redis.data", *list_rows(b"list")), NotSupported)
+    assert not is_visible(ring, b"list")

@@ -1,0 +1,119 @@
+"""The language RESTORE_KEYS: restores Redis keys, each one whole or not at all.
+
+A key is a head row followed by its elements (`anel.data.element_lives`). If the ring has the key,
+nothing is written. Otherwise the key gets a new life, as if a client had made it, so that
+elements which an earlier life left in the ring do not count.
+
+A key that is too large for one program is *staged*. Each part carries the head and some elements,
+but only the last part writes the head, so readers see nothing until the key is whole. The other
+parts write a deletion in its place: the purge spares the elements of a head that is recent.
+
+Source: CORRECTNESS 8, 14 and 15.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from enum import IntEnum
+from itertools import groupby
+
+import msgspec
+
+from anel.data import row
+from anel.data.element_lives import head_suffix, with_life
+from anel.data.redis_rows import KEY_EXPIRY, head_with_life, life_of
+from anel.errors import CorruptData
+from anel.programs.program import Moment, Outcome
+from anel.programs.restore import content, stamped
+from anel.programs.rows import Rows
+from anel.storage.store import Record
+
+
+class Keys(msgspec.Struct, frozen=True, array_like=True):
+    """A program's payload. Between nodes: fields may be added, never moved.
+
+    Attributes:
+        rows: (suffix, raw row) in order: each head, then its elements.
+        life: For the keys that are written, microseconds.
+        follows: Of a later part of a staged key: the last suffix of the part before.
+        has_more: More parts of this one key follow.
+    """
+
+    rows: list[Record]
+    life: int
+    follows: bytes = b""
+    has_more: bool = False
+
+
+class Obstacle(IntEnum):
+    """Why a program wrote nothing."""
+
+    NONE = 0
+    NEEDS_GROUPS = 1  # There are elements, and the replicas agree by Paxos rounds.
+    PART_IS_GONE = 2  # The part before is not staged here.
+
+
+class Answer(msgspec.Struct, array_like=True):
+    """How many rows were written, were there already, or gave way to the ring's key."""
+
+    written: int = 0
+    same: int = 0
+    kept: int = 0
+    obstacle: Obstacle = Obstacle.NONE
+
+
+def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
+    """Evaluate a program that names the heads; see `anel.programs.program.Evaluator`.
+
+    Raises:
+        CorruptData: The payload or a row cannot be read.
+    """
+    try:
+        given = msgspec.msgpack.decode(payload, type=Keys)
+    except msgspec.DecodeError as error:
+        raise CorruptData(f"the keys to restore cannot be read: {error}") from error
+    life = (given.life + row.BIAS).to_bytes(8, "big")
+    answer = Answer()
+    records: list[Record] = []
+    for (suffix, head), *elements in _by_key(given.rows):
+        if (elements or life_of(head)) and not isinstance(rows, Rows):
+            return _hindered(Obstacle.NEEDS_GROUPS)
+        count = 1 + len(elements)
+        present = KEY_EXPIRY.resolved(row.decode(rows[suffix]), moment.now_ms - moment.skew_ms)
+        if present:
+            if _is_same(row.encode(present), head, elements, rows):
+                answer.same += count
+            else:
+                answer.kept += count
+            continue
+        if given.follows and _content_at(rows, with_life(given.follows, life)) is None:
+            return _hindered(Obstacle.PART_IS_GONE)
+        answer.written += count
+        if given.has_more:
+            deletion = row.row_deletion(moment.timestamp, moment.timestamp)
+            records.append((suffix, row.encode([deletion])))
+        else:
+            records.append((suffix, stamped(head_with_life(head, life), moment)))
+        records += [(with_life(at, life), stamped(raw, moment)) for at, raw in elements]
+    return Outcome(msgspec.msgpack.encode(answer), tuple(records))
+
+
+def _hindered(obstacle: Obstacle) -> Outcome:
+    return Outcome(msgspec.msgpack.encode(Answer(obstacle=obstacle)))
+
+
+def _by_key(rows: Sequence[Record]) -> Iterator[list[Record]]:
+    return (list(key) for _, key in groupby(rows, key=lambda record: head_suffix(record[0])))
+
+
+def _is_same(
+    present: bytes, head: bytes, elements: Sequence[Record], rows: Mapping[bytes, bytes]
+) -> bool:
+    """Return whether the ring's key has this head and these elements, in whatever life."""
+    life = life_of(present)
+    if content(present) != content(head_with_life(head, life) if life else head):
+        return False
+    return all(_content_at(rows, with_life(at, life)) == content(raw) for at, raw in elements)
+
+
+def _content_at(rows: Mapping[bytes, bytes], suffix: bytes) -> object:
+    assert isinstance(rows, Rows)
+    return content(rows.read(suffix))
