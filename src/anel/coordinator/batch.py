@@ -239,7 +239,6 @@ class LoggedBatch:
             return
         self._ended = True
         services = self._services
-        services.counters.write_timeouts += 1
         services.in_flight -= len(self._parts)
         self._done(self._timeout())
 
@@ -287,10 +286,8 @@ class LoggedBatch:
         services.in_flight -= len(self._parts)
         self._forget()
         if self._may_be_kept:
-            services.counters.write_timeouts += 1
             self._done(self._timeout())
             return
-        services.counters.overloaded += 1
         self._done(
             Overloaded(
                 "no other node could store the batch log entry (unreachable, or its batch "
@@ -404,6 +401,5 @@ def unavailable_part(
         quorum = services.quorums.at(token_of(mutation), keyspace.replication, wanted)
         datacenter_of = services.ring.token_map.datacenter_of
         if quorum.tally(able, datacenter_of.get) < quorum.required:
-            services.counters.unavailable += 1
             return services.unavailable(quorum, wanted, replicas, able)
     return None

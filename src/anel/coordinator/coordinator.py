@@ -165,8 +165,8 @@ class Coordinator:
                 again above whatever hides it, before the answer.
         """
         services = self.services
+        done = services.request_counts.count("writes", done)
         if services.in_flight >= services.in_flight_max:
-            services.counters.overloaded += 1
             done(_overloaded(services))
             return
         keyspace = self._keyspace(table.keyspace)
@@ -174,7 +174,6 @@ class Coordinator:
             done(_dropped(table))
             return
         services.in_flight += 1
-        services.counters.writes += 1
         clock = self._clock
         if clock.last_us > clock.ceiling_us:
             # Kept until the clock's ceiling above its timestamp is durable (rule 9).
@@ -244,8 +243,8 @@ class Coordinator:
             logged: All of them happen in the end, or none, whoever dies meanwhile.
         """
         services = self.services
+        done = services.request_counts.count("batches", done)
         if services.in_flight >= services.in_flight_max:
-            services.counters.overloaded += 1
             done(_overloaded(services))
             return
         parts = []
@@ -259,7 +258,6 @@ class Coordinator:
             done(None)
             return
         services.in_flight += len(parts)
-        services.counters.batches += 1
         clock = self._clock
         write = partial(self._batch, parts, level, done, server_stamped, logged)
         begin = partial(when_located, services, parts, write)
@@ -314,8 +312,8 @@ class Coordinator:
             done: Called once with the raw row, b"" when there is none.
         """
         services = self.services
+        done = services.request_counts.count("reads", done)
         if services.in_flight >= services.in_flight_max:
-            services.counters.overloaded += 1
             done(_overloaded(services))
             return
         keyspace = self._keyspace(table.keyspace)
@@ -323,7 +321,6 @@ class Coordinator:
             done(_dropped(table))
             return
         services.in_flight += 1
-        services.counters.reads += 1
         replication = keyspace.replication
         if (
             not keyspace.first_copy
@@ -374,8 +371,8 @@ class Coordinator:
             lookup: Only rows that an index has, and perhaps a few that match no more.
         """
         services = self.services
+        done = services.request_counts.count("pages", done)
         if services.in_flight >= services.in_flight_max:
-            services.counters.overloaded += 1
             done(_overloaded(services))
             return
         keyspace = self._keyspace(table.keyspace)
@@ -386,7 +383,6 @@ class Coordinator:
             done(MergedPage([], None))
             return
         services.in_flight += 1
-        services.counters.pages += 1
         extent = Extent(
             start, end, backward, min(records_max or RANGE_RECORDS_MAX, RANGE_RECORDS_MAX)
         )
@@ -412,7 +408,6 @@ class Coordinator:
         def begin(place: Place | None) -> None:
             if place is None:
                 services.in_flight -= 1
-                services.counters.overloaded += 1
                 done(_overloaded(services))
                 return
 
@@ -462,12 +457,11 @@ class Coordinator:
     def truncate(self, table: Table, done: Written) -> None:
         """Remove everything issued so far from a table, at all nodes (CORRECTNESS 12)."""
         services = self.services
+        done = services.request_counts.count("truncates", done)
         if services.in_flight >= services.in_flight_max:
-            services.counters.overloaded += 1
             done(_overloaded(services))
             return
         services.in_flight += 1
-        services.counters.truncates += 1
         TruncateOperation(services, table, done).start()
 
 

@@ -114,7 +114,6 @@ class Gathering(ABC):
             able.insert(0, self_id)
         chosen = able if self._each is None else self._chosen(able, self._each)
         if len(chosen) < self._required or (self._joint and not self._satisfies(able)):
-            services.counters.unavailable += 1
             quorum = self._joint or Quorum(self._required, self._each)
             self._end(services.unavailable(quorum, self._level, replicas, able))
             return
@@ -326,7 +325,6 @@ class Gathering(ABC):
             return
         refusals = [each for each in self._refusals if each[1] is not Status.RECOVERING]
         if refusals:
-            self._services.counters.read_failures += 1
             failure = ReadFailed(
                 refusal_text([status for _, status in refusals]),
                 self._level,
@@ -339,13 +337,11 @@ class Gathering(ABC):
         else:
             recovering = len(self._refusals)
             able = self._answers() + len(self._waiting)
-            self._services.counters.unavailable += 1
             self._end(Unavailable(self._level, self._required, able, recovering=recovering))
 
     def on_deadline(self) -> None:
         """Answer ReadTimeout."""
         if not self._ended:
-            self._services.counters.read_timeouts += 1
             repair = self._repair
             received = self._answers() if repair is None else self._required - repair.missing
             failure = ReadTimeout(

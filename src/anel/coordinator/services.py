@@ -9,6 +9,7 @@ from anel.coordinator.ports import RingPort, SchemaPort
 from anel.coordinator.quorums import Quorums
 from anel.coordinator.refusals import failures_of
 from anel.coordinator.replica import Replica
+from anel.coordinator.request_counts import RequestCounts
 from anel.data.consistency import ConsistencyLevel, Joint, Quorum
 from anel.data.schema.schema import Keyspace, Table
 from anel.data.timestamp import HybridClock
@@ -41,17 +42,8 @@ BeforePage: TypeAlias = Callable[
 class Counters:
     """How often each thing happened since start; plain integers, read by the metrics."""
 
-    writes: int = 0
-    reads: int = 0
-    pages: int = 0
-    truncates: int = 0
-    batches: int = 0
     unavailable: int = 0
     overloaded: int = 0
-    write_timeouts: int = 0
-    write_failures: int = 0
-    read_timeouts: int = 0
-    read_failures: int = 0
     hints: int = 0
     reissues: int = 0
     differing_reads: int = 0
@@ -86,6 +78,7 @@ class Services:
     read_timeout_ms: int
     in_flight: int = 0
     counters: Counters = field(default_factory=Counters)
+    request_counts: RequestCounts = field(default_factory=RequestCounts)
 
     def counts(self, node: NodeId) -> bool:
         """Return whether an answer of this node counts: it is alive and not being refilled."""

@@ -143,8 +143,6 @@ class TruncateOperation:
             self._release()
             self._end(self._unavailable(reached))
         else:
-            services = self._services
-            services.counters.write_timeouts += 1
             acks = len(self._nodes) - len(self._waiting)
             self._end(WriteTimeout(ConsistencyLevel.ALL, len(self._nodes), acks))
 
@@ -161,7 +159,6 @@ class TruncateOperation:
                 services.env.send(node, message)
 
     def _unavailable(self, alive: int) -> RequestFailed:
-        self._services.counters.unavailable += 1
         return Unavailable(ConsistencyLevel.ALL, len(self._nodes), alive)
 
     def _end(self, outcome: RequestFailed | None) -> None:

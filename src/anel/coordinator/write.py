@@ -95,7 +95,6 @@ class SingleCopyWrite:
             self._wait_for_epoch()
             return
         services.in_flight -= 1
-        services.counters.write_failures += 1
         failures = services.failures_of([(services.self_id, status)])
         self._done(WriteFailed(refusal_text([status]), self._level, 1, 0, failures=failures))
 
@@ -396,7 +395,6 @@ class WriteOperation:
     def _failure(self) -> RequestFailed:
         refusals = [each for each in self._refusals if each[1] != _RECOVERING]
         if refusals:
-            self._services.counters.write_failures += 1
             return WriteFailed(
                 refusal_text([status for _, status in refusals]),
                 self._level,
@@ -404,12 +402,10 @@ class WriteOperation:
                 self._acks,
                 failures=self._services.failures_of(refusals),
             )
-        self._services.counters.write_timeouts += 1
         return WriteTimeout(self._level, self._required, self._acks)
 
     def _refuse_unavailable(self, replicas: tuple[NodeId, ...], able: Sequence[NodeId]) -> None:
         services = self._services
-        services.counters.unavailable += 1
         quorum = self._quorum or Quorum(self._required)
         self._answer(services.unavailable(quorum, self._level, replicas, able))
 

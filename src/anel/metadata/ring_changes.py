@@ -58,6 +58,9 @@ class GroupsPort(Protocol):
     def is_in_place(self) -> bool:
         """Return whether they have all that the ring wishes them to have."""
 
+    def percent_arrived(self) -> int:
+        """Return how much of the ranges that the change brings here by snapshots has arrived."""
+
     def missed(self) -> list[NodeId]:
         """List dead members without which they cannot decide."""
 
@@ -179,13 +182,20 @@ class RingChanges:
     def _send(self, peer: NodeId, reply: bytes) -> None:
         self._env.send(peer, reply)
 
+    @property
+    def percent(self) -> int:
+        """How far this node is with the change; 100 only once its part is done."""
+        groups = self._groups
+        grouped = 100 if groups.is_in_place() else min(groups.percent_arrived(), 99)
+        return min(self._transfer.percent, grouped)
+
     def _own_progress(self) -> Progress:
         transfer, epoch = self._transfer, self._ring.epoch
         return Progress(
             epoch,
             transfer.is_done(epoch) and self._groups.is_in_place(),
             list(transfer.skipped),
-            transfer.percent,
+            self.percent,
             transfer.waiting_for,
             [*self._groups.missed()],
         )

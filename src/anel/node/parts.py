@@ -431,7 +431,9 @@ class NodeParts:
         table = self.schema.table_by_id(prefix[:TABLE_SIZE])
         if table is not None:
             level = ConsistencyLevel.SERIAL
-            self.programs.finish_pending(table, prefix, level, lambda _: None, whole=True)
+            self.programs.finish_pending(
+                table, prefix, level, lambda _: None, whole=True, for_client=False
+            )
 
     def _unfinished_log(self, prefix: bytes) -> tuple[bytes, int]:
         """Return what this voter has accepted and not committed, and the last entry it has."""

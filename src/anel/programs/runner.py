@@ -21,8 +21,10 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
 from anel.coordinator.admission import Admission, Place
+from anel.coordinator.request_counts import Kind
 from anel.coordinator.services import Services
 from anel.data.consistency import ConsistencyLevel, Joint
+from anel.data.log_entry import LOG_TABLE_ID
 from anel.data.mutation import token_of_key
 from anel.data.schema.keyspace import Table
 from anel.env import NodeId
@@ -150,6 +152,9 @@ class ProgramRunner:
         done: Ran,
     ) -> None:
         """Run a program."""
+        if table.id != LOG_TABLE_ID:
+            kind: Kind = "writes" if program.writes else "reads"
+            done = self._services.request_counts.count(kind, done)
         refusal = self._refusal(table, program, level)
         if refusal is not None:
             done(refusal)
@@ -221,6 +226,7 @@ class ProgramRunner:
         done: Callable[[AnelError | None], None],
         *,
         whole: bool = False,
+        for_client: bool = True,
     ) -> None:
         """Finish what was begun in a partition.
 
@@ -230,8 +236,11 @@ class ProgramRunner:
             level: Likewise.
             done: Likewise.
             whole: Finish also what one acceptor has accepted alone, if all answer.
+            for_client: Count it as a request; False if it is upkeep, or part of another request.
         """
         services = self._services
+        if for_client:
+            done = services.request_counts.count("reads", done)
         refusal = self._refusal(
             table, Program(Language.NOTHING, prefix, (), b"", writes=False), level
         )
@@ -334,7 +343,7 @@ class ProgramRunner:
             return True
 
         def finish_pending(prefix: bytes, finished: Callable[[AnelError | None], None]) -> None:
-            self.finish_pending(table, prefix, rounds, finished)
+            self.finish_pending(table, prefix, rounds, finished, for_client=False)
 
         RangeFinish(
             self._services,

@@ -16,7 +16,8 @@ from functools import partial
 from anel.coordinator.admission import Admission, Place
 from anel.coordinator.services import Services
 from anel.data.mutation import TABLE_SIZE, token_of_key
-from anel.env import NodeId
+from anel.data.schema.keyspace import Keyspace
+from anel.env import Callback, NodeId
 from anel.errors import AnelError, OutcomeUnknown, Overloaded, ReadTimeout, Unavailable
 from anel.limits import GROUP_RUNNING_MAX
 from anel.programs.errors import unpack_failure
@@ -120,9 +121,25 @@ class Asking:
         timeout_ms = services.write_timeout_ms if writes else services.read_timeout_ms
         deadline_ns = place.since_ns + timeout_ms * _NS
         self._asks[stamp] = ask = _Ask(question, (stamp, self._life), place, deadline_ns)
-        self._send(ask)
+        if self._owner_of(question.program.prefix) is None:
+            self._locate(ask, partial(self._send_if_waiting, ask, 0))
+        else:
+            self._send(ask)
 
     # ------------------------------------------------------------------ there
+
+    def _locate(self, ask: _Ask, then: Callback) -> None:
+        """Call back once the replicas are known: at once, unless requests are routed by Chord."""
+        keyspace = self._keyspace_of(ask)
+        if keyspace is None:
+            then()
+        else:
+            token = token_of_key(ask.question.program.prefix)
+            self._services.ring.locate(token, keyspace.replication, then)
+
+    def _send_if_waiting(self, ask: _Ask, attempt: int) -> None:
+        if ask.attempt == attempt and ask.id[0] in self._asks:
+            self._send(ask)
 
     def _send(self, ask: _Ask) -> None:
         context = self._context
@@ -154,12 +171,16 @@ class Asking:
             ask.node = None
             self._refused(ask, node)
 
+    def _keyspace_of(self, ask: _Ask) -> Keyspace | None:
+        schema = self._services.schema
+        table = schema.table_by_id(ask.question.program.prefix[:TABLE_SIZE])
+        return None if table is None else schema.keyspace(table.keyspace)
+
     def _find_replicas(self, ask: _Ask) -> None:
-        prefix, schema = ask.question.program.prefix, self._services.schema
-        table = schema.table_by_id(prefix[:TABLE_SIZE])
-        keyspace = None if table is None else schema.keyspace(table.keyspace)
+        keyspace = self._keyspace_of(ask)
         if keyspace is not None:
-            ask.nodes = self._ring.replicas(token_of_key(prefix), keyspace.replication)
+            token = token_of_key(ask.question.program.prefix)
+            ask.nodes = self._services.ring.replicas(token, keyspace.replication)
             ask.majority = min(keyspace.replication.total, len(ask.nodes)) // 2 + 1
 
     def _refused(self, ask: _Ask, node: NodeId | None) -> None:
@@ -170,7 +191,7 @@ class Asking:
             ask.refused = ()
             ask.is_astray = not ask.is_astray
             able = services.able(ask.nodes)
-            if len(able) < ask.majority and not ask.is_again:
+            if ask.nodes and len(able) < ask.majority and not ask.is_again:
                 services.counters.unavailable += 1
                 level = ask.question.level
                 recovering = services.recovering_of(ask.nodes)
@@ -181,13 +202,8 @@ class Asking:
             ask.refused += (node,)
             if self._leaders.get(ask.nodes) == node:
                 del self._leaders[ask.nodes]
-        attempt = ask.attempt
-
-        def again() -> None:
-            if ask.attempt == attempt and ask.id[0] in self._asks:
-                self._send(ask)
-
-        services.retry.add(again)
+        again = partial(self._send_if_waiting, ask, ask.attempt)
+        self._locate(ask, partial(services.retry.add, again))  # The ring may have changed.
 
     # ------------------------------------------------------------------ and back
 

@@ -52,7 +52,15 @@ from anel.raft.ranges.ownership import (
     by_keyspace,
     without,
 )
-from anel.raft.ranges.placement import Owners, Wish, Wishes, spans_by_group, wishes_in, within
+from anel.raft.ranges.placement import (
+    Owners,
+    Wish,
+    Wishes,
+    percent_arrived,
+    spans_by_group,
+    wishes_in,
+    within,
+)
 from anel.raft.snapshot import Incoming
 from anel.raft.write_batch import Journal
 from anel.repair.debt import Lack
@@ -590,6 +598,15 @@ class Groups:
         if self._is_in_place is None:
             self._is_in_place = self._wishes.are_met_at(self._services.self_id, self._owners)
         return self._is_in_place
+
+    def percent_arrived(self) -> int:
+        """Return how much of the Redis ranges that a ring change brings here has arrived."""
+        redis = self._services.schema.keyspace(REDIS)
+        if redis is None:
+            return 100
+        here = [*self.held(), *self.incoming.arrived()]
+        own, token_map = self._services.self_id, self._ring.token_map
+        return percent_arrived(own, token_map, redis.replication, here)
 
     def missed(self) -> list[NodeId]:
         """List the dead members of groups that have ranges here, and too few members to decide."""

@@ -26,16 +26,16 @@ from typing import NamedTuple, TypeAlias
 
 import msgspec
 
-from anel.data.mutation import TABLE_SIZE
+from anel.data.mutation import KEY_TOKEN, TABLE_SIZE
 from anel.env import NodeId
 from anel.errors import CorruptData
 from anel.internode.messages import MessageType
-from anel.limits import GROUP_PAGE_BYTES
+from anel.limits import GROUP_PAGE_BYTES, LEAVES
 from anel.raft.member import GroupContext, Member
 from anel.raft.messages import APPENDED, PAGE, PAGED
 from anel.raft.ranges.ownership import Holding, Open, Span, by_keyspace, leaves_in
 from anel.storage.store import Record
-from anel.storage.summary import leaf_bounds
+from anel.storage.summary import leaf_bounds, leaf_of
 
 TABLE, ROWS, LOG, HELD = range(4)  # Between nodes: never renumber.
 AGAIN_MS = 500
@@ -259,6 +259,7 @@ class _Coming(NamedTuple):
     number: int  # Of the last page.
     spans: tuple[Span, ...]
     heard_ns: int
+    leaf: int = 0  # The furthest one that a page has begun with.
 
 
 class Incoming:
@@ -294,6 +295,16 @@ class Incoming:
             [key for key in self.held if now_ns - self._held_ns[key] < HELD_MS * _MS]
         )
         return coming + held
+
+    def arrived(self) -> list[Span]:
+        """List the leaves whose rows have come, as far as the pages show; for progress reports."""
+        copied = [
+            (first, min(last, first - first % LEAVES + each.leaf - 1))
+            for each in self._coming.values()
+            for first, last in each.spans
+            if first % LEAVES < each.leaf
+        ]
+        return copied + [span for each in self.held.values() for span in each.spans]
 
     def opened(self, taken: dict[int, int]) -> None:
         """Forget what is held for openings that have been applied."""
@@ -353,6 +364,9 @@ class Incoming:
             context.env.send(peer, told + self._hashes(rest[:TABLE_SIZE], there))
         elif kind == ROWS:
             if self._merge(rest):
+                if first_key := rest[_FIRST_KEY_AT : _FIRST_KEY_AT + KEY_TOKEN.stop]:
+                    leaf = max(coming.leaf, leaf_of(first_key))
+                    self._coming[key] = coming._replace(leaf=leaf)
                 context.env.send(peer, told)
         elif kind == HELD:
             opening = msgspec.msgpack.decode(rest, type=Open)

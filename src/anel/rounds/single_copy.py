@@ -91,6 +91,8 @@ class SingleCopy:
         self._acceptor = context.acceptor
         self._preparing = Preparing(services.env)
         self._overwrites = Overwrites(services)
+        # `read` and `overwrite` cannot fail: they leave every failure to a program.
+        self._begun = services.request_counts.begun
         self._epoch = 0
         self._own_since = 0
 
@@ -141,7 +143,9 @@ class SingleCopy:
         """Read one raw row, b"" where there is none; None: ask by a program."""
         if not self._is_free(table, prefix):
             return None
-        return self._replica.read_now(prefix + suffix)
+        raw = self._replica.read_now(prefix + suffix)
+        self._begun["reads"] += raw is not None
+        return raw
 
     def overwrite(
         self,
@@ -156,6 +160,7 @@ class SingleCopy:
         if not self._is_free(table, prefix) or prefix in self._preparing.waiting:
             return False
         if self._overwrites.add(table, prefix + suffix, row_at, done):
+            self._begun["writes"] += 1
             return True
         stamp = clock.now()
         if stamp > clock.ceiling_us:
@@ -165,6 +170,7 @@ class SingleCopy:
         def on_ack(status: Status, dominant: int | None) -> None:
             done(status is _OK and dominant is None)
 
+        self._begun["writes"] += 1
         self._replica.mutate(self._ring.epoch, Origin.CLIENT, mutation, on_ack)
         return True
 

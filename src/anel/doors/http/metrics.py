@@ -37,7 +37,7 @@ _TABLE: Final = {
     "anel_ring_epoch": "Epoch of this node's current view of the ring.",
     "anel_nodes{state}": "Nodes in the ring, by state as seen by this node.",
     "anel_suspicions_total": "Times this node's failure detector suspected another node.",
-    "anel_requests_total{kind}": "Client requests coordinated by this node, by kind.",
+    "anel_requests_total{kind}": "Reads and writes coordinated by this node for clients of any protocol, by kind.",
     "anel_requests_failed_total{code}": "Client requests coordinated by this node that failed, by error code.",
     "anel_requests_in_flight": "Client requests waiting for replicas or disk.",
     "anel_differing_reads_total": "Reads for which replicas returned different data.",

@@ -215,8 +215,6 @@ class FirstCopyWrite:
 
     def _end_unknown(self) -> None:
         """A copy may hold it: say so, and let all copies have it."""
-        services = self._services
-        services.counters.write_timeouts += 1
         self._answer(WriteTimeout(ConsistencyLevel.ONE, 1, 0))
         self._spread()
 
@@ -242,7 +240,6 @@ class FirstCopyWrite:
         services = self._services
         self._finish()
         if self._refusals:
-            services.counters.write_failures += 1
             failure = WriteFailed(
                 refusal_text([status for _, status in self._refusals]),
                 ConsistencyLevel.ONE,
@@ -255,7 +252,6 @@ class FirstCopyWrite:
         if self._may_be_held:
             self._end_unknown()
             return
-        services.counters.unavailable += 1
         replication = self._keyspace.replication
         replicas = services.ring.replicas(token_of(self._mutation), replication)
         recovering = services.recovering_of(replicas)

@@ -13,7 +13,7 @@ from anel.data.replication import Replication
 from anel.env import NodeId
 from anel.limits import LEAVES
 from anel.raft.member import Member
-from anel.raft.ranges.ownership import Group, Span, group_of
+from anel.raft.ranges.ownership import Group, Span, group_of, without
 from anel.ring.ring_view import RingView
 from anel.ring.token_map import TokenMap
 
@@ -145,6 +145,20 @@ def _placed(view: RingView, replication: Replication) -> list[Wish]:
             known[replicas] = group_of(members, [lives.get(node, 0) for node in members])
         wishes.append(Wish(part.leaves.start, part.leaves.stop - 1, known[replicas]))
     return wishes
+
+
+def percent_arrived(
+    node: NodeId, token_map: TokenMap, replication: Replication, here: Iterable[Span]
+) -> int:
+    """Return how much of the ranges of keyspace 0 that are moving to a node is among `here`."""
+    coming = [
+        (part.leaves.start, part.leaves.stop - 1)
+        for part in token_map.ranges(replication)
+        if part.leaves and part.sides and node in part.sides.new and node not in part.sides.old
+    ]
+    total = sum(last - first + 1 for first, last in coming)
+    missing = sum(last - first + 1 for first, last in without(coming, here))
+    return 100 * (total - missing) // total if total else 100
 
 
 def within(spans: Iterable[Span], wishes: Iterable[Wish]) -> list[Wish]:

@@ -3,16 +3,7 @@
 from collections.abc import Iterator
 from math import inf
 
-from anel.errors import (
-    ChangeUnknown,
-    LogUnavailable,
-    Overloaded,
-    ReadFailed,
-    ReadTimeout,
-    Unavailable,
-    WriteFailed,
-    WriteTimeout,
-)
+from anel.errors import ChangeUnknown, LogUnavailable
 from anel.membership.endpoint import Standing
 from anel.node.node import Node
 from anel.runtime.net.listener import Listener
@@ -69,7 +60,7 @@ def _changes(node: Node) -> Iterator[tuple[str, str, float]]:
     changes, moved = node.ring_changes, node.transfer.totals
     is_changing = node.ring.is_formed and node.ring.view.change is not None
     yield "anel_ring_changing", "", is_changing
-    yield "anel_ring_change_percent", "", node.transfer.percent if is_changing else 100
+    yield "anel_ring_change_percent", "", changes.percent if is_changing else 100
     yield "anel_ring_changes_total", "begun", changes.begun
     yield "anel_ring_changes_total", "ended", changes.ended
     yield "anel_ring_changes_total", "given_up", changes.given_up
@@ -90,17 +81,11 @@ def _purged(node: Node) -> Iterator[tuple[str, str, float]]:
 
 def _coordinated(node: Node) -> Iterator[tuple[str, str, float]]:
     counters = node.coordinator.counters
-    for kind in ("writes", "reads", "pages", "truncates", "batches"):
-        yield "anel_requests_total", kind, getattr(counters, kind)
-    for error, count in (
-        (Unavailable, counters.unavailable),
-        (Overloaded, counters.overloaded),
-        (WriteTimeout, counters.write_timeouts),
-        (WriteFailed, counters.write_failures),
-        (ReadTimeout, counters.read_timeouts),
-        (ReadFailed, counters.read_failures),
-    ):
-        yield "anel_requests_failed_total", error.code, count
+    requests = node.coordinator.services.request_counts
+    for kind, count in requests.begun.items():
+        yield "anel_requests_total", kind, count
+    for code, count in requests.failed.items():
+        yield "anel_requests_failed_total", code, count
     yield "anel_requests_in_flight", "", node.coordinator.in_flight
     yield "anel_differing_reads_total", "", counters.differing_reads
     yield "anel_read_repairs_total", "", counters.repairs_sent

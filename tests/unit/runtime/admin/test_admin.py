@@ -6,7 +6,7 @@ from anel.doors.http.page import summary
 from anel.runtime.admin.admin import NodeAdmin
 from anel.runtime.admin.measures import node_measures
 from anel.runtime.admin.readiness import Readiness
-from anel.simulation.checkers.sequential import Add
+from anel.simulation.checkers.sequential import Add, Get, Put
 from anel.simulation.workloads.conditional_clients import (
     ConditionalClients,
     Result,
@@ -17,19 +17,23 @@ from tests.kit.ring import WAIT_MS, WholeRing
 
 
 class ObservedRing(WholeRing):
-    def __init__(self, nodes=3):
-        super().__init__(nodes, rows=0, agreement="groups")
+    def __init__(self, nodes=3, agreement="groups"):
+        super().__init__(nodes, rows=0, replication=min(nodes, 3), agreement=agreement)
         self.counters = ConditionalClients(self.ring)
+
+    def result(self, number, action, through=0):
+        key = partition_of(number, Workload.COUNT)
+        request = self.counters.ask(self.ring.machines[through], key, action)
+        assert self.world.run(WAIT_MS, lambda: request.result is not Result.NOTHING)
+        return request.result
 
     def add(self, count, through=0):
         """Increment so many keys, one after the other, and return the results."""
-        results = []
-        for number in range(count):
-            key = partition_of(number, Workload.COUNT)
-            request = self.counters.ask(self.ring.machines[through], key, Add(1))
-            assert self.world.run(WAIT_MS, lambda r=request: r.result is not Result.NOTHING)
-            results.append(request.result)
-        return results
+        return [self.result(number, Add(1), through) for number in range(count)]
+
+    def measured(self, metric, index=0):
+        measures = node_measures(self.node(index))
+        return {label: value for name, label, value in measures if name == metric}
 
     def status(self, index):
         return NodeAdmin(
@@ -42,12 +46,8 @@ class ObservedRing(WholeRing):
         ).status()
 
     def debt(self):
-        return sum(
-            value
-            for machine in self.ring.living()
-            for name, _, value in node_measures(machine.node)
-            if name == "anel_debt_writes"
-        )
+        living = self.ring.living()
+        return sum(self.measured("anel_debt_writes", each.index)[""] for each in living)
 
     def name(self, index):
         return f"node {self.ids[index].hex()[:8]}"
@@ -125,3 +125,55 @@ def test_a_log_that_lost_its_majority_is_named_with_its_remedy():
     assert ring.add(1, through=2) == [Result.ANSWER]
     status = ring.status(0)
     assert (status.problems, status.next_step, status.behind) == ([], "", [])
+
+
+@pytest.mark.parametrize("agreement", ["groups", "rounds"])
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_every_request_is_counted_once_whatever_serves_it(agreement, nodes):
+    ring = ObservedRing(nodes, agreement=agreement)
+    before = ring.measured("anel_requests_total")
+    ring.add(5)
+    for number in range(5):
+        ring.result(number, Put(1))
+        ring.result(number, Get())
+    after = ring.measured("anel_requests_total")
+    assert {kind: after[kind] - before[kind] for kind in ("writes", "reads")} == {
+        "writes": 10,
+        "reads": 5,
+    }
+    assert not any(ring.measured("anel_requests_failed_total").values())
+
+
+@pytest.mark.parametrize("agreement", ["groups", "rounds"])
+def test_every_failure_is_counted_once_whatever_serves_it(agreement):
+    ring = ObservedRing(agreement=agreement)
+    ring.cut((0, 1), (0, 2), (1, 0), (2, 0))
+    assert Result.ANSWER not in ring.add(6)  # First they time out, then they are refused.
+    assert sum(ring.measured("anel_requests_failed_total").values()) == 6
+
+
+def test_the_progress_of_a_join_follows_the_rows_of_raft_groups():
+    ring = ObservedRing()
+    ring.add(100)
+    newcomer = ring.ring.add()
+    seen = []
+
+    def is_over():
+        if ring.measured("anel_ring_changing", newcomer)[""]:
+            seen.append(ring.measured("anel_ring_change_percent", newcomer)[""])
+        return ring.members() == {0, 1, 2, 3}
+
+    assert ring.world.run(WAIT_MS, is_over)
+    assert seen == sorted(seen)
+    assert (seen[0], seen[-1]) == (0, 100)
+    assert len(set(seen)) > 4
+
+
+def test_a_node_that_routes_by_chord_looks_up_the_replicas_of_raft_groups():
+    ring = ObservedRing(8)
+    ring.ring.routing = "chord"
+    ring.ring.crash(0)
+    ring.ring.start(0)
+    ring.world.run(3_000)
+    assert ring.add(20) == [Result.ANSWER] * 20
+    assert ring.status(0).chord.lookups > 0
