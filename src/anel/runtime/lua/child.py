@@ -1,7 +1,8 @@
-"""The process that runs scripts, one after another, and lets none see what another left.
+"""The process that runs Lua scripts, one after another and isolated from each other.
 
-Nothing in Lua stops a script that catches its errors, so the system does: an alarm ends this
-process, wherever the script is. The node begins another one.
+A script can catch any Lua error, so only the kernel can stop it: at the deadline SIGALRM ends this
+process, and the node starts another one. Signals that ask the node to stop are ignored, so that
+running scripts finish while it drains. The process exits when the node closes its socket.
 
 ::
 
@@ -11,13 +12,15 @@ process, wherever the script is. The node begins another one.
                     (DONE, reply)      as bytes for the client
 """
 
+import gc
 import math
 import os
 import signal
 import socket
 import struct
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from hashlib import sha1
 from pathlib import Path
 from typing import Any
@@ -25,26 +28,20 @@ from typing import Any
 import msgspec
 from lupa.lua51 import LuaMemoryError, LuaRuntime
 
-from anel.runtime.lua.frames import CALL, DONE, LOG, SETRESP, SIZE, Job, framed
+from anel.limits import RESP_REQUEST_BYTES_MAX
+from anel.runtime.lua.frames import CALL, DONE, LOG, SETRESP, SIZE, STOP_SIGNALS, Job, framed
 
 _LOGGED_MAX = 100  # Lines of one script.
 _LINE_BYTES_MAX = 1_024
 _LEFT_BYTES_MAX = 4 << 20
 _HERE = Path(__file__).parent
+_BRIDGE = (_HERE / "bridge.lua").read_bytes()
 _LIBRARIES = (_HERE / "libraries.lua").read_bytes()
 _REDIS = (_HERE / "redis.lua").read_bytes()
 _BITS = 0xFFFFFFFF
 _ONES = float(3 << 51)
 _DOUBLE, _TWO_U32 = struct.Struct("<d"), struct.Struct("<2I")
 _OUT_OF_MEMORY = b"-ERR the script needs more memory than a script may use\r\n"
-
-
-class Words:
-    """Strings as Lua takes them one by one."""
-
-    def __init__(self, words: tuple[bytes, ...]) -> None:
-        self.count = len(words)
-        self.at = words.__getitem__
 
 
 def _signed(value: int) -> int:
@@ -120,14 +117,21 @@ class Node:
         return self.take()
 
 
-def _hidden(*_: object) -> Any:
-    raise AttributeError("not for scripts")
+def _refuse_attribute(*_: object) -> Any:
+    raise AttributeError("Lua has no access to attributes of Python objects")
 
 
-def _shown(found: object, name: Any, is_setting: bool) -> Any:
-    """Let Lua see the parts of `Words` and nothing else of Python."""
-    name = name.decode() if isinstance(name, bytes) else name
-    return name if isinstance(found, Words) and name in {"count", "at"} else _hidden()
+def _bounded(words: Iterable[bytes]) -> Iterator[bytes]:
+    """Copy a command's words out of Lua, stopping one byte past the size that the node refuses.
+
+    Lua stores a repeated string once, so its memory limit does not bound their total size.
+    """
+    room = RESP_REQUEST_BYTES_MAX + 1
+    for word in words:
+        yield word[:room]
+        room -= len(word)
+        if room <= 0:
+            return
 
 
 class Interpreter:
@@ -141,13 +145,15 @@ class Interpreter:
             source_encoding="latin-1",
             register_eval=False,
             register_builtins=False,
-            attribute_filter=_shown,
+            attribute_filter=_refuse_attribute,
             max_memory=job.memory,
         )
-        native = lua.table_from(
+        self._lift_limit = partial(lua.set_max_memory, 0)
+        self._restore_limit = partial(lua.set_max_memory, job.memory)
+        functions = lua.table_from(
             {
                 # A table, since Lua unpacks no more than some 8,000 values.
-                b"call": lambda words: node.call(*words.values()),
+                b"call": lambda words: node.call(*_bounded(words.values())),
                 b"setresp": lambda version: node.call(SETRESP, b"%d" % version),
                 b"seed": lambda: int.from_bytes(os.urandom(4)),
                 b"log": self._log,
@@ -157,6 +163,7 @@ class Interpreter:
                 b"number": float_from,
             }
         )
+        native = lua.execute(_BRIDGE, functions, self._lift_limit, self._restore_limit)
         self._play = lua.execute(_REDIS, native, lua.execute(_LIBRARIES, native), job.version)
 
     @property
@@ -167,9 +174,11 @@ class Interpreter:
     def run(self, job: Job) -> bytes:
         """Run a script; its reply."""
         self._logged = 0
-        reply: bytes = self._play(
-            job.script, Words(job.keys), Words(job.arguments), job.null, job.only_compiles
-        )
+        self._lift_limit()  # See bridge.lua.
+        keys, arguments = self._lua.table_from(job.keys), self._lua.table_from(job.arguments)
+        start = self._lua.table_from((job.script, keys, arguments, job.null, job.only_compiles))
+        self._restore_limit()
+        reply: bytes = self._play(start)
         return reply
 
     def _log(self, level: float, text: bytes) -> None:
@@ -180,7 +189,8 @@ class Interpreter:
 
 def main() -> None:
     """Run what the node sends over the socket with the given number."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C is for the node.
+    for number in STOP_SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
     signal.signal(signal.SIGALRM, signal.SIG_DFL)
     node = Node(socket.socket(fileno=int(sys.argv[1])))
     interpreter = None
@@ -188,13 +198,18 @@ def main() -> None:
         job = msgspec.msgpack.decode(node.take(), type=Job)
         signal.setitimer(signal.ITIMER_REAL, job.seconds)
         try:
-            if interpreter is None or interpreter.is_worn:
+            if interpreter is None:
                 interpreter = Interpreter(node, job)
             reply = interpreter.run(job)
         except (LuaMemoryError, MemoryError):
             interpreter, reply = None, _OUT_OF_MEMORY
         signal.setitimer(signal.ITIMER_REAL, 0)
         node.give(DONE, reply)
+        if interpreter is None or interpreter.is_worn:
+            # An interpreter is part of a reference cycle, and Python's collector does not know
+            # how much memory it holds.
+            interpreter = None
+            gc.collect()
 
 
 if __name__ == "__main__":

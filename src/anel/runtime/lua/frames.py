@@ -1,11 +1,14 @@
 """What a node and the process that runs its scripts say to each other."""
 
+import signal
 from struct import Struct
 
 import msgspec
 
 SIZE = Struct(">I")
 CALL, LOG, DONE = range(3)
+# Ctrl-C and systemd send these to all of a node's processes; only the node itself reacts.
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 SETRESP = b"anel.setresp"  # The command of `redis.setresp`; see `doors.resp.programs.scripts`.
 
 

@@ -1,5 +1,5 @@
 -- What Redis gives its scripts beside Lua's own libraries: cjson, cmsgpack, struct and bit.
--- Takes `native`, functions that Lua 5.1 has no means for; they never fail. Returns the libraries.
+-- Takes `native`, functions that Lua 5.1 has no means for (see bridge.lua). Returns the libraries.
 --
 -- Sources: RFC 8259, the MessagePack specification, and redis-server 7.0.15's answers.
 

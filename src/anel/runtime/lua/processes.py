@@ -16,7 +16,7 @@ from anel.doors.resp.client import REDIS_VERSION
 from anel.doors.resp.programs.scripts import Script
 from anel.errors import AnelError, InternalError, InvalidRequest, Overloaded
 from anel.limits import RESP_SCRIPT_BYTES_MAX, RESP_SCRIPTS_WAITING_MAX
-from anel.runtime.lua.frames import CALL, LOG, SIZE, Job, framed
+from anel.runtime.lua.frames import CALL, LOG, SIZE, STOP_SIGNALS, Job, framed
 
 _PROCESSES = 2  # One slow script leaves another one for those of other partitions.
 _READ_BYTES = 1 << 18
@@ -44,12 +44,20 @@ class _Process:
         self._output = bytearray()
         self.is_over = False
         self._link, theirs = socket.socketpair()
-        with theirs:
+        # The child inherits the mask, which covers the time until it ignores these signals.
+        mask = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
+        try:
             self._popen = subprocess.Popen(
                 [sys.executable, "-P", "-m", "anel.runtime.lua.child", str(theirs.fileno())],
                 pass_fds=[theirs.fileno()],
                 stdin=subprocess.DEVNULL,
             )
+        except OSError:
+            self._link.close()
+            raise
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+            theirs.close()
         self._link.setblocking(False)
         loop.add_reader(self._link, self._readable)
 
@@ -178,7 +186,14 @@ class LuaProcesses:
             if not self._idle:
                 if len(self._all) >= _PROCESSES:
                     return
-                process = _Process(self._loop, self._take_back)
+                try:
+                    process = _Process(self._loop, self._take_back)
+                except OSError as error:
+                    refusal = Overloaded(
+                        f"cannot start a process for the script: {error.strerror}"
+                    )
+                    self._waiting.popleft().done(refusal)
+                    continue
                 self._all.append(process)
                 self._idle.append(process)
             self._idle.pop().run(self._waiting.popleft())

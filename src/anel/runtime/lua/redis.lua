@@ -1,5 +1,5 @@
--- Runs scripts as Redis does. Takes `native`, functions that never fail, and the libraries; returns
--- what takes a script, its keys and its arguments, and gives the reply as bytes.
+-- Runs scripts as Redis does. Takes `native` (see bridge.lua) and the libraries. Returns a function
+-- that takes a script with its keys and arguments, and returns the reply as bytes.
 --
 -- Only what `new_globals` has is within a script's reach, and of that it can change nothing that
 -- another script would see. Source: redis-server 7.0.15's answers.
@@ -207,7 +207,7 @@ function redis.log(...)
   if type(level) ~= "number" then
     error({err = "ERR First argument must be a number (log level)."})
   end
-  if level < 0 or level > 3 then error({err = "ERR Invalid debug level."}) end
+  if not (level >= 0 and level <= 3) then error({err = "ERR Invalid debug level."}) end
   local parts = {}
   for index = 2, count do
     local part = (select(index, ...))
@@ -282,11 +282,26 @@ local shared = {
   gcinfo = gcinfo, getmetatable = getmetatable, ipairs = ipairs, next = next, pairs = pairs,
   rawequal = rawequal, rawget = rawget, rawset = rawset, select = select,
   setmetatable = setmetatable, tonumber = tonumber, tostring = tostring, type = type,
-  unpack = unpack,
 }
 local tables = {redis = redis, string = string, table = table, math = math, coroutine = coroutine}
 for name, library in pairs(libraries) do tables[name] = library end
 getmetatable("").__metatable = false
+
+-- Lua 5.1 computes the number of results in a C int, and crashes when that overflows. Its stack
+-- holds 8,000 values, the arguments included.
+function shared.unpack(list, first, last)
+  if type(list) ~= "table" then
+    error(format("bad argument #1 to 'unpack' (table expected, got %s)", type(list)), 2)
+  end
+  if not (first or last) and #list < 8000 then return unpack(list) end
+  first = whole_argument(first or 1, 2, "unpack")
+  last = whole_argument(last or #list, 3, "unpack")
+  if first > last then return end
+  if not (last - first < 7997 and first > -2 ^ 31 and last < 2 ^ 31 - 1) then
+    error("too many results to unpack", 2)
+  end
+  return unpack(list, first, last)
+end
 
 function shared.pcall(...) return seen(pcall(...)) end
 
@@ -330,13 +345,12 @@ local function new_globals(keys, arguments)
   return setmetatable(globals, strict)
 end
 
-local function list(words)
-  local found = {}
-  for index = 0, words.count - 1 do found[index + 1] = words.at(index) end
-  return found
-end
-
-return function(text, keys, arguments, clients_null, only_compiles)
+return function(job)
+  local text, keys, arguments, clients_null, only_compiles = unpack(job)
+  -- The previous script may have tuned the collector.
+  collectgarbage("setpause", 200)
+  collectgarbage("setstepmul", 200)
+  collectgarbage("restart")
   -- The node has read the shebang; its line stays, for the numbers of the others.
   local run, failure = compile((gsub(text, "^#![^\n]*", "")), "=" .. NAME)
   if not run then
@@ -345,13 +359,13 @@ return function(text, keys, arguments, clients_null, only_compiles)
   if only_compiles then return "+OK\r\n" end
   native.tail_line = find(text, "\n", 1, true) and "?" or 1  -- A tail call leaves no trace of its line.
   null, is_resp3, calls_resp3, high = clients_null, clients_null == "_\r\n", false, nil
-  local globals = new_globals(list(keys), list(arguments))
+  local globals = new_globals(keys, arguments)
   local is_done, result = xpcall(setfenv(run, globals), located)
   if not is_done then
     if type(result) ~= "table" then result = {err = "ERR " .. tostring(result)} end
     local reason = rawget(result, "err")
     reason = type(reason) == "string" and reason or "ERR unknown error"
-    local line = rawget(result, "line") or native.tail_line
+    local line = field(result, "line", "number") or field(result, "line", "string") or native.tail_line
     local place = format(" script: %s, on @%s:%s.", native.sha1hex(text), NAME, tostring(line))
     return "-" .. line_of(reason) .. place .. "\r\n"
   end

@@ -1,12 +1,15 @@
 """The processes that run scripts: their bounds, and what is left after one ended."""
 
 import asyncio
+import socket
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
 from anel.doors.resp.programs.scripts import Script
-from anel.errors import AnelError, InvalidRequest
+from anel.errors import AnelError, InvalidRequest, Overloaded
+from anel.limits import MIB, RESP_REQUEST_BYTES_MAX
 from anel.runtime.lua.processes import LuaProcesses
 
 ENDLESS = b"while true do pcall(function() while true do end end) end"
@@ -65,4 +68,102 @@ def test_memory_is_bounded(running: Running) -> None:
     (refusal,) = running.run(b"local text = 'x' while true do text = text .. text end")
     assert isinstance(refusal, bytes)
     assert b"memory" in refusal
+    assert running.run(b"return 3") == [b":3\r\n"]
+
+
+def peak_mib(running: Running) -> int:
+    """Return the most memory that the only interpreter process has ever used."""
+    (process,) = running.processes._all
+    status = Path(f"/proc/{process._popen.pid}/status").read_text()
+    return int(status.partition("VmHWM:")[2].split()[0]) // 1024
+
+
+@pytest.mark.parametrize(
+    "failing", [b"redis.log, 0/0, 'x'", b"struct.unpack, 'f', 'abcdefgh', 0/0"]
+)
+@pytest.mark.parametrize(
+    "catch",
+    [
+        b"local _, failure = pcall(%b) return type(failure)",
+        b"return select(2, xpcall(function() (function(f, ...) f(...) end)(%b) end, type))",
+        b"local _, failure = coroutine.resume(coroutine.create(function(f, ...) f(...) end), %b)"
+        b" return type(failure) == 'table' and type(failure.err) or type(failure)",
+    ],
+)
+def test_no_python_exception_reaches_a_script(running: Running, catch, failing) -> None:
+    assert running.run(catch % failing) == [b"$6\r\nstring\r\n"]
+
+
+def test_one_call_cannot_multiply_a_string_past_the_bound(running: Running) -> None:
+    running.run(
+        b"local text, words = string.rep('x', 2^20), {} for at = 1, 400 do words[at] = text end "
+        b"return redis.call('RPUSH', unpack(words))"
+    )
+    (words,) = running.called
+    assert (
+        sum(map(len, words)) == RESP_REQUEST_BYTES_MAX + 1
+    )  # The node refuses it by its size.
+    assert peak_mib(running) < 300
+
+
+def test_a_reply_that_does_not_fit_is_a_memory_error(running: Running) -> None:
+    size = 13 * MIB  # Each call keeps two copies, so the third reply passes the limit.
+    running.call = lambda words: b"$%d\r\n%b\r\n" % (size, words[1] * size)
+    (refusal,) = running.run(
+        b"collectgarbage('stop') for at = 1, 9 do redis.call('GET', at) end"
+    )
+    assert isinstance(refusal, bytes)
+    assert b"memory" in refusal
+
+
+def test_discarded_interpreters_are_freed(running: Running) -> None:
+    running.call = lambda _: b"$%d\r\n%b\r\n" % (16 * MIB, bytes(16 * MIB))
+    for _ in range(12):
+        assert running.run(b"return #redis.call('GET')") == [b":%d\r\n" % (16 * MIB)]
+    assert peak_mib(running) < 200
+
+
+def test_a_script_does_not_tune_the_collector_for_the_next(running: Running) -> None:
+    running.run(b"collectgarbage('setpause', 1e6) collectgarbage('stop')")
+    assert running.run(b"return collectgarbage('setpause', 200)") == [b":200\r\n"]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        b"error({line = setmetatable({}, {__tostring = function() error('x') end})})",
+        b"return unpack({}, 0, 2^31 - 1)",
+        b"return unpack({}, -2^31, 2^31 - 1)",
+    ],
+)
+def test_bad_scripts_get_an_error_and_the_process_lives(running: Running, text) -> None:
+    (refusal,) = running.run(text)
+    assert isinstance(refusal, bytes)
+    assert refusal.startswith(b"-ERR ")
+
+
+@pytest.mark.parametrize("has_started", [False, True])
+def test_a_script_survives_sigterm(running: Running, has_started: bool) -> None:
+    def terminate() -> None:
+        running.processes._all[0]._popen.terminate()
+
+    if has_started:
+        running.call = lambda _: terminate() or b":1\r\n"
+    else:
+        running.loop.call_soon(running.loop.call_soon, terminate)
+    assert running.run(b"return redis.call('X')") == [b":1\r\n"]
+
+
+def test_the_process_ends_when_its_node_is_gone(running: Running) -> None:
+    running.run(b"return 1")
+    (process,) = running.processes._all
+    process._link.shutdown(socket.SHUT_RDWR)
+    assert process._popen.wait(60) == 0
+
+
+def test_a_script_is_refused_if_no_process_can_start(running: Running, monkeypatch) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr("sys.executable", "/no/such/python")
+        (refusal,) = running.run(b"return 1")
+    assert isinstance(refusal, Overloaded)
     assert running.run(b"return 3") == [b":3\r\n"]
