@@ -6,7 +6,8 @@ a store found damaged at open is set aside whole, and an empty one, `recovering`
 
 Traps of rocksdict 0.3.29 met on the way: `items()` ends silently at a corrupt block, so pages
 are read through an iterator whose status is asked; errors are plain `Exception`s, told apart by
-their text; the lock is freed only when every handle of every column family is gone.
+their text; the lock is freed only when every handle of every column family is gone;
+`set_options` holds the GIL through its fsyncs, so it stalls the loop from any thread.
 
 Source: CORRECTNESS 5, 6 and 7.
 """
@@ -37,6 +38,10 @@ from anel.storage.syncer import Syncer
 _SIZE_PERIOD_NS = 1_000_000_000
 _GARBAGE_PERIOD_NS = 60 * _SIZE_PERIOD_NS
 _GARBAGE_BYTES_MIN = 8 * MIB
+# Large values are moved while more than this share of their files is garbage. After a purge or a
+# drop the share is just above the tenth at which RocksDB stops by itself.
+_GARBAGE_SHARE = 1 / 2
+_RECLAIMED_GARBAGE_SHARE = 1 / 8
 _COMPACTED_BYTES = 32 * MIB  # About so much at once: half a second, for which `close` waits.
 
 _log = logging.getLogger("anel.storage")
@@ -64,6 +69,7 @@ class RocksStore(RecordStore):
         self.compactor = compactor
         self.garbage_due_ns = 0
         self._moving: set[str] = set()  # Families whose compactions move large values.
+        self._garbage_share = _GARBAGE_SHARE
         self._to_compact: deque[Callable[[], None]] = deque()
         self._folder = folder
         self._ledger = opened.ledger
@@ -194,9 +200,13 @@ class RocksStore(RecordStore):
             self._ledger.database = self.database
 
     def reclaim(self, table: bytes) -> None:
-        """Win back a table's disk space: one run of leaves after the other is compacted."""
+        """Free a table's disk space by compacting one run of leaves after the other.
+
+        That removes the blob files without a live value; `_collect_garbage` handles the others.
+        """
         if self.compactor is None:
             return
+        self._garbage_share = _RECLAIMED_GARBAGE_SHARE
         is_busy = bool(self._to_compact)
         runs = min(LEAVES, 1 + self.disk_bytes() // _COMPACTED_BYTES)
         bounds = [leaf_bounds(table, LEAVES * run // runs)[0] for run in range(runs)]
@@ -216,7 +226,7 @@ class RocksStore(RecordStore):
         return super().work(until_ns)
 
     def _collect_garbage(self) -> None:
-        """Have compactions move large values while half of their files' bytes are overwritten.
+        """Let compactions move large values only while their files hold much garbage.
 
         RocksDB then begins by itself, with the oldest files.
         """
@@ -227,13 +237,17 @@ class RocksStore(RecordStore):
                 family.property_int_value(f"rocksdb.live-blob-file-{what}") or 0
                 for what in ("size", "garbage-size")
             )
-            moves = garbage > max(size // 2, _GARBAGE_BYTES_MIN)
-            if moves or name in self._moving:
-                options = {BLOBS_MOVE: str(moves).lower()}
-                self._to_compact.append(partial(family.set_options, options))
-            (self._moving.add if moves else self._moving.discard)(name)
+            moves = garbage > max(size * self._garbage_share, _GARBAGE_BYTES_MIN)
+            if moves != (name in self._moving):
+                self._to_compact.append(partial(self._set_moving, name, family, moves=moves))
         if self._to_compact:
             self._compact_next()
+        elif not self._moving:
+            self._garbage_share = _GARBAGE_SHARE
+
+    def _set_moving(self, name: str, family: Rdict, *, moves: bool) -> None:
+        family.set_options({BLOBS_MOVE: str(moves).lower()})
+        (self._moving.add if moves else self._moving.discard)(name)
 
     def _compact_next(self) -> None:
         assert self.compactor is not None
@@ -244,11 +258,7 @@ class RocksStore(RecordStore):
         """Write a range's files anew, without what was removed. Runs in its own thread."""
         options = CompactOptions()
         options.set_exclusive_manual_compaction(False)  # Or writes would soon be refused.
-        family.set_options({BLOBS_MOVE: "true"})
-        try:
-            family.compact_range(start, end, options)
-        finally:
-            family.set_options({BLOBS_MOVE: "false"})
+        family.compact_range(start, end, options)
 
     def _compacted(self, error: BaseException | None) -> None:
         if not self._is_open:
@@ -259,6 +269,8 @@ class RocksStore(RecordStore):
             _log.warning("could not reclaim disk space: %s", self.fault(error))
         elif self._to_compact:
             self._compact_next()
+        else:
+            self.garbage_due_ns = 0
 
     def close(self, *, flush: bool = True) -> None:
         """Give the files back. End the syncer first: no fsync may be under way.

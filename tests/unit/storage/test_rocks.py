@@ -186,3 +186,43 @@ def test_the_space_of_large_values_is_won_back(tmp_path: Path) -> None:
         assert time.monotonic() < deadline
         time.sleep(0.01)
     store.close()
+
+
+def options_of(folder: Path) -> list[str]:
+    """Return the names of RocksDB's options files: each `set_options` writes a new one."""
+    return sorted(path.name for path in folder.rglob("OPTIONS-*"))
+
+
+def test_reclaiming_sets_no_option_unless_large_values_have_to_move(tmp_path: Path) -> None:
+    store = open_store(tmp_path)
+    store.compactor = ImmediateSyncer()
+    random = Random(1)
+    for number in range(12):
+        store.apply(put(number, random.randbytes(MIB)))
+        store.database.flush()
+    before = options_of(tmp_path)
+    store.reclaim(TABLE)
+    store.work(0)
+    assert options_of(tmp_path) == before  # rocksdict would hold the GIL through two fsyncs.
+    store.close()
+
+
+def test_the_space_of_removed_large_values_beside_live_ones_is_won_back(tmp_path: Path) -> None:
+    store = open_store(tmp_path)
+    store.compactor = ImmediateSyncer()
+    random = Random(1)
+    for number in range(30):  # Each file has a third of the table that is truncated.
+        store.apply(put(number, random.randbytes(MIB // 2)))
+        entries = row.encode([row.cell(b"value", random.randbytes(MIB), 1)])
+        partition = mutation.prefix_of(b"S" * 16, number, b"%d" % number)
+        store.apply(mutation.one_row(1, partition, mutation.ROW, entries))
+        store.database.flush()
+    store.truncate(TABLE)
+    store.database.flush()
+    store.reclaim(TABLE)
+    deadline = time.monotonic() + PATIENCE_S
+    while sum(map(size_of, tmp_path.rglob("*.blob"))) > 35 * MIB:
+        assert time.monotonic() < deadline
+        store.work(0)
+        time.sleep(0.01)
+    store.close()
