@@ -8,6 +8,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Thread
 
 import pytest
+import redis
 
 from anel import services
 from anel.testing.free_ports import HOST, FreePorts
@@ -77,3 +78,20 @@ def test_routes_stay_and_change_while_its_node_dies(ring: LocalRing, gateway: in
         ring.nodes[0].start()
         wait_until(lambda: answer(gateway, "/basket") == "basket")
         assert answer(gateway, "/orders") == "orders"
+
+
+def test_a_new_route_is_seen_after_a_restart_of_the_whole_ring(
+    ring: LocalRing, gateway: int
+) -> None:
+    nodes = ["{}:{}".format(*node.address("resp")) for node in ring.nodes]
+    with service("old") as old, services.register("old", old, *nodes):
+        wait_until(lambda: answer(gateway, "/old") == "old")
+        for node in ring.nodes:
+            node.kill()
+        ring.restore()
+        with redis.Redis(*ring.nodes[0].address("resp")) as client:
+            wait_until(lambda: client.pubsub_numpat() > 0)  # Traefik is back.
+            scans = lambda: [each["cmd"] for each in client.client_list()]  # noqa: E731
+            wait_until(lambda: "mget" in scans())  # It has read the routes.
+        with service("new") as new, services.register("new", new, *nodes):
+            wait_until(lambda: answer(gateway, "/new") == "new")

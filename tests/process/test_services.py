@@ -53,6 +53,34 @@ def test_a_copy_that_stands_still_is_removed_and_comes_back(
         wait_until(lambda: ring.get(URL.format(1)) == b"http://b")
 
 
+@pytest.mark.parametrize("goes_on", [True, False], ids=["goes on", "closes"])
+def test_a_copy_that_stood_still_leaves_its_slot_to_the_copy_that_took_it(
+    contact: str, monkeypatch: pytest.MonkeyPatch, goes_on: bool
+) -> None:
+    monkeypatch.setattr(registration, "RENEW_S", 3600)  # The test renews.
+    with anel.Client(contact) as ring, services.register("web", "http://a", contact) as late:
+        ring.delete(URL.format(0))  # As another copy does with a dead one.
+        ring.delete("anel/services/web/0")
+        with services.register("web", "http://c", contact) as successor:
+            if goes_on:
+                late.renew()
+                assert ring.get(URL.format(1)) == b"http://a"
+            late.close()
+            assert ring.get(URL.format(0)) == b"http://c"
+            successor.renew()
+            assert [ring.get(URL.format(slot)) for slot in (0, 1)] == [b"http://c", None]
+
+
+def test_a_copy_writes_its_route_again_when_it_is_gone(
+    contact: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(registration, "RENEW_S", 3600)
+    with anel.Client(contact) as ring, services.register("web", "http://a", contact) as copy:
+        ring.delete(URL.format(0))
+        copy.renew()
+        assert ring.get(URL.format(0)) == b"http://a"
+
+
 def test_a_service_with_too_many_copies_is_refused(
     contact: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -177,7 +177,7 @@ class _Connection:
         line = await self._reader.readline()
         if not line.endswith(b"\n"):
             raise ConnectionError("the node closed the connection")
-        calls.check_login(line)
+        calls.check_ok(line)
 
     async def ask(self, call: Call) -> bytes | None:
         """Make a call and give the value that it returns."""

@@ -49,10 +49,12 @@ class Call(NamedTuple):
     Attributes:
         request: What is sent.
         is_read: It changes nothing, so it may be sent again.
+        has_value: The answer is a value or nothing; else it is OK.
     """
 
     request: bytes
     is_read: bool = False
+    has_value: bool = True
 
 
 def put(key: Bytes, value: Bytes) -> Call:
@@ -73,6 +75,21 @@ def get(key: Bytes) -> Call:
 def delete(key: Bytes) -> Call:
     """Remove a value."""
     return Call(_array(b"GETDEL", key))
+
+
+def store(key: Bytes, value: Bytes) -> Call:
+    """Store a value, whether there is one or not."""
+    return Call(_array(b"SET", key, value, b"GET"))
+
+
+def swap(key: Bytes, expected: Bytes, value: Bytes) -> Call:
+    """Store a value where there is the expected one."""
+    return Call(_array(b"SET", key, value, b"IFEQ", expected, b"GET"))
+
+
+def enable_keyspace_events() -> Call:
+    """Turn on the events of all writes, for the whole ring."""
+    return Call(_array(b"CONFIG", b"SET", b"notify-keyspace-events", b"KEA"), has_value=False)
 
 
 class Login(NamedTuple):
@@ -104,11 +121,11 @@ def login_of(user: str | None, password: str | None) -> Login | None:
     return Login(DEFAULT_USER if user is None else user, password)
 
 
-def check_login(line: bytes) -> None:
-    """Read the answer to a login.
+def check_ok(line: bytes) -> None:
+    """Read an answer that has no value, such as that to a login.
 
     Raises:
-        LoginFailed: The name or the password is wrong.
+        AnelError: The node's error.
         RemoteProtocolError: The bytes are no answer.
     """
     if line != b"+OK\r\n":

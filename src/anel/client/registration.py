@@ -1,8 +1,11 @@
 """Tells a Traefik where a service is, for as long as it lives: `register("catalog", url)`.
 
 Traefik reads its routes from Redis keys, which are the ring's. Each copy of a service holds a
-slot, which is a key that it renews every second; a copy whose key stands still is dead. The
-others then delete it with its route, for Traefik does not notice keys that expire.
+slot by a lease, a key that it renews every second by compare-and-set. A copy whose lease stands
+still is dead, and the others delete the lease and its route: Traefik ignores keys that expire.
+
+A lease and its route are in different partitions, so a copy that was paused may still change a
+route that has a new owner. Every renewal therefore checks the route, and restores it.
 
     anel/services/catalog/0                                 "http://127.0.0.1:8001 17"
     traefik/http/services/catalog/loadbalancer/servers/0/url    "http://127.0.0.1:8001"
@@ -14,23 +17,44 @@ import time
 from types import TracebackType
 from typing import Self
 
+from anel.client import calls
 from anel.client.synchronous import Client
-from anel.errors import AnelError, RequestFailed
+from anel.errors import AnelError, NotAuthorised, RequestFailed
 
 SLOTS = 20  # Copies of one service.
 RENEW_S = 1.0
 DEAD_S = 5.0  # Without renewal. A copy that only stood still registers again.
+# A node that has just started learns within 5 s that Traefik listens at another one. So a copy
+# writes its route once more, this many renewals after a change, and Traefik reads all routes.
+_REPEAT_AFTER = 7
+
+
+class _Ring(Client):
+    """A client with the calls that leases and routes need beyond the DHT's."""
+
+    def store(self, key: str, value: str) -> None:
+        self._do(calls.store(key, value))
+
+    def swap(self, key: str, expected: bytes, value: bytes) -> bool:
+        return self._do(calls.swap(key, expected, value)) == expected
+
+    def enable_events(self) -> None:
+        """Repeat what Traefik does only at its start; a ring forgets it when all nodes stop."""
+        with contextlib.suppress(NotAuthorised):  # Then only the nodes' settings can.
+            self._do(calls.enable_keyspace_events())
 
 
 class Registration:
     """A copy's entry; leaving the `with` block or `close()` takes it out."""
 
-    def __init__(self, name: str, url: str, ring: Client) -> None:
+    def __init__(self, name: str, url: str, ring: _Ring) -> None:
         self._name = name
         self._url = url
         self._ring = ring
         self._slot: int | None = None
+        self._held = b""  # The value of its lease.
         self._renewals = 0
+        self._repeat_at = 0
         self._seen: dict[int, tuple[bytes, float]] = {}
         self._is_over = threading.Event()
         self.renew()
@@ -55,7 +79,8 @@ class Registration:
         self._is_over.set()
         self._thread.join()
         if self._slot is not None:
-            self._remove(self._slot)
+            self._leave(self._slot)
+            self._slot = None
         self._ring.close()
 
     def _live(self) -> None:
@@ -65,16 +90,34 @@ class Registration:
                 self._remove_dead()
 
     def renew(self) -> None:
+        """Renew the lease, or take another slot if it was lost, and check the route."""
         self._renewals += 1
-        value = f"{self._url} {self._renewals}"
-        if self._slot is not None and self._ring.update(self._lease(self._slot), value):
-            return
+        value = f"{self._url} {self._renewals}".encode()
+        former = slot = self._slot
+        if slot is None or not self._ring.swap(self._lease(slot), self._held, value):
+            slot = self._take_slot(value)
+        self._slot, self._held = slot, value
+        is_routed = self._ring.get(self._route(slot)) == self._url.encode()
+        if not is_routed:
+            self._repeat_at = self._renewals + _REPEAT_AFTER
+        if not is_routed or self._renewals == self._repeat_at:
+            self._ring.enable_events()
+            self._ring.store(self._route(slot), self._url)
+        if former is not None and former != slot:
+            self._leave(former)
+
+    def _take_slot(self, value: bytes) -> int:
         for slot in range(SLOTS):
             if self._ring.put(self._lease(slot), value) is None:
-                self._slot = slot
-                _set(self._ring, self._route(slot), self._url)
-                return
+                return slot
         raise RequestFailed(f"service {self._name!r} has {SLOTS} copies already")
+
+    def _leave(self, slot: int) -> None:
+        """Delete what is still this copy's in a slot, which may have a new owner."""
+        if self._ring.get(self._lease(slot)) == self._held:
+            self._remove(slot)
+        elif self._ring.get(self._route(slot)) == self._url.encode():
+            self._ring.delete(self._route(slot))
 
     def _remove_dead(self) -> None:
         """Remove copies whose lease has not changed for long, by this process's own clock."""
@@ -89,6 +132,8 @@ class Registration:
                 self._remove(slot)
 
     def _remove(self, slot: int) -> None:
+        self._repeat_at = self._renewals + _REPEAT_AFTER
+        self._ring.enable_events()
         self._ring.delete(self._route(slot))
         self._ring.delete(self._lease(slot))
 
@@ -114,17 +159,11 @@ def register(
     Raises:
         AnelError: The ring could not be asked, or the service has too many copies.
     """
-    ring = Client(*contacts, timeout_ms=timeout_ms)
+    ring = _Ring(*contacts, timeout_ms=timeout_ms)
     try:
-        _set(ring, f"traefik/http/routers/{name}/service", name)
-        _set(ring, f"traefik/http/routers/{name}/rule", rule or f"PathPrefix(`/{name}`)")
+        ring.store(f"traefik/http/routers/{name}/service", name)
+        ring.store(f"traefik/http/routers/{name}/rule", rule or f"PathPrefix(`/{name}`)")
         return Registration(name, url, ring)
     except AnelError:
         ring.close()
         raise
-
-
-def _set(ring: Client, key: str, value: str) -> None:
-    """Store a value, whether there is one or not."""
-    if ring.put(key, value) is not None:
-        ring.update(key, value)

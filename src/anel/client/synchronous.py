@@ -238,7 +238,7 @@ class _Connection:
         line = self._answers.readline()
         if not line.endswith(b"\n"):
             raise ConnectionError("the node closed the connection")
-        calls.check_login(line)
+        calls.check_ok(line)
 
     def ask(self, call: Call) -> bytes | None:
         """Make a call and give the value that it returns."""
@@ -246,6 +246,9 @@ class _Connection:
         line = self._answers.readline()
         if not line.endswith(b"\n"):  # It ended at the beginning of its answer, or before.
             raise EOFError("the node closed the connection")
+        if not call.has_value:
+            calls.check_ok(line)
+            return None
         size = calls.size_of(line)
         if size is None:
             return None
