@@ -1,24 +1,18 @@
-"""A closed-loop load generator that speaks raw RESP or CQL, in a process of its own.
+"""A closed-loop load generator that speaks raw RESP; `bench.measuring` runs it.
 
 Each connection has one batch of commands in flight; when the whole reply is there, the next
 batch leaves. A client library would burn more CPU than the servers under test, so requests are
 pasted together from bytes, and replies are compared as bytes: every value is the same.
-
-    python -m bench.load '{"addresses": [["127.0.0.1", 6379]], "operation": "GET", ...}'
-
-prints one line of JSON: operations, seconds, errors, and percentiles of a batch's round trip.
 """
 
 import itertools
-import json
 import random
 import selectors
 import socket
-import sys
 import time
 from array import array
 from collections.abc import Iterator
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from typing import Literal
 
 RECEIVE_BYTES = 1 << 18
@@ -205,23 +199,3 @@ class Generator:
             latencies[last * 99 // 100],
             self.first_error,
         )
-
-
-def main() -> None:
-    """Run the workload given as JSON, and print what came of it."""
-    workload = Workload(**json.loads(sys.argv[1]))
-    workload.addresses[:] = [(host, port) for host, port in workload.addresses]
-    if workload.protocol == "cql":
-        from bench.cql_load import CqlGenerator
-
-        print(json.dumps(asdict(CqlGenerator(workload).run())))
-    elif workload.protocol == "collections":
-        from bench.collection_load import CollectionGenerator
-
-        print(json.dumps(asdict(CollectionGenerator(workload).run())))
-    else:
-        print(json.dumps(asdict(Generator(workload).run())))
-
-
-if __name__ == "__main__":
-    main()

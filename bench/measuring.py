@@ -1,4 +1,9 @@
-"""Load a server from a process of its own and see what that cost it."""
+"""Load a server from a process of its own and see what that cost it.
+
+    python -m bench.measuring '{"addresses": [["127.0.0.1", 6379]], "operation": "GET", ...}'
+
+prints one line of JSON: operations, seconds, errors, and percentiles of a batch's round trip.
+"""
 
 import json
 import subprocess
@@ -6,14 +11,16 @@ import sys
 from dataclasses import asdict, replace
 from statistics import fmean
 
-from bench.load import Load, Workload
+from bench.collection_load import CollectionGenerator
+from bench.cql_load import CqlGenerator
+from bench.load import Generator, Load, Workload
 from bench.processes import cpu_s
 from bench.servers import ROOT, Server
 
 
 def generate(workload: Workload) -> Load:
     """Run a workload in a process of its own."""
-    command = [sys.executable, "-m", "bench.load", json.dumps(asdict(workload))]
+    command = [sys.executable, "-m", "bench.measuring", json.dumps(asdict(workload))]
     answer = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     if answer.returncode != 0:
         raise RuntimeError(f"the load generator failed: {answer.stderr[-2000:]}")
@@ -44,3 +51,15 @@ def least(rounds: list[dict[str, float]]) -> dict[str, float]:
 def mean(rounds: list[dict[str, float]]) -> dict[str, float]:
     """Average rounds: where data is large, the cheapest is the one without a compaction."""
     return {name: fmean(figures[name] for figures in rounds) for name in rounds[0]}
+
+
+def main() -> None:
+    """Run the workload given as JSON, and print what came of it."""
+    workload = Workload(**json.loads(sys.argv[1]))
+    workload.addresses[:] = [(host, port) for host, port in workload.addresses]
+    generators = {"cql": CqlGenerator, "collections": CollectionGenerator}
+    print(json.dumps(asdict(generators.get(workload.protocol, Generator)(workload).run())))
+
+
+if __name__ == "__main__":
+    main()
