@@ -123,7 +123,7 @@ class Shell:
             await asyncio.sleep(LOOK_S)
 
     def _read_plan(self) -> dict[str, str]:
-        wanted = tomllib.loads(self._plan.read_text())
+        wanted = tomllib.loads(self._plan.read_text("utf-8-sig"))
         for part, place in wanted.items():
             if part not in PARTS or place not in (MONOLITH, SERVICE):
                 raise ValueError(

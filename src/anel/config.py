@@ -29,6 +29,7 @@ from anel.limits import (
     REQUESTS_IN_FLIGHT_MAX,
     WRITE_TIMEOUT_MS,
 )
+from anel.printable import decode_text
 from anel.registry import INTERNODE, base_ports
 
 Durability: TypeAlias = Literal["group", "periodic", "none"]
@@ -199,13 +200,13 @@ def load(path: Path, variables: Mapping[str, str] | None = None) -> NodeConfig:
         ConfigurationError: The file cannot be read, or a setting is wrong: its path is named.
     """
     try:
-        settings = tomllib.loads(path.read_text("utf-8"))
+        settings = tomllib.loads(decode_text(path.read_bytes()))
     except OSError as error:
         raise ConfigurationError(
             f"{path} cannot be read ({error.strerror}); "
             "`anel config > anel.toml` writes a commented default"
         ) from error
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
+    except ValueError as error:
         raise ConfigurationError(f"{path} is not valid TOML: {error}") from error
     try:
         config = check(settings, variables or {})
@@ -427,7 +428,7 @@ def _check_faults(config: NodeConfig) -> None:
         return
     for door, text in config.listen.items():
         host = text.rpartition(":")[0].strip("[]")
-        if text != OFF and host != "localhost" and not _is_loopback(host):
+        if text != OFF and not is_loopback(host):
             raise ConfigurationError(
                 f"faults is true and listen.{door} is {text!r}: a node with fault injection "
                 "may listen on loopback addresses only; remove faults"
@@ -468,7 +469,7 @@ def _checked_address(config: NodeConfig, path: str, text: str) -> Address:
         raise ConfigurationError(
             f'{path} is {text!r}; accepted: an address such as "127.0.0.1:6379"{off}'
         ) from error
-    if host != "localhost" and not _is_loopback(host):
+    if not is_loopback(host):
         missing = _missing_guards(config, host)
         if missing:
             raise ConfigurationError(
@@ -499,9 +500,10 @@ def _missing_guards(config: NodeConfig, host: str) -> str:
     return missing
 
 
-def _is_loopback(host: str) -> bool:
+def is_loopback(host: str) -> bool:
+    """Return whether only this machine can reach a host."""
     try:
-        return ip_address(host).is_loopback
+        return host == "localhost" or ip_address(host).is_loopback
     except ValueError:
         return False
 

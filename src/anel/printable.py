@@ -1,12 +1,41 @@
-"""Users' text where people read it: what cannot be seen is escaped.
+"""Users' text: decoded from the files that they write, and escaped where people read it."""
 
-A line end would fake a second line of a log or a header, an escape sequence would drive the
-terminal, and a character that turns the direction of text would hide what stands there.
-"""
+from codecs import BOM_UTF16_BE, BOM_UTF16_LE
+from typing import BinaryIO
+
+_UTF_16_MARKS = (BOM_UTF16_LE, BOM_UTF16_BE)
+
+
+def decode_text(data: bytes) -> str:
+    """Decode a text file, with any line ends: UTF-8, or UTF-16 after a byte order mark.
+
+    Editors on Windows put such a mark before UTF-8 too, and `>` in PowerShell 5 writes UTF-16.
+
+    Raises:
+        ValueError: It has another encoding.
+    """
+    name, codec = ("UTF-16",) * 2 if data.startswith(_UTF_16_MARKS) else ("UTF-8", "utf-8-sig")
+    try:
+        return data.decode(codec).replace("\r\n", "\n").replace("\r", "\n")
+    except UnicodeDecodeError as error:
+        line = error.object.count(b"\n", 0, error.start) + 1
+        raise ValueError(f"line {line} is not {name}; save the file as UTF-8") from None
+
+
+def first_line(file: BinaryIO) -> str:
+    """Read one line as `decode_text` does; a terminal or a pipe may stay open after it."""
+    data = file.readline()
+    if data.startswith(_UTF_16_MARKS):
+        data += file.read()  # The byte of a line feed may be half of any character.
+    return decode_text(data).partition("\n")[0]
 
 
 def printable(text: str) -> str:
-    r"""Write each character that cannot be seen as Python does: \n, \x1b, \u202e."""
+    r"""Write each character that cannot be seen as Python does: \n, \x1b, \u202e.
+
+    A line end would fake a second line of a log or a header, an escape sequence would drive the
+    terminal, and a character that turns the direction of text would hide what stands there.
+    """
     if text.isprintable():
         return text
     return "".join(

@@ -15,6 +15,7 @@ from pathlib import Path
 from anel.cli.failures import CommandFailed
 from anel.client.calls import DEFAULT_USER, Login
 from anel.config import OPERATOR_SOCKET
+from anel.printable import first_line
 
 USER, PASSWORD_FILE = "ANEL_USER", "ANEL_PASSWORD_FILE"
 _PATIENCE_S = 5.0
@@ -92,9 +93,9 @@ def role() -> Login | None:
     user = user or DEFAULT_USER
     if file:
         try:
-            with open(file, encoding="utf-8") as lines:
-                return Login(user, lines.readline().rstrip("\r\n"))
-        except (OSError, UnicodeDecodeError) as error:
+            with open(file, "rb") as lines:
+                return Login(user, first_line(lines))
+        except (OSError, ValueError) as error:
             raise CommandFailed(f"the password file {file} cannot be read: {error}") from error
     if not sys.stdin.isatty():
         raise CommandFailed(

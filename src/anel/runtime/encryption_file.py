@@ -3,6 +3,7 @@
 from pathlib import Path
 
 from anel.errors import ConfigurationError
+from anel.printable import decode_text
 from anel.security.encryption import EncryptionKeys, keys_in
 
 
@@ -12,9 +13,13 @@ def read_encryption_keys(path: str) -> EncryptionKeys:
     Raises:
         ConfigurationError: It cannot be read, or has something else in it.
     """
+    if not path:
+        return EncryptionKeys()
     try:
-        return keys_in(Path(path).read_bytes()) if path else EncryptionKeys()
+        return keys_in(decode_text(Path(path).read_bytes()).encode())
     except OSError as error:
         raise ConfigurationError(f"encryption_keys ({path}): {error.strerror}") from error
     except ConfigurationError as error:
         raise ConfigurationError(f"encryption_keys ({path}): {error.text}") from error
+    except ValueError as error:
+        raise ConfigurationError(f"encryption_keys ({path}): {error}") from error

@@ -88,7 +88,7 @@ def test_a_password_file_that_is_no_text_is_a_wrong_call() -> None:
     call = ["role", "add", "ana", "--password-file", "-"]
     told = CliRunner().invoke(commands.cli, call, input=b"\xff\n")
     assert told.exit_code == EXIT_USAGE
-    assert "the password file is not UTF-8" in told.output
+    assert "the password file cannot be read: line 1 is not UTF-8" in told.output
 
 
 def test_a_failure_ends_with_1_a_code_and_the_next_step(

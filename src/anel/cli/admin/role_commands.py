@@ -8,6 +8,7 @@ import click
 from anel.cli.local.up_options import DATA_DEFAULT
 from anel.cli.options import json_option
 from anel.errors import RequestRefused
+from anel.printable import first_line
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -206,9 +207,9 @@ def _order(
         )
     elif needs_password:
         try:
-            fields["password"] = password_file.readline().rstrip(b"\r\n").decode()
-        except UnicodeDecodeError as error:
-            raise click.UsageError(f"the password file is not UTF-8: {error.reason}") from error
+            fields["password"] = first_line(password_file)
+        except ValueError as error:
+            raise click.UsageError(f"the password file cannot be read: {error}") from error
         if not fields["password"]:
             raise click.UsageError("the password file is empty")
     change(data, {"do": do, "name": name, **fields}, as_json=as_json)

@@ -1,12 +1,13 @@
 """`anel sim`, `scenario` and `chaos`, which try what a ring promises: options and help."""
 
 from pathlib import Path
-from typing import Any, TextIO
+from typing import Any, BinaryIO
 
 import click
 
 from anel.cli.local.up_options import ROUTINGS
 from anel.cli.options import json_option
+from anel.printable import decode_text
 
 SIM_NODES_MAX = 100
 SIM_MINUTES_MAX = 1440
@@ -185,8 +186,8 @@ def chaos(
 
 
 @click.command()
-@click.argument("file", type=click.File(encoding="utf-8", errors="replace"))
-def scenario(file: TextIO) -> None:
+@click.argument("file", type=click.File("rb"))
+def scenario(file: BinaryIO) -> None:
     """Run the steps in FILE, lines that start with >, on a simulated ring and show it.
 
     FILE is like those of tests/scenarios; the outcomes in it are ignored. An unknown step is
@@ -196,8 +197,12 @@ def scenario(file: TextIO) -> None:
 
     from anel.lab.scenarios.scenario import replay
 
+    try:
+        text = decode_text(file.read())
+    except ValueError as error:
+        raise click.UsageError(f"the scenario cannot be read: {error}") from error
     logging.disable(logging.CRITICAL)  # What nodes say as they crash is no news here.
-    click.echo(replay(file.read()), nl=False)
+    click.echo(replay(text), nl=False)
 
 
 COMMANDS = (sim, scenario, chaos)

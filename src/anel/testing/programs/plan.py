@@ -28,6 +28,7 @@ import msgspec
 from msgspec import Meta
 
 from anel.errors import ConfigurationError
+from anel.printable import decode_text
 
 COPIES_MAX = 20  # Processes of one machine.
 RING = "ring"  # What `needs` calls the ring.
@@ -106,7 +107,7 @@ def read_plan(path: Path, *, is_judged: bool = False) -> Plan:
         ConfigurationError: Something is wrong; the message names the line.
     """
     try:
-        text = path.read_text(encoding="utf-8")
+        text = decode_text(path.read_bytes())
         found = tomllib.loads(text)
     except OSError as error:
         raise ConfigurationError(f"cannot read {path}: {error.strerror}") from error
