@@ -1,10 +1,14 @@
 """The commands about large files: `anel files ...` and `anel seed`."""
 
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
 from anel.cli.options import contact_option, data_option, json_option, ring_at
+
+if TYPE_CHECKING:
+    from anel.cli.contact import Contact
 
 
 @click.group()
@@ -130,7 +134,9 @@ def fetch_torrent(
     from anel.cli.files.fetch import fetch
     from anel.cli.files.ring_files import RingFiles
 
-    ring = RingFiles(ring_at(data, contact)[0])
+    nodes = ring_at(data, contact)[0]
+    _warn_if_exposed(nodes, listen, "this file if they have its .torrent")
+    ring = RingFiles(nodes)
     click.echo(fetch(ring, torrent, path, folder=folder, listen=listen, say=click.echo))
 
 
@@ -160,5 +166,26 @@ def seed(*, listen: str, data: str, contact: str | None) -> None:
     if not port.isdecimal():
         raise click.UsageError(f"invalid address {listen!r}: use HOST:PORT")
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
-    seeding = Seed(RingFiles(ring_at(data, contact)[0]), b"-AN0100-" + secrets.token_bytes(12))
+    nodes = ring_at(data, contact)[0]
+    _warn_if_exposed(nodes, listen, "every file whose .torrent they have")
+    seeding = Seed(RingFiles(nodes), b"-AN0100-" + secrets.token_bytes(12))
     asyncio.run(seeding.serve(host.strip("[]"), int(port), click.echo))
+
+
+def _warn_if_exposed(nodes: "Contact", listen: str, what: str) -> None:
+    """Warn if the ring listens only on loopback and `listen` is open to the network."""
+    from anel.config import is_loopback
+
+    def is_local(address: str) -> bool:
+        return is_loopback(address.rpartition(":")[0].strip("[]"))
+
+    if is_local(listen):
+        return
+    doors = [node["doors"].get("http") for node in nodes.get("/status")["nodes"]]
+    if all(is_local(door) for door in doors if door):
+        click.echo(
+            f"warning: the ring listens only on loopback, but at {listen} other machines can "
+            f"download {what}, without TLS or a login; to prevent that, use "
+            f"--listen 127.0.0.1:{listen.rpartition(':')[2]}",
+            err=True,
+        )
