@@ -27,11 +27,6 @@ RUN_AS_PROGRAMS = {
     "anel.cli.node_shell": "each node of `anel up` is a process that runs it",
     "anel.runtime.process": "`anel node` runs it",
     "anel.testing.plugin": "pytest loads it",
-    "anel.metadata.ring_changes": "tests/unit/metadata/test_ring_changes.py, on whole nodes",
-    "anel.rounds.switch": "tests/simulation/test_switch_cases.py, on whole nodes",
-    "anel.rounds.partition_finish": "tests/unit/rounds/test_partition_finish.py",
-    "anel.rounds.plain_proposer": "tests/unit/rounds/test_plain_proposer.py",
-    "anel.programs.preparing": "every test of a Lua script",
     FIRST_COPY.partition(":")[0]: "each test with a first-copy keyspace imports it",
     **{
         module: "each test with a node opens this door"

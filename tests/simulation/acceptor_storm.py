@@ -113,7 +113,7 @@ class AcceptorStorm:
                 self._call(machine, key, adds=False)
         self.world.run(10_000)
         self.pruned = sum(
-            machine.node.programs.acceptor.pruned
+            machine.node.acceptor.pruned
             for machine in self.ring.machines
             if machine.node is not None
         )
@@ -123,7 +123,7 @@ class AcceptorStorm:
             machine.serves
             and machine.node is not None
             and not machine.store.recovering
-            and not machine.node.programs.acceptor.has_lost
+            and not machine.node.acceptor.has_lost
             for machine in self.ring.machines
         )
 

@@ -82,11 +82,11 @@ def test_after_ten_thousand_partitions_and_calm_every_state_has_shrunk() -> None
             following = ballot_at(time_of(ballot), me)
             accept = Accept(epoch, ballot, value, NO_BALLOT, None, following, prefix)
             for node in nodes:
-                node.programs.acceptor.accept(accept, lambda _: None)
-                node.programs.acceptor.commit(Ask(epoch, ballot, prefix), None)
+                node.acceptor.accept(accept, lambda _: None)
+                node.acceptor.commit(Ask(epoch, ballot, prefix), None)
         world.run(
             120 * SECOND,
-            lambda: all(node.programs.acceptor.pruned == PARTITIONS for node in nodes),
+            lambda: all(node.acceptor.pruned == PARTITIONS for node in nodes),
         )
     for machine in ring.machines:
         states = machine.store.metas(STATE, STATE, 1 << 30)
@@ -94,5 +94,5 @@ def test_after_ten_thousand_partitions_and_calm_every_state_has_shrunk() -> None
         assert all(is_pruned(value) for _, value in states)
         assert {len(value) for _, value in states} == {26}
         assert machine.node is not None
-        assert len(machine.node.programs.acceptor.unpruned) == 0
+        assert len(machine.node.acceptor.unpruned) == 0
         machine.node.stop()

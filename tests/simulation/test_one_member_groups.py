@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from anel.programs import overwrites
+from anel.programs import single_copy
 from anel.raft.evaluation import AppliedRows
 from anel.raft.write_batch import Journal
 from anel.simulation.script import with_changes
@@ -59,14 +59,14 @@ def reads_of_what_is_not_on_disk(patch: pytest.MonkeyPatch) -> None:
 
 
 def overwrites_answered_at_once(patch: pytest.MonkeyPatch) -> None:
-    tell = overwrites._tell
+    tell = single_copy._tell
 
-    def store_rows(gathered: overwrites.Overwrites, rows: dict, written: list) -> None:
+    def store_rows(gathered: single_copy.Overwrites, rows: dict, written: list) -> None:
         if rows:
             gathered._store.write_rows(rows, ())
             tell(written, is_written=True)
 
-    patch.setattr(overwrites.Overwrites, "_store_rows", store_rows)
+    patch.setattr(single_copy.Overwrites, "_store_rows", store_rows)
 
 
 @pytest.mark.parametrize(

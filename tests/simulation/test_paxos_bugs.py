@@ -15,18 +15,18 @@ import pytest
 
 from anel.env import NodeId
 from anel.errors import Overloaded
-from anel.paxos import forward, outcomes
+from anel.paxos import batch, forward
 from anel.paxos.acceptor import Acceptor
 from anel.paxos.acceptor_state import AcceptorState
 from anel.paxos.ballot import NO_BALLOT
-from anel.paxos.duplicates import Repeats
+from anel.paxos.forward import Repeats
 from anel.paxos.messages import Report
 from anel.paxos.proposal import Lead, Proposal
 from anel.paxos.proposer import Proposer
+from anel.paxos.proposers import Proposers
 from anel.paxos.round import Scope
 from anel.paxos.serial_read import SerialRead
 from anel.paxos.value import noted, pack_value, records_of
-from anel.programs import runner
 from anel.simulation.script import Kind, Step, draw_step
 from anel.simulation.storms.conditional_script import ConditionalScript, draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted
@@ -85,7 +85,7 @@ def unknown_told_as_failed(patch: Patch) -> None:
     def refused(*_: object) -> Overloaded:
         return Overloaded("nothing was done")
 
-    patch.setattr(outcomes, "OutcomeUnknown", refused)
+    patch.setattr(batch, "OutcomeUnknown", refused)
     patch.setattr(forward, "OutcomeUnknown", refused)
 
 
@@ -139,13 +139,13 @@ def read_of_replicas_that_disagree(patch: Patch) -> None:
 
 
 def quorum_of_one(patch: Patch) -> None:
-    real = runner.ProgramRunner.scope
+    real = Proposers.scope
 
     def scope(self: Any, prefix: bytes, level: Any) -> Scope | None:
         found = real(self, prefix, level)
         return None if found is None else found._replace(required=1)
 
-    patch.setattr(runner.ProgramRunner, "scope", scope)
+    patch.setattr(Proposers, "scope", scope)
 
 
 # Storms.

@@ -44,7 +44,7 @@ def quiet() -> Iterator[None]:
 
 
 def propose_here(node: Node) -> None:
-    node.programs.pass_on = node.programs.propose  # type: ignore[method-assign]
+    node.proposers.pass_on = node.proposers.propose  # type: ignore[method-assign]
 
 
 class Case:
@@ -78,7 +78,7 @@ class Case:
 
     def acceptor(self, machine: Machine) -> Acceptor:
         assert machine.node is not None
-        return machine.node.programs.acceptor
+        return machine.node.acceptor
 
     def prefix(self) -> bytes:
         assert self.a.node is not None or self.b.node is not None

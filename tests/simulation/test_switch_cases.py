@@ -44,7 +44,7 @@ def quiet() -> Iterator[None]:
 
 
 def propose_here(node: Node) -> None:
-    node.programs.pass_on = node.programs.propose  # type: ignore[method-assign]
+    node.proposers.pass_on = node.proposers.propose  # type: ignore[method-assign]
 
 
 class Case:
@@ -73,7 +73,7 @@ class Case:
     def switch(self, machine: Machine) -> None:
         """Have the ring switch, which `machine` has learned when this returns."""
         assert machine.node is not None
-        machine.node.agreement_switch.begin(lambda _: None)
+        machine.node.switch_to_groups(lambda _: None)
         assert self.world.run(SWITCH_MS_MAX, partial(self.knows, machine))
 
     def knows(self, machine: Machine) -> bool:
@@ -107,7 +107,7 @@ def chosen_and_never_committed(_: int) -> bool:
     for machine in case.ring.machines:
         assert machine.node is not None
         machine.node.handlers[MessageType.PAXOS_COMMIT] = lambda *_: None
-        machine.node.programs.acceptor.commit = lambda *_: None  # type: ignore[method-assign]
+        machine.node.acceptor.commit = lambda *_: None  # type: ignore[method-assign]
     assert case.answered(case.b, Add(1)).result is Result.ANSWER
     case.switch(case.a)
     return case.judge()
@@ -250,7 +250,7 @@ def test_a_majority_in_each_datacenter_tells_of_rounds_that_one_decided() -> Non
         transmit(source, peer, message)
 
     world.transmit = pass_on  # type: ignore[method-assign]
-    node.agreement_switch.begin(lambda _: None)
+    node.switch_to_groups(lambda _: None)
 
     def has_switched() -> bool:
         nodes = [machine.node for machine in ring.machines if machine.node]

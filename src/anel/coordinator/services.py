@@ -11,9 +11,10 @@ from anel.coordinator.refusals import failures_of
 from anel.coordinator.replica import Replica
 from anel.coordinator.request_counts import RequestCounts
 from anel.data.consistency import ConsistencyLevel, Joint, Quorum
+from anel.data.mutation import TABLE_SIZE, token_of_key
 from anel.data.schema.schema import Keyspace, Table
 from anel.data.timestamp import HybridClock
-from anel.env import Env, NodeId
+from anel.env import Callback, Env, NodeId
 from anel.errors import ReplicaFailure, RequestFailed, RequestRefused, Unavailable
 from anel.internode.messages import Status
 from anel.internode.requests import Requests
@@ -113,6 +114,19 @@ class Services:
                 self.when_located(present, token, then)
 
         self.ring.locate(token, keyspace.replication, located)
+
+    def keyspace_of(self, table_id: bytes) -> Keyspace | None:
+        """Return the keyspace of a table, or None if the table does not exist."""
+        table = self.schema.table_by_id(table_id)
+        return None if table is None else self.schema.keyspace(table.keyspace)
+
+    def locate_partition(self, prefix: bytes, then: Callback) -> None:
+        """Call `then` once a partition's replicas are known; at once if it has no table."""
+        keyspace = self.keyspace_of(prefix[:TABLE_SIZE])
+        if keyspace is None:
+            then()
+        else:
+            self.ring.locate(token_of_key(prefix), keyspace.replication, then)
 
     def unavailable(
         self,

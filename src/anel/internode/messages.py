@@ -53,7 +53,7 @@ class MessageType(IntEnum):
     PAXOS_TOPS = 0x66  # These, and PRUNE, in `anel.paxos.upkeep_messages`.
     PAXOS_GUARD = 0x67
     PAXOS_STATES = 0x68
-    PAXOS_PENDING = 0x69  # In `anel.rounds.range_messages`.
+    PAXOS_PENDING = 0x69  # In `anel.rounds.range_finish`.
     GROUP_VOTE = 0x70  # These are packed in `anel.raft.messages`. None has an answer that
     GROUP_VOTED = 0x71  # its sender waits for: each may be lost.
     GROUP_APPEND = 0x72

@@ -61,11 +61,11 @@ from anel.limits import (
 )
 from anel.metadata import log_program
 from anel.metadata.electorate import Electorate
-from anel.metadata.log_program import LOG_TABLE, Verdict
+from anel.metadata.log_program import Verdict
 from anel.metadata.log_store import INCARNATION_SIZE, LogBook
+from anel.paxos.proposers import Proposers
 from anel.paxos.round import Scope
 from anel.programs.program import Program
-from anel.programs.runner import ProgramRunner
 from anel.ring.ring import Ring
 
 _log = logging.getLogger("anel.log")
@@ -131,7 +131,7 @@ class RingLog:
         book: Where the log is kept.
         ring: This node's place. Once out of the ring it stays where it is in the log, for it does
             not take the views that follow.
-        programs: What runs programs.
+        proposers: Runs the log's programs by Paxos.
         voters: As above.
         is_silent: Tells whether this node votes in no configuration up to a number just now.
         now: The node's hybrid logical clock.
@@ -142,7 +142,7 @@ class RingLog:
         env: Env,
         book: LogBook,
         ring: Ring,
-        programs: ProgramRunner,
+        proposers: Proposers,
         *,
         voters: Electorate,
         is_silent: Callable[[int], bool],
@@ -150,7 +150,7 @@ class RingLog:
     ) -> None:
         self._env = env
         self._ring = ring
-        self._programs = programs
+        self._proposers = proposers
         self._now = now
         self._queue: deque[_Proposal] = deque()
         self._current: _Proposal | None = None
@@ -494,4 +494,4 @@ class RingLog:
         if left < made.required:  # They would refuse for ever.
             soon(Unavailable(_SERIAL, made.required, left))
         else:
-            self._programs.run(LOG_TABLE, program, _SERIAL, _SERIAL, soon)
+            self._proposers.run_log_program(program, soon)

@@ -24,7 +24,6 @@ import msgspec
 
 from anel.data import row
 from anel.data.log_entry import (
-    LOG_TABLE_ID,
     Configuration,
     EntryKind,
     Position,
@@ -32,12 +31,10 @@ from anel.data.log_entry import (
     decode_entry,
 )
 from anel.data.mutation import ROW
-from anel.data.schema.keyspace import Table
 from anel.errors import CorruptData
 from anel.limits import LOG_SLOTS, LOG_WINDOW_BYTES_MAX
 from anel.programs.program import Language, Moment, Outcome, Program
 
-LOG_TABLE = Table(LOG_TABLE_ID, "system", "ring_log", serial=True)
 HEAD = ROW + b"head"  # On disk since format 1, like the others: never change.
 SNAPSHOT = ROW + b"snapshot"
 _SLOT = ROW + b"entry"

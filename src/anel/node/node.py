@@ -18,6 +18,7 @@ import msgspec
 from anel.env import Address, Callback, Env, NodeId, Timer, short
 from anel.errors import ConfigurationError, CorruptData, ProtocolError, UnknownFormat
 from anel.internode.messages import REPLY, request_of
+from anel.metadata.change_requests import Done
 from anel.node.own_states import rows_in, states_of
 from anel.node.parts import NodeParts
 from anel.node.settings import NodeSettings
@@ -126,7 +127,7 @@ class Node(NodeParts):
             return
         self.is_ready = True
         self.schema.found_redis(self.settings.replication)
-        self._agree_by_groups()
+        self._start_groups()
         self._tell_figures()
         self._tell_self()
         self.membership.start()
@@ -135,20 +136,41 @@ class Node(NodeParts):
         self.anti_entropy.start()
         self.refill.start()
         self.leftovers.start()
-        self.pruning.start()
+        if self.loaded_rounds is None:
+            self.acceptor.count_log_states()
+        else:
+            self.loaded_rounds.pruning.start()
         self.purging.start()
-        self.programs.acceptor.pending.load()
+        self.acceptor.pending.load()
         self._beat = self.env.set_timer(BEAT_MS, self._on_beat)
         waiting, self._when_ready = self._when_ready, []
         for callback in waiting:
             callback()
 
-    def _agree_by_groups(self) -> None:
-        """Route conditional requests to the groups, if the ring agrees by them."""
+    def _choose_engine(self, view: RingView) -> None:
+        """Decide whether Raft or Paxos runs this node's programs. A ring never switches back."""
+        if not self.groups.is_on:
+            self.programs.engine = self.rounds.engine
+            return
+        self.programs.engine = self._raft_engine
+        self.proposers.groups = self.groups
+        if view.is_switching or self.acceptor.has_table_states():
+            _ = (
+                self.rounds
+            )  # Loaded to migrate the ranges, and then to delete the Paxos states.
+
+    def _start_groups(self) -> None:
         if self.groups.is_on:
-            self.programs.hand_over(self.groups)
             self.groups.start()
-            self.from_rounds.ring_changed(self.ring.view)
+            if self.loaded_rounds is not None:
+                self.loaded_rounds.migration.ring_changed(self.ring.view)
+
+    def switch_to_groups(self, done: Done) -> None:
+        """Switch the ring from Paxos rounds to Raft groups, unless it uses them already."""
+        if self.groups.is_on:
+            done(None)
+        else:
+            self.rounds.switch.begin(done)
 
     def when_ready(self, callback: Callback) -> None:
         """Call back once the node serves (at once if it does)."""
@@ -159,7 +181,7 @@ class Node(NodeParts):
 
     def leave(self) -> None:
         """Tell the others that this node stops, and take no more programs of theirs."""
-        self.programs.leave()
+        self.proposers.leave()
         self.membership.leave()
 
     def stop(self) -> None:
@@ -182,12 +204,12 @@ class Node(NodeParts):
             self.log_anew,
             self.groups,
             self.lost_ranges,
-            self.from_rounds,
-            self.pruning,
             self.purging,
             self.membership,
         ):
             part.stop()
+        if self.loaded_rounds is not None:
+            self.loaded_rounds.stop()
 
     # ------------------------------------------------------------------ the world's calls
 
@@ -250,8 +272,9 @@ class Node(NodeParts):
         self.log_spread.begin_if_first()
         self.log_spread.ring_changed()
         self.groups.ring_changed(view, self.settings.replication)
+        self._choose_engine(view)
         if self.is_ready:
-            self._agree_by_groups()
+            self._start_groups()
         self.transfer.ring_changed(view)
         self.ring_changes.ring_changed(view)
         self.store.when_durable(self._serve_when_formed, forced=True)
@@ -281,7 +304,8 @@ class Node(NodeParts):
         self.log_spread.log_changed()
         self.log_spread.beat()
         self.lost_ranges.beat()
-        self.agreement_switch.beat()
+        if self.loaded_rounds is not None:
+            self.loaded_rounds.switch.beat()
         self.ring_changes.retire_if(self._holds_nothing, self.hints.close)
 
     def _holds_nothing(self) -> bool:

@@ -13,13 +13,12 @@ Each part says in its own file what it is for; what the node does with them, `an
 
 from collections.abc import Callable
 from functools import cached_property, partial
+from typing import TYPE_CHECKING
 
 from anel.coordinator.batch_replay import BatchReplay
 from anel.coordinator.coordinator import Coordinator
 from anel.coordinator.replica import Replica
-from anel.data.consistency import ConsistencyLevel
 from anel.data.log_entry import LOG_TABLE_ID, EntryKind
-from anel.data.mutation import TABLE_SIZE
 from anel.derived.indexes import Indexes
 from anel.env import Env, NodeId
 from anel.internode.messages import MessageType
@@ -44,9 +43,14 @@ from anel.node.purge_barrier import Clearance
 from anel.node.settings import NodeSettings
 from anel.node.shared_traces import SharedTraces
 from anel.paxos.acceptor import Acceptor
+from anel.paxos.acceptor_move import AcceptorMove
 from anel.paxos.acceptor_refill import AcceptorRefill
-from anel.programs.program import Language
+from anel.paxos.lagging import Lagging
+from anel.paxos.proposers import Proposers
+from anel.programs.program import Evaluator, Language, nothing
 from anel.programs.runner import ProgramRunner
+from anel.programs.single_copy import SingleCopy
+from anel.raft.engine import RaftEngine
 from anel.raft.groups import Groups
 from anel.raft.ranges.keyspaces import Keyspaces
 from anel.raft.ranges.lost_ranges import LostRanges
@@ -65,11 +69,10 @@ from anel.repair.services import RepairServices
 from anel.ring.admission import Admission
 from anel.ring.next_members import Newcomer
 from anel.ring.ring import Ring
-from anel.rounds.acceptor_move import AcceptorMove
-from anel.rounds.migration import FromRounds
-from anel.rounds.pruning import Pruning
-from anel.rounds.switch import AgreementSwitch
 from anel.storage.store import Store
+
+if TYPE_CHECKING:
+    from anel.rounds.parts import RoundsParts
 
 
 class NodeParts:
@@ -95,8 +98,6 @@ class NodeParts:
         groups: What decides them in a ring that agrees by groups.
         group_keyspaces: In which keyspaces.
         lost_ranges: Has those begin anew of which no group is left.
-        from_rounds: What takes ranges over in a ring that did not so far.
-        agreement_switch: What begins and ends that.
         log: The ring's own log, as far as it knows it.
         log_spread: What tells others of it.
         roles: Who may log in, and what they may do then.
@@ -105,7 +106,6 @@ class NodeParts:
         anti_entropy: What compares its rows with the other replicas'.
         refill: What brings its rows back after damage.
         acceptor_refill: What brings the states of conditional requests back after damage.
-        pruning: What prunes these.
         purging: Its part in removing what was deleted for good.
         debt: What it knows not to be everywhere yet.
         admission: What brings it into its ring.
@@ -121,6 +121,7 @@ class NodeParts:
         self.env = env
         self.store = store
         self.settings = settings
+        self.loaded_rounds: RoundsParts | None = None
         self._know_the_ring()
         self._serve_requests()
         self._keep_copies_equal()
@@ -133,6 +134,27 @@ class NodeParts:
         """Chord on this node: imported when a setting, another node or a person asks for it."""
         made: ChordPort = load(CHORD)(self)
         return made
+
+    @property
+    def rounds(self) -> "RoundsParts":
+        """Paxos for tables. It is imported on first use, so that a Raft ring never loads it."""
+        if self.loaded_rounds is None:
+            from anel.rounds.parts import RoundsParts
+
+            self.loaded_rounds = RoundsParts(
+                repair=self._repair,
+                ring=self.ring,
+                schema=self.schema,
+                log=self.log,
+                log_spread=self.log_spread,
+                runner=self.programs,
+                proposers=self.proposers,
+                lagging=self.lagging,
+                groups=self.groups,
+                group_keyspaces=self.group_keyspaces,
+                lacking_groups=partial(self._without, Feature.GROUPS),
+            )
+        return self.loaded_rounds
 
     def _know_the_ring(self) -> None:
         env, store, settings = self.env, self.store, self.settings
@@ -185,7 +207,7 @@ class NodeParts:
             write_timeout_ms=settings.write_timeout_ms,
             read_timeout_ms=settings.read_timeout_ms,
         )
-        self._acceptor = Acceptor(
+        self.acceptor = Acceptor(
             env,
             store,
             self.ring,
@@ -193,17 +215,26 @@ class NodeParts:
             replica=self.replica,
             is_over=lambda table: self.groups.is_over(table),
         )
-        self.programs = ProgramRunner(self.coordinator.services, self._acceptor)
+        services = self.coordinator.services
+        evaluators: dict[Language, Evaluator] = {
+            Language.NOTHING: nothing,
+            Language.LOG: log_program.evaluate,
+        }
+        self.proposers = Proposers(services, self.acceptor, evaluators)
         self.group_keyspaces = Keyspaces(store, self.ring, self.schema.drops_of)
         self.groups = Groups(
-            self.coordinator.services,
+            services,
             store,
             self.ring,
             self.group_keyspaces,
-            self.programs.evaluators,
+            evaluators,
             reborn=lambda life, accepts_loss: self.ring_changes.reborn(life, accepts_loss),
             rows_came=lambda: self.leftovers.rows_came(),
         )
+        self._raft_engine = RaftEngine(services, self.groups)
+        single_copy = SingleCopy(services, self.proposers.is_settled)
+        self.acceptor.is_single_copy = single_copy.is_only_here
+        self.programs = ProgramRunner(services, evaluators, self._raft_engine, single_copy)
         self.lost_ranges = LostRanges(
             env, self.requests, self.ring, self.membership, self.group_keyspaces, self.groups
         )
@@ -226,18 +257,13 @@ class NodeParts:
         self.hint_replay = HintReplay(repair, self.hints)
         self.batch_replay = BatchReplay(self.coordinator.services, self.batches, repair.tables)
         self.anti_entropy = AntiEntropy(repair)
-        self.acceptor_refill = AcceptorRefill(repair, self._acceptor, self.clock)
+        self.acceptor_refill = AcceptorRefill(repair, self.acceptor, self.clock)
         self.refill = Refill(repair, self.acceptor_refill, self.groups.is_in_place)
-        self.pruning = Pruning(
-            repair,
-            self._acceptor,
-            finish_pending=self._finish_pending,
-            forget=self.programs.forget,
-        )
+        self.lagging = Lagging(self.acceptor)
         self.purging = Purging(
             repair,
             self.anti_entropy,
-            Clearance(env, self.batches, self.hints, self._acceptor, self.groups.is_logged),
+            Clearance(env, self.batches, self.hints, self.acceptor, self.groups.is_logged),
             self._told_of_purge,
             is_held=self._is_moving,
             interval_s=settings.purge_interval_s,
@@ -250,7 +276,7 @@ class NodeParts:
             replay=self.hint_replay,
             batches=self.batches,
             repair=self.anti_entropy,
-            partitions=self.pruning.lagging,
+            partitions=self.lagging,
             group_lacks=self.groups.lacks,
             bytes_per_s=settings.repair_bytes_per_s,
         )
@@ -280,7 +306,7 @@ class NodeParts:
             env,
             book,
             self.ring,
-            self.programs,
+            self.proposers,
             voters=Electorate(self.ring, self.membership, book),
             is_silent=silence.covers,
             now=self.clock.now,
@@ -307,7 +333,7 @@ class NodeParts:
             silence=silence,
             now=self.clock.now,
         )
-        states = AcceptorMove(self._repair, self._acceptor, self.clock)
+        states = AcceptorMove(self._repair, self.acceptor, self.clock)
         self.transfer = RangeTransfer(self._repair, states, self.groups.brings_rows)
         self.leftovers = Leftovers(self._repair, states, self.groups.claims)
         self.ring_wishes = RingWishes(
@@ -324,27 +350,14 @@ class NodeParts:
             keyspaces=self.schema.placed,
             groups=self.groups,
         )
-        self.from_rounds = FromRounds(self._repair, self._acceptor, self.groups)
-        self.agreement_switch = AgreementSwitch(
-            self.ring,
-            self.membership,
-            self.log,
-            self.groups,
-            self.group_keyspaces,
-            tell_all=self.log_spread.tell_all,
-            keyspaces=self.schema.keyspaces,
-            lacking=partial(self._without, Feature.GROUPS),
-        )
 
     def _introduce(self) -> None:
         """Have parts hear of others that were made after them; the log is decided by programs."""
         self.schema.connect(self.log, self.log_spread, self.ring_wishes.place)
         self.schema.listeners.append(self.indexes.follow_schema)
-        self.schema.listeners.append(self.pruning.walk.schema_changed)
         self.membership.when_up.append(self.hint_replay.node_up)
         self.membership.when_up.append(self.schema.came_back)
-        self.programs.register_evaluator(Language.LOG, log_program.evaluate)
-        self._acceptor.systems[LOG_TABLE_ID] = self.log
+        self.acceptor.systems[LOG_TABLE_ID] = self.log
         self.log.appliers[EntryKind.SCHEMA] = self.schema
         self.log.appliers[EntryKind.RING] = self.ring_changes
         self.log.appliers[EntryKind.ROLES] = self.roles
@@ -378,14 +391,14 @@ class NodeParts:
             MessageType.RING_PROGRESS: self.ring_changes.on_ring_progress,
             MessageType.LEAVES: self.anti_entropy.on_leaves,
             MessageType.DIFFERENCE: partial(answer_difference, self._repair),
-            MessageType.PAXOS_PREPARE: self._acceptor.on_prepare,
-            MessageType.PAXOS_ACCEPT: self._acceptor.on_accept,
-            MessageType.PAXOS_COMMIT: self._acceptor.on_commit,
-            MessageType.PAXOS_READ: self._acceptor.on_read,
-            MessageType.PAXOS_RUN: self.programs.on_run,
-            MessageType.PAXOS_PENDING: self.programs.on_pending,
-            MessageType.PAXOS_TOPS: self.pruning.on_tops,
-            MessageType.PAXOS_PRUNE: self.pruning.on_prune,
+            MessageType.PAXOS_PREPARE: self.acceptor.on_prepare,
+            MessageType.PAXOS_ACCEPT: self.acceptor.on_accept,
+            MessageType.PAXOS_COMMIT: self.acceptor.on_commit,
+            MessageType.PAXOS_READ: self.acceptor.on_read,
+            MessageType.PAXOS_RUN: self.proposers.on_run,
+            MessageType.PAXOS_PENDING: lambda *sent: self.rounds.engine.on_pending(*sent),
+            MessageType.PAXOS_TOPS: lambda *sent: self.rounds.pruning.on_tops(*sent),
+            MessageType.PAXOS_PRUNE: lambda *sent: self.rounds.pruning.on_prune(*sent),
             MessageType.PAXOS_GUARD: self.acceptor_refill.on_guard,
             MessageType.PAXOS_STATES: self.acceptor_refill.on_states,
             MessageType.TRACE: self.traces.on_trace,
@@ -405,7 +418,7 @@ class NodeParts:
             MessageType.GROUP_TAKE: self.groups.messages.on_take,
             MessageType.GROUP_TOOK: self.groups.messages.on_took,
             MessageType.GROUP_HELD: self.lost_ranges.on_held,
-            MessageType.GROUP_ROUNDS: self.from_rounds.on_ask,
+            MessageType.GROUP_ROUNDS: lambda *sent: self.rounds.migration.on_ask(*sent),
         }
 
     # ------------------------------------------------------------------ what they ask of others
@@ -426,18 +439,9 @@ class NodeParts:
         endpoint = self.membership.endpoint(node)
         return None if endpoint is None else str(endpoint.states.get("purge", ""))
 
-    def _finish_pending(self, prefix: bytes) -> None:
-        """Finish what any acceptor of a partition has accepted; pruning looks again later."""
-        table = self.schema.table_by_id(prefix[:TABLE_SIZE])
-        if table is not None:
-            level = ConsistencyLevel.SERIAL
-            self.programs.finish_pending(
-                table, prefix, level, lambda _: None, whole=True, for_client=False
-            )
-
     def _unfinished_log(self, prefix: bytes) -> tuple[bytes, int]:
         """Return what this voter has accepted and not committed, and the last entry it has."""
-        state = self._acceptor.state(prefix)
+        state = self.acceptor.state(prefix)
         head = log_program.head_in(self.store.get(prefix + log_program.HEAD) or b"")
         is_open = state.accepted > state.committed
         return state.accepted if is_open else b"", 0 if head is None else head.last

@@ -20,8 +20,9 @@ Source: Lamport, "Paxos Made Simple" (2001); CORRECTNESS 5, 12, 16 and 17.
 """
 
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from functools import partial
-from typing import TypeAlias
+from typing import Protocol, TypeAlias
 
 from anel.coordinator.ports import RingPort, SchemaPort
 from anel.coordinator.replica import Replica
@@ -29,7 +30,7 @@ from anel.data.mutation import token_of_key
 from anel.env import Callback, Env, NodeId
 from anel.errors import CorruptData, DiskFailed, InvalidRequest, Overloaded
 from anel.internode.messages import MessageType, Status, request_of
-from anel.limits import CLOCK_DRIFT_MS_MAX
+from anel.limits import CLOCK_DRIFT_MS_MAX, PAXOS_STATES_AT_ONCE
 from anel.paxos.acceptor_state import AcceptorState, pack_state
 from anel.paxos.ballot import NO_BALLOT, Ballot, ballot_at, time_of
 from anel.paxos.messages import (
@@ -44,8 +45,8 @@ from anel.paxos.messages import (
     unpack_commit,
 )
 from anel.paxos.pending import PendingPartitions
+from anel.paxos.round import Scope
 from anel.paxos.state_store import STATE, KeptStates
-from anel.paxos.systems import SystemPartitions
 from anel.paxos.unpruned import Unpruned
 from anel.paxos.value import Value, checked_value, records_of, unpack_value
 from anel.programs.partition_rows import records_in
@@ -69,6 +70,16 @@ _FAULTS = (InvalidRequest, CorruptData, DiskFailed, Overloaded)
 _OK = Verdict(Status.OK)
 
 
+class SystemPartitions(Protocol):
+    """The owner of all partitions under one table id."""
+
+    def scope(self, prefix: bytes) -> Scope | None:
+        """Return who takes part in a partition's rounds; None while that is not known here."""
+
+    def refusal(self, prefix: bytes) -> Status:
+        """Tell why this node does not vote on a partition; OK when it does."""
+
+
 class Acceptor:
     """This node as an acceptor.
 
@@ -88,7 +99,7 @@ class Acceptor:
         is_over: Tells of a table whether Raft groups decide its partitions by now: then this node
             takes part in no more rounds of theirs.
         is_single_copy: Tells whether this node has a partition's only copy: then nobody else
-            proposes for it (`anel.rounds.single_copy`).
+            proposes for it (`anel.rounds.unreplicated`).
     """
 
     def __init__(
@@ -320,6 +331,24 @@ class Acceptor:
             state.truncate(truncated_at)
         return state
 
+    def has_table_states(self) -> bool:
+        """Return whether the store may hold a state of any partition but the ring's log's."""
+        start = STATE
+        try:
+            while found := self.store.metas(STATE, start, 1):
+                name = found[0][0]
+                if name[len(STATE) :][:16] not in self.systems:
+                    return True
+                start = name + b"\0"
+        except _FAULTS:  # The store has recorded the damage.
+            return True
+        return False
+
+    def count_log_states(self) -> None:
+        """Set `held` on a node that has only the log's states. Otherwise pruning counts them."""
+        with suppress(*_FAULTS):  # The store has recorded the damage.
+            self.held = len(self.store.metas(STATE, STATE, PAXOS_STATES_AT_ONCE))
+
     def merge(self, mutation: bytes) -> None:
         """Merge what no round had to decide."""
         self.store.apply(mutation, False)
@@ -485,7 +514,8 @@ class Acceptor:
         was_kept = state.is_kept
         self.states.write(prefix, state, records)
         self.held += not was_kept
-        self.unpruned.note(prefix)
+        if prefix[:16] not in self.systems:  # The log's states are never pruned.
+            self.unpruned.note(prefix)
         self.pending.note(prefix, is_finished=state.accepted <= state.committed)
 
     def _keep(

@@ -14,7 +14,7 @@ from anel.coordinator.fault import fault
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import FIRST_ROW_KIND, merge_record
 from anel.env import Env
-from anel.errors import AnelError, InvalidRequest
+from anel.errors import AnelError, InvalidRequest, OutcomeUnknown, Overloaded, ReadTimeout
 from anel.limits import CLOCK_DRIFT_MS_MAX, PROGRAM_CHANGE_BYTES_MAX, ROW_BYTES_MAX
 from anel.paxos.ballot import Ballot
 from anel.paxos.partition_view import PartitionView
@@ -220,3 +220,20 @@ def _check_size(outcome: Outcome, view: PartitionView) -> None:
                     f"the row would have {len(merged)} bytes, at most {ROW_BYTES_MAX} are "
                     "allowed"
                 )
+
+
+def too_late(asked: ProgramRequest, required: int) -> AnelError:
+    """Say that nothing was done in time."""
+    if not asked.program.writes:
+        return ReadTimeout(asked.level, required, 0)
+    return Overloaded(
+        "no quorum of promises in time (too few replicas respond, or too much contention on "
+        "this partition): nothing was done, retry after a pause"
+    )
+
+
+def given_up(batch: Batch, asked: ProgramRequest, required: int) -> AnelError:
+    """Say that a program's batch ended without being chosen, as far as is known."""
+    if batch.attempts and asked.program.writes:
+        return OutcomeUnknown(batch.level, required, 0)
+    return too_late(asked, required)

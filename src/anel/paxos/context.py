@@ -2,15 +2,11 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Protocol
 
 from anel.coordinator.services import Failure, Services
 from anel.coordinator.write import WriteOperation
 from anel.data.consistency import ConsistencyLevel
-from anel.data.mutation import table_of, token_of_key
-from anel.data.schema.keyspace import Table
-from anel.data.schema.schema import Keyspace
-from anel.env import Callback
+from anel.data.mutation import table_of
 from anel.errors import UnknownTable
 from anel.limits import PAXOS_TURNS_MAX
 from anel.paxos.acceptor import Acceptor
@@ -42,23 +38,6 @@ class PaxosCounters:
     commits: int = 0
 
 
-class GroupsPort(Protocol):
-    """Runs programs of the tables that groups of replicas agree on (`anel.raft.groups`)."""
-
-    @property
-    def is_held_up(self) -> bool:
-        """Whether the store lacks rows that were agreed on."""
-
-    def run(self, table: Table, asked: ProgramRequest) -> bool:
-        """Run a program; False: it is not theirs, and nothing was done."""
-
-    def places_in(self, table: Table, extent: tuple[bytes, bytes]) -> list[bytes]:
-        """Return a place in each group's part of the rows between two keys; none: not theirs."""
-
-    def are_replicas(self, prefix: bytes, members: bytes) -> bool:
-        """Return whether those who decide in a group, in order, are a partition's replicas now."""
-
-
 @dataclass(slots=True)
 class PaxosContext:
     """What all proposers of a node share.
@@ -81,26 +60,11 @@ class PaxosContext:
         found = self.services.schema.table_by_id(table)
         return found is not None and not found.is_serial
 
-    def keyspace_of(self, table: bytes) -> Keyspace | None:
-        """Look up a table's keyspace by the table's id; None: the table is gone."""
-        schema = self.services.schema
-        found = schema.table_by_id(table)
-        return None if found is None else schema.keyspace(found.keyspace)
-
-    def when_located(self, prefix: bytes, then: Callback) -> None:
-        """Call back once it is known who takes part in a partition's rounds."""
-        keyspace = self.keyspace_of(prefix[:16])
-        if keyspace is None:  # The table is gone, or is the log's.
-            then()
-        else:
-            token = token_of_key(prefix)
-            self.services.ring.locate(token, keyspace.replication, then)
-
     def write(
         self, mutation: bytes, level: ConsistencyLevel, done: Callable[[Failure | None], None]
     ) -> None:
         """Bring a mutation to all replicas as an ordinary write, as it is stamped."""
-        keyspace = self.keyspace_of(table_of(mutation))
+        keyspace = self.services.keyspace_of(table_of(mutation))
         if keyspace is None:
             done(UnknownTable("the table is gone"))
             return

@@ -4,10 +4,10 @@ from typing import Protocol
 
 from anel.coordinator.services import Services
 from anel.data.consistency import ConsistencyLevel
-from anel.env import NodeId
+from anel.env import Env, NodeId
 from anel.errors import OutcomeUnknown, Overloaded, ReadTimeout
 from anel.internode.messages import Status
-from anel.limits import PAXOS_SILENT_MS
+from anel.limits import PAXOS_REPEAT_MS, PAXOS_REPEATS_MAX, PAXOS_SILENT_MS
 from anel.paxos.context import PaxosCounters
 from anel.paxos.messages import Run, pack_run, unpack_ran
 from anel.paxos.round import Scope
@@ -15,10 +15,11 @@ from anel.programs.errors import unpack_failure
 from anel.programs.port import ProgramRequest
 
 SILENCES_MAX = 3
+_NS = 1_000_000
 
 
 class Passing(Protocol):
-    """Who passes programs on (`anel.programs.runner.ProgramRunner`)."""
+    """Who passes programs on (`anel.paxos.proposers.Proposers`)."""
 
     counters: PaxosCounters
 
@@ -45,14 +46,14 @@ class Forward:
         "_asked",
         "_is_over",
         "_node",
-        "_programs",
+        "_proposers",
         "_request",
         "_services",
         "_silences",
     )
 
-    def __init__(self, programs: Passing, services: Services, asked: ProgramRequest) -> None:
-        self._programs = programs
+    def __init__(self, proposers: Passing, services: Services, asked: ProgramRequest) -> None:
+        self._proposers = proposers
         self._services = services
         self._asked = asked
         self._is_over = False
@@ -94,7 +95,7 @@ class Forward:
         """Take the answer."""
         if self._is_over or peer != self._node:
             return
-        self._programs.note_heard(peer)
+        self._proposers.note_heard(peer)
         status, answer = unpack_ran(message)
         self._end()
         if status is Status.OK:
@@ -105,32 +106,32 @@ class Forward:
             if status is Status.WRONG_EPOCH:
                 self._services.ring.pull(peer)
             else:
-                self._programs.note_silent(peer)
+                self._proposers.note_silent(peer)
             self._services.retry.add(self._again)
 
     def on_link_down(self, peer: NodeId) -> None:
         """It was sent, and nobody will say what came of it."""
         if not self._is_over and peer == self._node:
             self._end()
-            self._programs.note_silent(peer)
+            self._proposers.note_silent(peer)
             self._lost()
 
     def on_deadline(self) -> None:
         """Likewise."""
         if not self._is_over:
             self._end()
-            self._programs.note_silent(self._node)
+            self._proposers.note_silent(self._node)
             self._lost()
 
     def _silent(self) -> None:
         if self._is_over:
             return
         self._silences += 1
-        is_busy = self._programs.was_heard(self._node, PAXOS_SILENT_MS)
+        is_busy = self._proposers.was_heard(self._node, PAXOS_SILENT_MS)
         if is_busy and self._silences < SILENCES_MAX:
             self._watch()
             return
-        self._programs.note_silent(self._node)
+        self._proposers.note_silent(self._node)
         if not self._asked.program.writes:  # It may run twice: the next replica is asked.
             self._end()
             self._again()
@@ -140,14 +141,14 @@ class Forward:
         if not asked.program.writes:
             self._again()
             return
-        self._programs.counters.unknown += 1
-        scope = self._programs.scope(asked.program.prefix, asked.level)
+        self._proposers.counters.unknown += 1
+        scope = self._proposers.scope(asked.program.prefix, asked.level)
         asked.done(OutcomeUnknown(asked.level, 1 if scope is None else scope.required, 0))
 
     def _again(self) -> None:
         asked = self._asked
         if self._services.env.now_ns() < asked.deadline_ns:
-            self._programs.pass_on(asked)
+            self._proposers.pass_on(asked)
         elif asked.program.writes:
             asked.done(Overloaded("no proposer accepted the request: nothing was done"))
         else:
@@ -156,3 +157,32 @@ class Forward:
     def _end(self) -> None:
         self._is_over = True
         self._services.requests.finish(self._request)
+
+
+class Repeats:
+    """The ids of what came of late.
+
+    Args:
+        env: Tells the time.
+    """
+
+    def __init__(self, env: Env) -> None:
+        self._env = env
+        self._came: dict[tuple[NodeId, int], int] = {}
+
+    def is_first(self, peer: NodeId, request: int) -> bool:
+        """Return whether a request comes for the first time, and remember it."""
+        came, now_ns = self._came, self._env.now_ns()
+        self._forget(now_ns - PAXOS_REPEAT_MS * _NS)
+        if (peer, request) in came or len(came) >= PAXOS_REPEATS_MAX:
+            return False
+        came[peer, request] = now_ns
+        return True
+
+    def _forget(self, before_ns: int) -> None:
+        came = self._came
+        while came:
+            first = next(iter(came))
+            if came[first] >= before_ns:
+                return
+            del came[first]

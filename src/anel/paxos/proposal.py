@@ -1,14 +1,18 @@
 """What a proposer knows between its rounds, and what it proposes in one."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from anel.data.consistency import ConsistencyLevel
 from anel.env import NodeId
-from anel.paxos.ballot import Ballot
+from anel.errors import AnelError
+from anel.paxos.ballot import Ballot, node_of
 from anel.paxos.batch import Evaluated
+from anel.paxos.context import PaxosContext
+from anel.paxos.messages import Ask, Report, pack_commit
 from anel.paxos.partition_view import PartitionView
 from anel.paxos.round import Scope
-from anel.paxos.value import Change, Ledger, Value
+from anel.paxos.value import Change, Ledger, Value, merged_ledgers, mutation_of, unpack_value
 
 
 @dataclass(slots=True)
@@ -84,3 +88,52 @@ class Chosen:
     value: Value
     packed: bytes
     refused: Sequence[NodeId]
+
+
+def value_at(last: Ballot, reports: Iterable[Report]) -> bytes | None:
+    """Return what was chosen at a ballot; None: all replicas have it, none keeps it."""
+    values = [report.committed_value for report in reports if report.committed == last]
+    return next((value for value in values if value is not None), None)
+
+
+def unfinished(reports: Iterable[Report], last: Ballot) -> Value:
+    """Return what was accepted after the last commit and may have been chosen; () for nothing."""
+    top = max(reports, key=lambda report: report.accepted)
+    if top.accepted <= last or top.accepted_value is None:
+        return ()
+    return unpack_value(top.accepted_value)
+
+
+def ledger_of(reports: Iterable[Report]) -> Ledger:
+    """Return the latest ballots of all."""
+    ledger: Ledger = {}
+    for report in reports:
+        ledger = merged_ledgers(ledger, {node_of(origin): origin for origin in report.ledger})
+    return ledger
+
+
+def tell(context: PaxosContext, prefix: bytes, chosen: Chosen) -> None:
+    """Tell all acceptors what was chosen, and other replicas what it changes.
+
+    An acceptor that is not reached hears of it with the next accept; anti-entropy brings its
+    rows before that. Under LOCAL_SERIAL the replicas of other datacenters take no part: they
+    get the rows by an ordinary write, with hints for those that are away.
+    """
+    scope = chosen.scope
+    services = context.services
+    for node in scope.acceptors:
+        # It is on its way to all others, in front of this, though their answers are not here.
+        value = chosen.packed if node in chosen.refused else None
+        ask = Ask(scope.epoch, chosen.ballot, prefix, (), value)
+        if node == services.self_id:
+            context.acceptor.commit(ask, None)
+        else:
+            services.env.send(node, pack_commit(0, ask))
+    if scope.others:
+        mutation = mutation_of(prefix, chosen.value, scope.truncated_at)
+        if mutation is not None:
+            context.write(mutation, ConsistencyLevel.LOCAL_ONE, _ignored)
+
+
+def _ignored(failure: AnelError | None) -> None:
+    """Take the outcome of a write whose hints, or anti-entropy, make up for a failure."""

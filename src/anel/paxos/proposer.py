@@ -33,8 +33,16 @@ from anel.limits import (
     PROGRAM_ROWS_MAX,
 )
 from anel.paxos.ballot import NO_BALLOT, STEP_US, Ballot, ballot_at, time_of
-from anel.paxos.batch import Answers, Batch, Evaluated, Instant, evaluate, until_expired_ms
-from anel.paxos.commit import tell
+from anel.paxos.batch import (
+    Answers,
+    Batch,
+    Evaluated,
+    Instant,
+    evaluate,
+    given_up,
+    too_late,
+    until_expired_ms,
+)
 from anel.paxos.context import PaxosContext
 from anel.paxos.messages import (
     Accept,
@@ -46,10 +54,8 @@ from anel.paxos.messages import (
     unpack_report,
     unpack_verdict,
 )
-from anel.paxos.outcomes import given_up, too_late
 from anel.paxos.partition_view import PartitionView
-from anel.paxos.proposal import Chosen, Lead, Proposal
-from anel.paxos.reports import ledger_of, unfinished, value_at
+from anel.paxos.proposal import Chosen, Lead, Proposal, ledger_of, tell, unfinished, value_at
 from anel.paxos.round import Question, Round, Scope
 from anel.paxos.value import (
     Change,

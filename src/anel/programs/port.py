@@ -3,13 +3,22 @@
 from collections.abc import Callable
 from typing import NamedTuple, Protocol, TypeAlias
 
+from anel.coordinator.services import Failure
 from anel.data.consistency import ConsistencyLevel
-from anel.data.schema.keyspace import Table
+from anel.data.schema.keyspace import Keyspace, Table
+from anel.env import NodeId
 from anel.errors import AnelError
 from anel.programs.program import Evaluator, Language, Program
 
 Ran: TypeAlias = Callable[[bytes | AnelError], None]
 """Takes a program's answer, or why there is none: `OutcomeUnknown` when it may still happen."""
+
+RangeFinished: TypeAlias = Callable[[tuple[NodeId, ...] | Failure], None]
+"""Receives the replicas that a scan may now read (at least a quorum), or a failure.
+
+An empty tuple means "retry shortly": the ring is changing, a replica has just started, or a
+truncation is in progress.
+"""
 
 
 class ProgramRequest(NamedTuple):
@@ -110,4 +119,33 @@ class ProgramRunnerPort(ProgramPort, Protocol):
             prefix: The partition's store prefix.
             level: SERIAL or LOCAL_SERIAL: whose quorum.
             done: Called once: None, or why it is not known.
+        """
+
+
+class Engine(Protocol):
+    """A consensus protocol that orders the programs of each partition. Requests are valid."""
+
+    @property
+    def has_local_serial(self) -> bool:
+        """Whether LOCAL_SERIAL needs only the local datacenter; otherwise it equals SERIAL."""
+
+    def submit(self, table: Table, request: ProgramRequest) -> None:
+        """Run a program, and call `request.done` once with its result."""
+
+    def finish_pending(
+        self,
+        table: Table,
+        prefix: bytes,
+        level: ConsistencyLevel,
+        done: Callable[[AnelError | None], None],
+    ) -> None:
+        """Call `done` once a quorum has applied all that was committed in a partition."""
+
+    def finish_range(
+        self, table: Table, keyspace: Keyspace, extent: tuple[bytes, bytes], done: RangeFinished
+    ) -> bool:
+        """Do `finish_pending` for a range of store keys that has one set of replicas.
+
+        Returns:
+            False, without calling `done`, if there is nothing to wait for.
         """

@@ -4,7 +4,7 @@ Rows of a backup come back this way. Their old timestamps mean nothing to the ro
 order all that is written by ballots, so each row is written anew, as a client would. One that
 is there stays as it is: it is newer, or the same restored before; so doing it twice is once.
 
-    payload   = records, as in `anel.paxos.value`
+    payload   = records, as in `anel.programs.partition_rows`
     answer    = written(4) same(4) kept(4)          how many were put, were there, differ
 
 Source: CORRECTNESS 15 to 18.

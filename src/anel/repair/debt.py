@@ -64,7 +64,7 @@ class Lack(NamedTuple):
 
 
 class LaggingPartitions(Protocol):
-    """Those with conditional writes that a replica lacks (`anel.rounds.lagging`).
+    """Those with conditional writes that a replica lacks (`anel.paxos.lagging`).
 
     Attributes:
         healed: How many were counted once and are not any more.

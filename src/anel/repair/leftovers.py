@@ -27,7 +27,7 @@ TRIES = 10  # Of an owner that is busy with this very node.
 
 
 class StatesRemover(Protocol):
-    """The node's part in conditional writes (`anel.rounds.acceptor_move`)."""
+    """The node's part in conditional writes (`anel.paxos.acceptor_move`)."""
 
     def remove(self, start: bytes, end: bytes) -> bool:
         """Forget the states of partitions between two store keys; True: there are more."""

@@ -50,7 +50,7 @@ class _Task(NamedTuple):
 
 
 class StatesMover(Protocol):
-    """The node's part in conditional writes (`anel.rounds.acceptor_move`)."""
+    """The node's part in conditional writes (`anel.paxos.acceptor_move`)."""
 
     async def fetch(self, peer: NodeId, start: bytes, end: bytes) -> States | None:
         """Get a replica's states of the partitions between two store keys; None: not now."""

@@ -26,9 +26,8 @@ from anel.paxos.ballot import Ballot, time_of
 from anel.paxos.batch import Answers, Batch, Evaluated
 from anel.paxos.context import PaxosContext
 from anel.paxos.messages import Report
-from anel.paxos.proposal import Chosen, Lead
+from anel.paxos.proposal import Chosen, Lead, value_at
 from anel.paxos.proposer import Proposer
-from anel.paxos.reports import value_at
 from anel.paxos.round import Scope
 from anel.paxos.value import Change, mutation_of
 from anel.rounds.quorum_check import Heard, owed
@@ -138,7 +137,7 @@ class PlainProposer(Proposer):
         return [] if mutation is None else [mutation]
 
     def _owed(self, batch: Batch, heard: Sequence[Heard]) -> list[bytes]:
-        keyspace = self._context.keyspace_of(self._prefix[:16])
+        keyspace = self._services.keyspace_of(self._prefix[:16])
         if keyspace is None:
             return []
         services = self._services

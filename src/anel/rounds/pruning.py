@@ -38,11 +38,11 @@ from anel.internode.messages import (
 from anel.limits import CLOCK_DRIFT_MS_MAX, PAXOS_PRUNED_AT_ONCE, READ_TIMEOUT_MS
 from anel.paxos.acceptor import Acceptor
 from anel.paxos.ballot import NO_BALLOT, Ballot
+from anel.paxos.lagging import Lagging
 from anel.paxos.messages import Ask, Report, pack_ask, pack_commit, unpack_report
 from anel.paxos.unpruned import CALM_MS, LATER_MS
 from anel.paxos.upkeep_messages import Prune, PruneAnswer, Top, Tops, TopsAnswer
 from anel.repair.services import RepairServices, Slices
-from anel.rounds.lagging import Lagging
 from anel.rounds.state_walk import StateWalk
 from anel.storage.store import synced
 
@@ -79,6 +79,7 @@ class Pruning:
         self,
         services: RepairServices,
         acceptor: Acceptor,
+        lagging: Lagging,
         *,
         finish_pending: PrefixCallback,
         forget: PrefixCallback,
@@ -90,7 +91,7 @@ class Pruning:
         self._unpruned = acceptor.unpruned
         self._flow: Flow | None = None
         self.walk = StateWalk(services, acceptor)
-        self.lagging = Lagging(acceptor)
+        self.lagging = lagging
         self._finish_pending = finish_pending
         self._forget = forget
 

@@ -16,27 +16,45 @@ Source: CORRECTNESS 11, 15 and 16.
 
 from collections import deque
 from collections.abc import Callable, Iterable
-from typing import TypeAlias
+from typing import Annotated, TypeAlias
+
+from msgspec import Meta, Struct
 
 from anel.coordinator.services import Failure, Services
 from anel.data.consistency import ConsistencyLevel
 from anel.env import NodeId
 from anel.errors import AnelError, ReadFailed, ReadTimeout, RequestFailed, RequestRefused
 from anel.internode.messages import MessageType, Status, body_of, pack_control
-from anel.limits import PAXOS_ROUND_MS
+from anel.limits import PAXOS_PENDING_AT_ONCE, PAXOS_ROUND_MS
 from anel.paxos.round import Scope
-from anel.rounds.range_messages import AskPending, PendingAnswer
+from anel.programs.port import RangeFinished
 
 AT_ONCE = 16  # Partitions that are being finished.
 GRACE_MS = 20  # For the replicas that have not answered when a quorum has.
 
 FinishPartition: TypeAlias = Callable[[bytes, Callable[[AnelError | None], None]], None]
-RangeFinished: TypeAlias = Callable[[tuple[NodeId, ...] | Failure], None]
-"""Takes the replicas that may be read now, a quorum at least, or why there are none.
 
-Nobody at all: some refuse for a moment (the ring changes, a node has just started, a truncation
-is under way), so it is worth trying again soon.
-"""
+
+class AskPending(Struct, array_like=True, frozen=True):
+    """PAXOS_PENDING: which partitions from `start` on, and before `end`, are unfinished?"""
+
+    epoch: int
+    start: bytes
+    end: bytes
+
+
+class PendingAnswer(Struct, array_like=True, frozen=True):
+    """What one acceptor has accepted and not seen chosen.
+
+    Attributes:
+        status: OK, or why it does not take part.
+        prefixes: Store prefixes of partitions.
+        more: There are more of them.
+    """
+
+    status: Status
+    prefixes: Annotated[list[bytes], Meta(max_length=PAXOS_PENDING_AT_ONCE)]
+    more: bool
 
 
 class RangeFinish:

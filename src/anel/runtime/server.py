@@ -251,7 +251,7 @@ class NodeServer:
         return self._node is not None and bool(self._node.membership.unheard())
 
     def _is_proposing(self) -> bool:
-        return self._node is not None and not self._node.programs.is_idle
+        return self._node is not None and not self._node.proposers.is_idle
 
     def stop(self) -> None:
         """End in order: what was applied is on disk afterwards."""

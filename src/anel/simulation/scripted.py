@@ -325,7 +325,7 @@ class Scripted(Storm):
         if any(node.groups.is_on for node in nodes):
             return
         if nodes:
-            self._random.choice(nodes).agreement_switch.begin(lambda _: None)
+            self._random.choice(nodes).switch_to_groups(lambda _: None)
         self.world.schedule(SWITCH_AGAIN_MS * MS, lambda: self._switch(_))
 
     def _has_switched(self) -> bool:

@@ -20,7 +20,6 @@ from anel.doors.resp.layout import key_of
 from anel.errors import AnelError
 from anel.node.node import Node
 from anel.paxos.batch import Batch
-from anel.paxos.context import PaxosContext
 from anel.paxos.messages import Accept
 from anel.paxos.proposal import Proposal
 from anel.paxos.proposer import Proposer
@@ -49,16 +48,15 @@ class WatchedServer(FaultyServer):
 
     def _build(self) -> Node:
         node = super()._build()
-        programs = node.programs
-        programs.proposer = self._recorded(programs.proposer)
-        programs.plain_proposer = self._recorded(programs.plain_proposer)
-        run_alone = programs.single_copy.run
+        proposers = node.proposers
+        run_directly = proposers.run_without_round
 
-        def run(asked: ProgramRequest, again: Callable[[ProgramRequest], None]) -> bool:
+        def run(request: ProgramRequest) -> bool:
             # A partition with one copy needs no rounds, but the recording hears only of them.
-            return not self.recording.is_on and run_alone(asked, again)
+            return not self.recording.is_on and run_directly(request)
 
-        setattr(programs.single_copy, "run", run)  # noqa: B010 - On this one node.
+        setattr(proposers, "run_without_round", run)  # noqa: B010 - On this one node.
+        setattr(proposers, "new_proposer", self._recorded(proposers.new_proposer))  # noqa: B010
         journal = node.groups.journal
         merge = journal.merge
 
@@ -74,13 +72,11 @@ class WatchedServer(FaultyServer):
         setattr(journal, "merge", heard)  # noqa: B010 - On this one node.
         return node
 
-    def _recorded(
-        self, make: Callable[[PaxosContext, bytes], Proposer]
-    ) -> Callable[[PaxosContext, bytes], Proposer]:
+    def _recorded(self, make: Callable[[bytes], Proposer]) -> Callable[[bytes], Proposer]:
         """Have proposers made that tell the recording what their rounds decide."""
 
-        def made(context: PaxosContext, prefix: bytes) -> Proposer:
-            proposer = make(context, prefix)
+        def made(prefix: bytes) -> Proposer:
+            proposer = make(prefix)
             chosen = proposer._chosen
 
             def heard(batch: Batch, proposal: Proposal, accept: Accept, by: Any) -> None:

@@ -34,12 +34,17 @@ from anel.lab.fingers.router import Router
 from anel.lab.modes.own_place import OwnPlace
 from anel.paxos.acceptor import Acceptor
 from anel.paxos.acceptor_refill import AcceptorRefill
+from anel.paxos.lagging import Lagging
+from anel.paxos.proposers import Proposers
+from anel.programs.program import Language, nothing
 from anel.programs.runner import ProgramRunner
+from anel.programs.single_copy import SingleCopy
 from anel.repair.batch_log import BatchLog
 from anel.repair.services import RepairServices, RepairTable, Tables
 from anel.ring.allocation import initial_tokens
 from anel.ring.ring_view import Location, Member, ring_view
 from anel.ring.token_map import Placement, TokenMap
+from anel.rounds.engine import RoundsEngine
 from anel.rounds.pruning import Pruning
 from anel.storage.memory import MemoryStore
 from tests.kit.nodes import FixedRing
@@ -214,7 +219,13 @@ class Node:
         self.acceptor = Acceptor(
             self.env, self.store, self.ring, self.schema, replica=self.replica
         )
-        self.programs = ProgramRunner(self.coordinator.services, self.acceptor)
+        services = self.coordinator.services
+        evaluators = {Language.NOTHING: nothing}
+        self.proposers = Proposers(services, self.acceptor, evaluators)
+        single_copy = SingleCopy(services, self.proposers.is_settled)
+        self.acceptor.is_single_copy = single_copy.is_only_here
+        self.programs = ProgramRunner(services, evaluators, None, single_copy)
+        self.programs.engine = self.engine = RoundsEngine(self.proposers, self.programs)
         self.acceptor.pending.load()
         repair = RepairServices(
             self.env, self.id, self.requests, self.store, self.ring, Schema, self
@@ -223,8 +234,9 @@ class Node:
         self.pruning = Pruning(
             repair,
             self.acceptor,
-            finish_pending=self._finish_pending,
-            forget=self.programs.forget,
+            Lagging(self.acceptor),
+            finish_pending=self.engine.finish_in_background,
+            forget=self.proposers.forget,
         )
         self.acceptor_refill = AcceptorRefill(repair, self.acceptor, self.clock)
         self._muted: dict[MessageType, Callable[[NodeId, bytes], None]] = {}
@@ -240,8 +252,8 @@ class Node:
             MessageType.PAXOS_ACCEPT: self.acceptor.on_accept,
             MessageType.PAXOS_COMMIT: self.acceptor.on_commit,
             MessageType.PAXOS_READ: self.acceptor.on_read,
-            MessageType.PAXOS_RUN: self.programs.on_run,
-            MessageType.PAXOS_PENDING: self.programs.on_pending,
+            MessageType.PAXOS_RUN: self.proposers.on_run,
+            MessageType.PAXOS_PENDING: self.engine.on_pending,
             MessageType.PAXOS_TOPS: self.pruning.on_tops,
             MessageType.PAXOS_PRUNE: self.pruning.on_prune,
             MessageType.PAXOS_GUARD: self.acceptor_refill.on_guard,
@@ -251,11 +263,6 @@ class Node:
     def _raise_ceiling(self, ceiling_us: int) -> None:
         if self.ceiling_is_durable:
             self.clock.ceiling_is_durable(ceiling_us)
-
-    def _finish_pending(self, prefix: bytes) -> None:
-        table = self.schema.tables[prefix[:16]]
-        level = ConsistencyLevel.SERIAL
-        self.programs.finish_pending(table, prefix, level, lambda _: None, whole=True)
 
     def update(self, **states: str | int) -> None:
         """Tell the others of this node: nobody listens."""

@@ -11,7 +11,7 @@ from anel.doors.resp.layout import Head, KeyType, head_row, prefix_of_tag, suffi
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.programs.payload import one_command
 from anel.programs.program import Moment
-from anel.rounds.single_copy import HeldRows
+from anel.rounds.unreplicated import HeldRows
 from anel.storage.memory import MemoryStore
 
 PREFIX = prefix_of_tag(REDIS_TABLE_ID, b"t")

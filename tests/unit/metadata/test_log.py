@@ -25,7 +25,7 @@ from anel.metadata.log import RingLog
 from anel.metadata.log_store import LogBook
 from anel.metadata.schema import SchemaBook
 from anel.metadata.schema_changes import Done
-from anel.paxos.systems import SystemPartitions
+from anel.paxos.acceptor import SystemPartitions
 from anel.ring.ring_view import RingView
 from tests.kit.ring import WholeRing
 
@@ -214,8 +214,8 @@ def test_what_a_dead_node_had_decided_is_found_by_a_voter(town: SchemaRing) -> N
     committed = town.world.run(
         5_000,
         lambda: any(
-            town.node(number).programs.acceptor.state(_prefix(town)).top
-            > town.node(0).programs.acceptor.state(_prefix(town)).committed
+            town.node(number).acceptor.state(_prefix(town)).top
+            > town.node(0).acceptor.state(_prefix(town)).committed
             for number in (1, 2)
         ),
     )

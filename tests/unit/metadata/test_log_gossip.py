@@ -129,14 +129,14 @@ def test_a_log_that_lost_a_majority_of_its_voters_refuses_at_once_and_does_not_t
     _lose_disk(town.ring, 2)
     town.ring.start(0)
     town.world.run(20_000)
-    rounds = [town.node(number).programs.counters.prepares for number in range(3)]
+    rounds = [town.node(number).proposers.counters.prepares for number in range(3)]
     began_ns = town.world.now_ns
     outcome = town.change(0, table("cart"))
     assert isinstance(outcome, LogUnavailable)
     assert (outcome.required, outcome.alive) == (2, 1)
     assert town.world.now_ns - began_ns < 3_000 * MS
     town.world.run(60_000)
-    after = [town.node(number).programs.counters.prepares for number in range(3)]
+    after = [town.node(number).proposers.counters.prepares for number in range(3)]
     assert sum(after) - sum(rounds) < 200
 
 

@@ -4,11 +4,14 @@ import pytest
 
 from anel.data.replication import simple
 from anel.errors import AnelError, NotReady
+from anel.metadata.ring_changes import PATIENCE_NS
 from anel.repair.range_transfer import RangeTransfer
 from anel.ring.ring_view import RingView
 from tests.kit.ring import WholeRing, much_to_move
 
-DEAD_MS = 40_000  # Longer than a newcomer that is dead is waited for.
+DEAD_MS = (
+    PATIENCE_NS // 1_000_000 + 10_000
+)  # Longer than a newcomer that is dead is waited for.
 
 
 class Held:

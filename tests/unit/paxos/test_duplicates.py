@@ -4,7 +4,7 @@ import pytest
 
 from anel.data.consistency import ConsistencyLevel
 from anel.limits import PAXOS_REPEAT_MS
-from anel.paxos import duplicates as repeats
+from anel.paxos import forward as repeats
 from anel.paxos.messages import Run, pack_run
 from anel.programs.program import Language
 from tests.unit.coordinator.cluster import SERIAL_TABLE, Cluster, node_id
@@ -19,7 +19,7 @@ def forwarded(made: Cluster, request: int) -> None:
         request, 1, whole[:16], serial, serial, Language.RESP, True, whole, (SUFFIX,), b"incr"
     )
     proposer, other, _ = made.replicas(b"cart", 3)
-    made.nodes[proposer].programs.on_run(node_id(other), pack_run(asked))
+    made.nodes[proposer].proposers.on_run(node_id(other), pack_run(asked))
     made.run()
 
 

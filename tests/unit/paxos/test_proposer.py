@@ -44,7 +44,7 @@ def test_programs_that_wait_share_a_round_and_see_each_other() -> None:
     answers = [run(made, first, b"incr") for _ in range(PROGRAM_RUNNING_MAX)]
     made.run()
     assert answers == [[b"%d" % (n + 1)] for n in range(PROGRAM_RUNNING_MAX)]
-    assert made.nodes[first].programs.counters.accepts == 2  # The first went alone.
+    assert made.nodes[first].proposers.counters.accepts == 2  # The first went alone.
 
 
 def test_what_was_chosen_is_in_every_store() -> None:
@@ -90,7 +90,7 @@ def test_what_a_dead_proposer_left_accepted_is_finished_by_the_next() -> None:
     answers = run(made, second, b"incr")
     made.advance(50)
     assert answers == [b"7"]
-    assert made.nodes[second].programs.counters.finished_others == 1
+    assert made.nodes[second].proposers.counters.finished_others == 1
 
 
 def test_an_accept_whose_answers_were_lost_is_not_counted_twice() -> None:
@@ -107,7 +107,7 @@ def test_an_accept_whose_answers_were_lost_is_not_counted_twice() -> None:
     made.release(third, first)
     made.advance(1_000)
     assert answers == [b"2"]
-    assert made.nodes[first].programs.counters.found_again == 1
+    assert made.nodes[first].proposers.counters.found_again == 1
     assert [stored(made, number) for number in range(3)] == [b"2"] * 3
 
 

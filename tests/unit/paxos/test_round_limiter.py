@@ -3,8 +3,8 @@
 import pytest
 
 from anel.limits import PAXOS_TURNS_MAX
+from anel.paxos import proposers
 from anel.paxos.round_limiter import Turns
-from anel.programs import runner
 from tests.unit.paxos.toy import cluster, run
 
 
@@ -39,7 +39,7 @@ def test_turns_that_end_at_once_do_not_nest() -> None:
 def test_first_writes_to_many_partitions_take_turns_and_share_syncs(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(runner, "PROGRAM_RUNNING_MAX", PAXOS_TURNS_MAX)  # As of more nodes.
+    monkeypatch.setattr(proposers, "PROGRAM_RUNNING_MAX", PAXOS_TURNS_MAX)  # As of more nodes.
     made = cluster()
     keys = [b"%c%d" % (number % 251, number) for number in range(6 * PAXOS_TURNS_MAX)]
     syncs = [0] * 3
@@ -55,6 +55,6 @@ def test_first_writes_to_many_partitions_take_turns_and_share_syncs(
     assert answers == [[b"1"]] * len(keys)
     assert max(syncs) < 30  # And not two for each partition.
     for node in made.nodes:
-        assert node.programs.counters.retries == 0
-        assert node.programs.turns.taken == 0
-    assert sum(node.programs.turns.waited for node in made.nodes) > 0
+        assert node.proposers.counters.retries == 0
+        assert node.proposers.context.turns.taken == 0
+    assert sum(node.proposers.context.turns.waited for node in made.nodes) > 0

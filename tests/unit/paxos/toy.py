@@ -82,7 +82,7 @@ def finish_pending(
 ) -> list[AnelError | None]:
     """Ask a node to finish a partition; the list gets the outcome."""
     ended: list[AnelError | None] = []
-    made.nodes[number].programs.finish_pending(
+    made.nodes[number].engine.finish_pending(
         table,
         prefix(made, table=table),
         ConsistencyLevel.SERIAL,

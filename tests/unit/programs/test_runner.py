@@ -28,8 +28,8 @@ def test_programs_of_all_nodes_run_at_one_proposer() -> None:
         answers = run(made, number, b"incr")
         made.run()
         assert answers == [b"%d" % (number + 1)]
-    assert sum(node.programs.counters.forwarded for node in made.nodes) == 2
-    assert sum(node.programs.counters.prepares for node in made.nodes) == 1
+    assert sum(node.proposers.counters.forwarded for node in made.nodes) == 2
+    assert sum(node.proposers.counters.prepares for node in made.nodes) == 1
 
 
 def test_a_read_is_evaluated_where_it_is_asked() -> None:
@@ -40,7 +40,7 @@ def test_a_read_is_evaluated_where_it_is_asked() -> None:
     answers = run(made, other, b"get")
     made.run()
     assert answers == [b"7"]
-    assert made.nodes[other].programs.counters.forwarded == 0
+    assert made.nodes[other].proposers.counters.forwarded == 0
 
 
 def test_a_read_sees_what_is_accepted_and_not_yet_committed() -> None:
@@ -135,7 +135,7 @@ def test_a_proposer_that_answers_others_is_busy_and_not_silent() -> None:
     made = cluster()
     proposer, other = ends(made)
     late = prefix(made, b"cart")
-    port = made.nodes[proposer].programs
+    port = made.nodes[proposer].proposers
     propose = port.propose
     port.propose = lambda asked: (  # type: ignore[method-assign]
         None if asked.program.prefix == late else propose(asked)
@@ -144,11 +144,11 @@ def test_a_proposer_that_answers_others_is_busy_and_not_silent() -> None:
     for _ in range(5):
         made.advance(50)
         run(made, other, b"incr", key=b"cars")
-    assert not made.nodes[other].programs.passes_over(node_id(proposer))
+    assert not made.nodes[other].proposers.passes_over(node_id(proposer))
     for _ in range(15):
         made.advance(50)
         run(made, other, b"incr", key=b"cars")
-    assert made.nodes[other].programs.passes_over(node_id(proposer))
+    assert made.nodes[other].proposers.passes_over(node_id(proposer))
 
 
 def test_a_program_that_cannot_be_sent_goes_to_the_next_replica() -> None:
@@ -195,7 +195,7 @@ def test_a_language_that_a_node_does_not_know_is_refused_at_once() -> None:
 def test_a_proposer_that_ends_in_order_leaves_no_outcome_unknown() -> None:
     made = cluster()
     proposer, other = ends(made)
-    leaving = made.nodes[proposer].programs
+    leaving = made.nodes[proposer].proposers
     for node in made.nodes:
         node.disk.pause()
     begun = run(made, other, b"incr")

@@ -184,10 +184,10 @@ def accepts(town: WholeRing, index: int, key: bytes) -> Callable[[], bool]:
     value = pack_value([Change(ballot, [])])
     verdicts: list[Verdict] = []
     accept = Accept(node.ring.epoch, ballot, value, NO_BALLOT, None, ballot, prefix)
-    node.programs.acceptor.accept(accept, verdicts.append)
+    node.acceptor.accept(accept, verdicts.append)
     assert town.world.run(1_000, lambda: bool(verdicts))
     assert verdicts[0].status is Status.OK
-    return lambda: node.programs.acceptor.state(prefix).top >= ballot
+    return lambda: node.acceptor.state(prefix).top >= ballot
 
 
 def test_what_was_accepted_for_a_range_that_came_back_is_not_forgotten(

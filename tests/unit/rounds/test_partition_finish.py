@@ -96,7 +96,7 @@ def test_what_one_acceptor_accepted_alone_is_finished_when_all_are_heard() -> No
     first, second, third = made.replicas(b"cart", 3)
     run(made, first, b"set 6")
     made.run()
-    acceptor = made.nodes[first].programs.acceptor
+    acceptor = made.nodes[first].acceptor
     accept = acceptor.accept
     acceptor.accept = _deaf  # type: ignore[method-assign]
     made.nodes[second].mute(MessageType.PAXOS_ACCEPT)

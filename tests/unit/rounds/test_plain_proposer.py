@@ -147,7 +147,7 @@ def test_reads_of_rows_that_agree_are_answered_where_they_are_asked() -> None:
     answers = run(made, second, b"get")
     made.run()
     assert answers == [b"7"]
-    assert made.nodes[second].programs.counters.reads_through_proposer == 0
+    assert made.nodes[second].proposers.counters.reads_through_proposer == 0
 
 
 def test_replicas_that_are_away_get_hints() -> None:
@@ -215,7 +215,7 @@ def test_an_accept_whose_answers_were_lost_counts_once_and_is_at_its_commit_leve
         made.nodes[number].env.send = send  # type: ignore[method-assign, assignment]
     made.advance(1_000)
     assert answers == [b"2"]
-    assert made.nodes[first].programs.counters.found_again == 1
+    assert made.nodes[first].proposers.counters.found_again == 1
     assert [stored(made, number) for number in range(3)] == [b"2"] * 3
 
 
@@ -250,7 +250,7 @@ def test_a_truncation_while_rows_are_read_begins_the_batch_anew() -> None:
     made.release(third, first)
     made.advance(100)
     assert answers == [b"no"]
-    assert made.nodes[first].programs.counters.retries == 1
+    assert made.nodes[first].proposers.counters.retries == 1
     assert [stored(made, number) for number in range(3)] == [None] * 3
 
 

@@ -178,7 +178,7 @@ def test_what_a_replica_accepted_above_the_commit_is_finished_first() -> None:
     )
     other.acceptor.accept(accept, lambda _: None)
     made.advance(TIME_ENOUGH_MS)
-    assert sum(node.programs.counters.finished for node in made.nodes) >= 1
+    assert sum(node.proposers.counters.finished for node in made.nodes) >= 1
     made.advance(TIME_ENOUGH_MS)
     assert unpruned(made) == 0
     for node in made.nodes:

@@ -415,7 +415,7 @@ class NodeAdmin:
 
     def _lagging(self) -> Iterator[str]:
         own = short(self._node.settings.node)
-        for target, count in self._node.pruning.lagging.targets().items():
+        for target, count in self._node.lagging.targets().items():
             what = "1 partition" if count == 1 else f"{count} partitions"
             yield f"conditional writes of {what} wait on node {own} for node {short(target)}"
 

@@ -96,8 +96,8 @@ def _coordinated(node: Node) -> Iterator[tuple[str, str, float]]:
 
 
 def _conditional(node: Node) -> Iterator[tuple[str, str, float]]:
-    counters = node.programs.counters
-    acceptor = node.programs.acceptor
+    counters = node.proposers.counters
+    acceptor = node.acceptor
     yield "anel_paxos_rounds_total", "full", counters.prepares
     yield "anel_paxos_rounds_total", "fast", counters.fast_accepts
     yield "anel_paxos_reads_total", "", counters.serial_reads

@@ -27,7 +27,7 @@ def change_ring(node: Node, do: RingWish, whom: str, done: Answer) -> None:
         node.ring_changes.accept_loss(done)
         return
     if do == "use_groups":
-        node.agreement_switch.begin(done)
+        node.switch_to_groups(done)
         return
     known = next((member.node for member in view.everyone if member.node.hex() == whom), None)
     if known is None:

@@ -16,7 +16,7 @@ from functools import partial
 from anel.doors.resp.layout import lasting_head_of, prefix_of_tag, suffix_of
 from anel.doors.resp.protocol.reply import OK
 from anel.node.node import Node
-from anel.programs.runner import ProgramRunner
+from anel.paxos.proposers import Proposers
 from anel.ring.ring_view import RingView
 from anel.simulation.checkers import linearizability
 from anel.simulation.checkers.conditional_judging import simplified
@@ -89,13 +89,13 @@ class ScriptedConditional(Scripted):
         progress: Progress | None = None,
     ) -> None:
         given = parts or Parts()
-        self._lives: list[ProgramRunner] = []
+        self._lives: list[Proposers] = []
         self._undecided = 0
 
         def prepare(node: Node) -> None:
-            self._lives.append(node.programs)
+            self._lives.append(node.proposers)
             if script.duel:
-                node.programs.pass_on = node.programs.propose  # type: ignore[method-assign]
+                node.proposers.pass_on = node.proposers.propose  # type: ignore[method-assign]
             open_scripts(node)
             given.prepare(node)
 

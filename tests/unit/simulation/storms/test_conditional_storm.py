@@ -44,7 +44,7 @@ class Silent(Proposer):
 
 def test_a_request_that_is_never_answered_is_complained_of() -> None:
     def silence(node: Node) -> None:
-        node.programs.proposer = Silent
+        node.proposers.proposer = Silent
 
     run = any_scripted(calm(Workload.COUNT), parts=Parts(prepare=silence))
     assert "after the calm" in " ".join(run.run().complaints)
@@ -52,7 +52,7 @@ def test_a_request_that_is_never_answered_is_complained_of() -> None:
 
 def test_what_a_node_raises_is_a_complaint_with_counts() -> None:
     def broken(node: Node) -> None:
-        node.programs.proposer = lambda *_: 1 / 0  # type: ignore[assignment]
+        node.proposers.proposer = lambda *_: 1 / 0  # type: ignore[assignment]
 
     run = any_scripted(calm(Workload.COUNT), parts=Parts(prepare=broken))
     verdict = run.run()

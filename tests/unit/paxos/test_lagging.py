@@ -1,6 +1,6 @@
 """Partitions that some replica lacks commits of: who lacks them, how many were mended."""
 
-from anel.rounds.lagging import Lagging
+from anel.paxos.lagging import Lagging
 from tests.kit.nodes import node_id
 from tests.unit.paxos.toy import cluster
 

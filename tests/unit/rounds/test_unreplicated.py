@@ -19,7 +19,7 @@ def alone(nodes: int = 1) -> Cluster:
     """Make a ring whose partitions have one copy each."""
     made = cluster(nodes, 1)
     for node in made.nodes:
-        node.programs.acceptor.pending.load()
+        node.acceptor.pending.load()
     made.run()
     return made
 
@@ -42,9 +42,9 @@ def test_programs_run_one_after_another_without_a_round() -> None:
     ]
     made.run()
     assert answers == [[b"1"], [b"2"], [b"no"], [b"9"], [b"9"]]
-    counters = made.nodes[0].programs.counters
+    counters = made.nodes[0].proposers.counters
     assert (counters.prepares, counters.accepts, counters.applied) == (0, 0, 3)
-    assert made.nodes[0].programs.acceptor.held == 0
+    assert made.nodes[0].acceptor.held == 0
 
 
 def test_nobody_hears_of_a_change_before_it_is_on_disk() -> None:
@@ -61,7 +61,7 @@ def test_nobody_hears_of_a_change_before_it_is_on_disk() -> None:
 def test_other_nodes_ask_the_one_that_holds_it_even_if_it_was_silent() -> None:
     made = alone(3)
     node, other = holder(made)
-    made.nodes[other].programs.note_silent(node.id)
+    made.nodes[other].proposers.note_silent(node.id)
     answers = run(made, other, b"incr"), run(made, other, b"get")
     made.run()
     assert answers[0] == [b"1"]
@@ -74,9 +74,7 @@ def test_no_other_node_may_propose() -> None:
     node, other = holder(made)
     ballot = ballot_at(made.now_ns, node_id(other))
     ask = Ask(made.nodes[other].ring.epoch, ballot, prefix(made), [SUFFIX])
-    node.programs.acceptor.on_prepare(
-        node_id(other), pack_ask(MessageType.PAXOS_PREPARE, 1, ask)
-    )
+    node.acceptor.on_prepare(node_id(other), pack_ask(MessageType.PAXOS_PREPARE, 1, ask))
     (answer,) = [message for _, to, message in made.sent if to == other][-1:]
     assert unpack_report(answer).status is Status.RECOVERING
 
@@ -84,16 +82,16 @@ def test_no_other_node_may_propose() -> None:
 def test_what_was_accepted_and_not_seen_chosen_is_finished_by_a_round_first() -> None:
     made = alone()
     node = made.nodes[0]
-    node.programs.acceptor.pending.note(prefix(made), is_finished=False)
+    node.acceptor.pending.note(prefix(made), is_finished=False)
     assert node.programs.single_copy.read(SERIAL_TABLE, prefix(made), SUFFIX) is None
     answers = run(made, 0, b"incr")
     made.run()
     assert answers == [b"1"]
-    assert node.programs.counters.accepts == 1
+    assert node.proposers.counters.accepts == 1
     answers = run(made, 0, b"incr")  # The round is over: what its proposer knew is forgotten.
     made.run()
     assert answers == [b"2"]
-    assert node.programs.counters.accepts == 1
+    assert node.proposers.counters.accepts == 1
 
 
 def test_a_row_is_read_and_overwritten_without_a_program() -> None:

@@ -6,7 +6,7 @@ setting asks for, as an ordinary write's does, and so does one that tells of uns
 
 Rounds are needed all the same, and this stands back, while something accepted in a partition
 was not seen chosen, while a proposer of this node is at work there, and while this node takes
-no part in rounds. Nobody else proposes for such a partition (`ProgramRunner.pass_on`).
+no part in rounds. Nobody else proposes for such a partition (`Proposers.pass_on`).
 
 Source: CORRECTNESS 5, 9 and 15.
 """
@@ -14,23 +14,19 @@ Source: CORRECTNESS 5, 9 and 15.
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 
-from anel.data.mutation import encode, one_row, token_of_key
+from anel.data.mutation import encode
 from anel.data.schema.keyspace import Table
 from anel.errors import AnelError, CorruptData, DiskFailed, InvalidRequest, Overloaded
-from anel.internode.messages import Origin, Status
 from anel.paxos.batch import Batch, Evaluated, Instant, evaluate, until_expired_ms
-from anel.paxos.context import GroupsPort, PaxosContext
+from anel.paxos.context import PaxosContext
 from anel.paxos.partition_view import PartitionView
-from anel.paxos.proposer import Proposer
-from anel.programs.overwrites import Overwrites
 from anel.programs.partition_rows import records_in
 from anel.programs.port import ProgramRequest
-from anel.programs.preparing import Preparing
 from anel.programs.program import UnreadyError
 from anel.programs.rows import Rows, pages
+from anel.programs.single_copy import SingleCopy
 from anel.storage.store import Record, Store
 
-_OK = Status.OK
 _NEVER_US = 1 << 62
 _READINGS_MAX = 3  # A program names its rows, or learns of the others at its first evaluation.
 
@@ -66,115 +62,18 @@ class HeldRows(Rows):
         return ((key[len(prefix) :], value) for key, value in found)
 
 
-class SingleCopy:
-    """What needs no rounds on one node.
+class Unreplicated:
+    """Runs programs directly on the store where this node is the only replica."""
 
-    Args:
-        context: The node's.
-        proposers: The node's, by prefix; those that are idle are forgotten here, for what they
-            know is true no more.
-
-    Attributes:
-        groups: Where a ring agrees by groups: the store may lack rows that they agreed on.
-    """
-
-    def __init__(self, context: PaxosContext, proposers: dict[bytes, Proposer]) -> None:
+    def __init__(self, context: PaxosContext, single_copy: SingleCopy) -> None:
         self._context = context
-        self.groups: GroupsPort | None = None
-        self._proposers = proposers
-        services = context.services
-        self._alone = (services.self_id,)
-        self._keyspace = services.schema.keyspace
-        self._ring = services.ring
-        self._replica = services.replica
-        self._clock = services.clock
+        self._is_free = single_copy.is_free
+        self._preparing = single_copy.preparing
+        self._ring = context.services.ring
+        self._clock = context.services.clock
         self._acceptor = context.acceptor
-        self._preparing = Preparing(services.env)
-        self._overwrites = Overwrites(services)
-        # `read` and `overwrite` cannot fail: they leave every failure to a program.
-        self._begun = services.request_counts.begun
         self._epoch = 0
         self._own_since = 0
-
-    def is_only_here(self, prefix: bytes) -> bool:
-        """Return whether this node holds the only copy that there should be of a partition."""
-        table = self._context.services.schema.table_by_id(prefix[:16])
-        # Before it has a ring: who asks has heard sooner than this node that it was let in.
-        return table is not None and self._ring.epoch > 0 and self._is_alone(table, prefix)
-
-    def _is_alone(self, table: Table, prefix: bytes) -> bool:
-        keyspace = self._keyspace(table.keyspace)
-        if keyspace is None:
-            return False
-        ring, replication = self._ring, keyspace.replication
-        if ring.token_map.nodes == self._alone and replication.strategy == "SimpleStrategy":
-            return True  # A ring of one node: the token does not matter.
-        return ring.replicas(token_of_key(prefix), replication) == self._alone
-
-    def _is_free(self, table: Table, prefix: bytes) -> bool:
-        """Return whether nothing about a partition is to be decided by rounds now."""
-        acceptor = self._acceptor
-        pending = acceptor.pending
-        if (
-            not self._is_alone(table, prefix)
-            or not pending.is_whole
-            or (self.groups is not None and self.groups.is_held_up)
-            or prefix in pending
-            or acceptor.obstacle(self._ring.epoch, prefix) is not _OK
-        ):
-            return False
-        proposer = self._proposers.get(prefix)
-        if proposer is not None:
-            if not proposer.is_idle:
-                return False
-            del self._proposers[prefix]
-        return True
-
-    # ------------------------------------------------------------------ one row, quickly
-
-    def serves(self, table: Table) -> bool:
-        """Return whether any partition of a table may have its only copy here."""
-        keyspace = self._keyspace(table.keyspace)
-        return keyspace is not None and (
-            len(self._ring.token_map.nodes) == 1 or keyspace.replication.total == 1
-        )
-
-    def read(self, table: Table, prefix: bytes, suffix: bytes) -> bytes | None:
-        """Read one raw row, b"" where there is none; None: ask by a program."""
-        if not self._is_free(table, prefix):
-            return None
-        raw = self._replica.read_now(prefix + suffix)
-        self._begun["reads"] += raw is not None
-        return raw
-
-    def overwrite(
-        self,
-        table: Table,
-        prefix: bytes,
-        suffix: bytes,
-        row_at: Callable[[int], bytes],
-        done: Callable[[bool], None],
-    ) -> bool:
-        """Write one row, whatever is there; see `SingleCopyPort`."""
-        clock = self._clock
-        if not self._is_free(table, prefix) or prefix in self._preparing.waiting:
-            return False
-        if self._overwrites.add(table, prefix + suffix, row_at, done):
-            self._begun["writes"] += 1
-            return True
-        stamp = clock.now()
-        if stamp > clock.ceiling_us:
-            return False  # The program waits for it.
-        mutation = one_row(stamp, prefix, suffix, row_at(stamp))
-
-        def on_ack(status: Status, dominant: int | None) -> None:
-            done(status is _OK and dominant is None)
-
-        self._begun["writes"] += 1
-        self._replica.mutate(self._ring.epoch, Origin.CLIENT, mutation, on_ack)
-        return True
-
-    # ------------------------------------------------------------------ any program
 
     def run(self, asked: ProgramRequest, again: Callable[[ProgramRequest], None]) -> bool:
         """Run a program; False: it needs rounds, and nothing was done.

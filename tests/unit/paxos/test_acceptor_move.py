@@ -2,8 +2,8 @@
 
 import pytest
 
+from anel.paxos.acceptor_move import AcceptorMove
 from anel.repair.exchange import Exchange
-from anel.rounds.acceptor_move import AcceptorMove
 from anel.simulation.checkers.sequential import Add
 from anel.simulation.workloads.conditional_clients import (
     ConditionalClients,

@@ -1,0 +1,323 @@
+"""Routes each program to the Paxos proposer of its partition, on this node or another.
+
+::
+
+    read-only program    evaluated here, on rows that a quorum reports (`SerialRead`)
+    any other program    sent to the first live acceptor, which acts as the proposer (`Forward`)
+
+Any node may propose safely; preferring one only avoids duelling proposers. A proposer that stays
+silent for PAXOS_SILENT_MS is skipped for a while, whatever the failure detector says. A write
+that was forwarded and not answered has an unknown outcome.
+
+The ring's log always runs here. Tables do only in a ring that has not switched to Raft, and
+`anel.rounds.engine` supplies what is specific to them.
+
+Source: CORRECTNESS 16 and 18.
+"""
+
+from collections import OrderedDict
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Protocol
+
+from anel.coordinator.admission import Admission, Place
+from anel.coordinator.services import Services
+from anel.data.consistency import ConsistencyLevel
+from anel.data.schema.keyspace import Table
+from anel.env import NodeId
+from anel.errors import AnelError, Overloaded, Unavailable, UnknownTable
+from anel.internode.messages import Status
+from anel.limits import PAXOS_PROPOSERS_MAX, PROGRAM_RUNNING_MAX
+from anel.paxos.acceptor import Acceptor
+from anel.paxos.context import PaxosContext
+from anel.paxos.forward import Forward, Repeats
+from anel.paxos.messages import pack_ran, unpack_run
+from anel.paxos.proposer import Proposer
+from anel.paxos.round import Scope
+from anel.paxos.serial_read import SerialRead
+from anel.programs.errors import pack_failure
+from anel.programs.port import ProgramRequest, Ran
+from anel.programs.program import Evaluator, Language, Program
+from anel.programs.runner import check_limits, unknown_language
+
+PASSED_OVER_MS = 1_000  # How long a silent proposer is skipped.
+_NS = 1_000_000
+_OK = Status.OK
+
+
+class TableRounds(Protocol):
+    """What Paxos needs in order to decide partitions of tables (`anel.rounds.engine`)."""
+
+    def scope(self, prefix: bytes, level: ConsistencyLevel) -> Scope | None:
+        """Return a partition's acceptors and quorum, or None if its table was dropped."""
+
+    def plain_proposer(self, prefix: bytes) -> Proposer:
+        """Create the proposer for a partition of a plain table."""
+
+    def run_unreplicated(self, request: ProgramRequest) -> bool:
+        """Run a program directly if this node is its only replica; return whether it did."""
+
+
+class GroupsPort(Protocol):
+    """The Raft groups (`anel.raft.groups`), as the successor of Paxos for tables."""
+
+    @property
+    def is_held_up(self) -> bool:
+        """Whether some committed entries have not reached the store yet."""
+
+    def run(self, table: Table, request: ProgramRequest, /) -> bool:
+        """Submit a program to its group; return False if the table has no groups."""
+
+
+class Proposers:
+    """This node's proposers, one for each recently used partition.
+
+    Attributes:
+        tables: Set when the node loads `anel.rounds`.
+        groups: Set once the ring uses Raft. Table programs that are still queued here, or
+            that peers forward, then go to their group.
+        proposer, read: Factories that tests replace in order to plant bugs.
+        admission: Limits how many programs of this node's clients run at once.
+    """
+
+    proposer: Callable[[PaxosContext, bytes], Proposer] = Proposer
+    read: Callable[..., SerialRead] = SerialRead
+
+    def __init__(
+        self, services: Services, acceptor: Acceptor, evaluators: Mapping[Language, Evaluator]
+    ) -> None:
+        self._services = services
+        self.acceptor = acceptor
+        self.tables: TableRounds | None = None
+        self.groups: GroupsPort | None = None
+        self.context = PaxosContext(
+            services, acceptor, evaluators, self.scope, self._run_by_groups
+        )
+        self.counters = self.context.counters
+        self.admission = Admission(services.env, PROGRAM_RUNNING_MAX)
+        self._proposers: OrderedDict[bytes, Proposer] = OrderedDict()
+        self._silent_until_ns: dict[NodeId, int] = {}
+        self._heard_ns: dict[NodeId, int] = {}
+        self._repeats = Repeats(services.env)
+        self._is_leaving = False
+
+    def run_log_program(self, program: Program, done: Ran) -> None:
+        """Run a program on the ring's log."""
+        refusal = check_limits(self._services, program)
+        if refusal is None:
+            self.submit(program, ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM, done)
+        else:
+            done(refusal)
+
+    def submit(
+        self,
+        program: Program,
+        level: ConsistencyLevel,
+        commit_level: ConsistencyLevel,
+        done: Ran,
+    ) -> None:
+        """Run a program of a local client. Its timeout starts when it is admitted."""
+        self.counters.programs += 1
+        self._services.in_flight += 1
+        self.admission.enter(partial(self._begin, program, (level, commit_level), done))
+
+    def _begin(
+        self,
+        program: Program,
+        levels: tuple[ConsistencyLevel, ConsistencyLevel],
+        done: Ran,
+        place: Place | None,
+    ) -> None:
+        services = self._services
+        level, commit_level = levels
+        if place is None:
+            services.in_flight -= 1
+            done(Overloaded("too many conditional requests are queued on this node"))
+            return
+
+        def ended(answer: bytes | AnelError) -> None:
+            services.in_flight -= 1
+            place.leave()
+            done(answer)
+
+        if not self.context.is_plain(program.prefix[:16]):
+            commit_level = ConsistencyLevel.QUORUM  # One for all, so that they go together.
+        timeout_ms = services.write_timeout_ms if program.writes else services.read_timeout_ms
+        deadline_ns = services.env.now_ns() + timeout_ms * _NS
+        asked = ProgramRequest(program, level, commit_level, ended, deadline_ns)
+        if program.writes:
+            self.pass_on(asked)
+        else:
+            self.counters.serial_reads += 1
+            self.read(self.context, asked, self.pass_on).start()
+
+    def scope(self, prefix: bytes, level: ConsistencyLevel) -> Scope | None:
+        """Return a partition's acceptors and quorum, or None if the partition is unknown."""
+        system = self.acceptor.systems.get(prefix[:16])
+        if system is not None:
+            return system.scope(prefix)
+        return None if self.tables is None else self.tables.scope(prefix, level)
+
+    def is_settled(self, prefix: bytes) -> bool:
+        """Return whether the local store has all that was decided for a partition.
+
+        Only meaningful where this node is the only replica. The caller may write the rows
+        directly afterwards, so an idle proposer is dropped with its cached rows.
+        """
+        acceptor = self.acceptor
+        pending = acceptor.pending
+        if (
+            not pending.is_whole
+            or (self.groups is not None and self.groups.is_held_up)
+            or prefix in pending
+            or acceptor.obstacle(self._services.ring.epoch, prefix) is not _OK
+        ):
+            return False
+        proposer = self._proposers.get(prefix)
+        if proposer is not None:
+            if not proposer.is_idle:
+                return False
+            del self._proposers[prefix]
+        return True
+
+    def run_without_round(self, request: ProgramRequest) -> bool:
+        """Run a program directly if this node is its only replica; return whether it did."""
+        return self.tables is not None and self.tables.run_unreplicated(request)
+
+    def new_proposer(self, prefix: bytes) -> Proposer:
+        if self.tables is not None and self.context.is_plain(prefix[:16]):
+            return self.tables.plain_proposer(prefix)
+        return self.proposer(self.context, prefix)
+
+    def _run_by_groups(self, asked: ProgramRequest) -> bool:
+        """Run a program by its group, where the ring agrees by groups by now."""
+        table = self._services.schema.table_by_id(asked.program.prefix[:16])
+        return self.groups is not None and table is not None and self.groups.run(table, asked)
+
+    def pass_on(self, asked: ProgramRequest) -> None:
+        """Give a program to the proposer of its partition, wherever it is."""
+        self._services.locate_partition(asked.program.prefix, partial(self._pass_on, asked))
+
+    def _pass_on(self, asked: ProgramRequest) -> None:
+        if self._run_by_groups(asked):
+            return
+        services = self._services
+        self_id = services.self_id
+        scope = self.scope(asked.program.prefix, asked.level)
+        if scope is None:
+            asked.done(UnknownTable("the table is gone"))
+            return
+        able = services.able(scope.acceptors, while_refilled=scope.while_refilled)
+        if not scope.is_met_by(able):
+            recovering = services.recovering_of(scope.acceptors)
+            asked.done(
+                Unavailable(asked.level, scope.required, len(able), recovering=recovering)
+            )
+            return
+        is_single_copy = len(scope.acceptors) == 1  # Who has the only copy is asked, or nobody.
+        for node in able:
+            if node == self_id:
+                self.propose(asked)
+                return
+            if (is_single_copy or not self.passes_over(node)) and Forward(
+                self, services, asked
+            ).sent_to(node, scope.epoch):
+                self.counters.forwarded += 1
+                return
+        if is_single_copy or services.replica.is_recovering:
+            asked.done(Unavailable(asked.level, scope.required, 0))
+        else:
+            self.propose(asked)
+
+    def propose(self, asked: ProgramRequest) -> None:
+        """Give a program to this node's own proposer of its partition, if it needs one."""
+        if self.run_without_round(asked) or self._run_by_groups(asked):
+            return
+        prefix = asked.program.prefix
+        proposers = self._proposers
+        proposer = proposers.get(prefix)
+        if proposer is None:
+            if len(proposers) >= PAXOS_PROPOSERS_MAX and not self._forget_idle():
+                asked.done(Overloaded("too many partitions are being written to"))
+                return
+            proposer = proposers[prefix] = self.new_proposer(prefix)
+        proposers.move_to_end(prefix)
+        proposer.add(asked)
+
+    def _forget_idle(self) -> bool:
+        """Forget the proposer that was idle longest; False when all are at work."""
+        idle = next((key for key, each in self._proposers.items() if each.is_idle), None)
+        if idle is not None:
+            del self._proposers[idle]
+        return idle is not None
+
+    def forget(self, prefix: bytes) -> None:
+        """Forget what the proposer of a partition knows, if it is idle."""
+        proposer = self._proposers.get(prefix)
+        if proposer is not None and proposer.is_idle:
+            del self._proposers[prefix]
+
+    def passes_over(self, node: NodeId) -> bool:
+        """Return whether a proposer gets no programs for now."""
+        return self._silent_until_ns.get(node, 0) > self._services.env.now_ns()
+
+    def note_silent(self, node: NodeId) -> None:
+        """Pass a proposer over for a while."""
+        self._silent_until_ns[node] = self._services.env.now_ns() + PASSED_OVER_MS * _NS
+
+    def note_heard(self, node: NodeId) -> None:
+        """A proposer answered: it gets programs again."""
+        self._silent_until_ns.pop(node, None)
+        self._heard_ns[node] = self._services.env.now_ns()
+
+    def was_heard(self, node: NodeId, within_ms: int) -> bool:
+        """Return whether a proposer answered anything of late."""
+        heard_ns = self._heard_ns.get(node)
+        now_ns = self._services.env.now_ns()
+        return heard_ns is not None and now_ns - heard_ns < within_ms * _NS
+
+    def leave(self) -> None:
+        """Take no more programs of other nodes, which find another proposer: this one ends."""
+        self._is_leaving = True
+
+    @property
+    def is_idle(self) -> bool:
+        """No program is under way here, whoever asked."""
+        return all(each.is_idle for each in self._proposers.values())
+
+    def on_run(self, peer: NodeId, message: bytes) -> None:
+        """Serve PAXOS_RUN: propose what another node was asked."""
+        run = unpack_run(message)
+        services = self._services
+        send = services.env.send
+        if not self._repeats.is_first(peer, run.request):
+            return  # The other copy of the message is answered.
+        is_system = run.table in self.acceptor.systems
+        if run.epoch != services.ring.epoch and not is_system:
+            services.ring.pull(peer)
+            send(peer, pack_ran(run.request, Status.WRONG_EPOCH, b""))
+            return
+        if self._is_leaving or (services.replica.is_recovering and not is_system):
+            send(peer, pack_ran(run.request, Status.RECOVERING, b""))
+            return
+        if services.schema.table_by_id(run.table) is None and not is_system:
+            send(peer, pack_ran(run.request, Status.UNKNOWN_TABLE, b""))  # Not known here yet.
+            return
+
+        def done(answer: bytes | AnelError) -> None:
+            if isinstance(answer, bytes):
+                send(peer, pack_ran(run.request, Status.OK, answer))
+            else:
+                send(peer, pack_ran(run.request, Status.FAILED, pack_failure(answer)))
+
+        language = next(
+            (each for each in self.context.evaluators if each == run.language), None
+        )
+        if language is None:
+            done(unknown_language(run.language))
+            return
+        program = Program(language, run.prefix, tuple(run.suffixes), run.payload, run.writes)
+        # Earlier than where it was asked: "nothing was done" must arrive there in time.
+        deadline_ns = services.env.now_ns() + services.write_timeout_ms * 3 // 4 * _NS
+        level, commit_level = ConsistencyLevel(run.level), ConsistencyLevel(run.commit_level)
+        self.propose(ProgramRequest(program, level, commit_level, done, deadline_ns))

@@ -1,0 +1,203 @@
+"""The fast path of GET and SET: single rows of partitions whose only replica is this node.
+
+With one replica there is nothing to agree on, so these reads and blind writes skip the engine
+and the evaluator. Whenever anything is unusual they decline, and the door runs a program instead.
+
+Source: CORRECTNESS 5, 9 and 15.
+"""
+
+from collections.abc import Callable
+from functools import partial
+from typing import NamedTuple
+
+from anel.coordinator.services import Services
+from anel.data import row
+from anel.data.mutation import one_row, token_of_key
+from anel.data.schema.keyspace import Table
+from anel.errors import AnelError
+from anel.internode.messages import Origin, Status
+from anel.limits import MIB, ROW_BYTES_MAX
+from anel.programs.preparing import Preparing
+
+_WRITTEN_AT_ONCE = MIB  # Bytes, about: so that large values are not in memory twice.
+_OK = Status.OK
+
+
+class SingleCopy:
+    """Implements `anel.programs.port.SingleCopyPort`.
+
+    Args:
+        is_settled: Returns whether the store has all that consensus has decided for a
+            partition, with nothing in flight.
+
+    Attributes:
+        preparing: Partitions on which a script is running under Paxos; writes must wait for it.
+    """
+
+    def __init__(self, services: Services, is_settled: Callable[[bytes], bool]) -> None:
+        self._is_settled = is_settled
+        self._alone = (services.self_id,)
+        self._keyspace = services.schema.keyspace
+        self._table_by_id = services.schema.table_by_id
+        self._ring = services.ring
+        self._replica = services.replica
+        self._clock = services.clock
+        self._overwrites = Overwrites(services)
+        # `read` and `overwrite` cannot fail: they leave every failure to a program.
+        self._begun = services.request_counts.begun
+        self.preparing = Preparing(services.env)
+
+    def is_only_here(self, prefix: bytes) -> bool:
+        """Return whether this node holds the only copy that there should be of a partition."""
+        table = self._table_by_id(prefix[:16])
+        # Before it has a ring: who asks has heard sooner than this node that it was let in.
+        return table is not None and self._ring.epoch > 0 and self._is_alone(table, prefix)
+
+    def _is_alone(self, table: Table, prefix: bytes) -> bool:
+        keyspace = self._keyspace(table.keyspace)
+        if keyspace is None:
+            return False
+        ring, replication = self._ring, keyspace.replication
+        if ring.token_map.nodes == self._alone and replication.strategy == "SimpleStrategy":
+            return True  # A ring of one node: the token does not matter.
+        return ring.replicas(token_of_key(prefix), replication) == self._alone
+
+    def is_free(self, table: Table, prefix: bytes) -> bool:
+        """Return whether a partition may be read and written without consensus right now."""
+        return self._is_alone(table, prefix) and self._is_settled(prefix)
+
+    def serves(self, table: Table) -> bool:
+        """Return whether any partition of a table may have its only copy here."""
+        keyspace = self._keyspace(table.keyspace)
+        return keyspace is not None and (
+            len(self._ring.token_map.nodes) == 1 or keyspace.replication.total == 1
+        )
+
+    def read(self, table: Table, prefix: bytes, suffix: bytes) -> bytes | None:
+        """Read one raw row, b"" where there is none; None: ask by a program."""
+        if not (self._is_alone(table, prefix) and self._is_settled(prefix)):
+            return None
+        raw = self._replica.read_now(prefix + suffix)
+        self._begun["reads"] += raw is not None
+        return raw
+
+    def overwrite(
+        self,
+        table: Table,
+        prefix: bytes,
+        suffix: bytes,
+        row_at: Callable[[int], bytes],
+        done: Callable[[bool], None],
+    ) -> bool:
+        """Write one row, whatever is there; see `SingleCopyPort`."""
+        clock = self._clock
+        if (
+            not (self._is_alone(table, prefix) and self._is_settled(prefix))
+            or prefix in self.preparing.waiting
+        ):
+            return False
+        if self._overwrites.add(table, prefix + suffix, row_at, done):
+            self._begun["writes"] += 1
+            return True
+        stamp = clock.now()
+        if stamp > clock.ceiling_us:
+            return False  # The program waits for it.
+        mutation = one_row(stamp, prefix, suffix, row_at(stamp))
+
+        def on_ack(status: Status, dominant: int | None) -> None:
+            done(status is _OK and dominant is None)
+
+        self._begun["writes"] += 1
+        self._replica.mutate(self._ring.epoch, Origin.CLIENT, mutation, on_ack)
+        return True
+
+
+class _Overwrite(NamedTuple):
+    table: Table
+    key: bytes
+    row_at: Callable[[int], bytes]
+    done: Callable[[bool], None]
+
+
+class Overwrites:
+    """Collects the blind writes of one tick and stores them in one batch.
+
+    Used when replies wait for an fsync anyway. A batched write costs a third of a mutation.
+    """
+
+    def __init__(self, services: Services) -> None:
+        self._env = services.env
+        self._clock = services.clock
+        self._ring = services.ring
+        self._replica = services.replica
+        self._store = services.replica.store
+        self._gathered: list[_Overwrite] = []
+        self._epoch = 0
+
+    def add(
+        self,
+        table: Table,
+        key: bytes,
+        row_at: Callable[[int], bytes],
+        done: Callable[[bool], None],
+    ) -> bool:
+        """Write a row; see `SingleCopyPort.overwrite`. False: it is to be written alone."""
+        if not self._store.waits or self._store.has_tombstones(table.id):
+            return False
+        if not self._gathered:
+            self._epoch = self._ring.epoch
+            self._env.post(self._write)
+        self._gathered.append(_Overwrite(table, key, row_at, done))
+        return True
+
+    def _write(self) -> None:
+        gathered, self._gathered = self._gathered, []
+        store, first = self._store, self._clock.several(len(gathered))
+        rows: dict[bytes, tuple[bytes, bytes]] = {}
+        written: list[Callable[[bool], None]] = []
+        refused: list[Callable[[bool], None]] = []
+        size = 0
+        tables = {each.table.id for each in gathered}
+        if (
+            self._epoch != self._ring.epoch
+            or self._clock.last_us > self._clock.ceiling_us
+            or not all(self._replica.takes(table, first) for table in tables)
+        ):
+            _tell([each.done for each in gathered], is_written=False)
+            return
+        for stamp, (_, key, row_at, done) in enumerate(gathered, first):
+            new = row_at(stamp)
+            try:
+                old, present = rows[key] if key in rows else (store.get(key) or b"",) * 2
+            except AnelError:  # The program meets it again, and says so.
+                refused.append(done)
+                continue
+            if len(new) > ROW_BYTES_MAX or row.dominant(present, new) is not None:
+                refused.append(done)
+                continue
+            rows[key] = old, row.merge(present, new) if present else new
+            written.append(done)
+            size += len(new)
+            if size > _WRITTEN_AT_ONCE:
+                self._store_rows(rows, written)
+                rows, written, size = {}, [], 0
+        self._store_rows(rows, written)
+        _tell(refused, is_written=False)
+
+    def _store_rows(
+        self, rows: dict[bytes, tuple[bytes, bytes]], written: list[Callable[[bool], None]]
+    ) -> None:
+        if not rows:
+            return
+        try:
+            self._store.write_rows(rows, ())
+        except AnelError:  # As above.
+            self._env.post(partial(_tell, written, is_written=False))
+            return
+        self._replica.mutations += len(written)
+        self._store.when_durable(partial(_tell, written, is_written=True))
+
+
+def _tell(waiting: list[Callable[[bool], None]], *, is_written: bool) -> None:
+    for done in waiting:
+        done(is_written)

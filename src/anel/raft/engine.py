@@ -1,0 +1,84 @@
+"""The Raft groups as the `Engine` of `anel.programs.runner`.
+
+Programs go straight to the group that owns their partition. Scans read the replicas' stores
+directly, so they first send an empty program through each group as a barrier. Its result lists
+the group's voters, and arrives once a quorum of them has applied the log.
+
+Source: CORRECTNESS 15 and 16.
+"""
+
+from collections.abc import Callable
+
+from anel.coordinator.services import Services
+from anel.data.consistency import ConsistencyLevel
+from anel.data.mutation import PREFIX_HEAD_SIZE, token_of_key
+from anel.data.schema.keyspace import Keyspace, Table
+from anel.errors import AnelError, ReadTimeout, RequestFailed, RequestRefused, UnknownTable
+from anel.programs.port import ProgramRequest, RangeFinished
+from anel.programs.program import Language, Program
+from anel.raft.groups import Groups
+
+HANDOVER_RETRY_MS = 50  # Between barriers while a range is on its way to its new replicas.
+_NS = 1_000_000
+
+
+class RaftEngine:
+    """Implements `anel.programs.port.Engine` with the node's Raft groups."""
+
+    has_local_serial = False  # A group spans all datacenters.
+
+    def __init__(self, services: Services, groups: Groups) -> None:
+        self._services = services
+        self._groups = groups
+
+    def submit(self, table: Table, request: ProgramRequest) -> None:
+        if not self._groups.run(table, request):
+            request.done(UnknownTable("the table is gone"))
+
+    def finish_pending(
+        self,
+        table: Table,
+        prefix: bytes,
+        level: ConsistencyLevel,
+        done: Callable[[AnelError | None], None],
+    ) -> None:
+        env = self._services.env
+        deadline_ns = env.now_ns() + self._services.read_timeout_ms * _NS
+
+        def on_result(voters: bytes | AnelError) -> None:
+            if isinstance(voters, AnelError):
+                done(voters)
+            elif self._groups.are_replicas(prefix, voters):
+                done(None)
+            elif env.now_ns() < deadline_ns:
+                env.set_timer(HANDOVER_RETRY_MS, lambda: self.submit(table, request))
+            else:
+                done(ReadTimeout(level, 1, 0))
+
+        barrier = Program(Language.NOTHING, prefix, (), b"", writes=False)
+        request = ProgramRequest(barrier, level, level, on_result, deadline_ns)
+        self.submit(table, request)
+
+    def finish_range(
+        self, table: Table, keyspace: Keyspace, extent: tuple[bytes, bytes], done: RangeFinished
+    ) -> bool:
+        prefixes = self._groups.places_in(table, extent)
+        if not prefixes:
+            return False
+        token = token_of_key(extent[0].ljust(PREFIX_HEAD_SIZE, b"\0"))
+        replicas = self._services.ring.replicas(token, keyspace.replication)
+        left = len(prefixes)
+
+        def on_finished(failure: AnelError | None) -> None:
+            nonlocal left
+            if not left:  # An earlier failure was reported.
+                return
+            left = left - 1 if failure is None else 0
+            if isinstance(failure, RequestFailed | RequestRefused):
+                done(failure)
+            elif failure is None and not left:
+                done(replicas)
+
+        for prefix in prefixes:
+            self.finish_pending(table, prefix, ConsistencyLevel.SERIAL, on_finished)
+        return True
