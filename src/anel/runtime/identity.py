@@ -41,6 +41,8 @@ def begin_life(
     cluster_name: str,
     wanted: NodeId | None,
     draw: Callable[[int], bytes] = os.urandom,
+    *,
+    has_served: bool = False,
 ) -> Identity:
     """Note the next generation durably; draw an id at the first start.
 
@@ -49,6 +51,7 @@ def begin_life(
         cluster_name: As configured; it never changes.
         wanted: The configured id; None leaves the choice to the first start.
         draw: The machine's chance.
+        has_served: The node is known to have run before, even if its folder is empty.
 
     Raises:
         UnknownFormat: Another release wrote `node.json`; nothing was touched.
@@ -61,9 +64,9 @@ def begin_life(
     has_store = kept is not None and kept.has_store
     if kept is None:
         node = wanted or _draw(data, draw)
-        # Where only node.json was lost the count goes on above all that peers may know: else
-        # they tell a later start of a later life, and a good store passes for an old copy.
-        has_lived = (data / STORE / "FORMAT").exists()
+        # Where node.json was lost the count goes on above all that peers may know. Otherwise they
+        # take this life for an earlier one and keep its gossip, or a good store for an old copy.
+        has_lived = has_served or (data / STORE / "FORMAT").exists()
         generation = int(time.time()) // 60 if has_lived else 1  # Nobody starts so often.
     else:
         node = kept.node

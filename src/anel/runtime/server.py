@@ -368,7 +368,9 @@ class NodeServer:
         config, draw = self.config, self._machine.draw
         if self._store_kind == "memory":
             return next_life(self._identity, config.cluster_name, config.id, draw)
-        return begin_life(self._data, config.cluster_name, config.id, draw)
+        return begin_life(
+            self._data, config.cluster_name, config.id, draw, has_served=self.config.has_served
+        )
 
     def _guard_of_nodes(self) -> NodeGuard | None:
         known = self._certificates

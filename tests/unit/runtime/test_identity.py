@@ -76,3 +76,9 @@ def test_a_node_that_has_left_never_starts_from_its_folder_again(tmp_path: Path)
         begin_life(tmp_path / "node", "anel", OWN)
     note_left(tmp_path)  # It never began here.
     assert not has_left(tmp_path)
+
+
+def test_a_node_that_lost_its_whole_folder_does_not_repeat_its_first_generation(tmp_path):
+    first = begin_life(tmp_path / "before", "ring", None)
+    again = begin_life(tmp_path / "after", "ring", first.node, has_served=True)
+    assert again.generation > first.generation

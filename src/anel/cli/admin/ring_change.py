@@ -228,12 +228,14 @@ class Looker:
             NodeFailed: The change was given up.
         """
         is_given_up = _Lasting()
+        has_died = _Lasting()  # A node that has left stops before all have heard of it.
 
         def is_gone(reports: list[Node]) -> bool:
             latest = max(reports, key=lambda report: int(report["epoch"]))
             found = [each for each in latest["nodes"] if each["id"] == node]
             is_stable = latest["change"] is None
-            if found and is_stable and not found[0]["tokens"] and found[0]["state"] == "dead":
+            is_empty = bool(found and is_stable and not found[0]["tokens"])
+            if has_died(is_empty and found[0]["state"] == "dead"):
                 name = numbered(self._folder, found)[0].get("node", node[:8])
                 self.say(
                     f"node {name} died before it had left the ring: continue with `anel "

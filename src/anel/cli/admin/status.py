@@ -79,6 +79,8 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
         key=_naturally,
     )
     report["problems"] = [by_number(line, report["nodes"]) for line in problems]
+    troubled = next((own for own in owns.values() if own.get("problems")), report)
+    report["next_step"] = by_number(troubled["next_step"], report["nodes"])
     report["next_step"] = _next_step(report, folder)
     report["change"] = latest_change([report, *filter(None, answers.values())])
     return report
@@ -236,10 +238,11 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
 def change_text(change: dict[str, Any], nodes: list[dict[str, Any]]) -> str:
     """Say how a change of the ring goes: what it is, how far who is, what it waits for."""
     parts = [
-        f"node {part['node'][:8]} {part['percent']} %"
+        by_number(f"node {part['node'][:8]} {part['percent']} %", nodes)
         for part in change["nodes"]
         if part["percent"] < 100
     ]
+    parts.sort(key=_naturally)
     all_done = "all rows are on their replicas" if change["nodes"] else "it begins"
     line = f"{change['what']}: {', '.join(parts) or all_done}"
     waited = change["waiting_for"]

@@ -134,7 +134,7 @@ class NodeAdmin:
         problems = problems_of(node)
         report.problems = [problem.text for problem in problems]
         remedy = problems[0].remedy if problems else ""
-        report.next_step = _next_step(report, node.refill.waiting_for) or remedy
+        report.next_step = remedy or _next_step(report, node.refill.waiting_for)
         _call_by_number(report)
         return report
 

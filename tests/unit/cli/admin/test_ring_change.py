@@ -93,6 +93,7 @@ def test_who_dies_on_its_way_out_is_named(ring: FakeRing) -> None:
     said: list[str] = []
     ring.will_tell(5, 0, 1)
     ring.reports[0]["nodes"][1] |= {"tokens": 0, "state": "dead"}
+    ring.reports *= 50  # For longer than the news of its leaving could take.
     ring.will_tell(6, 0)
     ring_change.Looker(["h:0"], ring.folder, said.append).until_gone("id1")
     assert said == ["node 1 died before it had left the ring: continue with `anel start 1`"]
