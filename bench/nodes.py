@@ -18,7 +18,7 @@ from typing import Any
 
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.layout import prefix_of_tag
-from anel.raft.election import BEAT_MS
+from anel.raft.election import HEARTBEAT_MS
 from anel.simulation.ring import SYNC_MS_MIN, Machine, SimulatedRing
 from anel.simulation.workloads.conditional_collections import DoorCalls
 from anel.simulation.world import Weather, World, uncollected
@@ -72,7 +72,7 @@ class Crowd:
                 self._send(operation)
             if not self.world.run(WAIT_MS, lambda: not self._unanswered):
                 raise TimeoutError(f"{self._unanswered} commands were not answered")
-            self.world.run(BEAT_MS)  # Followers apply the last entries.
+            self.world.run(HEARTBEAT_MS)  # Followers apply the last entries.
         took_ms = (self.world.now_ns - began_ns) / 1e6
         return {
             name: max(0, used - before[name] - self._at_rest[name] * took_ms) / OPERATIONS

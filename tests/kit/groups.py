@@ -121,16 +121,16 @@ class GroupRing:
         self.ring.crash(machine.index)
 
     def elect(self, index: int) -> None:
-        """Have a node stand until it leads."""
+        """Have a node campaign until it leads."""
         for _ in range(10):
-            self.stand(index)
+            self.campaign(index)
             if self.world.run(40, lambda: self._leads(index)):
                 return
         raise AssertionError(f"nobody votes for {index}")
 
-    def stand(self, index: int) -> None:
+    def campaign(self, index: int) -> None:
         """Have a node ask for votes."""
-        self.groups(index).parts[self.group.id].election.stand()
+        self.groups(index).roles[self.group.id].election.campaign()
 
     def start(self, index: int) -> None:
         """Start it again, and wait until it serves."""

@@ -74,7 +74,7 @@ class Shop:
         for machine in self.ring.living():
             assert machine.node is not None
             for member in machine.node.groups.members.values():
-                own = [(first, last) for first, last, _ in member.log.holding.own]
+                own = [(first, last) for first, last, _ in member.log.ownership.owned]
                 for each, (first, last) in by_keyspace(own if member.lead else []):
                     found[each] = found.get(each, 0) + last + 1 - first
         return found

@@ -30,7 +30,7 @@ from anel.data import mutation, row
 from anel.errors import DiskFailed
 from anel.raft.log import GroupLog
 from anel.raft.messages import ENTRY, pack_item
-from anel.raft.write_batch import Journal
+from anel.raft.write_batch import WriteBatch
 from anel.storage.rocks import RocksStore
 from anel.storage.syncer import Done
 
@@ -119,7 +119,7 @@ class Writer:
         store.when_durable(acked)
 
     def log_and_apply(
-        self, store: RocksStore, group: tuple[Journal, GroupLog], number: int, value: bytes
+        self, store: RocksStore, group: tuple[WriteBatch, GroupLog], number: int, value: bytes
     ) -> None:
         """Write one row as an entry of a group's log, and bring earlier ones into the rows."""
         while self.in_flight >= min(IN_FLIGHT, IN_FLIGHT_BYTES // len(value)):
@@ -163,9 +163,9 @@ class NoWorld:
         """Leave it to whoever writes."""
 
 
-def open_group(store: RocksStore) -> tuple[Journal, GroupLog]:
+def open_group(store: RocksStore) -> tuple[WriteBatch, GroupLog]:
     """Open the one group's log of a store."""
-    journal = Journal(NoWorld(), store, lambda: None)  # type: ignore[arg-type]
+    journal = WriteBatch(NoWorld(), store, lambda: None)  # type: ignore[arg-type]
     return journal, GroupLog(journal, 1, store.metas, time.monotonic_ns)
 
 

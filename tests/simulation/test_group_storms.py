@@ -9,7 +9,7 @@ from anel.env import NodeId
 from anel.raft.election import Election
 from anel.raft.evaluation import AppliedRows
 from anel.raft.messages import VOTE
-from anel.raft.write_batch import Journal
+from anel.raft.write_batch import WriteBatch
 from anel.simulation.script import Fault, with_changes
 from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted
@@ -79,10 +79,10 @@ def test_statements_of_cql_are_linearizable(number: int) -> None:
 
 
 def acked_before_the_sync(patch: pytest.MonkeyPatch) -> None:
-    def when_synced(journal: Journal, callback: Callable[[], None], **_: object) -> None:
+    def when_synced(journal: WriteBatch, callback: Callable[[], None], **_: object) -> None:
         journal.env.post(callback)
 
-    patch.setattr(Journal, "when_synced", when_synced)
+    patch.setattr(WriteBatch, "when_synced", when_synced)
 
 
 def short_logs_lead(patch: pytest.MonkeyPatch) -> None:

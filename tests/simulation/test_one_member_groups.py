@@ -7,7 +7,7 @@ import pytest
 
 from anel.programs import single_copy
 from anel.raft.evaluation import AppliedRows
-from anel.raft.write_batch import Journal
+from anel.raft.write_batch import WriteBatch
 from anel.simulation.script import with_changes
 from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted
@@ -48,10 +48,10 @@ def test_what_a_seed_once_found_stays_mended(seed: int) -> None:
 
 
 def programs_answered_before_the_sync(patch: pytest.MonkeyPatch) -> None:
-    def when_synced(journal: Journal, callback: Callable[[], None], **_: object) -> None:
+    def when_synced(journal: WriteBatch, callback: Callable[[], None], **_: object) -> None:
         journal.env.post(callback)
 
-    patch.setattr(Journal, "when_synced", when_synced)
+    patch.setattr(WriteBatch, "when_synced", when_synced)
 
 
 def reads_of_what_is_not_on_disk(patch: pytest.MonkeyPatch) -> None:

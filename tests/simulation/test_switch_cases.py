@@ -179,7 +179,9 @@ def the_leader_asks_nobody(patch: Patch) -> None:
     learn = FromRounds._learn
 
     async def alone(self: FromRounds, group: Group, *given: Any) -> Any:
-        return await learn(self, Group(group.id, group.members[:1], group.lives[:1]), *given)
+        return await learn(
+            self, Group(group.id, group.members[:1], group.incarnations[:1]), *given
+        )
 
     patch.setattr(FromRounds, "_learn", alone)
 

@@ -141,13 +141,13 @@ class RingChanges:
         what = f"without {', '.join(map(short, lost))}: {view.change.what}"
         self._propose_next(view, what, lambda view: view.accepting(lost), done)
 
-    def reborn(self, life: int, accepts_loss: bool) -> None:
+    def reincarnate(self, incarnation: int, accepts_loss: bool) -> None:
         """Replace this node's lost disk by its new one; see `RingView.reborn`."""
         self_id = self._ring.self_id
         self._propose_next(
             self._ring.view,
             f"node {short(self_id)} has a new disk",
-            lambda view: view.reborn(self_id, life, accepts_loss=accepts_loss),
+            lambda view: view.reincarnate(self_id, incarnation, accepts_loss=accepts_loss),
             lambda _: None,
         )
 

@@ -102,18 +102,18 @@ class Node(NodeParts):
 
     def _form(self) -> None:
         settings = self.settings
-        lives = () if settings.agreement == "groups" else None
+        incarnations = () if settings.agreement == "groups" else None
         is_single = settings.redis_database_0 == "single"
         if settings.initial_ring is not None:
             view = msgspec.structs.replace(
-                settings.initial_ring, lives=lives, is_database_0_single=is_single
+                settings.initial_ring, incarnations=incarnations, is_database_0_single=is_single
             )
             self.ring.adopt(view)
         elif self.store.recovering or any(s != settings.address for s in settings.seeds):
             # A damaged store has lost the view as well: founding anew would split the ring.
             self.admission.join(settings.seeds, self._joined)
         else:
-            self.admission.found(lives, is_database_0_single=is_single)
+            self.admission.found(incarnations, is_database_0_single=is_single)
 
     def _joined(self, refusal: ConfigurationError | None) -> None:
         if refusal is not None:

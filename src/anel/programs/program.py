@@ -33,7 +33,7 @@ ALL_ACCEPTORS = b"all"
 """Payload of NOTHING: its round hears all acceptors, if all answer, and not a quorum."""
 
 
-class Held(NamedTuple):
+class QuorumRead(NamedTuple):
     """What a quorum of the replicas holds of the rows that a program names.
 
     Attributes:
@@ -56,7 +56,7 @@ class Program(NamedTuple):
         suffixes: Which records of the partition it reads: rows and the static row.
         payload: What it asks, in its language.
         writes: It may change something.
-        held: Of a plain table, once a leader of a group has read it.
+        quorum_read: Of a plain table, once a leader of a group has read it.
     """
 
     language: Language
@@ -64,7 +64,7 @@ class Program(NamedTuple):
     suffixes: tuple[bytes, ...]
     payload: bytes
     writes: bool
-    held: Held | None = None
+    quorum_read: QuorumRead | None = None
 
 
 class UnsureError(Exception):

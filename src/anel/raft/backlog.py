@@ -10,11 +10,11 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
 from anel.env import NodeId
-from anel.raft.election import SILENT_MS
+from anel.raft.election import ELECTION_TIMEOUT_MS
 from anel.raft.member import Member
 from anel.repair.debt import Lack
 
-_SILENT_NS = SILENT_MS * 1_000_000
+_SILENT_NS = ELECTION_TIMEOUT_MS * 1_000_000
 
 
 class _Mark(NamedTuple):
@@ -45,7 +45,7 @@ class Backlog:
         now = _Mark(log.applied, log.applied_writes, log.applied_bytes, now_ns)
         for node in member.others:
             if member.lead is not None:
-                matched = member.lead.matched[node]
+                matched = member.lead.match_index(node)
             else:
                 matched = log.applied if is_reachable(node) else -1
             awaited = self._awaited.setdefault(node, now)
@@ -61,9 +61,11 @@ class Backlog:
         member = self._member
         log = member.log
         is_counted = self._counts_here(now_ns, is_reachable)
-        for node, life in zip(member.group.members, member.group.lives, strict=True):
+        for node, incarnation in zip(
+            member.group.members, member.group.incarnations, strict=True
+        ):
             awaited, has = self._awaited.get(node), self._has.get(node)
-            if awaited is None or member.context.is_gone(node, life):
+            if awaited is None or member.host.is_gone(node, incarnation):
                 continue
             if is_reachable(node) and now_ns - awaited.at_ns < _SILENT_NS:
                 continue
@@ -80,7 +82,7 @@ class Backlog:
         member = self._member
         if member.lead is not None:
             return True
-        own = member.context.self_id
+        own = member.host.self_id
         first = next(node for node in member.group.members if node == own or is_reachable(node))
         return first == own and now_ns - member.heard_ns > _SILENT_NS
 

@@ -21,18 +21,18 @@ from anel.env import Callback, NodeId
 from anel.errors import AnelError, OutcomeUnknown, Overloaded, ReadTimeout, Unavailable
 from anel.limits import GROUP_RUNNING_MAX
 from anel.programs.errors import unpack_failure
-from anel.programs.port import ProgramRequest as Question
-from anel.raft.election import SILENT_MS
-from anel.raft.member import GroupContext
-from anel.raft.messages import ANSWER, Asked, ProgramId, Reply, pack_ask
-from anel.raft.single_member import Alone
+from anel.programs.port import ProgramRequest as ProgramRequest
+from anel.raft.election import ELECTION_TIMEOUT_MS
+from anel.raft.member import GroupHost
+from anel.raft.messages import RESPONSE, ClientRequest, ProgramId, Reply, pack_request
+from anel.raft.single_member import SingleMemberPath
 from anel.ring.ring import Ring
 
 _NS = 1_000_000
-_SILENCE_STEPS_MAX = 3  # Each further silence may last twice as long: leaders can be busy.
+_DOUBLINGS_MAX = 3  # Each further silence may last twice as long: leaders can be busy.
 
 
-class _Ask:
+class _Pending:
     """One program on its way.
 
     Attributes:
@@ -51,27 +51,27 @@ class _Ask:
 
     node: NodeId | None = None
     attempt = 0
-    is_again = False
+    is_retry = False
     nodes: tuple[NodeId, ...] = ()
     majority = 0
-    is_astray = False
-    is_told = False
+    tries_any_node = False
+    has_leader_hint = False
     refused: tuple[NodeId, ...] = ()
-    silent: NodeId | None = None
-    silent_until_ns = 0
-    silences = 0
+    suspect: NodeId | None = None
+    suspect_until_ns = 0
+    timeouts = 0
 
     def __init__(
-        self, question: Question, id_: ProgramId, place: Place, deadline_ns: int
+        self, request: ProgramRequest, id_: ProgramId, place: Place, deadline_ns: int
     ) -> None:
-        self.question = question
+        self.request = request
         self.id = id_
         self.place = place
         self.sent_ns = 0
         self.deadline_ns = deadline_ns
 
 
-class Asking:
+class RaftClient:
     """The programs that clients asked of this node.
 
     Args:
@@ -83,230 +83,238 @@ class Asking:
         alone: Programs that need no log.
     """
 
-    def __init__(self, context: GroupContext, services: Services, ring: Ring) -> None:
-        self._context = context
+    def __init__(self, host: GroupHost, services: Services, ring: Ring) -> None:
+        self._host = host
         self._services = services
         self._ring = ring
-        self._owner_of = context.owner_of
-        self._life = 0  # Drawn with the first program.
-        self._asks: dict[int, _Ask] = {}
+        self._owner_of = host.owner_of
+        self._client_id = 0  # Drawn with the first program.
+        self._pending: dict[int, _Pending] = {}
         self._leaders: dict[tuple[NodeId, ...], NodeId] = {}  # By the replicas.
-        self._admission = Admission(context.env, GROUP_RUNNING_MAX)
-        self.alone = Alone(context, services, self._enter)
+        self._admission = Admission(host.env, GROUP_RUNNING_MAX)
+        self.single_member = SingleMemberPath(host, services, self._admit)
 
     def ring_changed(self) -> None:
         """Forget who led."""
         self._leaders.clear()
 
-    def run(self, question: Question) -> None:
+    def run(self, request: ProgramRequest) -> None:
         """Have a program run by its group's leader."""
-        self._context.counters.programs += 1
-        if not self.alone.run(question):
-            self._enter(question)
+        self._host.counters.programs += 1
+        if not self.single_member.run(request):
+            self._admit(request)
 
-    def _enter(self, question: Question) -> None:
-        self._life = self._life or self._context.env.random.getrandbits(64)
+    def _admit(self, request: ProgramRequest) -> None:
+        self._client_id = self._client_id or self._host.env.random.getrandbits(64)
         self._services.in_flight += 1
-        self._admission.enter(partial(self._begin, question))
+        self._admission.enter(partial(self._begin, request))
 
-    def _begin(self, question: Question, place: Place | None) -> None:
-        services, context = self._services, self._context
+    def _begin(self, request: ProgramRequest, place: Place | None) -> None:
+        services, host = self._services, self._host
         if place is None:
             services.in_flight -= 1
             services.counters.overloaded += 1
-            question.done(Overloaded("too many conditional requests are queued on this node"))
+            request.done(Overloaded("too many conditional requests are queued on this node"))
             return
-        stamp = context.clock.now()
-        writes = question.program.writes
+        stamp = host.clock.now()
+        writes = request.program.writes
         timeout_ms = services.write_timeout_ms if writes else services.read_timeout_ms
         deadline_ns = place.since_ns + timeout_ms * _NS
-        self._asks[stamp] = ask = _Ask(question, (stamp, self._life), place, deadline_ns)
-        if self._owner_of(question.program.prefix) is None:
-            self._locate(ask, partial(self._send_if_waiting, ask, 0))
+        self._pending[stamp] = pending = _Pending(
+            request, (stamp, self._client_id), place, deadline_ns
+        )
+        if self._owner_of(request.program.prefix) is None:
+            self._locate(pending, partial(self._send_if_waiting, pending, 0))
         else:
-            self._send(ask)
+            self._send(pending)
 
     # ------------------------------------------------------------------ there
 
-    def _locate(self, ask: _Ask, then: Callback) -> None:
+    def _locate(self, pending: _Pending, then: Callback) -> None:
         """Call back once the replicas are known: at once, unless requests are routed by Chord."""
-        keyspace = self._keyspace_of(ask)
+        keyspace = self._keyspace_of(pending)
         if keyspace is None:
             then()
         else:
-            token = token_of_key(ask.question.program.prefix)
+            token = token_of_key(pending.request.program.prefix)
             self._services.ring.locate(token, keyspace.replication, then)
 
-    def _send_if_waiting(self, ask: _Ask, attempt: int) -> None:
-        if ask.attempt == attempt and ask.id[0] in self._asks:
-            self._send(ask)
+    def _send_if_waiting(self, pending: _Pending, attempt: int) -> None:
+        if pending.attempt == attempt and pending.id[0] in self._pending:
+            self._send(pending)
 
-    def _send(self, ask: _Ask) -> None:
-        context = self._context
-        program = ask.question.program
-        ask.attempt += 1
-        ask.sent_ns = context.env.now_ns()
-        level = ask.question.commit_level
-        asked = Asked(ask.id, ask.attempt & 0xFF, ask.is_again, program, level)
+    def _send(self, pending: _Pending) -> None:
+        host = self._host
+        program = pending.request.program
+        pending.attempt += 1
+        pending.sent_ns = host.env.now_ns()
+        level = pending.request.commit_level
+        attempt = ClientRequest(
+            pending.id, pending.attempt & 0xFF, pending.is_retry, program, level
+        )
         member = self._owner_of(program.prefix)
         if member is not None and member.lead is not None:
-            ask.node = context.self_id
-            member.lead.add(context.self_id, asked)
+            pending.node = host.self_id
+            member.lead.submit(host.self_id, attempt)
             return
-        silent = ask.silent if ask.sent_ns < ask.silent_until_ns else None
-        if member is not None and not ask.is_told:  # It hears of the next leader itself.
-            node = None if member.leader in (silent, *ask.refused) else member.leader
+        suspect = pending.suspect if pending.sent_ns < pending.suspect_until_ns else None
+        if (
+            member is not None and not pending.has_leader_hint
+        ):  # It hears of the next leader itself.
+            node = None if member.leader in (suspect, *pending.refused) else member.leader
         else:
-            self._find_replicas(ask)
-            node = self._leaders.get(ask.nodes)
-            if node is None or node in ask.refused or node == silent:
-                asked_not = (silent, context.self_id, *ask.refused)
-                others = self._ring.members if ask.is_astray else ask.nodes
-                node = next((other for other in others if other not in asked_not), None)
-        ask.is_told = False
-        if node is not None and context.env.send(node, pack_ask(asked)):
-            context.counters.forwarded += 1
-            ask.node = node
+            self._find_replicas(pending)
+            node = self._leaders.get(pending.nodes)
+            if node is None or node in pending.refused or node == suspect:
+                excluded = (suspect, host.self_id, *pending.refused)
+                others = self._ring.members if pending.tries_any_node else pending.nodes
+                node = next((other for other in others if other not in excluded), None)
+        pending.has_leader_hint = False
+        if node is not None and host.env.send(node, pack_request(attempt)):
+            host.counters.forwarded += 1
+            pending.node = node
         else:
-            ask.node = None
-            self._refused(ask, node)
+            pending.node = None
+            self._retry_later(pending, node)
 
-    def _keyspace_of(self, ask: _Ask) -> Keyspace | None:
+    def _keyspace_of(self, pending: _Pending) -> Keyspace | None:
         schema = self._services.schema
-        table = schema.table_by_id(ask.question.program.prefix[:TABLE_SIZE])
+        table = schema.table_by_id(pending.request.program.prefix[:TABLE_SIZE])
         return None if table is None else schema.keyspace(table.keyspace)
 
-    def _find_replicas(self, ask: _Ask) -> None:
-        keyspace = self._keyspace_of(ask)
+    def _find_replicas(self, pending: _Pending) -> None:
+        keyspace = self._keyspace_of(pending)
         if keyspace is not None:
-            token = token_of_key(ask.question.program.prefix)
-            ask.nodes = self._services.ring.replicas(token, keyspace.replication)
-            ask.majority = min(keyspace.replication.total, len(ask.nodes)) // 2 + 1
+            token = token_of_key(pending.request.program.prefix)
+            pending.nodes = self._services.ring.replicas(token, keyspace.replication)
+            pending.majority = min(keyspace.replication.total, len(pending.nodes)) // 2 + 1
 
-    def _refused(self, ask: _Ask, node: NodeId | None) -> None:
+    def _retry_later(self, pending: _Pending, node: NodeId | None) -> None:
         """Ask another member a little later, or all of them once more."""
         services = self._services
-        self._find_replicas(ask)
+        self._find_replicas(pending)
         if node is None:
-            ask.refused = ()
-            ask.is_astray = not ask.is_astray
-            able = services.able(ask.nodes)
-            if ask.nodes and len(able) < ask.majority and not ask.is_again:
+            pending.refused = ()
+            pending.tries_any_node = not pending.tries_any_node
+            able = services.able(pending.nodes)
+            if pending.nodes and len(able) < pending.majority and not pending.is_retry:
                 services.counters.unavailable += 1
-                level = ask.question.level
-                recovering = services.recovering_of(ask.nodes)
-                missing = Unavailable(level, ask.majority, len(able), recovering=recovering)
-                self._end(ask, missing)
+                level = pending.request.level
+                recovering = services.recovering_of(pending.nodes)
+                missing = Unavailable(level, pending.majority, len(able), recovering=recovering)
+                self._finish(pending, missing)
                 return
         else:
-            ask.refused += (node,)
-            if self._leaders.get(ask.nodes) == node:
-                del self._leaders[ask.nodes]
-        again = partial(self._send_if_waiting, ask, ask.attempt)
-        self._locate(ask, partial(services.retry.add, again))  # The ring may have changed.
+            pending.refused += (node,)
+            if self._leaders.get(pending.nodes) == node:
+                del self._leaders[pending.nodes]
+        retry = partial(self._send_if_waiting, pending, pending.attempt)
+        self._locate(pending, partial(services.retry.add, retry))  # The ring may have changed.
 
     # ------------------------------------------------------------------ and back
 
-    def on_answer(self, peer: NodeId, message: bytes) -> None:
+    def on_response(self, peer: NodeId, message: bytes) -> None:
         """Hear from a leader, or from who leads no longer."""
-        _, stamp, attempt, reply = ANSWER.unpack_from(message)
-        self.take(peer, stamp, attempt, reply, message[ANSWER.size :])
+        _, stamp, attempt, reply = RESPONSE.unpack_from(message)
+        self.on_reply(peer, stamp, attempt, reply, message[RESPONSE.size :])
 
-    def take(self, peer: NodeId, stamp: int, attempt: int, reply: int, rest: bytes) -> None:
+    def on_reply(self, peer: NodeId, stamp: int, attempt: int, reply: int, body: bytes) -> None:
         """Take what came of a program."""
-        ask = self._asks.get(stamp)
-        if ask is None:
+        pending = self._pending.get(stamp)
+        if pending is None:
             return
-        if peer == ask.silent:  # It was only far away, or slow.
-            ask.silent = None
-            ask.refused = tuple(node for node in ask.refused if node != peer)
-        writes = ask.question.program.writes
-        if reply == Reply.LOGGED or (reply == Reply.DONE and not (writes and ask.is_again)):
-            if ask.nodes:
-                self._leaders[ask.nodes] = peer
-            self._end(ask, rest)
-        elif attempt != ask.attempt & 0xFF or ask.node != peer:
+        if peer == pending.suspect:  # It was only far away, or slow.
+            pending.suspect = None
+            pending.refused = tuple(node for node in pending.refused if node != peer)
+        writes = pending.request.program.writes
+        if reply == Reply.LOGGED or (reply == Reply.DONE and not (writes and pending.is_retry)):
+            if pending.nodes:
+                self._leaders[pending.nodes] = peer
+            self._finish(pending, body)
+        elif attempt != pending.attempt & 0xFF or pending.node != peer:
             return  # Of an earlier attempt: the present one is under way.
-        elif reply == Reply.ELSEWHERE:
-            ask.node = None
-            leader = NodeId(rest) if len(rest) == 16 else peer
-            is_silent = leader == ask.silent and ask.sent_ns < ask.silent_until_ns
-            if leader == peer or is_silent:
-                self._refused(ask, peer)
+        elif reply == Reply.NOT_LEADER:
+            pending.node = None
+            leader = NodeId(body) if len(body) == 16 else peer
+            is_suspect = (
+                leader == pending.suspect and pending.sent_ns < pending.suspect_until_ns
+            )
+            if leader == peer or is_suspect:
+                self._retry_later(pending, peer)
                 return
-            self._find_replicas(ask)
-            self._leaders[ask.nodes] = leader
-            ask.is_told = True
-            if leader in ask.refused:
-                ask.refused = tuple(node for node in ask.refused if node != leader)
-                self._refused(ask, peer)
+            self._find_replicas(pending)
+            self._leaders[pending.nodes] = leader
+            pending.has_leader_hint = True
+            if leader in pending.refused:
+                pending.refused = tuple(node for node in pending.refused if node != leader)
+                self._retry_later(pending, peer)
             else:
-                ask.refused += (peer,)
-                self._send(ask)
-        elif reply == Reply.TOO_OLD and not ask.is_again:
-            del self._asks[stamp]
-            ask.id = (self._context.clock.now(), self._life)
-            self._asks[ask.id[0]] = ask
-            self._send(ask)
+                pending.refused += (peer,)
+                self._send(pending)
+        elif reply == Reply.TOO_OLD and not pending.is_retry:
+            del self._pending[stamp]
+            pending.id = (self._host.clock.now(), self._client_id)
+            self._pending[pending.id[0]] = pending
+            self._send(pending)
         elif reply == Reply.TOO_OLD:
-            self._end(ask, self._unknown(ask))
-        elif reply == Reply.FAILED and not (writes and ask.is_again):
-            self._end(ask, unpack_failure(rest))
+            self._finish(pending, self._unknown(pending))
+        elif reply == Reply.FAILED and not (writes and pending.is_retry):
+            self._finish(pending, unpack_failure(body))
         else:  # It may be done yet, or was before it failed now.
-            self._lost(ask)
+            self._resend(pending)
 
-    def _lost(self, ask: _Ask) -> None:
+    def _resend(self, pending: _Pending) -> None:
         """Send a program again that may have been run."""
-        ask.is_again = True
-        node, ask.node = ask.node, None
-        self._refused(ask, node)
+        pending.is_retry = True
+        node, pending.node = pending.node, None
+        self._retry_later(pending, node)
 
     def link_down(self, peer: NodeId) -> None:
         """What a peer was asked will not be answered."""
-        for ask in [ask for ask in self._asks.values() if ask.node == peer]:
-            self._lost(ask)
+        for pending in [pending for pending in self._pending.values() if pending.node == peer]:
+            self._resend(pending)
 
-    def beat(self, now_ns: int) -> None:
+    def tick(self, now_ns: int) -> None:
         """Look for programs that are late."""
-        self.alone.beat(now_ns)
-        for ask in list(self._asks.values()):
-            if now_ns < ask.deadline_ns:
-                if ask.node is None:
+        self.single_member.tick(now_ns)
+        for pending in list(self._pending.values()):
+            if now_ns < pending.deadline_ns:
+                if pending.node is None:
                     continue
-                if now_ns - ask.sent_ns > _patience_ns(ask):
-                    ask.silences += 1
-                    ask.silent = ask.node
-                    ask.silent_until_ns = now_ns + 2 * _patience_ns(ask)
-                    self._lost(ask)
-                elif self._is_deposed(ask):
-                    self._lost(ask)
-            elif not ask.question.program.writes:
-                self._find_replicas(ask)
-                self._end(ask, ReadTimeout(ask.question.level, ask.majority, 0))
-            elif ask.is_again or ask.node is not None:
-                self._end(ask, self._unknown(ask))
+                if now_ns - pending.sent_ns > _attempt_timeout_ns(pending):
+                    pending.timeouts += 1
+                    pending.suspect = pending.node
+                    pending.suspect_until_ns = now_ns + 2 * _attempt_timeout_ns(pending)
+                    self._resend(pending)
+                elif self._is_deposed(pending):
+                    self._resend(pending)
+            elif not pending.request.program.writes:
+                self._find_replicas(pending)
+                self._finish(pending, ReadTimeout(pending.request.level, pending.majority, 0))
+            elif pending.is_retry or pending.node is not None:
+                self._finish(pending, self._unknown(pending))
             else:
-                self._end(
-                    ask, Overloaded("the key's Raft group has no leader: nothing was done")
+                self._finish(
+                    pending, Overloaded("the key's Raft group has no leader: nothing was done")
                 )
 
-    def _is_deposed(self, ask: _Ask) -> bool:
+    def _is_deposed(self, pending: _Pending) -> bool:
         """Return whether another node leads by now than the one that has a program."""
-        member = self._owner_of(ask.question.program.prefix)
-        return member is not None and member.leader not in (None, ask.node)
+        member = self._owner_of(pending.request.program.prefix)
+        return member is not None and member.leader not in (None, pending.node)
 
-    def _unknown(self, ask: _Ask) -> AnelError:
-        self._context.counters.unknown += 1
-        self._find_replicas(ask)
-        return OutcomeUnknown(ask.question.level, ask.majority, 0)
+    def _unknown(self, pending: _Pending) -> AnelError:
+        self._host.counters.unknown += 1
+        self._find_replicas(pending)
+        return OutcomeUnknown(pending.request.level, pending.majority, 0)
 
-    def _end(self, ask: _Ask, answer: bytes | AnelError) -> None:
-        del self._asks[ask.id[0]]
+    def _finish(self, pending: _Pending, answer: bytes | AnelError) -> None:
+        del self._pending[pending.id[0]]
         self._services.in_flight -= 1
-        ask.place.leave()
-        ask.question.done(answer)
+        pending.place.leave()
+        pending.request.done(answer)
 
 
-def _patience_ns(ask: _Ask) -> int:
-    steps = min(ask.silences, _SILENCE_STEPS_MAX)
-    return (SILENT_MS << steps) * _NS
+def _attempt_timeout_ns(pending: _Pending) -> int:
+    doublings = min(pending.timeouts, _DOUBLINGS_MAX)
+    return (ELECTION_TIMEOUT_MS << doublings) * _NS

@@ -9,14 +9,21 @@ from anel.raft.backlog import Backlog
 from anel.raft.election import Election
 from anel.raft.follower import Follower
 from anel.raft.leader import Leader
-from anel.raft.member import GroupContext, Member
-from anel.raft.messages import BEAT, BEAT_PART, HEARD_PART, PAGE, YIELD, Meet
-from anel.raft.ranges.handover import Take, Took
+from anel.raft.member import GroupHost, Member
+from anel.raft.messages import (
+    HEARTBEAT,
+    HEARTBEAT_PART,
+    HEARTBEAT_REPLY_PART,
+    SNAPSHOT,
+    TIMEOUT_NOW,
+    GroupInfo,
+)
+from anel.raft.ranges.handover import OpenReply, OpenRequest
 from anel.raft.ranges.ownership import Group, Open
-from anel.raft.snapshot import Incoming
+from anel.raft.snapshot import SnapshotReceiver
 
 
-class Part:
+class Roles:
     """This node's part in one group, in all its roles."""
 
     __slots__ = ("backlog", "election", "follower", "member")
@@ -25,13 +32,13 @@ class Part:
         self.member = member
         self.backlog = Backlog(member)
         self.follower = Follower(member)
-        self.election = Election(member, self._lead)
+        self.election = Election(member, self._become_leader)
 
-    def _lead(self) -> None:
+    def _become_leader(self) -> None:
         self.member.lead = Leader(self.member)
 
 
-class Messages:
+class Dispatcher:
     """The handlers of one node.
 
     Args:
@@ -46,153 +53,162 @@ class Messages:
 
     def __init__(
         self,
-        context: GroupContext,
-        parts: Mapping[int, Part],
-        incoming: Incoming,
+        host: GroupHost,
+        parts: Mapping[int, Roles],
+        receiver: SnapshotReceiver,
         *,
         join: Callable[[Group], Member | None],
-        wake: Callable[[NodeId, int], Part | None],
+        wake: Callable[[NodeId, int], Roles | None],
         is_on: Callable[[], bool],
-        rows_came: Callable[[], None],
+        on_rows_received: Callable[[], None],
     ) -> None:
-        self._context = context
-        self._parts = parts
-        self._incoming = incoming
+        self._host = host
+        self._roles = parts
+        self._receiver = receiver
         self._join = join
         self._wake = wake
         self._is_on = is_on
-        self._rows_came = rows_came
+        self._on_rows_received = on_rows_received
 
-    def on_beat(self, peer: NodeId, message: bytes) -> None:
+    def on_heartbeat(self, peer: NodeId, message: bytes) -> None:
         """Hear which groups a peer leads."""
-        parts = [BEAT.pack(MessageType.GROUP_HEARD, 0)]
-        for group, term, committed, question in BEAT_PART.iter_unpack(message[BEAT.size :]):
-            part = self._part(peer, group)
-            if part is not None:
-                heard = part.follower.on_beat(peer, term, committed, question)
-                parts.append(HEARD_PART.pack(*heard))
-        self._context.env.send(peer, b"".join(parts))
+        parts = [HEARTBEAT.pack(MessageType.GROUP_HEARTBEAT_REPLY, 0)]
+        for group, term, committed, sequence in HEARTBEAT_PART.iter_unpack(
+            message[HEARTBEAT.size :]
+        ):
+            roles = self._roles_in(peer, group)
+            if roles is not None:
+                reply = roles.follower.on_heartbeat(peer, term, committed, sequence)
+                parts.append(HEARTBEAT_REPLY_PART.pack(*reply))
+        self._host.env.send(peer, b"".join(parts))
 
-    def on_heard(self, peer: NodeId, message: bytes) -> None:
+    def on_heartbeat_reply(self, peer: NodeId, message: bytes) -> None:
         """Hear who follows."""
-        for group, term, number, matched, applied in HEARD_PART.iter_unpack(
-            message[BEAT.size :]
+        for group, term, sequence, matched, applied in HEARTBEAT_REPLY_PART.iter_unpack(
+            message[HEARTBEAT.size :]
         ):
             member = self._member(group)
             if member is None or peer not in member.others:
                 continue
             if term != member.log.term:
-                member.hear_term(term)
+                member.observe_term(term)
             elif member.lead is not None:
-                member.lead.on_heard(peer, number, matched, applied)
+                member.lead.on_heartbeat_reply(peer, sequence, matched, applied)
 
     # ------------------------------------------------------------------ messages of one group
 
-    def _part(self, peer: NodeId, group: int) -> Part | None:
+    def _roles_in(self, peer: NodeId, group: int) -> Roles | None:
         """Return this node's part in a group; None where it, or the peer, has none."""
-        part = self._parts.get(group) or self._wake(peer, group)
-        return part if part is not None and peer in part.member.others else None
+        roles = self._roles.get(group) or self._wake(peer, group)
+        return roles if roles is not None and peer in roles.member.others else None
 
     def _member(self, group: int) -> Member | None:
-        part = self._parts.get(group)
-        return None if part is None else part.member
+        roles = self._roles.get(group)
+        return None if roles is None else roles.member
 
-    def on_meet(self, peer: NodeId, message: bytes) -> None:
+    def on_group_info(self, peer: NodeId, message: bytes) -> None:
         """Hear who is in a group, or tell it."""
-        told = body_of(message, Meet).group
-        if told is not None:
-            self._join(told)
+        reply = body_of(message, GroupInfo).group
+        if reply is not None:
+            self._join(reply)
         elif (member := self._member(request_of(message))) is not None:
-            kind = MessageType.GROUP_MEET
-            self._context.env.send(
-                peer, pack_control(kind, member.group.id, Meet(member.group))
+            kind = MessageType.GROUP_INFO
+            self._host.env.send(
+                peer, pack_control(kind, member.group.id, GroupInfo(member.group))
             )
 
     def on_vote(self, peer: NodeId, message: bytes) -> None:
         """A member asks for a vote."""
-        part = self._part(peer, request_of(message))
-        if part is not None:
-            part.election.on_vote(peer, message)
+        roles = self._roles_in(peer, request_of(message))
+        if roles is not None:
+            roles.election.on_vote(peer, message)
 
-    def on_voted(self, peer: NodeId, message: bytes) -> None:
+    def on_vote_reply(self, peer: NodeId, message: bytes) -> None:
         """A member voted."""
-        part = self._part(peer, request_of(message))
-        if part is not None:
-            part.election.on_voted(peer, message)
+        roles = self._roles_in(peer, request_of(message))
+        if roles is not None:
+            roles.election.on_vote_reply(peer, message)
 
     def on_append(self, peer: NodeId, message: bytes) -> None:
         """A leader sends an entry."""
-        part = self._part(peer, request_of(message))
-        if part is not None:
-            part.follower.on_append(peer, message)
+        roles = self._roles_in(peer, request_of(message))
+        if roles is not None:
+            roles.follower.on_append(peer, message)
 
-    def on_appended(self, peer: NodeId, message: bytes) -> None:
+    def on_append_reply(self, peer: NodeId, message: bytes) -> None:
         """A member has an entry on disk, or lacks one before it."""
-        part = self._part(peer, request_of(message))
-        if part is not None and part.member.lead is not None:
-            part.member.lead.on_appended(peer, message)
+        roles = self._roles_in(peer, request_of(message))
+        if roles is not None and roles.member.lead is not None:
+            roles.member.lead.on_append_reply(peer, message)
 
-    def on_yield(self, peer: NodeId, message: bytes) -> None:
+    def on_timeout_now(self, peer: NodeId, message: bytes) -> None:
         """The leader would have this node lead."""
-        part = self._part(peer, request_of(message))
-        if part is not None and YIELD.unpack_from(message)[2] == part.member.log.term:
-            part.election.stand()
+        roles = self._roles_in(peer, request_of(message))
+        if roles is not None and TIMEOUT_NOW.unpack_from(message)[2] == roles.member.log.term:
+            roles.election.campaign()
 
     # ------------------------------------------------------------------ rows and ranges
 
-    def on_page(self, peer: NodeId, message: bytes) -> None:
+    def on_snapshot(self, peer: NodeId, message: bytes) -> None:
         """A node sends rows that this one lacks."""
         if self._is_on():
-            part = self._parts.get(request_of(message))
-            term = PAGE.unpack_from(message)[2]
+            roles = self._roles.get(request_of(message))
+            term = SNAPSHOT.unpack_from(message)[2]
             follows = (
-                part is not None
-                and peer in part.member.others
-                and part.follower.follow(peer, term)
+                roles is not None
+                and peer in roles.member.others
+                and roles.follower.follow(peer, term)
             )
-            self._incoming.on_page(
-                peer, message, part.member if part is not None and follows else None
+            self._receiver.on_snapshot(
+                peer, message, roles.member if roles is not None and follows else None
             )
-            self._rows_came()
+            self._on_rows_received()
 
-    def on_paged(self, peer: NodeId, message: bytes) -> None:
+    def on_snapshot_reply(self, peer: NodeId, message: bytes) -> None:
         """A node took rows."""
         member = self._member(request_of(message))
         if member is not None and member.lead is not None:
-            member.lead.on_paged(peer, message)
+            member.lead.on_snapshot_reply(peer, message)
 
     def send(self, node: NodeId, message: bytes) -> None:
         """Send TAKE or TOOK to a node, which may be this one."""
-        if node == self._context.self_id:
-            handle = self.on_take if message[0] == MessageType.GROUP_TAKE else self.on_took
-            self._context.env.post(partial(handle, node, message))
+        if node == self._host.self_id:
+            handle = (
+                self.on_open if message[0] == MessageType.GROUP_OPEN else self.on_open_reply
+            )
+            self._host.env.post(partial(handle, node, message))
         else:
-            self._context.env.send(node, message)
+            self._host.env.send(node, message)
 
-    def on_take(self, peer: NodeId, message: bytes) -> None:
+    def on_open(self, peer: NodeId, message: bytes) -> None:
         """A leader would give ranges to a group of this node."""
-        take = body_of(message, Take)
-        member = self._join(take.to)
+        request = body_of(message, OpenRequest)
+        member = self._join(request.to)
         if member is None:
             return
         member.need()
         log = member.log
         sealed = None
-        if take.sealed and log.holding.taken.get(take.source, 0) >= take.sealed:
-            sealed = take.sealed
+        if (
+            request.sealed
+            and log.ownership.last_opened.get(request.source, 0) >= request.sealed
+        ):
+            sealed = request.sealed
         elif member.lead is not None:
-            if take.sealed:
-                member.lead.log(Open(take.source, take.sealed, take.spans))
-            elif not self._context.journal.is_held_up:  # Else it could not get the last rows.
+            if request.sealed:
+                member.lead.propose(Open(request.source, request.sealed, request.spans))
+            elif not self._host.batch.is_held_up:  # Else it could not get the last rows.
                 sealed = 0
-        elif not log.term and take.to.members[0] == self._context.self_id:
-            self._parts[take.to.id].election.stand()
+        elif not log.term and request.to.members[0] == self._host.self_id:
+            self._roles[request.to.id].election.campaign()
         if sealed is not None:
-            told = pack_control(MessageType.GROUP_TOOK, take.source, Took(sealed))
-            self.send(peer, told)
+            reply = pack_control(
+                MessageType.GROUP_OPEN_REPLY, request.source, OpenReply(sealed)
+            )
+            self.send(peer, reply)
 
-    def on_took(self, _: NodeId, message: bytes) -> None:
+    def on_open_reply(self, _: NodeId, message: bytes) -> None:
         """A group can take ranges, or has taken them."""
         member = self._member(request_of(message))
         if member is not None and member.lead is not None:
-            member.lead.on_took(body_of(message, Took).sealed)
+            member.lead.on_open_reply(body_of(message, OpenReply).sealed)

@@ -8,10 +8,10 @@ Source: CORRECTNESS 18.
 """
 
 from anel.limits import GROUP_ATTEMPTS_MS
-from anel.raft.messages import Asked
+from anel.raft.messages import ClientRequest
 
 
-class Attempts:
+class DuplicateFilter:
     """Those of the last seconds. An earlier one may have come already: its asker has to repeat it.
 
     Args:
@@ -19,24 +19,24 @@ class Attempts:
     """
 
     def __init__(self, start: int) -> None:
-        self._of_late: set[int] = set()
-        self._before: set[int] = set()
+        self._recent: set[int] = set()
+        self._older: set[int] = set()
         self._since = start  # The clock when `_of_late` began,
         self._forgotten = start  # and when `_before` did. What came before has no later stamp.
 
-    def admit(self, asked: Asked) -> bool:
+    def admit(self, request: ClientRequest) -> bool:
         """Return whether a program may be taken, and remember it."""
-        if asked.is_again or not asked.program.writes:
+        if request.is_retry or not request.program.writes:
             return True
-        stamp, asker = asked.id
-        attempt = (stamp << 8 | asked.attempt) ^ asker  # A third of a tuple's memory.
-        if stamp <= self._forgotten or attempt in self._of_late or attempt in self._before:
+        stamp, client_id = request.id
+        attempt = (stamp << 8 | request.attempt) ^ client_id  # A third of a tuple's memory.
+        if stamp <= self._forgotten or attempt in self._recent or attempt in self._older:
             return False
-        self._of_late.add(attempt)
+        self._recent.add(attempt)
         return True
 
-    def beat(self, now: int) -> None:
+    def tick(self, now: int) -> None:
         """Forget old ones, by the node's hybrid clock."""
         if now - self._since > GROUP_ATTEMPTS_MS * 1000:
-            self._before, self._of_late = self._of_late, set()
+            self._older, self._recent = self._recent, set()
             self._forgotten, self._since = self._since, now

@@ -16,14 +16,14 @@ from functools import partial
 from anel.env import Callback, NodeId
 from anel.internode.messages import MessageType
 from anel.raft.member import Member
-from anel.raft.messages import VOTE, VOTED
+from anel.raft.messages import VOTE, VOTE_REPLY
 
-BEAT_MS = 50
-SILENT_MS = 250  # Five beats: a leader that stands still for less is not deposed.
-SILENT_MS_MAX = 1_000  # Half of the time that a write has.
+HEARTBEAT_MS = 50
+ELECTION_TIMEOUT_MS = 250  # Five beats: a leader that stands still for less is not deposed.
+ELECTION_TIMEOUT_MS_MAX = 1_000  # Half of the time that a write has.
 RANK_MS = 40  # Each further member waits so much longer, so that two seldom ask at once.
 _DOUBLINGS_MAX = 2
-_TERMS_IN_VAIN_MAX = 3
+_IDLE_TERMS_MAX = 3
 _NS = 1_000_000
 
 
@@ -47,158 +47,166 @@ class Election:
 
     def __init__(self, member: Member, lead: Callable[[], None]) -> None:
         self._member = member
-        self._lead = lead
-        self._rank = member.group.members.index(member.context.self_id)
+        self._become_leader = lead
+        self._rank = member.group.members.index(member.host.self_id)
         # Votes may be late, on a slow disk, and come after the next question.
-        self._promises, self._votes = _Votes(), _Votes()
-        self._asked_ns = 0
-        self._writes = 0  # The term of a vote that is not on disk yet.
-        self._tries = 0  # Since there was a leader.
-        self._wait_ms = self._draw_wait(0)
+        self._pre_votes, self._votes = _Votes(), _Votes()
+        self._campaigned_ns = 0
+        self._unsynced_term = 0  # The term of a vote that is not on disk yet.
+        self._campaigns = 0  # Since there was a leader.
+        self._jitter_ms = self._draw_jitter(0)
 
     @property
-    def _silence_ns(self) -> int:
+    def _timeout_ns(self) -> int:
         """How long a leader may be silent: twice as long as it was of late.
 
         On a machine that is too busy each new leader would be as slow as the one before.
         """
-        return max(SILENT_MS * _NS, 2 * self._member.pause_ns)
+        return max(ELECTION_TIMEOUT_MS * _NS, 2 * self._member.pause_ns)
 
     @property
     def _doublings(self) -> int:
         """Votes from the other side of the world come later than one would ask again at first."""
-        return min(max(self._tries - 1, 0), _DOUBLINGS_MAX)
+        return min(max(self._campaigns - 1, 0), _DOUBLINGS_MAX)
 
-    def look(self, now_ns: int) -> None:
+    def tick(self, now_ns: int) -> None:
         """Ask for votes when nobody has led for a while."""
         member = self._member
-        pause_ns = min(member.pause_ns, SILENT_MS_MAX // 2 * _NS)
+        pause_ns = min(member.pause_ns, ELECTION_TIMEOUT_MS_MAX // 2 * _NS)
         member.pause_ns = pause_ns - (pause_ns >> 6)  # Half is forgotten after two seconds.
         # Only a leader counts: after a split vote all have voted, and would ask in step again.
-        if self._tries and member.leader is not None and member.heard_ns > self._asked_ns:
-            self._settle()
+        if (
+            self._campaigns
+            and member.leader is not None
+            and member.heard_ns > self._campaigned_ns
+        ):
+            self._reset_backoff()
         doublings = self._doublings
-        silent_ns = now_ns - member.heard_ns - self._silence_ns
-        unlinked_ns = now_ns - member.context.unlinked.get(member.leader, now_ns)
-        is_silent = max(silent_ns, unlinked_ns) > self._wait_ms * _NS
-        patience_ns = ((SILENT_MS << doublings) + self._wait_ms) * _NS
-        may_ask = not self._tries or now_ns - self._asked_ns > patience_ns
-        if is_silent and may_ask and not self._writes and member.is_needed:
-            self._tries += 1
-            self._wait_ms = self._draw_wait(2 * doublings)
-            self.stand(asks_first=True)
+        overdue_ns = now_ns - member.heard_ns - self._timeout_ns
+        unlinked_ns = now_ns - member.host.unlinked.get(member.leader, now_ns)
+        has_timed_out = max(overdue_ns, unlinked_ns) > self._jitter_ms * _NS
+        backoff_ns = ((ELECTION_TIMEOUT_MS << doublings) + self._jitter_ms) * _NS
+        may_retry = not self._campaigns or now_ns - self._campaigned_ns > backoff_ns
+        if has_timed_out and may_retry and not self._unsynced_term and member.is_needed:
+            self._campaigns += 1
+            self._jitter_ms = self._draw_jitter(2 * doublings)
+            self.campaign(pre_vote=True)
 
-    def _settle(self) -> None:
-        self._tries = 0
-        self._wait_ms = self._draw_wait(0)
+    def _reset_backoff(self) -> None:
+        self._campaigns = 0
+        self._jitter_ms = self._draw_jitter(0)
 
-    def _draw_wait(self, doublings: int) -> int:
+    def _draw_jitter(self, doublings: int) -> int:
         """Draw how much longer this node waits than others, so that two seldom ask at once."""
-        chance = self._member.context.env.random
-        return self._rank * RANK_MS + chance.randrange(RANK_MS << doublings)
+        random = self._member.host.env.random
+        return self._rank * RANK_MS + random.randrange(RANK_MS << doublings)
 
-    def stand(self, *, asks_first: bool = False) -> None:
+    def campaign(self, *, pre_vote: bool = False) -> None:
         """Ask for votes, or whether there would be any."""
         member = self._member
-        log, context = member.log, member.context
-        self._asked_ns = context.env.now_ns()
+        log, host = member.log, member.host
+        self._campaigned_ns = host.env.now_ns()
         term = log.term + 1
         kind = MessageType.GROUP_VOTE
-        message = VOTE.pack(kind, member.group.id, term, log.last_term, log.last, asks_first)
+        message = VOTE.pack(kind, member.group.id, term, log.last_term, log.last, pre_vote)
 
-        def ask() -> None:
+        def request_votes() -> None:
             for node in member.others:
-                context.env.send(node, message)
-            self._count(context.self_id, term, asks_first=asks_first)
+                host.env.send(node, message)
+            self._count_vote(host.self_id, term, pre_vote=pre_vote)
 
-        if asks_first:
-            self._promises = _Votes(term)
-            ask()
+        if pre_vote:
+            self._pre_votes = _Votes(term)
+            request_votes()
         else:
             self._votes = _Votes(term)
-            context.counters.elections += 1
-            member.end_lead()
+            host.counters.elections += 1
+            member.step_down()
             member.leader = None  # The same node may lead again, with others' entries.
             # Only then: after a power loss it would ask again, perhaps with fewer entries.
-            self._vote(term, context.self_id, ask)
+            self._vote(term, host.self_id, request_votes)
 
-    def _vote(self, term: int, candidate: NodeId, voted: Callback) -> None:
+    def _vote(self, term: int, candidate: NodeId, on_synced: Callback) -> None:
         """Vote; `voted` is called once it is on disk, unless a later term has begun."""
         member = self._member
-        log, env = member.log, member.context.env
+        log, env = member.log, member.host.env
 
-        def is_written() -> None:
-            if self._writes == term:
-                self._writes = 0
+        def synced() -> None:
+            if self._unsynced_term == term:
+                self._unsynced_term = 0
             if log.term == term:
                 member.heard_ns = env.now_ns()  # Others may take as long.
-                voted()
+                on_synced()
 
-        if term - log.term_at(log.applied) > _TERMS_IN_VAIN_MAX:
+        if term - log.term_at(log.applied) > _IDLE_TERMS_MAX:
             # Leaders are deposed before they commit, as where round trips are long: give time.
-            member.pause_ns = SILENT_MS_MAX // 2 * _NS
-        self._writes = term
+            member.pause_ns = ELECTION_TIMEOUT_MS_MAX // 2 * _NS
+        self._unsynced_term = term
         member.heard_ns = env.now_ns()
-        log.enter(term, candidate)
-        member.context.journal.when_synced(is_written, forced=True)
+        log.set_term(term, candidate)
+        member.host.batch.when_synced(synced, forced=True)
 
     def on_vote(self, peer: NodeId, message: bytes) -> None:
         """Vote, or say whether this node would."""
-        _, group, term, last_term, last, asks_first = VOTE.unpack_from(message)
+        _, group, term, last_term, last, pre_vote = VOTE.unpack_from(message)
         member = self._member
-        log, context = member.log, member.context
-        now_ns = context.env.now_ns()
-        has_more = (last_term, last) > (log.last_term, log.last)
-        is_whole = (last_term, last) >= (log.last_term, log.last)
-        is_alone = member.lead is None and (
-            member.leader in context.unlinked
-            or now_ns - member.heard_ns > self._silence_ns // 2
+        log, host = member.log, member.host
+        now_ns = host.env.now_ns()
+        is_ahead = (last_term, last) > (log.last_term, log.last)
+        is_up_to_date = (last_term, last) >= (log.last_term, log.last)
+        is_leaderless = member.lead is None and (
+            member.leader in host.unlinked or now_ns - member.heard_ns > self._timeout_ns // 2
         )
 
         def reply(is_granted: bool) -> None:
-            kind = MessageType.GROUP_VOTED
-            told = VOTED.pack(kind, group, term, asks_first, is_granted, log.term)
-            context.env.send(peer, told)
+            kind = MessageType.GROUP_VOTE_REPLY
+            packed = VOTE_REPLY.pack(kind, group, term, pre_vote, is_granted, log.term)
+            host.env.send(peer, packed)
 
-        if asks_first:
+        if pre_vote:
             # Of two that ask at once and have the same, the one that is named first is to lead.
-            at_once_ns = (SILENT_MS << self._doublings) // 2 * _NS
-            is_rival = now_ns - self._asked_ns < at_once_ns and not has_more
+            rivalry_ns = (ELECTION_TIMEOUT_MS << self._doublings) // 2 * _NS
+            is_rival = now_ns - self._campaigned_ns < rivalry_ns and not is_ahead
             is_first = self._rank < member.group.members.index(peer)
-            reply(is_whole and term > log.term and is_alone and not (is_rival and is_first))
+            reply(
+                is_up_to_date
+                and term > log.term
+                and is_leaderless
+                and not (is_rival and is_first)
+            )
         else:
-            member.hear_term(term)
-            if term < log.term or not is_whole or not log.may_vote_for(peer):
+            member.observe_term(term)
+            if term < log.term or not is_up_to_date or not log.may_vote_for(peer):
                 reply(False)
             else:
                 self._vote(term, peer, partial(reply, is_granted=True))
-        if not is_whole:  # Who asks lacks something, and can only get it from a leader.
+        if not is_up_to_date:  # Who asks lacks something, and can only get it from a leader.
             member.need()
-            if is_alone:
-                self.stand(asks_first=True)
+            if is_leaderless:
+                self.campaign(pre_vote=True)
 
-    def on_voted(self, peer: NodeId, message: bytes) -> None:
+    def on_vote_reply(self, peer: NodeId, message: bytes) -> None:
         """Count a vote."""
-        _, _, term, asks_first, is_granted, own_term = VOTED.unpack_from(message)
+        _, _, term, pre_vote, is_granted, own_term = VOTE_REPLY.unpack_from(message)
         if is_granted:
-            self._count(peer, term, asks_first=bool(asks_first))
+            self._count_vote(peer, term, pre_vote=bool(pre_vote))
         elif own_term > self._member.log.term:
-            self._member.hear_term(own_term)
-            self.stand(asks_first=True)
+            self._member.observe_term(own_term)
+            self.campaign(pre_vote=True)
 
-    def _count(self, voter: NodeId, term: int, *, asks_first: bool) -> None:
+    def _count_vote(self, voter: NodeId, term: int, *, pre_vote: bool) -> None:
         member = self._member
-        votes = self._promises if asks_first else self._votes
-        if votes.term != term or member.log.term != term - asks_first:
+        votes = self._pre_votes if pre_vote else self._votes
+        if votes.term != term or member.log.term != term - pre_vote:
             return  # Another one leads meanwhile.
         votes.voters.add(voter)
-        has_own = member.context.self_id in votes.voters  # On disk: it leads once in a term.
+        has_own = member.host.self_id in votes.voters  # On disk: it leads once in a term.
         if len(votes.voters) < member.majority or not has_own or member.lead is not None:
             return
-        if asks_first:
-            self._promises = _Votes()
-            self.stand()
+        if pre_vote:
+            self._pre_votes = _Votes()
+            self.campaign()
         else:
             self._votes = _Votes()
-            self._settle()
-            self._lead()
+            self._reset_backoff()
+            self._become_leader()

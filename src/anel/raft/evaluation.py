@@ -18,7 +18,7 @@ from anel.limits import (
 from anel.programs.partition_rows import too_large
 from anel.programs.program import Moment, Outcome, Program
 from anel.programs.rows import Rows, overlaid, pages
-from anel.raft.member import GroupContext
+from anel.raft.member import GroupHost
 from anel.storage.store import Page, Record
 
 FEW_ROWS = 256  # So many are read or written in a millisecond or two.
@@ -39,9 +39,9 @@ class AppliedRows(Rows):
     """
 
     __slots__ = (
-        "_context",
         "_covers",
         "_has_scanned",
+        "_host",
         "_prefix",
         "_unwritten",
         "_written",
@@ -50,18 +50,18 @@ class AppliedRows(Rows):
 
     def __init__(
         self,
-        context: GroupContext,
+        host: GroupHost,
         program: Program,
         written: Mapping[bytes, bytes],
     ) -> None:
-        self._context = context
+        self._host = host
         self._prefix = program.prefix
         self._written = written
         self._unwritten: list[bytes] | None = None
         self._has_scanned = False
         self._covers: Covers | None = None
         newest = 0
-        if context.store.has_tombstones(program.prefix[:TABLE_SIZE]):
+        if host.store.has_tombstones(program.prefix[:TABLE_SIZE]):
             tombstones = list(
                 islice(self._present(b"", STATIC, False), TOMBSTONES_SCANNED_MAX + 1)
             )
@@ -73,22 +73,22 @@ class AppliedRows(Rows):
             self._covers = Covers(tombstones) if tombstones else None
         Rows.__init__(self, {suffix: self._read(suffix) for suffix in program.suffixes})
         self.lacking: list[Record] = []
-        if program.held is not None:
-            self._merge(program.held.rows)
+        if program.quorum_read is not None:
+            self._merge(program.quorum_read.rows)
         if newest > self.newest:
             self.newest = newest
 
     @property
     def are_durable(self) -> bool:
         """Whether all that was read is known to be on disk."""
-        store, prefix = self._context.store, self._prefix
+        store, prefix = self._host.store, self._prefix
         return store.is_synced or (
             not self._has_scanned and all(store.is_durable(prefix + suffix) for suffix in self)
         )
 
-    def _merge(self, held: Mapping[bytes, bytes]) -> None:
+    def _merge(self, quorum_read: Mapping[bytes, bytes]) -> None:
         """Take in what a quorum holds of the named rows, and note what it lacks."""
-        for suffix, value in held.items():
+        for suffix, value in quorum_read.items():
             here = self._merged(suffix)
             self[suffix] = merged = self._shown(
                 suffix, merge_record(suffix, here, value) if value else here
@@ -105,20 +105,20 @@ class AppliedRows(Rows):
 
     def _read(self, suffix: bytes) -> bytes:
         if len(self) > FEW_ROWS:
-            self._context.keep_leading()
+            self._host.keep_alive()
         value = self._merged(suffix)
         return value if self._covers is None else self._shown(suffix, value)
 
     def _read_many(self, suffixes: list[bytes]) -> list[bytes]:
-        self._context.keep_leading()
+        self._host.keep_alive()
         keys = [self._prefix + suffix for suffix in suffixes]
         if self._covers is None and self._written.keys().isdisjoint(keys):
-            return self._context.journal.rows(keys)
+            return self._host.batch.rows(keys)
         return super()._read_many(suffixes)
 
     def _merged(self, suffix: bytes) -> bytes:
         key = self._prefix + suffix
-        value = self._context.journal.row(key)
+        value = self._host.batch.row(key)
         if key in self._written:
             value = merge_record(suffix, value, self._written[key])
         return value
@@ -137,7 +137,7 @@ class AppliedRows(Rows):
     def _present(self, start: bytes, end: bytes, backward: bool) -> Iterator[Record]:
         """Read records as they are, tombstones of ranges too."""
         self._has_scanned = True
-        prefix, store = self._prefix, self._context.store
+        prefix, store = self._prefix, self._host.store
         size = len(prefix)
         first, last = prefix + start, prefix + end
         changed = self._changed(first, last)
@@ -146,7 +146,7 @@ class AppliedRows(Rows):
         above = ((key, self._merged(key[size:])) for key in changed)
 
         def page(*bounds: Any) -> Page:
-            self._context.keep_leading()
+            self._host.keep_alive()
             return store.page_back(*bounds) if backward else store.page(*bounds)
 
         below = pages(page, first, last, backward)
@@ -157,7 +157,7 @@ class AppliedRows(Rows):
         """List the keys in a range of rows that the store does not have as they are."""
         if self._unwritten is None:  # While a program runs nothing else changes them.
             prefix = self._prefix
-            waiting = self._context.journal.waiting(prefix, prefix + _PAST_ROWS)
+            waiting = self._host.batch.waiting(prefix, prefix + _PAST_ROWS)
             written = (key for key in self._written if key.startswith(prefix))
             self._unwritten = sorted({*waiting, *written})
         keys = self._unwritten
@@ -172,10 +172,10 @@ class Evaluation:
         own_since: The stamp since which this leader's clock chose all expiries.
     """
 
-    def __init__(self, context: GroupContext, own_since: int) -> None:
-        self._context = context
+    def __init__(self, host: GroupHost, own_since: int) -> None:
+        self._host = host
         self._own_since = own_since
-        self._read_us = context.env.wall_us()
+        self._read_us = host.env.wall_us()
         self._now_ms = self._read_us // 1000
         self._written: dict[bytes, bytes] = {}  # By store key.
 
@@ -190,9 +190,11 @@ class Evaluation:
             UnsureError: Whether something has expired depends on the clock.
             InvalidRequest: It reads or writes too much.
         """
-        language, _, _, payload, writes, held = program
-        rows = AppliedRows(self._context, program, self._written)
-        own_since = self._own_since if held is None else _NEVER  # Others write here, too.
+        language, _, _, payload, writes, quorum_read = program
+        rows = AppliedRows(self._host, program, self._written)
+        own_since = (
+            self._own_since if quorum_read is None else _NEVER
+        )  # Others write here, too.
         skew_ms = 0
         if writes:
             for value in rows.values():
@@ -200,7 +202,7 @@ class Evaluation:
                     oldest = row.oldest_stamp_of(value)
                     if oldest is not None and oldest < own_since:
                         skew_ms = CLOCK_DRIFT_MS_MAX
-        evaluator = self._context.evaluators[language]
+        evaluator = self._host.evaluators[language]
         while True:
             # Rows may be of the future: restored, or written by a client with a time of its own.
             if rows.newest >= stamp:
@@ -226,7 +228,7 @@ class Evaluation:
                 merge_record(suffix, written[key], value) if key in written else value
             )
             if suffix[0] < FIRST_ROW_KIND:
-                self._context.store.expect_tombstones(prefix[:TABLE_SIZE])
+                self._host.store.expect_tombstones(prefix[:TABLE_SIZE])
 
 
 def _check(outcome: Outcome, rows: Mapping[bytes, bytes]) -> None:

@@ -13,9 +13,9 @@ from functools import partial
 
 from anel.env import NodeId
 from anel.internode.messages import MessageType
-from anel.raft.election import SILENT_MS_MAX
+from anel.raft.election import ELECTION_TIMEOUT_MS_MAX
 from anel.raft.member import Member
-from anel.raft.messages import APPEND, APPENDED, ENTRY, LACKS_ROWS, items_in, step_in
+from anel.raft.messages import APPEND, APPEND_REPLY, ENTRY, LACKS_ROWS, items_in, step_in
 from anel.raft.ranges.ownership import Open
 
 
@@ -30,16 +30,16 @@ class Follower:
         member = self.member
         if term < member.log.term:
             return False
-        member.hear_term(term)
-        now_ns = member.context.env.now_ns()
+        member.observe_term(term)
+        now_ns = member.host.env.now_ns()
         if member.leader != leader:
             member.leader = leader
             member.matched = member.log.applied  # Those every leader has.
-            if member.group.members[0] in (leader, member.context.self_id):
-                member.yields = 0
-        elif leader in member.context.unlinked:
+            if member.group.members[0] in (leader, member.host.self_id):
+                member.failed_transfers = 0
+        elif leader in member.host.unlinked:
             return True  # It was on its way when the leader was killed, perhaps.
-        elif member.pause_ns < now_ns - member.heard_ns < SILENT_MS_MAX * 1_000_000:
+        elif member.pause_ns < now_ns - member.heard_ns < ELECTION_TIMEOUT_MS_MAX * 1_000_000:
             # A longer one was this node's own standstill: nobody waits so long for a leader.
             member.pause_ns = now_ns - member.heard_ns
         member.heard_ns = now_ns
@@ -47,58 +47,58 @@ class Follower:
 
     def on_append(self, peer: NodeId, message: bytes) -> None:
         """Take an entry."""
-        _, _, term, before, before_term, committed = APPEND.unpack_from(message)
+        _, _, term, prev_index, prev_term, committed = APPEND.unpack_from(message)
         log = self.member.log
         if not self.follow(peer, term):
-            self._reply(peer, log.term, 0, is_taken=False)
+            self._reply(peer, log.term, 0, status=False)
             return
-        if before > log.last:
-            self._reply(peer, term, log.last, is_taken=False)
+        if prev_index > log.last:
+            self._reply(peer, term, log.last, status=False)
             return
-        index = before
-        if before >= log.applied:
-            if log.term_at(before) != before_term:
-                self._reply(peer, term, max(before - 1, log.applied), is_taken=False)
+        index = prev_index
+        if prev_index >= log.applied:
+            if log.term_at(prev_index) != prev_term:
+                self._reply(peer, term, max(prev_index - 1, log.applied), status=False)
                 return
             if len(message) > APPEND.size:
-                if self.member.context.journal.is_full:
+                if self.member.host.batch.is_full:
                     return  # It is sent again once the disk keeps up.
                 index += 1
-                if not self._take(index, message[APPEND.size :]):
-                    self._reply(peer, term, before, is_taken=LACKS_ROWS)
+                if not self._append(index, message[APPEND.size :]):
+                    self._reply(peer, term, prev_index, status=LACKS_ROWS)
                     return
         else:  # It was chosen, and is in the rows.
             index = log.applied
         member = self.member
         member.matched = max(member.matched, index)
         member.commit(min(committed, member.matched))
-        member.context.journal.when_synced(
-            partial(self._reply, peer, term, index, is_taken=True, applied=log.applied)
+        member.host.batch.when_synced(
+            partial(self._reply, peer, term, index, status=True, applied=log.applied)
         )
 
-    def _take(self, index: int, entry: bytes) -> bool:
+    def _append(self, index: int, entry: bytes) -> bool:
         log = self.member.log
         if index <= log.last and log.term_at(index) == ENTRY.unpack_from(entry)[0]:
             return True
         items = items_in(entry)  # What does not add up is refused before it is in the log.
         if index <= log.last:
-            log.remove_from(index)
+            log.truncate_from(index)
         step = step_in(entry)
-        if isinstance(step, Open) and not self.member.context.has_rows(step):
+        if isinstance(step, Open) and not self.member.host.has_rows(step):
             return False
         log.append(entry, items)
         return True
 
     def _reply(
-        self, peer: NodeId, term: int, index: int, *, is_taken: int, applied: int = 0
+        self, peer: NodeId, term: int, index: int, *, status: int, applied: int = 0
     ) -> None:
         member = self.member
-        kind = MessageType.GROUP_APPENDED
-        message = APPENDED.pack(kind, member.group.id, term, index, is_taken, applied)
-        member.context.env.send(peer, message)
+        kind = MessageType.GROUP_APPEND_REPLY
+        message = APPEND_REPLY.pack(kind, member.group.id, term, index, status, applied)
+        member.host.env.send(peer, message)
 
-    def on_beat(
-        self, peer: NodeId, term: int, committed: int, question: int
+    def on_heartbeat(
+        self, peer: NodeId, term: int, committed: int, sequence: int
     ) -> tuple[int, int, int, int, int]:
         """Hear that somebody leads; answer at once, for reads wait for it."""
         member = self.member
@@ -106,6 +106,6 @@ class Follower:
         if self.follow(peer, term):
             member.commit(min(committed, member.matched))
         else:  # The reply carries the present term, in which the sender may lead again.
-            question = 0
-        applied = 0 if member.context.journal.is_held_up else log.applied
-        return member.group.id, log.term, question, member.matched, applied
+            sequence = 0
+        applied = 0 if member.host.batch.is_held_up else log.applied
+        return member.group.id, log.term, sequence, member.matched, applied

@@ -7,7 +7,7 @@ ranges pass from group to group (`anel.raft.ranges.handover`) to where the ring 
 until somebody speaks of it.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 
 import msgspec
 from msgspec.structs import replace
@@ -23,46 +23,44 @@ from anel.env import NodeId, Timer
 from anel.errors import CorruptData, Overloaded, RequestFailed, RequestRefused
 from anel.internode.messages import MessageType, pack_control
 from anel.limits import LEAVES
-from anel.programs.port import ProgramRequest as Question
+from anel.programs.port import ProgramRequest as ProgramRequest
 from anel.programs.program import Evaluator, Language
 from anel.raft.backlog import by_node
-from anel.raft.client import Asking
-from anel.raft.dispatch import Messages, Part
-from anel.raft.duplicates import Attempts
-from anel.raft.election import BEAT_MS
+from anel.raft.client import RaftClient
+from anel.raft.dispatch import Dispatcher, Roles
+from anel.raft.duplicates import DuplicateFilter
+from anel.raft.election import HEARTBEAT_MS
 from anel.raft.log import GroupLog
-from anel.raft.member import GroupContext, Member
+from anel.raft.member import GroupHost, Member
 from anel.raft.messages import (
-    ANSWER,
-    BEAT,
-    Asked,
-    Meet,
+    HEARTBEAT,
+    RESPONSE,
+    ClientRequest,
+    GroupInfo,
     Reply,
-    unpack_ask,
+    unpack_request,
 )
-from anel.raft.plain_tables import PlainTables
 from anel.raft.ranges.keyspaces import NUMBERS_MAX, Keyspaces
 from anel.raft.ranges.ownership import (
     Forget,
     Group,
-    Holding,
     Open,
+    RangeOwnership,
     Span,
     Step,
     by_keyspace,
     without,
 )
 from anel.raft.ranges.placement import (
+    Assignment,
+    DesiredPlacement,
     Owners,
-    Wish,
-    Wishes,
+    assignments_of,
     percent_arrived,
     spans_by_group,
-    wishes_in,
     within,
 )
-from anel.raft.snapshot import Incoming
-from anel.raft.write_batch import Journal
+from anel.raft.snapshot import SnapshotReceiver
 from anel.repair.debt import Lack
 from anel.ring.growing import REDIS_COPIES
 from anel.ring.ring import Ring
@@ -70,16 +68,16 @@ from anel.ring.ring_view import RingView
 from anel.storage.store import Store
 from anel.storage.summary import LEAF_SHIFT
 
-LIFE = b"agreement-life"
+INCARNATION = b"agreement-life"
 RECORD = b"agreement-group"
 CHANGE_DONE = b"agreement-change-done"  # The last epoch whose latest change was seen done.
-ASK_AGAIN_MS = 2_000
+ANNOUNCE_AGAIN_MS = 2_000
 STRANDED_MS = 2_000  # Without a leader for so long, a group is looked at more closely.
-AT_REST_MS = 20_000
+IDLE_MS = 20_000
 _MS = 1_000_000
 
 
-class Groups:
+class Groups(GroupHost):
     """All groups of a node.
 
     Args:
@@ -102,81 +100,47 @@ class Groups:
         keyspaces: Keyspaces,
         evaluators: Mapping[Language, Evaluator],
         *,
-        reborn: Callable[[int, bool], None],
-        rows_came: Callable[[], None],
+        reincarnate: Callable[[int, bool], None],
+        on_rows_received: Callable[[], None],
     ) -> None:
-        env = services.env
-        self._services = services
-        self._env = env
-        self._store = store
+        super().__init__(services, store, keyspaces, evaluators)
         self._ring = ring
-        self._keyspaces = keyspaces
         keyspaces.listeners.append(self._keyspaces_changed)
-        schema = services.schema
-
-        def truncated_at(table: bytes) -> int:
-            found = schema.table_by_id(table)
-            return 0 if found is None else found.truncated_at
-
-        self._context = GroupContext(
-            env,
-            services.self_id,
-            store,
-            services.clock,
-            Journal(env, store, self._end_tick, truncated_at),
-            evaluators,
-            self._answer,
-            truncated_at,
-            services.replica.fences,
-            services.replica.bounds,
-            self._tables,
-            self.owner_of,
-            self._take_ask,
-            lambda node, message: self.messages.send(node, message),
-            self._wished_elsewhere,
-            self._next_step,
-            PlainTables(services),
-            self._moved,
-            self._has_rows,
-            self._is_gone,
-            self._keep_leading,
-        )
-        self.counters = self._context.counters
-        self.life = 0
+        self.incarnation = 0
         self.members: dict[int, Member] = {}
-        self.parts: dict[int, Part] = {}
+        self.roles: dict[int, Roles] = {}
         self._owners = Owners()
         self._starts: dict[bytes, int] = {}  # By table: the number of its first leaf.
         # Ranges that are first of groups here, by keyspace and epoch, then by group.
-        self._beginnings: dict[tuple[int, int], dict[int, Open]] = {}
+        self._initial_openings: dict[tuple[int, int], dict[int, Open]] = {}
         self._steps: dict[int, Step] = {}  # By group: what it has to log of itself.
         # Groups that others took this node for a member of.
         self._foreign: dict[int, bool] = {}
-        self.incoming = Incoming(self._context)
-        self._asking = Asking(self._context, services, ring)
-        self._attempts = Attempts(max(services.clock.last_us, env.wall_us()))
+        self.receiver = SnapshotReceiver(self)
+        self._client = RaftClient(self, services, ring)
+        self._duplicates = DuplicateFilter(max(services.clock.last_us, self.env.wall_us()))
         self._behind: list[tuple[GroupLog, int]] = []  # Up to which entry, of one copy.
-        self._beat: Timer | None = None
-        self._beaten_ns = self._told_ns = 0
-        self._judges = True
+        self._timer: Timer | None = None
+        self._ticked_ns = self._heartbeat_ns = 0
+        self._checks_timeouts = True
         self._placed: tuple[int, dict[int, Replication]] | None = None
-        self._wishes = Wishes()
+        self._placement = DesiredPlacement()
         self._is_in_place: bool | None = None  # None: to be found out.
         self._ever_members: dict[NodeId, None] = {}  # Of the views that this process has seen.
         self._view: RingView | None = None
         self._saw_change_done = False  # The ring's last change, and it was not given up.
-        self._reborn_ns = 0
+        self._announced_ns = 0
         self._accepts_loss = False
         self._after_rounds: tuple[object, list[tuple[Group, tuple[Span, ...]]]] = (None, [])
-        self._reborn = reborn
-        self.messages = Messages(
-            self._context,
-            self.parts,
-            self.incoming,
+        self._reincarnate = reincarnate
+        self.dispatcher = Dispatcher(
+            self,
+            self.roles,
+            self.receiver,
             join=self._join,
             wake=self._wake,
             is_on=lambda: self.is_on,
-            rows_came=rows_came,
+            on_rows_received=on_rows_received,
         )
 
     # ------------------------------------------------------------------ life
@@ -184,7 +148,7 @@ class Groups:
     @property
     def is_on(self) -> bool:
         """The ring agrees by groups."""
-        return self._ring.is_formed and self._ring.view.lives is not None
+        return self._ring.is_formed and self._ring.view.uses_raft
 
     def ring_changed(self, view: RingView, redis_copies: int | None) -> None:
         """Take part from the first view on.
@@ -193,68 +157,70 @@ class Groups:
             view: The ring's.
             redis_copies: Of a new ring, as its settings say.
         """
-        self._follow(view)
-        if view.lives is None or self.members:
+        self._note_view(view)
+        if not view.uses_raft or self.members:
             return
-        kept = self._store.get_meta(LIFE)
-        if kept is not None:
-            self.life = int.from_bytes(kept, "big")
+        stored = self.store.get_meta(INCARNATION)
+        if stored is not None:
+            self.incarnation = int.from_bytes(stored, "big")
             self._load()
             return
-        journal = self._context.journal
-        if self._store.recovering:
-            self._begin_life()
+        batch = self.batch
+        if self.store.recovering:
+            self._begin_incarnation()
         else:
-            journal.put(LIFE, self.life.to_bytes(8, "big"))
+            batch.put(INCARNATION, self.incarnation.to_bytes(8, "big"))
             if view.epoch == 1:
-                self._found(view, redis_copies or min(REDIS_COPIES, len(view.members)))
-        journal.write()
+                self._bootstrap(view, redis_copies or min(REDIS_COPIES, len(view.members)))
+        batch.write()
 
-    def _follow(self, view: RingView) -> None:
+    def _note_view(self, view: RingView) -> None:
         before, self._view = self._view, view
-        journal, epoch = self._context.journal, view.epoch.to_bytes(8, "big")
+        batch, epoch = self.batch, view.epoch.to_bytes(8, "big")
         if before is None:
-            self._saw_change_done = journal.state(CHANGE_DONE) == epoch
+            self._saw_change_done = batch.state(CHANGE_DONE) == epoch
             return
         if view.epoch > before.epoch + 1:
             self._saw_change_done = False
         elif before.change is not None:
             self._saw_change_done = view == before.ended()
-        if self._saw_change_done and view.lives is not None:
-            journal.put(CHANGE_DONE, epoch)
+        if self._saw_change_done and view.uses_raft:
+            batch.put(CHANGE_DONE, epoch)
 
-    def _begin_life(self) -> None:
+    def _begin_incarnation(self) -> None:
         """Be a member of no group of before: what this disk knew of them is lost, or outdated."""
         for member in self.members.values():
-            member.end_lead()
+            member.step_down()
         self.members.clear()
-        self.parts.clear()
+        self.roles.clear()
         self._behind.clear()
-        self.life = self._context.clock.now()
-        self._context.journal.put(LIFE, self.life.to_bytes(8, "big"))
+        self.incarnation = self.clock.now()
+        self.batch.put(INCARNATION, self.incarnation.to_bytes(8, "big"))
         self._map_owners()
         self._list_steps()
 
     def _load(self) -> None:
-        found = self._store.metas(RECORD, RECORD, 1_000)
+        found = self.store.metas(RECORD, RECORD, 1_000)
         while found:
             for _, record in found:
                 self._join(msgspec.msgpack.decode(record, type=Group))
-            found = self._store.metas(RECORD, found[-1][0] + b"\0", 1_000)
-        alone = [each.log for each in self.members.values() if len(each.group.members) == 1]
-        self._behind = [(log, log.last) for log in alone if log.applied < log.last]
+            found = self.store.metas(RECORD, found[-1][0] + b"\0", 1_000)
+        single_member = [
+            each.log for each in self.members.values() if len(each.group.members) == 1
+        ]
+        self._behind = [(log, log.last) for log in single_member if log.applied < log.last]
         self._map_owners()
         self._keyspaces_changed()
 
-    def _found(self, view: RingView, copies: int) -> None:
+    def _bootstrap(self, view: RingView, copies: int) -> None:
         """Assign all ranges of a new ring to their groups."""
         placed = (each.replication for each in view.placed if each.keyspace == REDIS)
-        wishes = wishes_in(0, view, next(placed, simple(copies)))
-        for group, spans in spans_by_group(wishes):
+        assignments = assignments_of(0, view, next(placed, simple(copies)))
+        for group, spans in spans_by_group(assignments):
             member = self._join(group)
             if member is not None:
                 runs = tuple((first, last, 0) for first, last in spans)
-                member.log.hold_on(Holding(runs))
+                member.log.set_ownership(RangeOwnership(runs))
         self._map_owners()
 
     def _keyspaces_changed(self) -> None:
@@ -263,90 +229,85 @@ class Groups:
         self._placed = None
         if not self.is_on:
             return
-        known, self._beginnings = self._beginnings, {}
-        for number, epoch, replication, view, spans in self._keyspaces.beginnings():
+        known, self._initial_openings = self._initial_openings, {}
+        for number, epoch, replication, view, spans in self._keyspaces.initial_ranges():
             if epoch == 1 and view.is_switching:
                 continue  # See `after_rounds`.
             openings = known.get((number, epoch))
             if openings is None:
-                wishes = within(spans, wishes_in(number, view, replication))
+                assignments = within(spans, assignments_of(number, view, replication))
                 openings = {
                     group.id: Open(number, epoch, own)
-                    for group, own in spans_by_group(wishes)
+                    for group, own in spans_by_group(assignments)
                     if self._join(group) is not None
                 }
-            self._beginnings[number, epoch] = openings
+            self._initial_openings[number, epoch] = openings
         self._list_steps()
         for id_ in self._steps:
-            self._hurry(self.members[id_])
+            self._expedite(self.members[id_])
 
     def _list_steps(self) -> None:
         """Note what groups have to log of themselves: keyspaces that begin, or were dropped."""
         steps: dict[int, Step] = {}
         for id_, member in self.members.items():
-            holding = member.log.holding
-            own = [(first, last) for first, last, _ in holding.own]
+            ownership = member.log.ownership
+            own = [(first, last) for first, last, _ in ownership.owned]
             gone = [
                 (number * LEAVES + first, number * LEAVES + last)
                 for number, (first, last) in by_keyspace(own)
                 if self._keyspaces.is_gone(number)
             ]
-            beginnings = self._to_open(member)
-            if beginnings:
-                steps[id_] = beginnings[0]
+            initial_ranges = self._to_open(member)
+            if initial_ranges:
+                steps[id_] = initial_ranges[0]
             elif gone:
                 steps[id_] = Forget(tuple(gone))
         self._steps = steps
 
     def _to_open(self, member: Member) -> list[Open]:
         """List the ranges that a group is to open as their first, or their first that is left."""
-        taken, id_ = member.log.holding.taken, member.group.id
+        last_opened, id_ = member.log.ownership.last_opened, member.group.id
         return [
             openings[id_]
-            for (number, epoch), openings in self._beginnings.items()
-            if taken.get(number, 0) < epoch
+            for (number, epoch), openings in self._initial_openings.items()
+            if last_opened.get(number, 0) < epoch
             and id_ in openings
             and not self._keyspaces.is_gone(number)
         ]
 
-    def held(self) -> list[Span]:
+    def claimed_spans(self) -> list[Span]:
         """List the ranges that groups of this node have, or are to open."""
         return [
             span
             for member in self.members.values()
             for spans in (
-                member.log.holding.spans,
+                member.log.ownership.spans,
                 member.log.opening,
                 *(each.spans for each in self._to_open(member)),
             )
             for span in spans
         ]
 
-    def _hurry(self, member: Member) -> None:
+    def _expedite(self, member: Member) -> None:
         """Run a group's next step at its leader; elect one if there was none ever."""
         member.need()
         if member.lead is not None:
-            member.lead.look()
-        elif not member.log.term and member.group.members[0] == self._services.self_id:
-            self.parts[member.group.id].election.stand()
+            member.lead.propose_next_step()
+        elif not member.log.term and member.group.members[0] == self.self_id:
+            self.roles[member.group.id].election.campaign()
 
-    def _next_step(self, member: Member) -> Step | None:
+    def next_step(self, member: Member) -> Step | None:
         return self._steps.get(member.group.id)
 
     def start(self) -> None:
         """Begin to lead and to follow."""
-        if self.is_on and self._beat is None:
-            self._beat = self._env.set_timer(BEAT_MS, self._on_beat)
+        if self.is_on and self._timer is None:
+            self._timer = self.env.set_timer(HEARTBEAT_MS, self._tick)
 
     def stop(self) -> None:
         """Stop the beat."""
-        if self._beat is not None:
-            self._beat.cancel()
-
-    @property
-    def journal(self) -> Journal:
-        """What brings the groups' entries into the rows."""
-        return self._context.journal
+        if self._timer is not None:
+            self._timer.cancel()
 
     @property
     def is_held_up(self) -> bool:
@@ -358,50 +319,39 @@ class Groups:
             self._behind = [
                 (log, last) for log, last in self._behind if log.applied < last <= log.last
             ]
-        return bool(self._behind) or self._context.journal.is_held_up
+        return bool(self._behind) or self.batch.is_held_up
 
     @property
     def led(self) -> int:
         """How many groups this node leads."""
         return sum(member.lead is not None for member in self.members.values())
 
-    def _tables(self, numbers: Iterable[int]) -> Iterator[tuple[int, bytes]]:
-        """Yield the tables of keyspaces; for each of these those of a keyspace not known yet."""
-        names = {self._keyspaces.name_of(number): number for number in numbers}
-        schema = self._services.schema
-        for id_ in self._store.tables():
-            table = schema.table_by_id(id_)
-            if table is None and id_ != LOG_TABLE_ID and not schema.is_dropped(id_):
-                yield from ((number, id_) for number in numbers)
-            elif table is not None and table.keyspace in names:
-                yield names[table.keyspace], id_
-
     def _join(self, group: Group) -> Member | None:
         """Return this node's part in a group, which may be new; None where it has none."""
         if not self.is_on:  # This disk's life is not known yet.
             return None
-        if not group.has(self._services.self_id, self.life):
+        if not group.has(self.self_id, self.incarnation):
             self._foreign[group.id] = True
             return None
         member = self.members.get(group.id)
         if member is None:
-            self.members[group.id] = member = Member(self._context, group)
-            self.parts[group.id] = Part(member)
+            self.members[group.id] = member = Member(self, group)
+            self.roles[group.id] = Roles(member)
             name = RECORD + group.id.to_bytes(8, "big")
-            if self._context.journal.state(name) is None:
-                self._context.journal.put(name, msgspec.msgpack.encode(group))
+            if self.batch.state(name) is None:
+                self.batch.put(name, msgspec.msgpack.encode(group))
         return member
 
-    def _wake(self, peer: NodeId, group: int) -> Part | None:
+    def _wake(self, peer: NodeId, group: int) -> Roles | None:
         """Return this node's part in a group at rest; ask who is in one never heard of."""
         if not self.is_on or group in self._foreign:
             return None
-        record = self._context.journal.state(RECORD + group.to_bytes(8, "big"))
+        record = self.batch.state(RECORD + group.to_bytes(8, "big"))
         if record is None:
-            self._env.send(peer, pack_control(MessageType.GROUP_MEET, group, Meet()))
+            self.env.send(peer, pack_control(MessageType.GROUP_INFO, group, GroupInfo()))
             return None
         self._join(msgspec.msgpack.decode(record, type=Group))
-        return self.parts.get(group)
+        return self.roles.get(group)
 
     # ------------------------------------------------------------------ who has what
 
@@ -422,26 +372,26 @@ class Groups:
         self._owners = Owners(self.members.values())
         self._is_in_place = None
 
-    def _moved(self, member: Member) -> None:
+    def on_ownership_changed(self, member: Member) -> None:
         self.counters.moves += 1
         self._map_owners()
         self._list_steps()
-        self.incoming.opened(member.log.holding.taken)
+        self.receiver.opened(member.log.ownership.last_opened)
         if member.lead is not None:
-            member.lead.moved()
+            member.lead.on_ownership_changed()
 
-    def _has_rows(self, opening: Open) -> bool:
+    def has_rows(self, opening: Open) -> bool:
         """Return whether this node has all rows of an opening, up to the seal."""
         if opening.source < NUMBERS_MAX:  # There are none.
             return True
-        if (opening.source, opening.sealed) in self.incoming.held:
+        if (opening.source, opening.sealed) in self.receiver.staged:
             return True
         source = self.members.get(opening.source)
         if source is None or opening.chosen is not None:
             return False
         source.apply()
-        self._context.journal.write()
-        leaving = source.log.holding.leaving
+        self.batch.write()
+        leaving = source.log.ownership.leaving
         return leaving is not None and leaving.sealed == opening.sealed
 
     def claims(self, table: bytes, first: int, last: int) -> bool:
@@ -450,11 +400,11 @@ class Groups:
         number = None if found is None else self._keyspaces.number_of(found.keyspace)
         if number is None:
             return False
-        if self._context.journal.is_held_up:  # What is given up is not on disk yet.
+        if self.batch.is_held_up:  # What is given up is not on disk yet.
             return True
-        needed = self.incoming.spans()
+        needed = self.receiver.spans()
         for member in self.members.values():
-            needed += [*member.log.holding.spans, *member.log.opening]
+            needed += [*member.log.ownership.spans, *member.log.opening]
         first, last = number * LEAVES + first, number * LEAVES + last
         return any(start <= last and first <= end for start, end in needed)
 
@@ -468,23 +418,25 @@ class Groups:
         known = view.epoch, self._keyspaces.state()
         if self._after_rounds[0] != known:
             # Their members are those who took part in the rounds.
-            wishes = wishes_in(0, replace(view, lives=()), redis.replication)
-            for number, epoch, replication, first, _ in self._keyspaces.beginnings():
+            assignments = assignments_of(0, replace(view, incarnations=()), redis.replication)
+            for number, epoch, replication, first, _ in self._keyspaces.initial_ranges():
                 if epoch == 1 and first.is_switching:
-                    wishes += wishes_in(number, replace(first, lives=()), replication)
-            self._after_rounds = known, spans_by_group(wishes)
+                    assignments += assignments_of(
+                        number, replace(first, incarnations=()), replication
+                    )
+            self._after_rounds = known, spans_by_group(assignments)
         return self._after_rounds[1]
 
-    def owed_by_rounds(self) -> list[tuple[Member, tuple[Span, ...]]]:
+    def pending_from_rounds(self) -> list[tuple[Member, tuple[Span, ...]]]:
         """List the groups of this node that have yet to take ranges from rounds, and which."""
-        owed = []
+        pending = []
         for group, spans in self.after_rounds():
             member = self._join(group)
-            left = () if member is None else without(spans, member.log.holding.from_rounds)
+            left = () if member is None else without(spans, member.log.ownership.from_rounds)
             if member is not None and left:
-                owed.append((member, left))
-                self._hurry(member)
-        return owed
+                pending.append((member, left))
+                self._expedite(member)
+        return pending
 
     def is_over(self, table: bytes) -> bool:
         """Return whether groups decide a table's partitions by now, and rounds do no more."""
@@ -495,9 +447,9 @@ class Groups:
         """Return a keyspace's number; None while groups do not agree on it."""
         return self._keyspaces.number_of(keyspace)
 
-    def hold(self, opening: Open) -> None:
+    def stage(self, opening: Open) -> None:
         """Note that this node has all rows of an opening."""
-        self.incoming.hold(opening)
+        self.receiver.stage(opening)
 
     # ------------------------------------------------------------------ who is to have what
 
@@ -510,7 +462,7 @@ class Groups:
             if (keyspace := schema.keyspace(name)) is not None
         }
 
-    def _look_at_ring(self) -> None:
+    def _update_placement(self) -> None:
         """Work out where ranges are wished, when the ring or the keyspace has changed."""
         view, replications = self._ring.view, self.replications()
         if self._placed == (view.epoch, replications):
@@ -518,37 +470,39 @@ class Groups:
         self._placed = view.epoch, replications
         self._is_in_place = None
         self._foreign.clear()
-        self._asking.ring_changed()
-        wishes: list[Wish] = []
+        self._client.ring_changed()
+        assignments: list[Assignment] = []
         for number, replication in replications.items():
-            wishes += wishes_in(number, view, replication)
-        self._wishes = Wishes(wishes)
+            assignments += assignments_of(number, view, replication)
+        self._placement = DesiredPlacement(assignments)
         self._list_steps()
-        self._look_at_lives(view)
+        self._update_incarnations(view)
 
-    def _look_at_lives(self, view: RingView) -> None:
+    def _update_incarnations(self, view: RingView) -> None:
         """Heed which disks were lost, and have the ring know this node's."""
-        own = self._services.self_id
-        over = self._context.over
-        over.update(view.over)
+        own = self.self_id
+        accepted_losses = self.accepted_losses
+        accepted_losses.update(view.accepted_losses)
         self._ever_members.update(dict.fromkeys(self._ring.members))
-        if over.get(own, -1) >= self.life:  # It was away, and the others went on without it.
-            self._begin_life()
+        if (
+            accepted_losses.get(own, -1) >= self.incarnation
+        ):  # It was away, and the others went on without it.
+            self._begin_incarnation()
         for member in self.members.values():
-            member.count()
-        if self.life <= over.get(own, -1) + 1:
+            member.update_quorum()
+        if self.incarnation <= accepted_losses.get(own, -1) + 1:
             self._accepts_loss = False
-        if self._accepts_loss or dict(view.lives or ()).get(own, 0) != self.life:
-            now_ns = self._env.now_ns()
+        if self._accepts_loss or dict(view.incarnations or ()).get(own, 0) != self.incarnation:
+            now_ns = self.env.now_ns()
             self._placed = None  # Until the ring knows it.
-            if now_ns - self._reborn_ns > ASK_AGAIN_MS * _MS:
-                self._reborn_ns = now_ns
-                self._reborn(self.life, self._accepts_loss)
+            if now_ns - self._announced_ns > ANNOUNCE_AGAIN_MS * _MS:
+                self._announced_ns = now_ns
+                self._reincarnate(self.incarnation, self._accepts_loss)
 
-    def _is_gone(self, node: NodeId, life: int) -> bool:
+    def is_gone(self, node: NodeId, incarnation: int) -> bool:
         """Return whether a node never comes back with the disk that it had in one of its lives."""
-        lives = dict(self._ring.view.lives or ())
-        return life < lives.get(node, 0) or node not in self._ring.members
+        incarnations = dict(self._ring.view.incarnations or ())
+        return incarnation < incarnations.get(node, 0) or node not in self._ring.members
 
     def _is_stranded(self, member: Member) -> bool:
         """Return whether a group has lost its majority for good, but after its ranges had left.
@@ -557,31 +511,31 @@ class Groups:
         operator would accept. It would hold up every purge, and its node could never leave.
         """
         log, group = member.log, member.group
-        if log.opening or not (log.holding.spans or log.last > log.applied):
+        if log.opening or not (log.ownership.spans or log.last > log.applied):
             return False
         if self._ring.view.change is not None:
             return False
         # Only a change that was done shows that ranges have reached groups without this node.
         # After one that was given up, this may be their last copy.
         if not (
-            self._saw_change_done
-            or self._wishes.are_at(self._services.self_id, log.holding.spans)
+            self._saw_change_done or self._placement.includes(self.self_id, log.ownership.spans)
         ):
             return False
         gone = sum(
-            node in self._ever_members and self._is_gone(node, life)  # Else it may be joining.
-            for node, life in zip(group.members, group.lives, strict=True)
+            node in self._ever_members
+            and self.is_gone(node, incarnation)  # Else it may be joining.
+            for node, incarnation in zip(group.members, group.incarnations, strict=True)
         )
         return len(group.members) - gone < member.majority and self.is_in_place()
 
     def accept_loss(self) -> None:
         """Accept the loss of what only this node's former disk knew, so that its groups go on."""
-        if self.is_on and self.life:
+        if self.is_on and self.incarnation:
             self._accepts_loss = True
             self._placed = None
 
-    def _wished_elsewhere(self, member: Member) -> tuple[Group, tuple[Span, ...]] | None:
-        return self._wishes.elsewhere(member)
+    def misplaced(self, member: Member) -> tuple[Group, tuple[Span, ...]] | None:
+        return self._placement.misplaced(member)
 
     def brings_rows(self, keyspace: str) -> bool:
         """Return whether all rows of a keyspace pass to new replicas with its groups' ranges.
@@ -594,9 +548,9 @@ class Groups:
         """Return whether this node's groups have all that the ring wishes them to have."""
         if not self.is_on:
             return True
-        self._look_at_ring()
+        self._update_placement()
         if self._is_in_place is None:
-            self._is_in_place = self._wishes.are_met_at(self._services.self_id, self._owners)
+            self._is_in_place = self._placement.is_met_at(self.self_id, self._owners)
         return self._is_in_place
 
     def percent_arrived(self) -> int:
@@ -604,8 +558,8 @@ class Groups:
         redis = self._services.schema.keyspace(REDIS)
         if redis is None:
             return 100
-        here = [*self.held(), *self.incoming.arrived()]
-        own, token_map = self._services.self_id, self._ring.token_map
+        here = [*self.claimed_spans(), *self.receiver.arrived()]
+        own, token_map = self.self_id, self._ring.token_map
         return percent_arrived(own, token_map, redis.replication, here)
 
     def missed(self) -> list[NodeId]:
@@ -615,20 +569,20 @@ class Groups:
         for member in self.members.values():
             dead = [node for node in member.others if not is_alive(node)]
             left = 1 + len(member.others) - len(dead)
-            if left < member.majority and member.log.holding.spans:
+            if left < member.majority and member.log.ownership.spans:
                 missed.update(dict.fromkeys(dead))
         return list(missed)
 
     def lacks(self) -> list[Lack]:
         """List the nodes that lack committed writes of this node's groups."""
-        now_ns = self._env.now_ns()
-        backlogs = [part.backlog for part in self.parts.values()]
+        now_ns = self.env.now_ns()
+        backlogs = [roles.backlog for roles in self.roles.values()]
         return by_node(
             lack for each in backlogs for lack in each.lacks(now_ns, self._is_reachable)
         )
 
     def _is_reachable(self, node: NodeId) -> bool:
-        return node not in self._context.unlinked and self._services.liveness.is_alive(node)
+        return node not in self.unlinked and self._services.liveness.is_alive(node)
 
     def is_logged(self, instant: int) -> bool:
         """Return whether a log here still has an entry of up to an instant: a member may lack it."""
@@ -644,25 +598,25 @@ class Groups:
         """Return whether groups agree on a table."""
         return table.id != LOG_TABLE_ID
 
-    def run(self, table: Table, question: Question) -> bool:
+    def run(self, table: Table, request: ProgramRequest) -> bool:
         """Run a program by its group; False: its table has none."""
         if table.id in self._starts:  # They have decided it before.
-            self._asking.run(question)
+            self._client.run(request)
             return True
         services = self._services
         keyspace = services.schema.keyspace(table.keyspace)
         if keyspace is None or not self.decides(table):
             return False
         if self._keyspaces.number_of(keyspace.name) is not None:
-            self._asking.run(question)
+            self._client.run(request)
             return True
 
         def begun(failure: RequestRefused | RequestFailed | None) -> None:
             services.in_flight -= 1
             if failure is None:
-                self._asking.run(question)
+                self._client.run(request)
             else:
-                question.done(Overloaded(f"{failure.text}: nothing was done, retry later"))
+                request.done(Overloaded(f"{failure.text}: nothing was done, retry later"))
 
         services.in_flight += 1
         self._keyspaces.begin(keyspace, begun)
@@ -709,108 +663,113 @@ class Groups:
 
     def link_up(self, peer: NodeId) -> None:
         """Messages can be sent to a peer from now on."""
-        self._context.unlinked.pop(peer, None)
+        self.unlinked.pop(peer, None)
 
     def link_down(self, peer: NodeId) -> None:
         """The link to a peer broke."""
-        self._context.unlinked.setdefault(peer, self._env.now_ns())
-        self._asking.link_down(peer)
+        self.unlinked.setdefault(peer, self.env.now_ns())
+        self._client.link_down(peer)
 
-    def on_ask(self, peer: NodeId, message: bytes) -> None:
+    def on_request(self, peer: NodeId, message: bytes) -> None:
         """Take a program, if this node leads the group that has its key."""
-        asked = unpack_ask(message)
-        if self._attempts.admit(asked):
-            self._take_ask(peer, asked)
+        request = unpack_request(message)
+        if self._duplicates.admit(request):
+            self.route(peer, request)
 
-    def _take_ask(self, peer: NodeId, asked: Asked) -> None:
-        if asked.program.held is not None:  # It was read for another leader, or too long ago.
-            asked = asked._replace(program=asked.program._replace(held=None))
-        member = self.owner_of(asked.program.prefix)
+    def route(self, peer: NodeId, request: ClientRequest) -> None:
+        if (
+            request.program.quorum_read is not None
+        ):  # It was read for another leader, or too long ago.
+            request = request._replace(program=request.program._replace(quorum_read=None))
+        member = self.owner_of(request.program.prefix)
         if member is not None and member.lead is not None:
-            member.lead.add(peer, asked)
+            member.lead.submit(peer, request)
         else:
             leader = None if member is None else member.leader
-            self._answer(peer, asked, Reply.ELSEWHERE, leader or b"")
+            self.respond(peer, request, Reply.NOT_LEADER, leader or b"")
 
-    def _answer(self, peer: NodeId, asked: Asked, reply: Reply, rest: bytes) -> None:
-        stamp = asked.id[0]
-        if peer == self._services.self_id:
-            self._asking.take(peer, stamp, asked.attempt, reply, rest)
+    def respond(self, peer: NodeId, request: ClientRequest, reply: Reply, body: bytes) -> None:
+        stamp = request.id[0]
+        if peer == self.self_id:
+            self._client.on_reply(peer, stamp, request.attempt, reply, body)
         else:
-            kind = MessageType.GROUP_ANSWER
-            self._env.send(peer, ANSWER.pack(kind, stamp, asked.attempt, reply) + rest)
+            kind = MessageType.GROUP_RESPONSE
+            self.env.send(peer, RESPONSE.pack(kind, stamp, request.attempt, reply) + body)
 
-    def on_answer(self, peer: NodeId, message: bytes) -> None:
+    def send(self, node: NodeId, message: bytes) -> None:
+        self.dispatcher.send(node, message)
+
+    def on_response(self, peer: NodeId, message: bytes) -> None:
         """Hear what came of a program."""
-        self._asking.on_answer(peer, message)
+        self._client.on_response(peer, message)
 
     # ------------------------------------------------------------------ ticks and beats
 
-    def _end_tick(self) -> None:
+    def on_tick_end(self) -> None:
         """Apply what was chosen, begin what comes next, and write it all at once."""
-        due = self._context.due
-        self._context.due = {}
+        due = self.due
+        self.due = {}
         try:
             for member in due:
                 member.apply()
                 if member.lead is not None:
-                    member.lead.go()
-            self._asking.alone.go()
+                    member.lead.on_tick_end()
+            self._client.single_member.on_tick_end()
         except CorruptData:  # The store has noted it: this node is about to begin anew.
-            self._context.journal.is_broken = True
+            self.batch.is_broken = True
             for member in list(self.members.values()):
-                member.end_lead()
-        self._context.journal.write()
+                member.step_down()
+        self.batch.write()
 
-    def _is_at_rest(self, member: Member) -> bool:
+    def _is_idle(self, member: Member) -> bool:
         """Return whether a group has nothing to do, no entries, and all else in the store."""
         log = member.log
-        return not (member.is_needed or log.cut < log.last or self._context.journal.is_held_up)
+        return not (member.is_needed or log.compacted < log.last or self.batch.is_held_up)
 
-    def _send_beats(self, now_ns: int) -> None:
-        self._told_ns = now_ns
-        told: dict[NodeId, list[bytes]] = {}
+    def _send_heartbeats(self, now_ns: int) -> None:
+        self._heartbeat_ns = now_ns
+        by_peer: dict[NodeId, list[bytes]] = {}
         for member in self.members.values():
             if member.lead is not None:
                 for node in member.others:
-                    told.setdefault(node, []).append(member.lead.part_of_beat())
-        head = BEAT.pack(MessageType.GROUP_BEAT, 0)
-        for node, parts in told.items():
-            self._env.send(node, head + b"".join(parts))
+                    by_peer.setdefault(node, []).append(member.lead.pack_heartbeat())
+        head = HEARTBEAT.pack(MessageType.GROUP_HEARTBEAT, 0)
+        for node, parts in by_peer.items():
+            self.env.send(node, head + b"".join(parts))
 
-    def _keep_leading(self) -> None:
+    def keep_alive(self) -> None:
         """Repeat the last beat: else each new leader would be deposed over the same program."""
-        now_ns = self._env.now_ns()
-        if now_ns - self._told_ns > 2 * BEAT_MS * _MS:
-            self._send_beats(now_ns)
-            self._env.flush()
+        now_ns = self.env.now_ns()
+        if now_ns - self._heartbeat_ns > 2 * HEARTBEAT_MS * _MS:
+            self._send_heartbeats(now_ns)
+            self.env.flush()
 
-    def _on_beat(self) -> None:
-        self._beat = self._env.set_timer(BEAT_MS, self._on_beat)
-        self._look_at_ring()
-        now_ns = self._env.now_ns()
+    def _tick(self) -> None:
+        self._timer = self.env.set_timer(HEARTBEAT_MS, self._tick)
+        self._update_placement()
+        now_ns = self.env.now_ns()
         # A node that stood still has yet to read what others said meanwhile: it judges who is
         # silent at its next beat.
-        is_late = now_ns - self._beaten_ns > 2 * BEAT_MS * _MS
-        self._beaten_ns = now_ns
-        self._judges = judges = not (is_late and self._judges)
+        is_late = now_ns - self._ticked_ns > 2 * HEARTBEAT_MS * _MS
+        self._ticked_ns = now_ns
+        self._checks_timeouts = checks_timeouts = not (is_late and self._checks_timeouts)
         for id_ in self._steps:
             self.members[id_].need()
-        self._attempts.beat(self._context.clock.last_us)
-        for part in list(self.parts.values()):
-            member = part.member
-            member.log.tidy()
-            part.backlog.update(now_ns, self._is_reachable)
+        self._duplicates.tick(self.clock.last_us)
+        for roles in list(self.roles.values()):
+            member = roles.member
+            member.log.compact()
+            roles.backlog.update(now_ns, self._is_reachable)
             lead = member.lead
             if lead is None:
                 if now_ns - member.heard_ns > STRANDED_MS * _MS and self._is_stranded(member):
                     member.dissolve()
-                if judges:
-                    part.election.look(now_ns)
-                if now_ns - member.heard_ns > AT_REST_MS * _MS and self._is_at_rest(member):
-                    del self.members[member.group.id], self.parts[member.group.id]
+                if checks_timeouts:
+                    roles.election.tick(now_ns)
+                if now_ns - member.heard_ns > IDLE_MS * _MS and self._is_idle(member):
+                    del self.members[member.group.id], self.roles[member.group.id]
                 continue
-            lead.beat(now_ns)
-        self._send_beats(now_ns)
-        if judges:
-            self._asking.beat(now_ns)
+            lead.heartbeat(now_ns)
+        self._send_heartbeats(now_ns)
+        if checks_timeouts:
+            self._client.tick(now_ns)

@@ -1,26 +1,25 @@
-"""Leading a group: programs are run on the applied rows, and what they change is one entry.
+"""The leader of a group: it evaluates programs on the applied rows and logs what they change.
 
 ::
 
-    gathered programs --end of tick--> one entry --> own log, and every member's
-    a majority has it on disk          into the rows; the programs are answered
-    what gathered meanwhile            is the next entry
+    queued programs --end of tick--> one entry --> the leader's log and every follower's
+    a majority has synced the entry                it is applied, and the programs are answered
+    programs that arrived meanwhile                become the next entry
 
-One entry is under way at a time, so that programs are always run on rows that hold all that was
-chosen. A leader runs nothing before the first entry of its own term is chosen: then it knows
-that it has every entry of the terms before.
+The log holds changed rows, not commands, so followers never evaluate anything. Only one entry is
+in flight at a time, which lets every program see all earlier writes in the applied rows. For the
+same reason a new leader evaluates nothing until the empty first entry of its term is applied.
 
-A step by which ranges pass to or from another group (`anel.raft.ranges.ownership`) is an entry of
-its own. What was asked for ranges that have left is given back, however long it has waited.
+A step that changes which ranges the group owns (`anel.raft.ranges.ownership`) is an entry of its
+own. Requests for ranges that have been handed over are routed again.
 
-A program that changes nothing is answered as a read is. But one that was sent before, and not
-answered, is logged even then: its earlier copy may come late, and must find its answer.
+A write that changes nothing is answered like a read, unless it is a retry. A retry is always
+logged, so that an earlier attempt which arrives late finds its result and is not evaluated.
 
-Source: Ongaro and Ousterhout (2014), sections 5.3, 5.4 and 8.
+Source: Ongaro and Ousterhout (2014), sections 5.3, 5.4 and 8; Ongaro (2014), section 3.10.
 """
 
 from collections import deque
-from collections.abc import Sequence
 from functools import partial
 from typing import NamedTuple
 
@@ -29,726 +28,410 @@ from anel.data.mutation import TABLE_SIZE
 from anel.env import NodeId
 from anel.errors import AnelError, InvalidRequest
 from anel.internode.messages import MessageType
-from anel.limits import (
-    CLOCK_DRIFT_MS_MAX,
-    GROUP_ENTRY_BYTES_MAX,
-    GROUP_ENTRY_PROGRAMS_MAX,
-    GROUP_LOG_MS,
-    GROUP_QUEUE_MAX,
-)
-from anel.programs.errors import pack_failure
+from anel.limits import GROUP_ENTRY_BYTES_MAX, GROUP_ENTRY_PROGRAMS_MAX, GROUP_QUEUE_MAX
 from anel.programs.preparing import Preparing
-from anel.programs.program import Language, Program, UnreadyError, UnsureError
-from anel.raft.election import BEAT_MS, SILENT_MS, SILENT_MS_MAX
+from anel.programs.program import Program, UnreadyError, UnsureError
+from anel.raft.election import ELECTION_TIMEOUT_MS, ELECTION_TIMEOUT_MS_MAX
 from anel.raft.evaluation import FEW_ROWS, AppliedRows, Evaluation
+from anel.raft.heartbeat import Heartbeats
 from anel.raft.member import Member
 from anel.raft.messages import (
-    APPEND,
-    APPENDED,
-    BEAT,
-    BEAT_PART,
+    APPEND_REPLY,
     ENTRY,
-    LACKS_ROWS,
-    YIELD,
-    Asked,
+    TIMEOUT_NOW,
+    ClientRequest,
     Item,
     ProgramId,
     Reply,
     pack_item,
     pack_step,
-    step_in,
 )
-from anel.raft.plain_tables import Owed
-from anel.raft.ranges.handover import HandOver
-from anel.raft.ranges.ownership import Drop, Forget, Holding, Open, Step, without
-from anel.raft.read_index import Read, Reads, first_sequence
-from anel.raft.snapshot import Copy, held_end, log_end
+from anel.raft.plain_tables import WriteBack
+from anel.raft.progress import ProgressTracker
+from anel.raft.ranges.handover import Handover
+from anel.raft.ranges.ownership import Drop, Forget, Open, RangeOwnership, Step, without
+from anel.raft.read_index import Read, ReadIndex
+from anel.raft.replication import Replicator
 
 _NS = 1_000_000
-_BEATS_KEPT = 40  # Two seconds: an answer from the other side of the world comes sooner.
-_YIELD_AGAIN_MS = 1_000  # To who is to lead; doubled each time that it is in vain,
-_YIELDS_MAX = 6  # up to a minute.
-_CATCH_UP_BYTES = 1 << 20  # Sent at once to a follower that lacks entries.
+_TRANSFER_PAUSE_MS = 20  # No entry is appended for this long, so the target stays up to date.
+_TRANSFER_RETRY_MS = 1_000  # Doubled after each failed leadership transfer,
+_TRANSFER_DOUBLINGS_MAX = 6  # up to about a minute.
 
 
-class _Flying(NamedTuple):
-    """A program that is answered once the entry under way is chosen."""
+class _Response(NamedTuple):
+    """A response that is held back until the entry in flight has been applied."""
 
     peer: NodeId
-    asked: Asked
-    told: bytes
+    request: ClientRequest
     reply: Reply
-    owed: Owed | None
+    result: bytes
+    write_back: WriteBack | None
 
 
 class Leader:
-    """What one member does in a term that it leads."""
+    """A member's state as the leader of one term. `LeaderPort` documents the public methods."""
 
     def __init__(self, member: Member) -> None:
         self.member = member
         self._term = member.log.term
-        context = member.context
-        self._context = context
-        self._queue: deque[tuple[NodeId, Asked]] = deque()
-        self.preparing = Preparing(context.env)
-        self._flying: list[_Flying] = []
-        self.reads = Reads(self._question)
-        self._awaiting_applied: list[tuple[int, Read]] = []
-        self._number = first_sequence(self._term)
-        now_ns = context.env.now_ns()
-        last = member.log.last
-        self._heard = dict.fromkeys(member.others, 0)
-        self._heard_ns = dict.fromkeys(member.others, now_ns)
-        self.matched = dict.fromkeys(member.group.members, 0)
-        self._applied = dict.fromkeys(member.others, 0)
-        self._kept = dict.fromkeys(member.group.members, 0)  # Applied, and synced.
-        self._next = dict.fromkeys(member.others, last + 1)
-        self._is_probing = dict.fromkeys(member.others, False)
-        self.copies: dict[NodeId, Copy] = {}  # For members that lack entries or rows.
+        self._host = host = member.host
+        self._queue: deque[tuple[NodeId, ClientRequest]] = deque()
+        self._responses: list[_Response] = []
         self._steps: list[Step] = []
-        self.handover = HandOver(member, self.log, self._living)
-        self._spans = member.log.holding.spans
-        self._sent: dict[int, dict[NodeId, int]] = {}  # The last entry sent before each beat.
-        self._sent_again = dict.fromkeys(member.others, 0)  # After which question.
-        self._yielding_until_ns = 0
-        self._room_ns = dict.fromkeys(member.group.members, now_ns)  # When each disk kept up.
-        self._turn = 0
-        member.leader = context.self_id
-        self._first = last + 1
-        self.own_since = self._stamp()
-        self._append(ENTRY.pack(self._term, self.own_since))
+        self._spans = member.log.ownership.spans
+        self._paused_until_ns = 0
+        self.preparing = Preparing(host.env)
+        self.tracker = ProgressTracker(member)
+        self.heartbeats = Heartbeats(member, self.tracker)
+        self.replicator = Replicator(member, self.tracker, self.heartbeats)
+        self.reads = ReadIndex(self.replicator, self.heartbeats, lambda: self.own_since)
+        self.handover = Handover(member, self.propose, self.tracker.count_alive)
+        member.leader = host.self_id
+        self.own_since = self._next_stamp()
+        self.replicator.append(ENTRY.pack(self._term, self.own_since))
 
     @property
     def _is_ready(self) -> bool:
-        """The first entry of its term is in the rows."""
-        return self.member.log.applied >= self._first
+        """Whether the first entry of this term has been applied."""
+        return self.member.log.applied >= self.replicator.first_index
 
     @property
-    def is_alone(self) -> bool:
-        """Whether the rows hold all that was agreed on, and nobody else is in the group."""
+    def _has_entry_in_flight(self) -> bool:
+        return self.member.log.applied < self.member.log.last
+
+    @property
+    def can_bypass_log(self) -> bool:
         log = self.member.log
         return (
             len(self.member.group.members) == 1
-            and log.applied == log.last >= self._first
+            and log.applied == log.last >= self.replicator.first_index
             and not self._steps
         )
 
-    @property
-    def _is_flying(self) -> bool:
-        return self.member.log.applied < self.member.log.last
+    def _next_stamp(self) -> int:
+        return max(self._host.clock.now(), self.member.log.last_stamp + 1)
 
-    def _stamp(self) -> int:
-        return max(self._context.clock.now(), self.member.log.last_stamp + 1)
+    def on_tick_end(self) -> None:
+        if not self._is_ready:
+            return
+        if not self._has_entry_in_flight:
+            responses, self._responses = self._responses, []
+            for response in responses:
+                self._host.complete(*response)
+            if self._host.env.now_ns() >= self._paused_until_ns:
+                if self._steps:
+                    self._append_step()
+                if self._queue and not self._has_entry_in_flight:
+                    if self._host.batch.is_full:
+                        self.member.wake_later()
+                    else:
+                        self._append_programs()
+        self.reads.confirm_queued()
+
+    def stop(self) -> None:
+        respond = self._host.respond
+        self.preparing.end()
+        for response in self._responses:  # The next leader may still commit their entry.
+            respond(response.peer, response.request, Reply.UNKNOWN, b"")
+        reads = self.reads.drain() + self.reads.drain_barriers()
+        for peer, request in [*self._queue, *((read.peer, read.request) for read in reads)]:
+            respond(peer, request, Reply.NOT_LEADER, b"")
+        self._responses = []
+        self._queue.clear()
+        self.replicator.stop()
 
     # ------------------------------------------------------------------ programs
 
-    def add(self, peer: NodeId, asked: Asked) -> None:
-        """Take a program; what comes of it is told at some time, or it is asked again."""
-        if max(len(self._queue), len(self.reads.gathered)) >= GROUP_QUEUE_MAX:
-            self._context.answer(peer, asked, Reply.ELSEWHERE, b"")
-        elif asked.program.held is None and self._context.plain.concerns(asked.program):
-            self._context.plain.read(asked.program, partial(self._look_up, peer, asked))
-        elif asked.program.writes:
-            self._queue.append((peer, asked))
-            if not self._is_flying:
+    def submit(self, peer: NodeId, request: ClientRequest) -> None:
+        host, program = self._host, request.program
+        if max(len(self._queue), len(self.reads.queued)) >= GROUP_QUEUE_MAX:
+            host.respond(peer, request, Reply.NOT_LEADER, b"")
+        elif program.quorum_read is None and host.plain.applies_to(program):
+            host.plain.read(program, partial(self._on_quorum_read, peer, request))
+        elif program.writes:
+            self._queue.append((peer, request))
+            if not self._has_entry_in_flight:
                 self.member.wake()
         else:
-            self.reads.gathered.append(Read(peer, asked))
+            self.reads.queued.append(Read(peer, request))
             self.member.wake()
 
-    def _look_up(self, peer: NodeId, asked: Asked, program: Program | AnelError) -> None:
-        """Take a program on a plain table once its rows have been read of a quorum."""
-        if isinstance(program, AnelError):
-            self._fail(peer, asked, program)
-        elif self.member.lead is self:
-            self.add(peer, asked._replace(program=program))
-        else:
-            self._context.ask(peer, asked)
-
-    def _tell(
-        self, peer: NodeId, asked: Asked, reply: Reply, told: bytes, owed: Owed | None
+    def _on_quorum_read(
+        self, peer: NodeId, request: ClientRequest, program: Program | AnelError
     ) -> None:
-        """Answer a program, once the replicas of a plain table have what it is about."""
-        if owed is None or not owed.records:
-            self._context.answer(peer, asked, reply, told)
-            return
-
-        def written(failure: AnelError | None) -> None:
-            if failure is None:
-                self._context.answer(peer, asked, reply, told)
-            else:
-                self._fail(peer, asked, failure)
-
-        self._context.plain.write(asked.program, owed, asked.commit_level, written)
-
-    def go(self) -> None:
-        """At the end of a tick: answer what was chosen, and begin the next entry."""
-        if not self._is_ready:
-            return
-        if not self._is_flying:
-            flying, self._flying = self._flying, []
-            for peer, asked, told, reply, owed in flying:
-                self._tell(peer, asked, reply, told, owed)
-            if self._context.env.now_ns() >= self._yielding_until_ns:
-                if self._steps:
-                    self._begin_step()
-                if self._queue and not self._is_flying:
-                    if self._context.journal.is_full:
-                        self.member.wake_later()
-                    else:
-                        self._begin_entry()
-        self._ask_for_reads()
-
-    def _ask_for_reads(self) -> None:
-        if self.member.others:
-            self.reads.go()
+        if isinstance(program, AnelError):
+            self._host.fail(peer, request, program)
+        elif self.member.lead is self:
+            self.submit(peer, request._replace(program=program))
         else:
-            self._answer_reads(self.reads.end())
+            self._host.route(peer, request)
 
-    # ------------------------------------------------------------------ ranges come and go
-
-    def log(self, step: Step) -> None:
-        """Queue a step for the log; it is dropped if it no longer applies by then."""
-        if self._is_ready and step not in self._steps:
-            self._steps.append(step)
-            self.member.wake()
-
-    def look(self) -> None:
-        """Log what the group is to log of itself."""
-        step = self._context.next_step(self.member)
-        if step is not None:
-            self.log(step)
-
-    def _begin_step(self) -> None:
-        log = self.member.log
-        while self._steps:
-            step = self._steps.pop(0)
-            if _makes_sense(step, log.holding) and (
-                not isinstance(step, Open) or self._context.has_rows(step)
-            ):
-                stamp = self._stamp()
-                if isinstance(step, Open):
-                    stamp = max(stamp, step.sealed + 1)
-                self._append(ENTRY.pack(self._term, stamp) + pack_step(step))
-                return
-
-    def moved(self) -> None:
-        """Return requests for ranges that have left to their askers."""
-        member = self.member
-        holding = member.log.holding
-        # Programs of other leaders, with other clocks, may have written what has come.
-        self.own_since = max([self.own_since, *(since for _, _, since in holding.own)])
-        self.preparing.end()
-        left, self._queue = self._queue, deque()
-        reads = self.reads.end()  # Their rows may be gone before a majority is heard.
-        for peer, asked in left:
-            self._context.ask(peer, asked)
-        for read in reads:
-            self._context.ask(read.peer, read.asked)
-        before, self._spans = self._spans, holding.spans
-        if without(before, self._spans):  # Rows that were dropped may go at any time.
-            self.copies.clear()
-            member.log.hold(None)
-        elif (
-            holding.leaving is not None
-        ):  # Members that are in the other group are to know at once.
-            self._tell_all()
-        self.handover.moved()
-
-    def _tell_all(self) -> None:
-        message = BEAT.pack(MessageType.GROUP_BEAT, 0) + self.part_of_beat()
-        for node in self.member.others:
-            self._context.env.send(node, message)
-
-    def _living(self) -> int:
-        """Count the members that answer, this one too."""
-        since_ns = self._context.env.now_ns() - 2 * SILENT_MS * _NS
-        return 1 + sum(heard_ns > since_ns for heard_ns in self._heard_ns.values())
-
-    def on_took(self, sealed: int) -> None:
-        """Hear that the group that is to have ranges can take them, or has opened them."""
-        self.handover.on_took(sealed)
-
-    def _begin_entry(self) -> None:
-        """Run what has gathered, each program on what those before it left."""
-        context, member = self._context, self.member
-        answers, fenced_tables = member.log.answers, context.fences.standing
-        queue, flying, preparing = self._queue, self._flying, self.preparing.waiting
-        evaluation = Evaluation(context, self.own_since)
+    def _append_programs(self) -> None:
+        """Evaluate the queued writes in order, and append all their changes as one entry."""
+        host, member = self._host, self.member
+        results, fenced_tables = member.log.results, host.fences.standing
+        queue, responses, preparing = self._queue, self._responses, self.preparing.waiting
+        evaluation = Evaluation(host, self.own_since)
         items: list[Item] = []
-        known: dict[ProgramId, _Flying] = {}
-        fenced: list[tuple[NodeId, Asked]] = []
+        in_this_entry: dict[ProgramId, _Response] = {}
+        fenced: list[tuple[NodeId, ClientRequest]] = []
         parts = [b""]
         size = 0
-        stamp = self._stamp()
+        stamp = self._next_stamp()
         for _ in range(min(len(queue), GROUP_ENTRY_PROGRAMS_MAX)):
             if size > GROUP_ENTRY_BYTES_MAX:
                 break
-            peer, asked = queue.popleft()
-            id_, _, is_again, program, _ = asked
-            prefix, held = program.prefix, program.held
-            if context.owner_of(prefix) is not member:  # It left while the program waited.
-                context.ask(peer, asked)
+            peer, request = queue.popleft()
+            id_, _, is_retry, program, _ = request
+            prefix, quorum_read = program.prefix, program.quorum_read
+            if host.owner_of(prefix) is not member:  # Its range was handed over meanwhile.
+                host.route(peer, request)
                 continue
-            told = answers.get(id_)
-            if told is not None:
-                context.counters.repeated += 1
-                try:
-                    owed = self._owed_again(asked)
-                except InvalidRequest:  # Too much was deleted since.
-                    context.answer(peer, asked, Reply.UNSURE, b"")
-                else:
-                    self._tell(peer, asked, Reply.LOGGED, told, owed)
+            cached = results.get(id_)
+            if cached is not None:
+                self._repeat_result(peer, request, cached)
                 continue
-            if id_ in known:
-                context.counters.repeated += 1
-                flying.append(known[id_]._replace(peer=peer, asked=asked))
+            if id_ in in_this_entry:
+                host.counters.repeated += 1
+                responses.append(in_this_entry[id_]._replace(peer=peer, request=request))
                 continue
-            if id_[0] <= answers.forgotten:
-                context.answer(peer, asked, Reply.TOO_OLD, b"")
+            if id_[0] <= results.forgotten:
+                host.respond(peer, request, Reply.TOO_OLD, b"")
                 continue
             if prefix[:TABLE_SIZE] in fenced_tables:
-                fenced.append((peer, asked))
+                fenced.append((peer, request))
                 continue
             if prefix in preparing:
-                self.preparing.wait(prefix, partial(self._queue_again, peer, asked))
+                self.preparing.wait(prefix, partial(self._requeue, peer, request))
                 continue
-            if held is not None and context.plain.is_old(program):
-                context.ask(peer, asked)
+            if quorum_read is not None and host.plain.is_stale(program):
+                host.route(peer, request)
                 continue
             stamp = max(stamp, id_[0]) + 1
             try:
-                (answer, records), rows = evaluation.run(program, stamp)
+                (result, records), rows = evaluation.run(program, stamp)
             except UnsureError as unsure:
-                self._run_later(peer, asked, unsure)
+                host.route_at(unsure.until_ms, peer, request)
                 continue
             except UnreadyError as unready:
-                self.preparing.begin(prefix, unready, partial(self._prepared, peer, asked))
+                self.preparing.begin(prefix, unready, partial(self._on_prepared, peer, request))
                 continue
             except Exception as error:
-                if context.store.found_corrupt:
-                    queue.appendleft((peer, asked))
+                if host.store.found_corrupt:
+                    queue.appendleft((peer, request))
                     raise
-                self._fail(peer, asked, fault(error))
+                host.fail(peer, request, fault(error))
                 continue
-            owed = None if held is None else Owed.of(held, stamp, records, rows.lacking)
-            if records or is_again:
+            write_back = None
+            if quorum_read is not None:
+                write_back = WriteBack.of(quorum_read, stamp, records, rows.lacking)
+            if records or is_retry:
                 evaluation.keep(prefix, records)
                 if len(records) > FEW_ROWS:
-                    context.keep_leading()
-                item = (id_, answer, prefix, records)
+                    host.keep_alive()
+                item = (id_, result, prefix, records)
                 part = pack_item(item)
                 items.append(item)
                 parts.append(part)
                 size += len(part)
-                known[id_] = _Flying(peer, asked, answer, Reply.LOGGED, owed)
-                flying.append(known[id_])
-                continue
-            if items:  # It may have seen what this entry changes.
-                flying.append(_Flying(peer, asked, answer, Reply.DONE, owed))
+                in_this_entry[id_] = _Response(peer, request, Reply.LOGGED, result, write_back)
+                responses.append(in_this_entry[id_])
+            elif items:  # It may have read this entry's changes, which are not committed yet.
+                responses.append(_Response(peer, request, Reply.DONE, result, write_back))
             else:
-                self.reads.gathered.append(Read(peer, asked, answer, owed))
+                self.reads.queued.append(Read(peer, request, result, write_back))
         if items:
-            context.clock.merge(stamp)  # What it gives out from now on is later.
-            context.counters.logged += len(items)
+            host.clock.merge(stamp)  # The node's later timestamps must exceed this entry's.
+            host.counters.logged += len(items)
             parts[0] = ENTRY.pack(self._term, stamp)
-            self._append(b"".join(parts), items)
+            self.replicator.append(b"".join(parts), items)
         if fenced:
             queue.extend(fenced)
             member.wake_later()
         elif queue and not items:
             member.wake()
 
-    def _owed_again(self, asked: Asked) -> Owed | None:
-        """Return what replicas are to have before a program is answered that was run before."""
-        held = asked.program.held
-        if held is None:
-            return None
-        stamp, records = self.member.log.changes_of(asked.id)
-        rows = AppliedRows(self._context, asked.program, {})
-        return Owed.of(held, stamp, records, rows.lacking)
+    def _repeat_result(self, peer: NodeId, request: ClientRequest, result: bytes) -> None:
+        """Answer a retry of a program that is already in the log.
 
-    def _run_later(self, peer: NodeId, asked: Asked, unsure: UnsureError) -> None:
-        env = self._context.env
-        wait_ms = min(max(unsure.until_ms - env.wall_us() // 1000, 1), CLOCK_DRIFT_MS_MAX)
+        For a plain table the write-back is repeated, since the first one may not have finished.
+        """
+        host, program = self._host, request.program
+        host.counters.repeated += 1
+        write_back = None
+        if program.quorum_read is not None:
+            stamp, records = self.member.log.changes_of(request.id)
+            try:
+                rows = AppliedRows(host, program, {})
+            except InvalidRequest:  # The partition has gained too many tombstones since.
+                host.respond(peer, request, Reply.UNKNOWN, b"")
+                return
+            write_back = WriteBack.of(program.quorum_read, stamp, records, rows.lacking)
+        host.complete(peer, request, Reply.LOGGED, result, write_back)
 
-        def again() -> None:
-            self._context.ask(peer, asked)
-
-        env.set_timer(wait_ms, again)
-
-    def _prepared(self, peer: NodeId, asked: Asked, payload: bytes | AnelError | None) -> None:
+    def _on_prepared(
+        self, peer: NodeId, request: ClientRequest, payload: bytes | AnelError | None
+    ) -> None:
         if isinstance(payload, AnelError):
-            self._fail(peer, asked, payload)
+            self._host.fail(peer, request, payload)
         elif payload is None:
-            self._queue_again(peer, asked)
+            self._requeue(peer, request)
         else:
-            # It took so long that it may have been sent again: its answer is to be found.
-            program = asked.program._replace(payload=payload)
-            self._queue.appendleft((peer, asked._replace(program=program, is_again=True)))
+            # The client may have retried during the preparation, so the result must be logged.
+            program = request.program._replace(payload=payload)
+            self._queue.appendleft((peer, request._replace(program=program, is_retry=True)))
             self.member.wake()
 
-    def _queue_again(self, peer: NodeId, asked: Asked) -> None:
-        self._queue.append((peer, asked))
+    def _requeue(self, peer: NodeId, request: ClientRequest) -> None:
+        self._queue.append((peer, request))
         self.member.wake()
 
-    def _fail(self, peer: NodeId, asked: Asked, error: AnelError) -> None:
-        self._context.answer(peer, asked, Reply.FAILED, pack_failure(error))
+    # ------------------------------------------------------------------ range ownership
 
-    # ------------------------------------------------------------------ entries
+    def propose(self, step: Step) -> None:
+        if self._is_ready and step not in self._steps:
+            self._steps.append(step)
+            self.member.wake()
 
-    def _append(self, entry: bytes, items: Sequence[Item] = ()) -> None:
-        member = self.member
-        log = member.log
-        before, before_term = log.last, log.last_term
-        log.append(entry, items)
-        index = log.last
-        self._context.counters.entries += 1
-        kind = MessageType.GROUP_APPEND
-        head = APPEND.pack(
-            kind, member.group.id, self._term, before, before_term, member.committed
-        )
-        message = head + entry
-        send = self._context.env.send
-        for node in member.others:
-            if self._next[node] == index:
-                self._next[node] = index + 1
-                send(node, message)
-        self._context.keep_leading()
-        self._context.journal.when_synced(partial(self._has, self._context.self_id, index))
+    def propose_next_step(self) -> None:
+        step = self._host.next_step(self.member)
+        if step is not None:
+            self.propose(step)
 
-    def on_appended(self, peer: NodeId, message: bytes) -> None:
-        """Hear what a member has on disk."""
-        _, _, term, index, is_taken, applied = APPENDED.unpack_from(message)
-        if term != self._term:
-            self.member.hear_term(term)
-            return
-        self._heard_ns[peer] = self._context.env.now_ns()
-        if is_taken == LACKS_ROWS:
-            self._next[peer] = index + 1
-            self._is_probing[peer] = True
-            self._give_rows(peer, index + 1)
-        elif is_taken:
-            if peer in self.copies and self.copies[peer].has_ended:
-                self._end_copy(peer)
-            self._has(peer, index)
-            self._keeps(peer, applied)
-            if index + 1 >= self._next[peer]:
-                self._is_probing[peer] = False
-                self._next[peer] = index + 1
-                if index < self.member.log.last:
-                    self._catch_up(peer)
-        elif index + 1 < self._next[peer]:  # Else it speaks of what was sent before.
-            self._is_probing[peer] = True
-            self._next[peer] = index + 1
-            self._catch_up(peer)
-
-    def _has(self, node: NodeId, index: int) -> None:
-        """Note that a member has all entries up to one on disk."""
-        matched = self.matched
-        if index <= matched[node] or self.member.lead is not self:
-            return
-        matched[node] = index
-        if index < self._first:
-            return  # Entries of other terms are chosen with the first of this one.
-        chosen = sorted(matched.values(), reverse=True)[self.member.majority - 1]
-        if chosen >= self._first:
-            self.member.commit(chosen)
-
-    def _catch_up(self, node: NodeId) -> None:
-        """Send a member entries that it lacks, or the rows where the log has them no more.
-
-        Where the logs part is found one entry at a time: each refusal is answered by one.
-        """
-        member = self.member
-        log = member.log
-        before = self._next[node] - 1
-        if node in self.copies:
-            return
-        if before < log.cut:
-            self._give_all(node)
-            return
-        if self._is_probing[node]:
-            self._send(node, before, log.entry(before + 1) if before < log.last else b"")
-            return
-        size = 0
-        while before < log.last and size < _CATCH_UP_BYTES:
-            entry = log.entry(before + 1)
-            self._send(node, before, entry)
-            size += len(entry)
-            before += 1
-        self._next[node] = before + 1
-
-    def _give_all(self, node: NodeId) -> None:
-        """Send a member all rows that the group has, in place of entries."""
-        member = self.member
-        member.log.hold(member.log.applied)
-        end = log_end(member)
-        self._context.counters.copies += 1
-        self.copies[node] = Copy(member, node, member.log.holding.spans, lambda: end)
-
-    def _give_rows(self, node: NodeId, index: int) -> None:
-        """Send a member the rows of ranges that an entry opens."""
-        log = self.member.log
-        step = step_in(log.entry(index)) if log.cut < index <= log.last else None
-        if not isinstance(step, Open) or node in self.copies:
-            return
-        has_left = bool(without(step.spans, log.holding.spans))
-        if index <= log.applied and has_left:  # Their rows may be gone here.
-            self._give_all(node)
-        else:
-            end = held_end(step)
-            self.copies[node] = Copy(self.member, node, step.spans, lambda: end)
-
-    def _end_copy(self, node: NodeId) -> None:
-        if self.copies.pop(node, None) is not None and not self.copies:
-            self.member.log.hold(None)
-
-    def _send(self, node: NodeId, before: int, entry: bytes) -> None:
-        """Send what comes after an entry; nothing: ask whether that one is on disk."""
-        member = self.member
-        head = APPEND.pack(
-            MessageType.GROUP_APPEND,
-            member.group.id,
-            self._term,
-            before,
-            member.log.term_at(before),
-            member.committed,
-        )
-        self._context.env.send(node, head + entry)
-
-    # ------------------------------------------------------------------ beats and reads
-
-    def part_of_beat(self) -> bytes:
-        """Return what a beat tells of this group."""
-        member = self.member
-        return BEAT_PART.pack(member.group.id, self._term, member.committed, self._number)
-
-    def _question(self) -> int:
-        """Ask as many members as are needed whether they still follow."""
-        self._number += 1
-        member = self.member
-        others = member.others
-        message = BEAT.pack(MessageType.GROUP_BEAT, 0) + self.part_of_beat()
-        self._turn += 1
-        turn = self._turn % len(others)
-        since_ns = self._context.env.now_ns() - 2 * BEAT_MS * _NS
-        nodes = sorted(
-            others[turn:] + others[:turn], key=lambda node: self._heard_ns[node] < since_ns
-        )
-        for node in nodes[: member.majority - 1]:
-            self._context.env.send(node, message)
-        return self._number
-
-    def beat(self, now_ns: int) -> None:
-        """Begin a beat: the next question, for all members; end the lead if none hears it."""
-        self._number += 1
-        self._sent[self._number] = {
-            node: following - 1 for node, following in self._next.items()
-        }
-        if len(self._sent) > _BEATS_KEPT:
-            del self._sent[next(iter(self._sent))]
-        member = self.member
-        if member.others:
-            heard = sorted(self._heard_ns.values(), reverse=True)[member.majority - 2]
-            if now_ns - heard > SILENT_MS_MAX * _NS:
-                member.end_lead()
+    def _append_step(self) -> None:
+        """Append the first queued step that is still valid, and discard those before it."""
+        while self._steps:
+            step = self._steps.pop(0)
+            if _is_valid(step, self.member.log.ownership) and (
+                not isinstance(step, Open) or self._host.has_rows(step)
+            ):
+                stamp = self._next_stamp()
+                if isinstance(step, Open):
+                    stamp = max(stamp, step.sealed + 1)
+                self.replicator.append(ENTRY.pack(self._term, stamp) + pack_step(step))
                 return
-        if self._may_rest():
-            member.end_lead()
-            return
-        for node, copy in list(self.copies.items()):
-            if copy.is_lost or now_ns - copy.heard_ns > GROUP_LOG_MS * _NS:
-                self._end_copy(node)  # It takes no pages, and the log need not wait for it.
-            else:
-                copy.beat(now_ns)
-        if self._awaiting_applied:
-            self._ask_what_is_kept()
-        if self._is_ready:
-            self.look()
-            self.handover.beat(now_ns)
-        heir = self._heir(now_ns)
-        if (
-            heir != self._context.self_id
-            and not self._is_flying
-            and self.matched[heir] == member.log.last
-            and now_ns - self._heard_ns[heir] < SILENT_MS * _NS
-            and now_ns >= member.may_yield_ns
-        ):
-            member.may_yield_ns = now_ns + (_YIELD_AGAIN_MS << member.yields) * _NS
-            member.yields = min(member.yields + 1, _YIELDS_MAX)
-            self._yielding_until_ns = now_ns + 20 * _NS
-            message = YIELD.pack(MessageType.GROUP_YIELD, member.group.id, self._term)
-            self._context.env.send(heir, message)
-            self._context.env.set_timer(21, member.wake)
 
-    def _heir(self, now_ns: int) -> NodeId:
-        """Return who is to lead: the first member, or another where this disk takes no entries."""
-        member, own, room_ns = self.member, self._context.self_id, self._room_ns
-        if not self._context.journal.is_full:
-            room_ns[own] = now_ns
-        elif now_ns - room_ns[own] > SILENT_MS_MAX * _NS:
-            able = [node for node in member.others if now_ns - room_ns[node] < SILENT_MS * _NS]
-            if len(able) >= member.majority:  # Its own vote would not reach the disk.
-                return max(able, key=self.matched.__getitem__)
+    def on_ownership_changed(self) -> None:
+        ownership = self.member.log.ownership
+        # The rows of newly opened ranges were written by other leaders, with other clocks.
+        self.own_since = max([self.own_since, *(since for _, _, since in ownership.owned)])
+        self.preparing.end()
+        writes, self._queue = self._queue, deque()
+        reads = self.reads.drain()  # Their rows may be deleted before they are confirmed.
+        for peer, request in writes:
+            self._host.route(peer, request)
+        for read in reads:
+            self._host.route(read.peer, read.request)
+        before, self._spans = self._spans, ownership.spans
+        if without(
+            before, self._spans
+        ):  # The rows of dropped ranges may be deleted at any time.
+            self.replicator.cancel_snapshots()
+        elif ownership.leaving is not None:
+            # Followers that are also in the target group must apply the seal before it can open.
+            self.heartbeats.send_to_all()
+        self.handover.on_ownership_changed()
+
+    def on_open_reply(self, sealed: int) -> None:
+        self.handover.on_open_reply(sealed)
+
+    # ------------------------------------------------------------------ followers' replies
+
+    def on_append_reply(self, peer: NodeId, message: bytes) -> None:
+        _, _, term, index, status, applied = APPEND_REPLY.unpack_from(message)
+        if term != self._term:
+            self.member.observe_term(term)
+            return
+        self.replicator.on_append_reply(peer, index, status)
+        self.reads.on_durable(self.tracker.followers[peer], applied)  # 0 in a rejection.
+
+    def on_heartbeat_reply(
+        self, peer: NodeId, sequence: int, matched: int, applied: int
+    ) -> None:
+        self.heartbeats.on_reply(peer, sequence, applied)
+        self.replicator.retransmit(peer, sequence, matched, applied)
+        self.reads.answer_confirmed()
+        if self._is_ready:
+            self.reads.confirm_queued()
+
+    def on_snapshot_reply(self, peer: NodeId, message: bytes) -> None:
+        self.replicator.on_snapshot_reply(peer, message)
+        self.handover.on_snapshot_reply(peer, message)
+
+    def match_index(self, follower: NodeId) -> int:
+        return self.tracker.followers[follower].match_index
+
+    # ------------------------------------------------------------------ heartbeats
+
+    def pack_heartbeat(self) -> bytes:
+        return self.heartbeats.pack()
+
+    def heartbeat(self, now_ns: int) -> None:
+        self.heartbeats.begin_round()
+        if not self.heartbeats.has_quorum(now_ns) or self._can_go_idle():
+            self.member.step_down()
+            return
+        self.replicator.tick(now_ns)
+        self.reads.poll_durable()
+        if self._is_ready:
+            self.propose_next_step()
+            self.handover.tick(now_ns)
+        self._transfer_leadership(now_ns)
+
+    def _can_go_idle(self) -> bool:
+        """Return whether the group has no work, and every follower that can return knows it."""
+        group, last, followers = self.member.group, self.member.log.last, self.tracker.followers
+        return not self.member.is_needed and all(
+            node not in followers
+            or followers[node].applied_index == last
+            or self._host.is_gone(node, incarnation)
+            for node, incarnation in zip(group.members, group.incarnations, strict=True)
+        )
+
+    def _transfer_leadership(self, now_ns: int) -> None:
+        """Send TimeoutNow to a follower that should lead instead, once it is up to date."""
+        member, env = self.member, self._host.env
+        target = self._transfer_target(now_ns)
+        progress = self.tracker.followers.get(target)
+        if (
+            progress is not None
+            and not self._has_entry_in_flight
+            and progress.match_index == member.log.last
+            and now_ns - progress.last_ack_ns < ELECTION_TIMEOUT_MS * _NS
+            and now_ns >= member.next_transfer_ns
+        ):
+            failed = member.failed_transfers
+            member.next_transfer_ns = now_ns + (_TRANSFER_RETRY_MS << failed) * _NS
+            member.failed_transfers = min(failed + 1, _TRANSFER_DOUBLINGS_MAX)
+            self._paused_until_ns = now_ns + _TRANSFER_PAUSE_MS * _NS
+            kind = MessageType.GROUP_TIMEOUT_NOW
+            env.send(target, TIMEOUT_NOW.pack(kind, member.group.id, self._term))
+            env.set_timer(_TRANSFER_PAUSE_MS + 1, member.wake)
+
+    def _transfer_target(self, now_ns: int) -> NodeId:
+        """Return the group's preferred leader, or the best follower if this disk is stalled."""
+        member, own, followers = self.member, self.tracker.own, self.tracker.followers
+        if not self._host.batch.is_full:
+            own.disk_ok_ns = now_ns
+        elif now_ns - own.disk_ok_ns > ELECTION_TIMEOUT_MS_MAX * _NS:
+            since_ns = now_ns - ELECTION_TIMEOUT_MS * _NS
+            healthy = [node for node, each in followers.items() if each.disk_ok_ns > since_ns]
+            if (
+                len(healthy) >= member.majority
+            ):  # This node's own vote would not reach the disk.
+                return max(healthy, key=self.match_index)
         return member.group.members[0]
 
-    def _may_rest(self) -> bool:
-        """Return whether the group has nothing to do, and all know it that can come back."""
-        group, last = self.member.group, self.member.log.last
-        return not self.member.is_needed and all(
-            self._applied.get(node, last) == last or self._context.is_gone(node, life)
-            for node, life in zip(group.members, group.lives, strict=True)
-        )
 
-    def on_heard(self, peer: NodeId, number: int, matched: int, applied: int) -> None:
-        """Hear that a member follows, and how far it is."""
-        now_ns = self._context.env.now_ns()
-        self._heard_ns[peer] = now_ns
-        heard = self._heard
-        if number > heard[peer]:
-            heard[peer] = number
-        if applied:
-            self._room_ns[peer] = now_ns
-        if applied > self._applied[peer]:
-            self._applied[peer] = applied
-        # A disk that cannot keep up; after a power loss it may really have applied nothing.
-        is_held_up = matched and not applied and self._applied[peer]
-        if number > self._sent_again[peer] and not is_held_up:
-            self._send_again(peer, number, matched)
-        if self.reads.asking:
-            most = sorted(heard.values(), reverse=True)[self.member.majority - 2]
-            self._answer_reads(self.reads.heard(most))
-        if self._is_ready:
-            self.reads.go()
-
-    def _send_again(self, peer: NodeId, number: int, matched: int) -> None:
-        """Send what a member seems to lack, by what it said of a question, once a round trip."""
-        log = self.member.log
-        sent = self._sent[number][peer] if number in self._sent else 0
-        has_told = self.matched[peer] >= sent
-        is_sure = has_told and matched >= sent
-        if matched < sent and not has_told:
-            self._next[peer] = matched + 1  # What was sent got lost.
-        elif not is_sure and sent >= log.cut:  # Its answer was lost, or it has started anew.
-            self._sent_again[peer] = self._number
-            self._send(peer, sent, b"")
-            return
-        elif self._next[peer] != sent + 1 or sent >= log.last:
-            return  # It has all, or more is on its way.
-        self._sent_again[peer] = self._number
-        self._catch_up(peer)
-
-    def _answer_reads(self, reads: Sequence[Read]) -> None:
-        """Answer reads from the rows as they are now."""
-        if not reads:
-            return
-        context = self._context
-        context.counters.reads += len(reads)
-        evaluation = Evaluation(context, self.own_since)
-        already = len(self._awaiting_applied)
-        for read in reads:
-            peer, asked, told, owed = read
-            program = asked.program
-            if told is None and context.owner_of(program.prefix) is not self.member:
-                context.ask(peer, asked)  # It left while a quorum was read for the program.
-                continue
-            if program.language is Language.NOTHING:
-                self._awaiting_applied.append((self.member.log.applied, read))
-                continue
-            if told is None:
-                held = program.held
-                if held is not None and context.plain.is_old(program):
-                    context.ask(peer, asked)
-                    continue
-                try:
-                    outcome, rows = evaluation.read(program)
-                except UnsureError as unsure:
-                    self._run_later(peer, asked, unsure)
-                    continue
-                except Exception as error:  # noqa: BLE001 - It fails its program, nothing else.
-                    if context.store.found_corrupt:  # It is about to begin anew.
-                        context.answer(peer, asked, Reply.ELSEWHERE, b"")
-                    else:
-                        self._fail(peer, asked, fault(error))
-                    continue
-                told = outcome.answer
-                owed = None if held is None else Owed(held.read_at, rows.lacking)
-            if self.member.others or (
-                context.store.is_synced and not context.journal.is_held_up
-            ):
-                self._tell(peer, asked, Reply.DONE, told, owed)
-            else:  # Without a log (`alone`) rows are read before they are on disk.
-                tell = partial(self._tell, peer, asked, Reply.DONE, told, owed)
-                context.journal.when_synced(tell)
-        if len(self._awaiting_applied) > already:
-            self._answer_applied()
-            if self._awaiting_applied:
-                self._ask_what_is_kept()
-
-    def _ask_what_is_kept(self) -> None:
-        """Ask all members which entries are in their rows, once these are synced."""
-        log = self.member.log
-        for node in self.member.others:
-            self._send(node, log.applied, b"")
-        own = partial(self._keeps, self._context.self_id, log.applied)
-        self._context.journal.when_synced(own)
-
-    def _keeps(self, node: NodeId, applied: int) -> None:
-        """Note that a member has all entries up to one in its rows on disk."""
-        if applied > self._kept[node]:
-            self._kept[node] = applied
-            self._answer_applied()
-
-    def _answer_applied(self) -> None:
-        """Answer who waits until a majority has everything in its rows, whoever crashes then."""
-        if not self._awaiting_applied:
-            return
-        applied = sorted(self._kept.values(), reverse=True)[self.member.majority - 1]
-        # Where fewer decide than the rows' quorums are made of, these may miss what was chosen.
-        members = b"".join(sorted((self._context.self_id, *self.member.others)))
-        waiting, self._awaiting_applied = self._awaiting_applied, []
-        for index, read in waiting:
-            if index <= applied:
-                self._context.answer(read.peer, read.asked, Reply.DONE, members)
-            else:
-                self._awaiting_applied.append((index, read))
-
-    # ------------------------------------------------------------------ the end
-
-    def on_paged(self, peer: NodeId, message: bytes) -> None:
-        """Hear that a node took a page of rows."""
-        copy = self.copies.get(peer)
-        if copy is not None:
-            copy.on_paged(message)
-            if copy.is_done or copy.is_lost:
-                self._end_copy(peer)
-                self._catch_up(peer)
-        self.handover.on_paged(peer, message)
-
-    def end(self) -> None:
-        """Lead no longer: what is under way may still be chosen, the rest was not begun."""
-        answer = self._context.answer
-        self.preparing.end()
-        for each in self._flying:
-            answer(each.peer, each.asked, Reply.UNSURE, b"")
-        left = [*self._queue, *((r.peer, r.asked) for r in self.reads.end())]
-        left += [(read.peer, read.asked) for _, read in self._awaiting_applied]
-        for peer, asked in left:
-            answer(peer, asked, Reply.ELSEWHERE, b"")
-        self._flying, self._awaiting_applied = [], []
-        self._queue.clear()
-        self.member.log.hold(None)
-
-
-def _makes_sense(step: Step, holding: Holding) -> bool:
-    """Return whether a step may still follow what its group has by now."""
+def _is_valid(step: Step, ownership: RangeOwnership) -> bool:
+    """Return whether `step` can be applied to `ownership` and has not been applied before."""
     if isinstance(step, Open) and step.chosen is not None:
-        return without(step.spans, holding.from_rounds) == step.spans
+        return without(step.spans, ownership.from_rounds) == step.spans
     if isinstance(step, Open):
-        return holding.taken.get(step.source, 0) < step.sealed
+        return ownership.last_opened.get(step.source, 0) < step.sealed
     if isinstance(step, Drop):
-        return holding.leaving is not None and holding.leaving.sealed == step.sealed
-    own = [(first, last) for first, last, _ in holding.own]
-    is_own = not without(step.spans, own)
-    return is_own and (isinstance(step, Forget) or holding.leaving is None)
+        return ownership.leaving is not None and ownership.leaving.sealed == step.sealed
+    owned = [(first, last) for first, last, _ in ownership.owned]
+    is_owned = not without(step.spans, owned)
+    return is_owned and (isinstance(step, Forget) or ownership.leaving is None)

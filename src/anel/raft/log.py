@@ -26,9 +26,9 @@ from anel.data.mutation import TABLE_SIZE, stamp_of_record, suffix_in
 from anel.env import NodeId
 from anel.limits import GROUP_LOG_BYTES_MAX, GROUP_LOG_MS, MIB
 from anel.raft.messages import ENTRY, Item, ProgramId, items_in, step_in
-from anel.raft.ranges.ownership import Holding, Open, Span, Step
-from anel.raft.result_cache import Answers
-from anel.raft.write_batch import Journal
+from anel.raft.ranges.ownership import Open, RangeOwnership, Span, Step
+from anel.raft.result_cache import ResultCache
+from anel.raft.write_batch import WriteBatch
 from anel.storage.store import Record
 
 GROUP = b"group"
@@ -61,33 +61,43 @@ class GroupLog:
 
     def __init__(
         self,
-        journal: Journal,
+        batch: WriteBatch,
         group: int,
         metas: Callable[[bytes, bytes, int, int], list[tuple[bytes, bytes]]],
         now_ns: Callable[[], int],
     ) -> None:
-        self._journal = journal
+        self._batch = batch
         self._name = GROUP + _U64.pack(group)
         self._now_ns = now_ns
-        self._fresh: dict[int, bytes] = {}  # Entries not yet applied.
+        self._unapplied: dict[int, bytes] = {}  # Entries not yet applied.
         self._items: dict[int, Sequence[Item]] = {}  # What is in those that this node made.
         self._ages: deque[tuple[int, int, int, int, int]] = deque()
         # Of each entry: index, since when, bytes, term, stamp.
         self._bytes = 0
         self.applied_writes = self.applied_bytes = 0
-        self._held = 1 << 63
+        self._pinned = 1 << 63
         self._steps: dict[int, Step] = {}  # In entries not yet applied.
         self.term, self.vote = 0, _NOBODY
-        kept = journal.state(self._name + b"t")
-        if kept is not None:
-            self.term, vote = _TERM.unpack(kept)
+        stored = batch.state(self._name + b"t")
+        if stored is not None:
+            self.term, vote = _TERM.unpack(stored)
             self.vote = NodeId(vote)
-        kept = journal.state(self._name + b"s")
-        self.applied, self.cut, self.cut_term, self.cut_stamp = state_in(kept)
-        self.last, self.last_term, self.last_stamp = self.cut, self.cut_term, self.cut_stamp
-        self.answers = Answers(self.cut_stamp)
-        kept = journal.state(self._name + b"o")
-        self.holding = Holding() if kept is None else msgspec.msgpack.decode(kept, type=Holding)
+        stored = batch.state(self._name + b"s")
+        self.applied, self.compacted, self.compacted_term, self.compacted_stamp = state_in(
+            stored
+        )
+        self.last, self.last_term, self.last_stamp = (
+            self.compacted,
+            self.compacted_term,
+            self.compacted_stamp,
+        )
+        self.results = ResultCache(self.compacted_stamp)
+        stored = batch.state(self._name + b"o")
+        self.ownership = (
+            RangeOwnership()
+            if stored is None
+            else msgspec.msgpack.decode(stored, type=RangeOwnership)
+        )
         self._load(metas)
 
     def _load(
@@ -98,17 +108,17 @@ class GroupLog:
         while found:
             for name, entry in found:
                 self.last = _U64.unpack(name[-8:])[0]
-                self._note(self.last, entry)
+                self._track(self.last, entry)
                 step = step_in(entry)
                 if self.last > self.applied:
-                    self._expect(self.last, step)
+                    self._note_step(self.last, step)
                 elif step is None:
-                    self.answers.add(self.last, items_in(entry))
+                    self.results.add(self.last, items_in(entry))
                 elif isinstance(step, Open):
-                    self.answers.forget(self.last_stamp)
+                    self.results.forget(self.last_stamp)
             found = metas(entries, found[-1][0] + b"\0", 1_000, MIB)
 
-    def _note(self, index: int, entry: bytes) -> None:
+    def _track(self, index: int, entry: bytes) -> None:
         self.last = index
         self.last_term, self.last_stamp = ENTRY.unpack_from(entry)
         self._ages.append((index, self._now_ns(), len(entry), self.last_term, self.last_stamp))
@@ -116,10 +126,10 @@ class GroupLog:
 
     # ------------------------------------------------------------------ terms and votes
 
-    def enter(self, term: int, vote: NodeId = _NOBODY) -> None:
+    def set_term(self, term: int, vote: NodeId = _NOBODY) -> None:
         """Enter a term, or vote in it; to be synced before anybody hears of a vote."""
         self.term, self.vote = term, vote
-        self._journal.put(self._name + b"t", _TERM.pack(term, vote))
+        self._batch.put(self._name + b"t", _TERM.pack(term, vote))
 
     def may_vote_for(self, candidate: NodeId) -> bool:
         """Return whether this node's vote in the present term is free, or the candidate's."""
@@ -132,21 +142,21 @@ class GroupLog:
         index = self.last + 1
         if items:
             self._items[index] = items
-        self._fresh[index] = entry
-        self._expect(index, step_in(entry))
-        self._journal.put(self._name_of(index), entry)
-        self._note(index, entry)
+        self._unapplied[index] = entry
+        self._note_step(index, step_in(entry))
+        self._batch.put(self._name_of(index), entry)
+        self._track(index, entry)
 
-    def _expect(self, index: int, step: Step | None) -> None:
+    def _note_step(self, index: int, step: Step | None) -> None:
         if step is not None:
             self._steps[index] = step
 
-    def remove_from(self, index: int) -> None:
+    def truncate_from(self, index: int) -> None:
         """Remove an entry and all after it: another leader's took their place."""
         assert index > self.applied, "an applied entry was never chosen"
         for each in range(index, self.last + 1):
-            self._journal.put(self._name_of(each), None)
-            self._fresh.pop(each, None)
+            self._batch.put(self._name_of(each), None)
+            self._unapplied.pop(each, None)
             self._items.pop(each, None)
             self._steps.pop(each, None)
         while self._ages and self._ages[-1][0] >= index:
@@ -156,13 +166,13 @@ class GroupLog:
 
     def entry(self, index: int) -> bytes:
         """Return an entry after `cut`."""
-        entry = self._fresh.get(index) or self._journal.state(self._name_of(index))
+        entry = self._unapplied.get(index) or self._batch.state(self._name_of(index))
         assert entry is not None, f"entry {index} of a group's log is missing"
         return entry
 
     def changes_of(self, id_: ProgramId) -> tuple[int, Sequence[Record]]:
         """Return the stamp of an answered program's entry, and the rows that it changed."""
-        entry = self.entry(self.answers.entry_of(id_))
+        entry = self.entry(self.results.entry_of(id_))
         records = next(records for each, _, _, records in items_in(entry) if each == id_)
         return ENTRY.unpack_from(entry)[1], records
 
@@ -172,8 +182,8 @@ class GroupLog:
 
     def head_of(self, index: int) -> tuple[int, int]:
         """Return the term and the stamp of an entry that is `cut` or after it."""
-        if index == self.cut:
-            return self.cut_term, self.cut_stamp
+        if index == self.compacted:
+            return self.compacted_term, self.compacted_stamp
         term, stamp = ENTRY.unpack_from(self.entry(index))
         return term, stamp
 
@@ -207,8 +217,8 @@ class GroupLog:
                     for key, value in chosen
                 ):
                     break
-                self._journal.merge_stored(chosen)
-                self._take(self._steps.pop(index), stamp)
+                self._batch.merge_stored(chosen)
+                self._apply_step(self._steps.pop(index), stamp)
             else:
                 items = self._items.get(index) or items_in(entry)
                 tables = dict.fromkeys([prefix[:TABLE_SIZE] for _, _, prefix, _ in items])
@@ -217,26 +227,26 @@ class GroupLog:
                 void = [table for table in tables if stamp <= truncated_at(table)]
                 for _, _, prefix, records in items:
                     if prefix[:TABLE_SIZE] not in void:
-                        self._journal.merge(prefix, records)
-                self.answers.add(index, items)
+                        self._batch.merge(prefix, records)
+                self.results.add(index, items)
                 self.applied_writes += len(items)
                 self.applied_bytes += len(entry)
-            self._fresh.pop(index, None)
+            self._unapplied.pop(index, None)
             self._items.pop(index, None)
             self.applied = index
         if self._bytes > GROUP_LOG_BYTES_MAX:  # Else `tidy` is soon enough.
-            self._cut()
-        self._keep()
+            self._drop_old_entries()
+        self._save_state()
 
-    def _take(self, step: Step, stamp: int) -> None:
-        self.hold_on(self.holding.after(step, stamp))
+    def _apply_step(self, step: Step, stamp: int) -> None:
+        self.set_ownership(self.ownership.after(step, stamp))
         if isinstance(step, Open):  # What was answered before, the other group knows.
-            self.answers.forget(stamp)
+            self.results.forget(stamp)
 
-    def hold_on(self, holding: Holding) -> None:
+    def set_ownership(self, ownership: RangeOwnership) -> None:
         """Keep what the group has."""
-        self.holding = holding
-        self._journal.put(self._name + b"o", msgspec.msgpack.encode(holding))
+        self.ownership = ownership
+        self._batch.put(self._name + b"o", msgspec.msgpack.encode(ownership))
 
     @property
     def opening(self) -> list[Span]:
@@ -251,56 +261,58 @@ class GroupLog:
     @property
     def oldest(self) -> int:
         """No row in it has an earlier stamp; above all stamps where it has no entry."""
-        return self.cut_stamp + 1 if self._ages else 1 << 63
+        return self.compacted_stamp + 1 if self._ages else 1 << 63
 
-    def tidy(self) -> None:
+    def compact(self) -> None:
         """Forget what is old."""
-        if self._cut():
-            self._keep()
+        if self._drop_old_entries():
+            self._save_state()
 
-    def _cut(self) -> bool:
+    def _drop_old_entries(self) -> bool:
         """Forget applied entries that are old, or too many; tell whether there were any."""
         ages, before_ns = self._ages, self._now_ns() - GROUP_LOG_MS * _NS
-        has_cut = False
-        end = min(self.applied, self._held)
+        has_dropped = False
+        end = min(self.applied, self._pinned)
         while ages and ages[0][0] <= end:
             index, since_ns, size, term, stamp = ages[0]
             if since_ns > before_ns and self._bytes <= GROUP_LOG_BYTES_MAX:
                 break
             ages.popleft()
             self._bytes -= size
-            self._journal.put(self._name_of(index), None)
-            self.cut, self.cut_term, self.cut_stamp = index, term, stamp
-            has_cut = True
-        if has_cut:
-            self.answers.cut(self.cut, self.cut_stamp)
-        return has_cut
+            self._batch.put(self._name_of(index), None)
+            self.compacted, self.compacted_term, self.compacted_stamp = index, term, stamp
+            has_dropped = True
+        if has_dropped:
+            self.results.compact(self.compacted, self.compacted_stamp)
+        return has_dropped
 
-    def hold(self, index: int | None) -> None:
+    def pin(self, index: int | None) -> None:
         """Cut off nothing after an entry, while others are to get it; None lets go."""
-        self._held = (1 << 63) if index is None else min(index, self._held)
+        self._pinned = (1 << 63) if index is None else min(index, self._pinned)
 
-    def _keep(self) -> None:
-        kept = _STATE.pack(self.applied, self.cut, self.cut_term, self.cut_stamp)
-        self._journal.put(self._name + b"s", kept)
+    def _save_state(self) -> None:
+        stored = _STATE.pack(
+            self.applied, self.compacted, self.compacted_term, self.compacted_stamp
+        )
+        self._batch.put(self._name + b"s", stored)
 
-    def begin_after(self, index: int, term: int, stamp: int, holding: Holding) -> None:
+    def reset_after(self, index: int, term: int, stamp: int, ownership: RangeOwnership) -> None:
         """Begin anew after an entry whose rows, and those of all before it, are here."""
-        for each in range(self.cut + 1, self.last + 1):
-            self._journal.put(self._name_of(each), None)
-        self.hold_on(holding)
-        self._fresh.clear()
+        for each in range(self.compacted + 1, self.last + 1):
+            self._batch.put(self._name_of(each), None)
+        self.set_ownership(ownership)
+        self._unapplied.clear()
         self._items.clear()
         self._steps.clear()
         self._ages.clear()
         self._bytes = 0
-        self.answers.cut(self.last, max(stamp, self.last_stamp))
-        self.applied = self.cut = self.last = index
-        self.cut_term = self.last_term = term
-        self.cut_stamp = self.last_stamp = stamp
-        self._keep()
+        self.results.compact(self.last, max(stamp, self.last_stamp))
+        self.applied = self.compacted = self.last = index
+        self.compacted_term = self.last_term = term
+        self.compacted_stamp = self.last_stamp = stamp
+        self._save_state()
 
 
-def state_in(kept: bytes | None) -> tuple[int, int, int, int]:
+def state_in(stored: bytes | None) -> tuple[int, int, int, int]:
     """Return what a log's state "s" says: applied, cut, and the term and stamp of that."""
-    return (0, 0, 0, 0) if kept is None else _STATE.unpack(kept)
+    return (0, 0, 0, 0) if stored is None else _STATE.unpack(stored)

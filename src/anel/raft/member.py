@@ -1,22 +1,27 @@
-"""This node's part in one group: its log, whom it follows, and how far entries are committed."""
+"""A node's replica of one Raft group (`Member`), and the node that hosts it (`GroupHost`)."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from abc import ABC, abstractmethod
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from functools import partial
 from typing import Protocol
 
 from msgspec.structs import replace
 
-from anel.coordinator.fence import Fences
-from anel.data.timestamp import HybridClock
-from anel.env import Env, NodeId
+from anel.coordinator.services import Services
+from anel.data.log_entry import LOG_TABLE_ID
+from anel.env import NodeId
+from anel.errors import AnelError
+from anel.limits import CLOCK_DRIFT_MS_MAX
+from anel.programs.errors import pack_failure
 from anel.programs.preparing import Preparing
 from anel.programs.program import Evaluator, Language
 from anel.raft.log import GroupLog
-from anel.raft.messages import Asked, Reply
-from anel.raft.plain_tables import PlainPort
+from anel.raft.messages import ClientRequest, Reply
+from anel.raft.plain_tables import PlainTables, WriteBack
+from anel.raft.ranges.keyspaces import Keyspaces
 from anel.raft.ranges.ownership import Group, Open, Span, Step
-from anel.raft.write_batch import Journal
-from anel.repair.purge_bounds import PurgeBounds
+from anel.raft.write_batch import WriteBatch
 from anel.storage.store import Store
 
 _FENCED_MS = 5
@@ -39,112 +44,217 @@ class GroupCounters:
     unknown: int = 0
 
 
-@dataclass(slots=True)
-class GroupContext:
-    """What all groups of a node share.
+class GroupHost(ABC):
+    """The state that all members on a node share, and the services that they need from it.
+
+    `anel.raft.groups.Groups` implements the methods that need to know all of the node's groups.
 
     Attributes:
-        answer: Takes what came of a program to whoever asked.
-        truncated_at: Tells up to which stamp a table's rows are void.
-        fences: Tell which tables are being truncated.
-        bounds: What the node refuses since purges.
-        tables: Lists the tables of some keyspaces, by these keyspaces' numbers.
-        owner_of: Returns this node's part in the group that has a partition; None for none.
-        ask: Takes a program to whoever leads the group that has its key.
-        send: Sends a message to a node, which may be this one.
-        wished: Tells what a group has that the ring wishes for in another one: that one, and the
-            ranges; None for nothing.
-        next_step: Tells what a group is to log of itself: the opening of ranges that are new, or
-            that a keyspace was dropped.
-        plain: Reads and writes rows of plain tables.
-        moved: Called when what a group has is not what it was.
-        has_rows: Tells whether this node has all rows of an opening.
-        is_gone: Tells whether a node never comes back with the disk of one of its lives.
-        keep_leading: Called again and again during long work; it sends the beats that are due.
-        over: By node, its latest life whose loss was accepted; see `RingView`.
-        due: The members with something to do at the end of this tick.
-        unlinked: Peers whose connection broke, as a killed process's does, and since when.
+        batch: Collects the writes of all groups, so that a tick needs one fsync.
+        fences: The tables that are being truncated.
+        bounds: The limits below which rows are refused, because tombstones were purged.
+        accepted_losses: For each node, the latest incarnation whose loss an operator accepted.
+        due: The members that have work to do at the end of this tick, as an ordered set.
+        unlinked: The peers whose connection is broken, and since when. A killed process is noticed
+            this way long before the election timeout.
     """
 
-    env: Env
-    self_id: NodeId
-    store: Store
-    clock: HybridClock
-    journal: Journal
-    evaluators: Mapping[Language, Evaluator]
-    answer: Callable[[NodeId, Asked, Reply, bytes], None]
-    truncated_at: Callable[[bytes], int]
-    fences: Fences
-    bounds: PurgeBounds
-    tables: Callable[[Iterable[int]], Iterator[tuple[int, bytes]]]
-    owner_of: "Callable[[bytes], Member | None]"
-    ask: Callable[[NodeId, Asked], None]
-    send: Callable[[NodeId, bytes], None]
-    wished: "Callable[[Member], tuple[Group, tuple[Span, ...]] | None]"
-    next_step: "Callable[[Member], Step | None]"
-    plain: PlainPort
-    moved: "Callable[[Member], None]"
-    has_rows: Callable[[Open], bool]
-    is_gone: Callable[[NodeId, int], bool]
-    keep_leading: Callable[[], None]
-    over: dict[NodeId, int] = field(default_factory=dict)
-    due: "dict[Member, None]" = field(default_factory=dict)
-    unlinked: dict[NodeId | None, int] = field(default_factory=dict)
-    counters: GroupCounters = field(default_factory=GroupCounters)
+    def __init__(
+        self,
+        services: Services,
+        store: Store,
+        keyspaces: Keyspaces,
+        evaluators: Mapping[Language, Evaluator],
+    ) -> None:
+        self._services = services
+        self._keyspaces = keyspaces
+        self.env = services.env
+        self.self_id = services.self_id
+        self.clock = services.clock
+        self.fences = services.replica.fences
+        self.bounds = services.replica.bounds
+        self.store = store
+        self.evaluators = evaluators
+        self.batch = WriteBatch(self.env, store, self.on_tick_end, self.truncated_at)
+        self.plain = PlainTables(services)
+        self.counters = GroupCounters()
+        self.accepted_losses: dict[NodeId, int] = {}
+        self.due: dict[Member, None] = {}
+        self.unlinked: dict[NodeId | None, int] = {}
+
+    def voters(self, group: Group) -> tuple[tuple[NodeId, ...], int]:
+        """Return the members of `group` that vote, and how many of them are a quorum.
+
+        Normally all members vote. If an operator has accepted the loss of so many that no majority
+        is left, the survivors must be unanimous, so that whatever any of them has is kept.
+        """
+        survivors = tuple(
+            node
+            for node, incarnation in zip(group.members, group.incarnations, strict=True)
+            if incarnation > self.accepted_losses.get(node, -1)
+        )
+        if len(survivors) >= group.majority:
+            return group.members, group.majority
+        return survivors, len(survivors)
+
+    def truncated_at(self, table: bytes) -> int:
+        """Return the timestamp of a table's last truncation; rows up to it are void."""
+        found = self._services.schema.table_by_id(table)
+        return 0 if found is None else found.truncated_at
+
+    def tables(self, numbers: Iterable[int]) -> Iterator[tuple[int, bytes]]:
+        """Yield (keyspace number, table id) for the stored tables of the given keyspaces.
+
+        A table that this node's schema does not have yet may belong to any of them, so it is
+        yielded once for each.
+        """
+        names = {self._keyspaces.name_of(number): number for number in numbers}
+        schema = self._services.schema
+        for id_ in self.store.tables():
+            table = schema.table_by_id(id_)
+            if table is None and id_ != LOG_TABLE_ID and not schema.is_dropped(id_):
+                yield from ((number, id_) for number in numbers)
+            elif table is not None and table.keyspace in names:
+                yield names[table.keyspace], id_
+
+    # ------------------------------------------------------------------ client requests
+
+    @abstractmethod
+    def route(self, peer: NodeId, request: ClientRequest) -> None:
+        """Submit a request to its group's leader if that is on this node, or else redirect it."""
+
+    def route_at(self, wall_ms: int, peer: NodeId, request: ClientRequest) -> None:
+        """Route a request again at `wall_ms`, when all clocks agree that a row has expired."""
+        wait_ms = min(max(wall_ms - self.env.wall_us() // 1000, 1), CLOCK_DRIFT_MS_MAX)
+        self.env.set_timer(wait_ms, partial(self.route, peer, request))
+
+    @abstractmethod
+    def respond(self, peer: NodeId, request: ClientRequest, reply: Reply, body: bytes) -> None:
+        """Send a response to the node that made the request, which may be this one."""
+
+    def fail(self, peer: NodeId, request: ClientRequest, error: AnelError) -> None:
+        self.respond(peer, request, Reply.FAILED, pack_failure(error))
+
+    def complete(
+        self,
+        peer: NodeId,
+        request: ClientRequest,
+        reply: Reply,
+        result: bytes,
+        write_back: WriteBack | None,
+    ) -> None:
+        """Respond with a program's result, after writing back any rows of a plain table."""
+        if write_back is None or not write_back.records:
+            self.respond(peer, request, reply, result)
+            return
+
+        def written(failure: AnelError | None) -> None:
+            if failure is None:
+                self.respond(peer, request, reply, result)
+            else:
+                self.fail(peer, request, failure)
+
+        self.plain.write(request.program, write_back, request.commit_level, written)
+
+    # ------------------------------------------------------------------ ranges
+
+    @abstractmethod
+    def owner_of(self, prefix: bytes) -> "Member | None":
+        """Return the local member whose group owns a partition, as far as this node knows."""
+
+    @abstractmethod
+    def misplaced(self, member: "Member") -> tuple[Group, tuple[Span, ...]] | None:
+        """Return a group to which `member`'s group should hand ranges over, and those ranges."""
+
+    @abstractmethod
+    def next_step(self, member: "Member") -> Step | None:
+        """Return the `Open` of a new keyspace or the `Forget` of a dropped one, if one is due."""
+
+    @abstractmethod
+    def has_rows(self, opening: Open) -> bool:
+        """Return whether this node has all rows of the opened ranges, as of their seal."""
+
+    @abstractmethod
+    def on_ownership_changed(self, member: "Member") -> None:
+        """Update the routing of requests after a group has gained or lost ranges."""
+
+    # ------------------------------------------------------------------ peers and ticks
+
+    @abstractmethod
+    def is_gone(self, node: NodeId, incarnation: int) -> bool:
+        """Return whether `node` has quorum the ring or moved on to a later incarnation."""
+
+    @abstractmethod
+    def send(self, node: NodeId, message: bytes) -> None:
+        """Send OPEN or OPEN_REPLY to a node, which may be this one."""
+
+    @abstractmethod
+    def keep_alive(self) -> None:
+        """Send overdue heartbeats from the middle of long work.
+
+        Otherwise a slow program would depose one leader after another as its client retries.
+        """
+
+    @abstractmethod
+    def on_tick_end(self) -> None:
+        """Apply committed entries, let leaders append new ones, and write everything at once."""
 
 
-class Lead(Protocol):
-    """What a member does while it leads (`anel.raft.leader`).
+class LeaderPort(Protocol):
+    """The interface of `anel.raft.leader.Leader`, for the modules that it imports.
 
     Attributes:
-        own_since: The stamp since which this node's clock chose all expiries in the rows.
-        preparing: Programs that work something out, while others on their partition wait.
-        matched: The last entry that each member is known to have on disk.
+        own_since: Rows stamped from here on got their expiry times from this node's clock.
+        preparing: Partitions whose writes wait while a slow program, such as a script, runs.
     """
 
     own_since: int
     preparing: Preparing
-    matched: dict[NodeId, int]
 
     @property
-    def is_alone(self) -> bool:
-        """Whether the rows hold all that was agreed on, and nobody else is in the group."""
+    def can_bypass_log(self) -> bool:
+        """Whether the group has one member, and nothing is waiting to be logged or applied."""
 
-    def add(self, peer: NodeId, asked: Asked) -> None:
-        """Take a program; what comes of it is told at some time, or it is asked again."""
+    def submit(self, peer: NodeId, request: ClientRequest) -> None:
+        """Queue a client request, or refuse it if the queue is full."""
 
-    def go(self) -> None:
-        """Answer what was chosen, and begin the next entry."""
+    def propose(self, step: Step) -> None:
+        """Queue an ownership step. It is discarded if it is no longer valid when its turn comes."""
 
-    def beat(self, now_ns: int) -> None:
-        """Begin a beat; end the lead if no majority has heard the last ones."""
+    def propose_next_step(self) -> None:
+        """Propose `GroupHost.next_step`, if there is one."""
 
-    def part_of_beat(self) -> bytes:
-        """Return what a beat tells of this group."""
+    def on_tick_end(self) -> None:
+        """Answer the requests of the applied entry, append the next one, and confirm reads."""
 
-    def on_heard(self, peer: NodeId, number: int, matched: int, applied: int) -> None:
-        """Hear that a member follows, and how far it is."""
+    def heartbeat(self, now_ns: int) -> None:
+        """Do the periodic work: check the quorum, retry transfers, and give up leadership if due."""
 
-    def on_appended(self, peer: NodeId, message: bytes) -> None:
-        """Hear what a member has on disk."""
+    def pack_heartbeat(self) -> bytes:
+        """Return this group's part of a heartbeat message."""
 
-    def on_paged(self, peer: NodeId, message: bytes) -> None:
-        """Hear that a node took a page of rows."""
+    def match_index(self, follower: NodeId) -> int:
+        """Return the last entry that a follower is known to have on disk."""
 
-    def on_took(self, sealed: int) -> None:
-        """Hear that the group that is to have ranges can take them (0), or has opened them."""
+    def on_heartbeat_reply(
+        self, peer: NodeId, sequence: int, matched: int, applied: int
+    ) -> None:
+        """Handle a heartbeat reply of this term: resend lost entries and answer confirmed reads."""
 
-    def log(self, step: Step) -> None:
-        """Queue a step for the log; it is dropped if it no longer applies by then."""
+    def on_append_reply(self, peer: NodeId, message: bytes) -> None:
+        """Handle APPEND_REPLY; step down if it carries a later term."""
 
-    def look(self) -> None:
-        """Log what the group is to log of itself."""
+    def on_snapshot_reply(self, peer: NodeId, message: bytes) -> None:
+        """Handle SNAPSHOT_REPLY from a follower or from a member of a handover's target group."""
 
-    def moved(self) -> None:
-        """Return requests for ranges that have left to their askers."""
+    def on_open_reply(self, sealed: int) -> None:
+        """Handle OPEN_REPLY from a handover's target group."""
 
-    def end(self) -> None:
-        """Lead no longer: another does, or a majority is silent."""
+    def on_ownership_changed(self) -> None:
+        """Route all waiting requests again, and advance the handover."""
+
+    def stop(self) -> None:
+        """Answer all waiting requests when stepping down, so that their clients retry."""
 
 
 class Member:
@@ -165,59 +275,46 @@ class Member:
         needed_ns: When somebody last needed a leader of it, though it has no ranges.
     """
 
-    def __init__(self, context: GroupContext, group: Group) -> None:
-        self.context = context
+    def __init__(self, host: GroupHost, group: Group) -> None:
+        self.host = host
         self.group = group
-        env = context.env
-        self.log = GroupLog(context.journal, group.id, context.store.metas, env.now_ns)
-        self.lead: Lead | None = None
-        self.others, self.majority = self._left()
+        env = host.env
+        self.log = GroupLog(host.batch, group.id, host.store.metas, env.now_ns)
+        self.lead: LeaderPort | None = None
+        self.others, self.majority = self._quorum()
         self.committed = self.matched = self.log.applied
         self.leader: NodeId | None = None
         self.heard_ns = env.now_ns() if self.others else -NEEDED_NS
         self.pause_ns = 0
         self._is_timed = False
-        self.yields = self.may_yield_ns = 0
+        self.failed_transfers = self.next_transfer_ns = 0
         self.needed_ns = -NEEDED_NS
 
-    def count(self) -> None:
+    def update_quorum(self) -> None:
         """Find out whom the group consists of; it is led anew where that has changed."""
-        left = self._left()
-        if left != (self.others, self.majority):
-            self.others, self.majority = left
-            self.end_lead()
+        quorum = self._quorum()
+        if quorum != (self.others, self.majority):
+            self.others, self.majority = quorum
+            self.step_down()
 
-    def _left(self) -> tuple[tuple[NodeId, ...], int]:
-        """Return the other members, and how many of all decide.
+    def _quorum(self) -> tuple[tuple[NodeId, ...], int]:
+        voters, majority = self.host.voters(self.group)
+        return tuple(node for node in voters if node != self.host.self_id), majority
 
-        Where fewer than a majority are left, and the loss of the others was accepted, all that
-        are left decide: what any of them knows is kept.
-        """
-        group, over = self.group, self.context.over
-        left = [
-            node
-            for node, life in zip(group.members, group.lives, strict=True)
-            if life > over.get(node, -1)
-        ]
-        if len(left) >= group.majority:
-            left = list(group.members)
-        others = tuple(node for node in left if node != self.context.self_id)
-        return others, min(group.majority, len(left))
-
-    def hear_term(self, term: int) -> None:
+    def observe_term(self, term: int) -> None:
         """Enter a later term, in which this node leads nobody so far."""
         if term > self.log.term:
-            self.log.enter(term)
-            self.end_lead()
+            self.log.set_term(term)
+            self.step_down()
             self.leader = None
 
-    def end_lead(self) -> None:
+    def step_down(self) -> None:
         """Lead no longer."""
         lead, self.lead = self.lead, None
         if lead is not None:
             self.leader = None
             self.matched = self.log.applied
-            lead.end()
+            lead.stop()
 
     def commit(self, index: int) -> None:
         """Note that entries up to one were chosen; the end of the tick applies them."""
@@ -227,14 +324,14 @@ class Member:
 
     def wake(self) -> None:
         """Do something at the end of this tick."""
-        self.context.due[self] = None
-        self.context.journal.wake()
+        self.host.due[self] = None
+        self.host.batch.wake()
 
     def wake_later(self) -> None:
         """Do it some milliseconds later: a table is being truncated."""
         if not self._is_timed:
             self._is_timed = True
-            self.context.env.set_timer(_FENCED_MS, self._on_time)
+            self.host.env.set_timer(_FENCED_MS, self._on_time)
 
     def _on_time(self) -> None:
         self._is_timed = False
@@ -242,34 +339,34 @@ class Member:
 
     def apply(self) -> None:
         """Bring what was committed into the rows."""
-        log, context = self.log, self.context
+        log, host = self.log, self.host
         if self.committed > log.applied:
-            before = log.holding
-            log.apply(self.committed, context.truncated_at, context.fences.is_after)
+            before = log.ownership
+            log.apply(self.committed, host.truncated_at, host.fences.is_after)
             if self.committed > log.applied:
                 self.wake_later()
-            if log.holding is not before:
-                context.moved(self)
+            if log.ownership is not before:
+                host.on_ownership_changed(self)
 
     def dissolve(self) -> None:
         """Hold nothing any more, without an entry: the ranges have left, and most members too."""
         log = self.log
-        holding = replace(log.holding, own=(), leaving=None)
-        log.begin_after(log.applied, *log.head_of(log.applied), holding)
+        ownership = replace(log.ownership, owned=(), leaving=None)
+        log.reset_after(log.applied, *log.head_of(log.applied), ownership)
         self.committed = self.matched = log.applied
-        self.context.moved(self)
+        self.host.on_ownership_changed(self)
 
     def need(self) -> None:
         """Note that somebody needs a leader of this group."""
-        self.needed_ns = self.context.env.now_ns()
+        self.needed_ns = self.host.env.now_ns()
 
     @property
     def is_needed(self) -> bool:
         """Whether the group has anything to do; else nobody leads it."""
         log = self.log
         return (
-            bool(log.holding.own)
+            bool(log.ownership.owned)
             or log.last > log.applied
-            or log.holding.leaving is not None
-            or self.context.env.now_ns() - self.needed_ns < NEEDED_NS
+            or log.ownership.leaving is not None
+            or self.host.env.now_ns() - self.needed_ns < NEEDED_NS
         )

@@ -42,17 +42,17 @@ from anel.raft.ranges.ownership import Group, Step
 from anel.storage.store import Record
 
 VOTE = Struct(">BQQQQB")
-VOTED = Struct(">BQQBBQ")
+VOTE_REPLY = Struct(">BQQBBQ")
 APPEND = Struct(">BQQQQQ")
-APPENDED = Struct(">BQQQBQ")
-BEAT = Struct(">BQ")
-BEAT_PART = Struct(">QQQQ")
-HEARD_PART = Struct(">QQQQQ")
-YIELD = Struct(">BQQ")
-PAGE = Struct(">BQQQIB")
-PAGED = Struct(">BQQQI")
-ASK = Struct(">BQQBBBIH")  # To the size of the prefix and the number of suffixes.
-ANSWER = Struct(">BQBB")
+APPEND_REPLY = Struct(">BQQQBQ")
+HEARTBEAT = Struct(">BQ")
+HEARTBEAT_PART = Struct(">QQQQ")
+HEARTBEAT_REPLY_PART = Struct(">QQQQQ")
+TIMEOUT_NOW = Struct(">BQQ")
+SNAPSHOT = Struct(">BQQQIB")
+SNAPSHOT_REPLY = Struct(">BQQQI")
+REQUEST = Struct(">BQQBBBIH")  # To the size of the prefix and the number of suffixes.
+RESPONSE = Struct(">BQBB")
 LACKS_ROWS = 2
 ENTRY = Struct(">QQ")
 ITEM = Struct(">QQIII")
@@ -68,13 +68,13 @@ class Reply(IntEnum):
 
     DONE = 0  # The answer follows. Of a program asked again it is believed only if
     LOGGED = 1  # it was logged: this one was.
-    ELSEWHERE = 2  # Nothing was done; who leads, if known, follows.
-    UNSURE = 3  # It may be done yet: ask again.
+    NOT_LEADER = 2  # Nothing was done; who leads, if known, follows.
+    UNKNOWN = 3  # It may be done yet: ask again.
     TOO_OLD = 4  # Nothing was done now; whether before is forgotten.
     FAILED = 5  # Nothing was done; why follows.
 
 
-class Asked(NamedTuple):
+class ClientRequest(NamedTuple):
     """ASK taken apart.
 
     Attributes:
@@ -87,28 +87,28 @@ class Asked(NamedTuple):
 
     id: ProgramId
     attempt: int
-    is_again: bool
+    is_retry: bool
     program: Program
     commit_level: ConsistencyLevel = ConsistencyLevel.QUORUM
 
 
 _WRITES = 1
-_AGAIN = 2
+_RETRY = 2
 _LEVEL_AT = 2  # Flags above these.
 _LANGUAGES = {int(language): language for language in Language}
 _LEVELS = {int(level): level for level in ConsistencyLevel}
 
 
-def pack_ask(asked: Asked) -> bytes:
+def pack_request(request: ClientRequest) -> bytes:
     """Build ASK."""
-    language, prefix, suffixes, payload, writes, _ = asked.program
-    stamp, asker = asked.id
-    flags = _WRITES * writes + _AGAIN * asked.is_again + (asked.commit_level << _LEVEL_AT)
-    head = ASK.pack(
-        MessageType.GROUP_ASK,
+    language, prefix, suffixes, payload, writes, _ = request.program
+    stamp, client_id = request.id
+    flags = _WRITES * writes + _RETRY * request.is_retry + (request.commit_level << _LEVEL_AT)
+    head = REQUEST.pack(
+        MessageType.GROUP_REQUEST,
         stamp,
-        asker,
-        asked.attempt & 0xFF,
+        client_id,
+        request.attempt & 0xFF,
         language,
         flags,
         len(prefix),
@@ -121,11 +121,11 @@ def pack_ask(asked: Asked) -> bytes:
     return b"".join(parts)
 
 
-def unpack_ask(data: bytes) -> Asked:
+def unpack_request(data: bytes) -> ClientRequest:
     """Read ASK."""
-    _, stamp, asker, attempt, language, flags, size, count = ASK.unpack_from(data)
-    at = ASK.size + size
-    prefix = data[ASK.size : at]
+    _, stamp, client_id, attempt, language, flags, size, count = REQUEST.unpack_from(data)
+    at = REQUEST.size + size
+    prefix = data[REQUEST.size : at]
     suffixes = []
     for _ in range(count):
         end = at + 4 + _SIZE.unpack_from(data, at)[0]
@@ -135,7 +135,7 @@ def unpack_ask(data: bytes) -> Asked:
         _LANGUAGES[language], prefix, tuple(suffixes), data[at:], bool(flags & _WRITES)
     )
     level = _LEVELS[flags >> _LEVEL_AT]
-    return Asked((stamp, asker), attempt, bool(flags & _AGAIN), program, level)
+    return ClientRequest((stamp, client_id), attempt, bool(flags & _RETRY), program, level)
 
 
 Item: TypeAlias = tuple[ProgramId, bytes, bytes, Sequence[Record]]
@@ -144,9 +144,9 @@ Item: TypeAlias = tuple[ProgramId, bytes, bytes, Sequence[Record]]
 
 def pack_item(item: Item) -> bytes:
     """Build the item of one program."""
-    (stamp, asker), answer, prefix, records = item
-    head = ITEM.pack(stamp, asker, len(answer), len(prefix), len(records))
-    parts = [head, answer, prefix]
+    (stamp, client_id), result, prefix, records = item
+    head = ITEM.pack(stamp, client_id, len(result), len(prefix), len(records))
+    parts = [head, result, prefix]
     for suffix, value in records:
         parts += (ROW.pack(len(suffix), len(value)), suffix, value)
     return b"".join(parts)
@@ -161,9 +161,9 @@ def items_in(entry: bytes) -> list[Item]:
     at, end = ENTRY.size, len(entry)
     items: list[Item] = []
     while at < end:
-        stamp, asker, answer_size, prefix_size, count = ITEM.unpack_from(entry, at)
-        prefix_at = at + ITEM.size + answer_size
-        answer = entry[at + ITEM.size : prefix_at]
+        stamp, client_id, result_size, prefix_size, count = ITEM.unpack_from(entry, at)
+        prefix_at = at + ITEM.size + result_size
+        result = entry[at + ITEM.size : prefix_at]
         at = prefix_at + prefix_size
         prefix = entry[prefix_at:at]
         records = []
@@ -173,13 +173,13 @@ def items_in(entry: bytes) -> list[Item]:
             suffix = entry[at + 8 : value_at]
             at = value_at + size
             records.append((suffix, entry[value_at:at]))
-        items.append(((stamp, asker), answer, prefix, records))
+        items.append(((stamp, client_id), result, prefix, records))
     if at != end:
         raise CorruptData("an entry of a group's log does not add up")
     return items
 
 
-class Meet(msgspec.Struct, frozen=True, array_like=True):
+class GroupInfo(msgspec.Struct, frozen=True, array_like=True):
     """MEET: who is in a group, or the question."""
 
     group: Group | None = None

@@ -15,7 +15,7 @@ Source: CORRECTNESS 15.
 """
 
 from collections.abc import Callable, Sequence
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 
 from anel.coordinator.read import ReadOperation
 from anel.coordinator.services import Failure, Services
@@ -24,11 +24,11 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import TABLE_SIZE, encode, merge_record
 from anel.data.schema.keyspace import Keyspace, Table
 from anel.errors import AnelError, OutcomeUnknown, ReadTimeout, Unavailable, UnknownTable
-from anel.programs.program import Held, Language, Program
+from anel.programs.program import Language, Program, QuorumRead
 from anel.storage.store import Record
 
 
-class Owed(NamedTuple):
+class WriteBack(NamedTuple):
     """Rows that the replicas are to have before a program is answered.
 
     Attributes:
@@ -41,8 +41,12 @@ class Owed(NamedTuple):
 
     @classmethod
     def of(
-        cls, held: Held, stamp: int, records: Sequence[Record], lacking: Sequence[Record]
-    ) -> "Owed":
+        cls,
+        quorum_read: QuorumRead,
+        stamp: int,
+        records: Sequence[Record],
+        lacking: Sequence[Record],
+    ) -> "WriteBack":
         """Return what a program changed, and what it saw while the replicas lacked it.
 
         Args:
@@ -56,29 +60,7 @@ class Owed(NamedTuple):
         rows = dict(lacking)
         for suffix, value in records:
             rows[suffix] = merge_record(suffix, rows.get(suffix, b""), value)
-        return cls(held.read_at, sorted(rows.items()))
-
-
-class PlainPort(Protocol):
-    """What a leader needs to know of the replicas."""
-
-    def concerns(self, program: Program) -> bool:
-        """Return whether a program is to see rows of a plain table."""
-
-    def read(self, program: Program, done: Callable[[Program | AnelError], None]) -> None:
-        """Read the rows that a program names of a quorum; give it with them."""
-
-    def is_old(self, program: Program) -> bool:
-        """Return whether what was read may have been truncated or purged since."""
-
-    def write(
-        self,
-        program: Program,
-        owed: Owed,
-        level: ConsistencyLevel,
-        done: Callable[[AnelError | None], None],
-    ) -> None:
-        """Write rows as they are to the replicas."""
+        return cls(quorum_read.read_at, sorted(rows.items()))
 
 
 class PlainTables:
@@ -94,7 +76,7 @@ class PlainTables:
         table = self._table(program)
         return None if table is None else self._services.schema.keyspace(table.keyspace)
 
-    def concerns(self, program: Program) -> bool:
+    def applies_to(self, program: Program) -> bool:
         """Return whether a program is to see rows of a plain table."""
         if program.language is Language.RESP or program.language is Language.NOTHING:
             return False
@@ -108,21 +90,21 @@ class PlainTables:
         if table is None or keyspace is None:
             done(UnknownTable("the table is gone"))
             return
-        held = Held({}, services.clock.last_us, table.truncated_at)
+        quorum_read = QuorumRead({}, services.clock.last_us, table.truncated_at)
         waiting = len(program.suffixes)
         if not waiting:
-            done(program._replace(held=held))
+            done(program._replace(quorum_read=quorum_read))
             return
 
-        def take(suffix: bytes, value: bytes | Failure) -> None:
+        def on_row(suffix: bytes, value: bytes | Failure) -> None:
             nonlocal waiting
             if waiting <= 0:
                 return
             if isinstance(value, bytes):
-                held.rows[suffix] = value
+                quorum_read.rows[suffix] = value
                 waiting -= 1
                 if not waiting:
-                    done(program._replace(held=held))
+                    done(program._replace(quorum_read=quorum_read))
             else:
                 waiting = 0
                 done(value)
@@ -135,23 +117,23 @@ class PlainTables:
                 table,
                 ConsistencyLevel.QUORUM,
                 program.prefix + suffix,
-                lambda value, suffix=suffix: take(suffix, value),  # type: ignore[misc]
+                lambda value, suffix=suffix: on_row(suffix, value),  # type: ignore[misc]
             ).start()
 
-    def is_old(self, program: Program) -> bool:
+    def is_stale(self, program: Program) -> bool:
         """Return whether what was read may have been truncated or purged since."""
-        held, table = program.held, self._table(program)
-        assert held is not None
+        quorum_read, table = program.quorum_read, self._table(program)
+        assert quorum_read is not None
         return (
             table is None
-            or table.truncated_at != held.truncated_at
-            or not self._services.replica.bounds.lets_pass(held.read_at)
+            or table.truncated_at != quorum_read.truncated_at
+            or not self._services.replica.bounds.lets_pass(quorum_read.read_at)
         )
 
     def write(
         self,
         program: Program,
-        owed: Owed,
+        write_back: WriteBack,
         level: ConsistencyLevel,
         done: Callable[[AnelError | None], None],
     ) -> None:
@@ -161,7 +143,7 @@ class PlainTables:
         if keyspace is None:
             done(UnknownTable("the table is gone"))
             return
-        mutation = encode(owed.issued, program.prefix, owed.records)
+        mutation = encode(write_back.issued, program.prefix, write_back.records)
 
         def written(failure: Failure | None) -> None:
             if failure is None:

@@ -1,73 +1,173 @@
-"""Reads at a leader: answered from its rows, once a majority has heard from it after they came.
+"""Linearizable reads without a log entry (ReadIndex).
 
-A node may believe that it leads while another one already does. So a read waits until so many
-members have answered a later question that no later leader can have been chosen before it.
-While one question is under way the reads for the next gather.
+A deposed leader may not know that it has been deposed. A read therefore waits until a majority
+has acknowledged a heartbeat that was sent after the read arrived, and is then evaluated on the
+applied rows. No commit index has to be recorded, because a write is acknowledged only after its
+leader has applied it, and a new leader serves nothing until it has applied its first entry.
 
-Source: Ongaro (2014), section 6.4 (ReadIndex).
+One heartbeat confirms a whole batch. Reads that arrive meanwhile wait for the next one.
+
+An empty program (`Language.NOTHING`) is a barrier for scans, which read from a quorum of replicas
+and bypass the leader. It also waits until a majority has synced the rows that the leader had
+applied, so that every quorum includes a replica that has them.
+
+Source: Ongaro (2014), section 6.4.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from functools import partial
+from operator import attrgetter
 from typing import NamedTuple
 
+from anel.coordinator.fault import fault
 from anel.env import NodeId
-from anel.raft.messages import Asked
-from anel.raft.plain_tables import Owed
+from anel.programs.program import Language, UnsureError
+from anel.raft.evaluation import Evaluation
+from anel.raft.heartbeat import Heartbeats
+from anel.raft.messages import ClientRequest, Reply
+from anel.raft.plain_tables import WriteBack
+from anel.raft.progress import Progress
+from anel.raft.replication import Replicator
 
-
-def first_sequence(term: int) -> int:
-    """Return the number from which the leader of `term` counts its heartbeats.
-
-    It is above the numbers of all earlier terms. A follower of an older release echoes the number
-    of a stale heartbeat together with its present term, and that must not confirm a read.
-    """
-    return term << 32
+_DURABLE_INDEX = attrgetter("durable_index")
 
 
 class Read(NamedTuple):
-    """A program that changes nothing.
+    """A request that changes nothing, and the node that sent it.
 
     Attributes:
-        peer: The node that asks.
-        asked: What it asks.
-        answer: Found already, by a program that might have written; None: from the rows, later.
-        owed: What the replicas of a plain table are to have before it is answered.
+        result: Set if the request is a write that turned out to change nothing, such as a failed
+            condition. It has been evaluated, and only the leadership remains to be confirmed.
+        write_back: The rows of a plain table that must reach the replicas before `result` is sent.
     """
 
     peer: NodeId
-    asked: Asked
-    answer: bytes | None = None
-    owed: Owed | None = None
+    request: ClientRequest
+    result: bytes | None = None
+    write_back: WriteBack | None = None
 
 
-class Reads:
-    """The reads of one leader.
+class ReadIndex:
+    """The pending reads of one leader.
 
     Args:
-        question: Asks the members whether they follow this leader; gives the question's number.
+        own_since: Returns the leader's `own_since`; see `Evaluation`.
+
+    Attributes:
+        queued: Reads for which no heartbeat has been sent yet.
+        in_flight: Reads that wait for a majority to acknowledge their heartbeat.
     """
 
-    def __init__(self, question: Callable[[], int]) -> None:
-        self._question = question
-        self._number = 0
-        self.asking: list[Read] = []
-        self.gathered: list[Read] = []
+    def __init__(
+        self, replicator: Replicator, heartbeats: Heartbeats, own_since: Callable[[], int]
+    ) -> None:
+        self._member = replicator.member
+        self._host = replicator.member.host
+        self._tracker = replicator.tracker
+        self._replicator = replicator
+        self._heartbeats = heartbeats
+        self._own_since = own_since
+        self._sequence = 0  # Of the heartbeat that `in_flight` waits for.
+        self.queued: list[Read] = []
+        self.in_flight: list[Read] = []
+        self._barriers: list[tuple[int, Read]] = []  # With the index that must become durable.
 
-    def go(self) -> None:
-        """Ask for those that have gathered, if nothing is being asked."""
-        if self.gathered and not self.asking:
-            self.asking, self.gathered = self.gathered, []
-            self._number = self._question()
+    def confirm_queued(self) -> None:
+        """Send a heartbeat for the queued reads, unless an earlier batch is still in flight."""
+        if not self._member.others:
+            self._answer(self.drain())
+        elif self.queued and not self.in_flight:
+            self.in_flight, self.queued = self.queued, []
+            self._sequence = self._heartbeats.send_to_quorum()
 
-    def heard(self, number: int) -> list[Read]:
-        """Return the reads that may be answered, as a majority has heard up to a question."""
-        if number < self._number:
-            return []
-        ready, self.asking = self.asking, []
-        return ready
+    def answer_confirmed(self) -> None:
+        """Answer the batch in flight if a majority has acknowledged its heartbeat."""
+        if self.in_flight and self._heartbeats.confirmed() >= self._sequence:
+            confirmed, self.in_flight = self.in_flight, []
+            self._answer(confirmed)
 
-    def end(self) -> list[Read]:
-        """Return all: they are to be asked elsewhere."""
-        left = self.asking + self.gathered
-        self.asking, self.gathered = [], []
-        return left
+    def drain(self) -> list[Read]:
+        """Remove and return all reads that have not been confirmed."""
+        reads = self.in_flight + self.queued
+        self.in_flight, self.queued = [], []
+        return reads
+
+    def _answer(self, reads: Sequence[Read]) -> None:
+        if not reads:
+            return
+        host, member = self._host, self._member
+        host.counters.reads += len(reads)
+        evaluation = Evaluation(host, self._own_since())
+        barriers_before = len(self._barriers)
+        for read in reads:
+            peer, request, result, write_back = read
+            program = request.program
+            if result is None and host.owner_of(program.prefix) is not member:
+                host.route(peer, request)  # Its range was handed over during its quorum read.
+                continue
+            if program.language is Language.NOTHING:
+                self._barriers.append((member.log.applied, read))
+                continue
+            if result is None:
+                quorum_read = program.quorum_read
+                if quorum_read is not None and host.plain.is_stale(program):
+                    host.route(peer, request)
+                    continue
+                try:
+                    outcome, rows = evaluation.read(program)
+                except UnsureError as unsure:
+                    host.route_at(unsure.until_ms, peer, request)
+                    continue
+                except Exception as error:  # noqa: BLE001 - Only this request fails.
+                    if host.store.found_corrupt:  # Another member will take over.
+                        host.respond(peer, request, Reply.NOT_LEADER, b"")
+                    else:
+                        host.fail(peer, request, fault(error))
+                    continue
+                result = outcome.answer
+                if quorum_read is not None:
+                    write_back = WriteBack(quorum_read.read_at, rows.lacking)
+            if member.others or (host.store.is_synced and not host.batch.is_held_up):
+                host.complete(peer, request, Reply.DONE, result, write_back)
+            else:  # `SingleMemberPath` makes rows visible before they are on disk.
+                complete = partial(host.complete, peer, request, Reply.DONE, result, write_back)
+                host.batch.when_synced(complete)
+        if len(self._barriers) > barriers_before:
+            self._answer_barriers()
+            self.poll_durable()
+
+    # ------------------------------------------------------------------ barriers
+
+    def poll_durable(self) -> None:
+        """If a barrier is waiting, ask all members to sync and report their applied index."""
+        if not self._barriers:
+            return
+        applied = self._member.log.applied
+        for node in self._member.others:
+            self._replicator.send_append(node, applied)
+        self._host.batch.when_synced(partial(self.on_durable, self._tracker.own, applied))
+
+    def on_durable(self, progress: Progress, applied: int) -> None:
+        """Record that a member has synced the rows of all entries up to `applied`."""
+        if applied > progress.durable_index:
+            progress.durable_index = applied
+            self._answer_barriers()
+
+    def _answer_barriers(self) -> None:
+        if not self._barriers:
+            return
+        durable = self._tracker.quorum(_DURABLE_INDEX)
+        # After an accepted loss a majority of the voters need not overlap a quorum of the
+        # replicas. The result names the voters, so that the caller can check.
+        voters = b"".join(sorted((self._host.self_id, *self._member.others)))
+        waiting, self._barriers = self._barriers, []
+        for index, read in waiting:
+            if index <= durable:
+                self._host.respond(read.peer, read.request, Reply.DONE, voters)
+            else:
+                self._barriers.append((index, read))
+
+    def drain_barriers(self) -> list[Read]:
+        """Remove and return the barriers that have been confirmed but are not yet durable."""
+        waiting, self._barriers = self._barriers, []
+        return [read for _, read in waiting]

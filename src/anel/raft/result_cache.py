@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from anel.raft.messages import Item, ProgramId
 
 
-class Answers:
+class ResultCache:
     """The answers of one group's applied entries.
 
     Attributes:
@@ -36,18 +36,18 @@ class Answers:
     def add(self, index: int, items: Sequence[Item]) -> None:
         """Keep the answers of an entry."""
         if items:
-            answers = {id_: answer for id_, answer, _, _ in items}
-            self._by_id |= answers
-            self._of_entry.append((index, answers))
+            results = {id_: result for id_, result, _, _ in items}
+            self._by_id |= results
+            self._of_entry.append((index, results))
 
     def forget(self, stamp: int) -> None:
         """Note that programs with ids up to a stamp may have been answered elsewhere."""
         self.forgotten = max(self.forgotten, stamp)
 
-    def cut(self, index: int, stamp: int) -> None:
+    def compact(self, index: int, stamp: int) -> None:
         """Forget those of the entries up to one."""
         self.forget(stamp)
-        kept = self._of_entry
-        while kept and kept[0][0] <= index:
-            for id_ in kept.popleft()[1]:
+        entries = self._of_entry
+        while entries and entries[0][0] <= index:
+            for id_ in entries.popleft()[1]:
                 self._by_id.pop(id_, None)

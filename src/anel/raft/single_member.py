@@ -18,13 +18,13 @@ from functools import partial
 from anel.coordinator.services import Services
 from anel.data.mutation import TABLE_SIZE
 from anel.errors import OutcomeUnknown, ReadTimeout
-from anel.programs.port import ProgramRequest as Question
+from anel.programs.port import ProgramRequest as ProgramRequest
 from anel.programs.program import Language
 from anel.raft.evaluation import Evaluation
-from anel.raft.member import GroupContext, Member
+from anel.raft.member import GroupHost, Member
 
 
-class Alone:
+class SingleMemberPath:
     """What needs no log on one node.
 
     Args:
@@ -34,116 +34,118 @@ class Alone:
     """
 
     def __init__(
-        self, context: GroupContext, services: Services, send: Callable[[Question], None]
+        self, host: GroupHost, services: Services, fall_back: Callable[[ProgramRequest], None]
     ) -> None:
-        self._context = context
+        self._host = host
         self._services = services
-        self._owner_of = context.owner_of
-        self._send = send
-        self._gathered: list[Question] = []
-        self._unsynced: dict[int, list[tuple[Question, bytes]]] = {}  # Answers, by number.
+        self._owner_of = host.owner_of
+        self._fall_back = fall_back
+        self._queue: list[ProgramRequest] = []
+        self._unsynced: dict[
+            int, list[tuple[ProgramRequest, bytes]]
+        ] = {}  # Answers, by number.
         self._number = 0
 
-    def run(self, question: Question) -> bool:
+    def run(self, request: ProgramRequest) -> bool:
         """Run a program; False: it has to go through the log, and nothing was done."""
-        program = question.program
+        program = request.program
         member = self._owner_of(program.prefix)
         if (
             member is None
-            or not self._is_free(member, program.prefix)
+            or not self._can_bypass_log(member, program.prefix)
             or program.language is Language.NOTHING
-            or self._context.plain.concerns(program)
+            or self._host.plain.applies_to(program)
         ):
             return False
         if program.writes:
             self._services.in_flight += 1
-            self._gathered.append(question)
-            self._context.journal.wake()
+            self._queue.append(request)
+            self._host.batch.wake()
             return True
-        return self._read(member, question)
+        return self._read(member, request)
 
-    def _is_free(self, member: Member, prefix: bytes) -> bool:
+    def _can_bypass_log(self, member: Member, prefix: bytes) -> bool:
         """Return whether a partition's rows are all that was agreed on, and may be written."""
-        context, lead = self._context, member.lead
+        host, lead = self._host, member.lead
         return (
             lead is not None
-            and lead.is_alone
-            and not context.journal.is_held_up
+            and lead.can_bypass_log
+            and not host.batch.is_held_up
             and prefix not in lead.preparing.waiting
-            and prefix[:TABLE_SIZE] not in context.fences.standing
+            and prefix[:TABLE_SIZE] not in host.fences.standing
         )
 
-    def _read(self, member: Member, question: Question) -> bool:
+    def _read(self, member: Member, request: ProgramRequest) -> bool:
         """Answer from the rows, once what was read is on disk."""
         assert member.lead is not None
-        context = self._context
+        host = self._host
         try:
-            outcome, rows = Evaluation(context, member.lead.own_since).read(question.program)
+            outcome, rows = Evaluation(host, member.lead.own_since).read(request.program)
         except Exception:  # noqa: BLE001 - The log's way meets it again, and says so.
             return False
-        context.counters.reads += 1
+        host.counters.reads += 1
         if rows.are_durable:
-            question.done(outcome.answer)
+            request.done(outcome.answer)
         else:
             self._services.in_flight += 1
-            self._answer_later([(question, outcome.answer)])
+            self._answer_later([(request, outcome.answer)])
         return True
 
-    def go(self) -> None:
+    def on_tick_end(self) -> None:
         """At the end of a tick: run what has gathered, each program on what those before left."""
-        if not self._gathered:
+        if not self._queue:
             return
-        context, clock = self._context, self._context.clock
-        gathered, self._gathered = self._gathered, []
-        first = clock.several(len(gathered))
-        answers: list[tuple[Question, bytes]] = []
-        left: list[Question] = []
-        for stamp, question in enumerate(gathered, first):
-            program = question.program
+        host, clock = self._host, self._host.clock
+        queue, self._queue = self._queue, []
+        first = clock.several(len(queue))
+        answers: list[tuple[ProgramRequest, bytes]] = []
+        fallbacks: list[ProgramRequest] = []
+        for stamp, request in enumerate(queue, first):
+            program = request.program
             member = self._owner_of(program.prefix)
             if (
                 member is None
                 or member.lead is None
-                or not self._is_free(member, program.prefix)
+                or not self._can_bypass_log(member, program.prefix)
                 or clock.last_us > clock.ceiling_us
-                or stamp <= context.truncated_at(program.prefix[:TABLE_SIZE])
+                or stamp <= host.truncated_at(program.prefix[:TABLE_SIZE])
                 or stamp <= member.log.last_stamp
             ):
-                left.append(question)
+                fallbacks.append(request)
                 continue
             try:
-                outcome, rows = Evaluation(context, member.lead.own_since).run(program, stamp)
+                outcome, rows = Evaluation(host, member.lead.own_since).run(program, stamp)
             except Exception:  # noqa: BLE001 - As above.
-                left.append(question)
+                fallbacks.append(request)
             else:
-                context.journal.merge(program.prefix, outcome.records, rows.as_stored)
-                answers.append((question, outcome.answer))
+                host.batch.merge(program.prefix, outcome.records, rows.as_stored)
+                answers.append((request, outcome.answer))
         if answers:
-            context.counters.logged += len(answers)
+            host.counters.logged += len(answers)
             self._answer_later(answers)
-        for question in left:
+        for request in fallbacks:
             self._services.in_flight -= 1
-            self._send(question)
+            self._fall_back(request)
 
-    def _answer_later(self, answers: list[tuple[Question, bytes]]) -> None:
+    def _answer_later(self, answers: list[tuple[ProgramRequest, bytes]]) -> None:
         self._number += 1
         self._unsynced[self._number] = answers
-        self._context.journal.when_synced(partial(self._answer, self._number))
+        self._host.batch.when_synced(partial(self._answer, self._number))
 
     def _answer(self, number: int) -> None:
-        for question, answer in self._unsynced.pop(number):
+        for request, answer in self._unsynced.pop(number):
             self._services.in_flight -= 1
-            question.done(answer)
+            request.done(answer)
 
-    def beat(self, now_ns: int) -> None:
+    def tick(self, now_ns: int) -> None:
         """Give up on answers that wait for a disk that stands still."""
         for number, answers in list(self._unsynced.items()):
-            late = [question for question, _ in answers if question.deadline_ns <= now_ns]
+            late = [request for request, _ in answers if request.deadline_ns <= now_ns]
             if late:
                 self._unsynced[number] = [
                     each for each in answers if each[0].deadline_ns > now_ns
                 ]
-            for question in late:
+            for request in late:
                 self._services.in_flight -= 1
-                kind = OutcomeUnknown if question.program.writes else ReadTimeout
-                question.done(kind(question.level, 1, 0))
+                kind = OutcomeUnknown if request.program.writes else ReadTimeout
+                request.done(kind(request.level, 1, 0))

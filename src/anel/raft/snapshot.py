@@ -31,16 +31,16 @@ from anel.env import NodeId
 from anel.errors import CorruptData
 from anel.internode.messages import MessageType
 from anel.limits import GROUP_PAGE_BYTES, LEAVES
-from anel.raft.member import GroupContext, Member
-from anel.raft.messages import APPENDED, PAGE, PAGED
-from anel.raft.ranges.ownership import Holding, Open, Span, by_keyspace, leaves_in
+from anel.raft.member import GroupHost, Member
+from anel.raft.messages import APPEND_REPLY, SNAPSHOT, SNAPSHOT_REPLY
+from anel.raft.ranges.ownership import Open, RangeOwnership, Span, by_keyspace, leaves_in
 from anel.storage.store import Record
 from anel.storage.summary import leaf_bounds, leaf_of
 
-TABLE, ROWS, LOG, HELD = range(4)  # Between nodes: never renumber.
-AGAIN_MS = 500
-FORGOTTEN_MS = 10_000  # Without a page: whoever sent them is gone.
-HELD_MS = 60_000  # By then an opening was logged, or somebody sends its end again.
+TABLE, ROWS, LOG, STAGED = range(4)  # Between nodes: never renumber.
+RESEND_MS = 500
+ABANDONED_MS = 10_000  # Without a page: whoever sent them is gone.
+STAGED_MS = 60_000  # By then an opening was logged, or somebody sends its end again.
 _LOST = 0  # In place of a page's number.
 _LEAVES_AT_ONCE = 512  # Looked at for one page: many are empty, or equal.
 _TABLE_COST = 8  # To look at a table that has not changed, in leaves;
@@ -56,20 +56,20 @@ _MS = 1_000_000
 
 _spans_decoder = msgspec.msgpack.Decoder(tuple[int, tuple[Span, ...]])
 
-End: TypeAlias = tuple[int, bytes]
+LastPage: TypeAlias = tuple[int, bytes]
 """The last page: its kind and the rest."""
 
 
-class LogEnd(msgspec.Struct, frozen=True, array_like=True):
+class SnapshotMeta(msgspec.Struct, frozen=True, array_like=True):
     """LOG: which entry the rows are as of, and what the group had then."""
 
     index: int
     term: int
     stamp: int
-    holding: Holding
+    ownership: RangeOwnership
 
 
-class Copy:
+class SnapshotSender:
     """Rows of some leaves on their way to one node.
 
     Attributes:
@@ -91,178 +91,180 @@ class Copy:
         member: Member,
         node: NodeId,
         spans: Sequence[Span],
-        end: Callable[[], End | None],
+        end: Callable[[], LastPage | None],
     ) -> None:
-        self._context = member.context
+        self._host = member.host
         self._group = member.group.id
         self._term = member.log.term
         self._node = node
         self._spans = tuple(spans)
-        self._end = end
-        env = self._context.env
-        self._copy = env.random.getrandbits(64)
+        self._last_page = end
+        env = self._host.env
+        self._id = env.random.getrandbits(64)
         self._number = 0
-        self._answer = b""
+        self._reply = b""
         self._page = b""
         self._sent_ns = 0
         self._is_waiting = False
-        self._looked = 0
+        self._work = 0
         self.heard_ns = env.now_ns()
-        self.is_near = self.has_ended = self.is_done = self.is_lost = False
-        self._steps = self._pages()
-        self.go_on()
+        self.is_nearly_done = self.has_ended = self.is_done = self.is_lost = False
+        self._remaining = self._pages()
+        self.send_next()
 
-    def _pages(self) -> Iterator[End | None]:
-        context = self._context
-        store = context.store
+    def _pages(self) -> Iterator[LastPage | None]:
+        host = self._host
+        store = host.store
         spans: dict[int, list[Span]] = {}
         for number, span in by_keyspace(self._spans):
             spans.setdefault(number, []).append(span)
-        there: dict[bytes, dict[int, int]] = {}  # What the node has, by table and leaf: hashes.
+        remote: dict[
+            bytes, dict[int, int]
+        ] = {}  # What the node has, by table and leaf: hashes.
         sums: dict[bytes, int] = {}  # Of these, by table.
-        began_ns = context.env.now_ns()
+        began_ns = host.env.now_ns()
         passes = 0
         while True:
-            if context.journal.is_held_up:  # Some rows cannot be read yet.
+            if host.batch.is_held_up:  # Some rows cannot be read yet.
                 yield None
                 continue
-            end = self._end()
-            for number, table in context.tables(spans):
-                if self._looked >= _LEAVES_AT_ONCE:
+            end = self._last_page()
+            for number, table in host.tables(spans):
+                if self._work >= _LEAVES_AT_ONCE:
                     yield ROWS, b""  # Lets others run.
-                    self._looked = 0
-                self._looked += _TABLE_COST
+                    self._work = 0
+                self._work += _TABLE_COST
                 summary = store.summary(table)
-                here = reduce(xor, [summary.span(*span) for span in spans[number]])
-                if summary.is_complete and here == sums.get(table, 0):
+                local = reduce(xor, [summary.span(*span) for span in spans[number]])
+                if summary.is_complete and local == sums.get(table, 0):
                     continue
                 leaves = leaves_in(spans[number])
-                if table not in there:
+                if table not in remote:
                     yield TABLE, table + msgspec.msgpack.encode((number, self._spans))
-                    there[table] = dict(zip(leaves, _hashes_in(self._answer), strict=False))
-                yield from self._rows(table, leaves, there[table])
-                sums[table] = reduce(xor, there[table].values(), 0)
+                    remote[table] = dict(zip(leaves, _hashes_in(self._reply), strict=False))
+                yield from self._rows(table, leaves, remote[table])
+                sums[table] = reduce(xor, remote[table].values(), 0)
             if end is not None:
                 self.has_ended = True
                 yield end
                 self.is_done = True
                 return
             passes += 1
-            now_ns = context.env.now_ns()
-            self.is_near = passes >= _PASSES or now_ns - began_ns < _NEAR_MS * _MS
-            if self._end() is None:
+            now_ns = host.env.now_ns()
+            self.is_nearly_done = passes >= _PASSES or now_ns - began_ns < _NEAR_MS * _MS
+            if self._last_page() is None:
                 yield None
-            began_ns = context.env.now_ns()
+            began_ns = host.env.now_ns()
 
     def _rows(
-        self, table: bytes, leaves: Sequence[int], there: dict[int, int]
-    ) -> Iterator[End | None]:
+        self, table: bytes, leaves: Sequence[int], remote: dict[int, int]
+    ) -> Iterator[LastPage | None]:
         """Yield what the node lacks of a table, and note that it has it."""
-        context = self._context
-        store = context.store
+        host = self._host
+        store = host.store
         page: list[bytes] = []
         size = 0
         for leaf in leaves:
-            self._looked += 1
+            self._work += 1
             summary = store.summary(table)
-            here = summary.leaf(leaf)
-            if there.get(leaf, 0) != here or not summary.is_complete:
-                there[leaf] = here
+            local = summary.leaf(leaf)
+            if remote.get(leaf, 0) != local or not summary.is_complete:
+                remote[leaf] = local
                 start, end = leaf_bounds(table, leaf)
                 while start < end:
-                    while context.bounds.is_dropping:
+                    while host.bounds.is_dropping:
                         yield None
                     if not page:  # A purge refuses what was read before it.
-                        page.append(_U64.pack(context.clock.last_us))
+                        page.append(_U64.pack(host.clock.last_us))
                     found = store.page(start, end, _RECORDS_AT_ONCE, GROUP_PAGE_BYTES)
-                    self._looked += _READ_COST
+                    self._work += _READ_COST
                     for key, value in found.records:
                         page += (_ROW.pack(len(key), len(value)), key, value)
                         size += len(key) + len(value)
                     start = found.records[-1][0] + b"\0" if found.more else end
                     if size >= GROUP_PAGE_BYTES:
                         yield ROWS, b"".join(page)
-                        page, size, self._looked = [], 0, 0
-            if self._looked >= _LEAVES_AT_ONCE:
+                        page, size, self._work = [], 0, 0
+            if self._work >= _LEAVES_AT_ONCE:
                 yield ROWS, b"".join(page)
-                page, size, self._looked = [], 0, 0
+                page, size, self._work = [], 0, 0
         if page:
             yield ROWS, b"".join(page)
 
-    def go_on(self) -> None:
+    def send_next(self) -> None:
         """Send the next page, if there is one."""
         try:
-            step = next(self._steps, None)
+            page = next(self._remaining, None)
         except CorruptData:  # The store has noted it: this node is about to begin anew.
-            step = None
-        self._is_waiting = step is None
-        if step is not None:
-            kind, rest = step
+            page = None
+        self._is_waiting = page is None
+        if page is not None:
+            kind, body = page
             self._number += 1
             self._page = (
-                PAGE.pack(
-                    MessageType.GROUP_PAGE,
+                SNAPSHOT.pack(
+                    MessageType.GROUP_SNAPSHOT,
                     self._group,
                     self._term,
-                    self._copy,
+                    self._id,
                     self._number,
                     kind,
                 )
-                + rest
+                + body
             )
             self._send()
 
     def _send(self) -> None:
-        env = self._context.env
+        env = self._host.env
         self._sent_ns = env.now_ns()
         env.send(self._node, self._page)
 
-    def beat(self, now_ns: int) -> None:
+    def tick(self, now_ns: int) -> None:
         """Look for new rows, or send the last page again where nothing was heard of it."""
         if self._is_waiting:
             if not self.is_done:
-                self.go_on()
-        elif now_ns - self._sent_ns > AGAIN_MS * _MS:
+                self.send_next()
+        elif now_ns - self._sent_ns > RESEND_MS * _MS:
             self._send()
 
-    def on_paged(self, message: bytes) -> None:
+    def on_snapshot_reply(self, message: bytes) -> None:
         """Hear that a page was taken, or that the node knows nothing of those before."""
-        self.heard_ns = self._context.env.now_ns()
-        _, _, _, copy, number = PAGED.unpack_from(message)
-        if copy == self._copy and number == _LOST:
+        self.heard_ns = self._host.env.now_ns()
+        _, _, _, snapshot_id, number = SNAPSHOT_REPLY.unpack_from(message)
+        if snapshot_id == self._id and number == _LOST:
             self.is_lost = True
-        elif (copy, number) == (self._copy, self._number) and not self._is_waiting:
-            self._answer = message[PAGED.size :]
-            self.go_on()
+        elif (snapshot_id, number) == (self._id, self._number) and not self._is_waiting:
+            self._reply = message[SNAPSHOT_REPLY.size :]
+            self.send_next()
 
 
-def _hashes_in(answer: bytes) -> Iterator[int]:
-    for at in range(0, len(answer), _HASH_SIZE):
-        yield int.from_bytes(answer[at : at + _HASH_SIZE], "big")
+def _hashes_in(reply: bytes) -> Iterator[int]:
+    for at in range(0, len(reply), _HASH_SIZE):
+        yield int.from_bytes(reply[at : at + _HASH_SIZE], "big")
 
 
-def log_end(member: Member) -> End:
+def snapshot_end(member: Member) -> LastPage:
     """Return the end of a copy for a member that lacks entries; before its first row is read."""
     log = member.log
-    told = LogEnd(log.applied, *log.head_of(log.applied), log.holding)
-    return LOG, msgspec.msgpack.encode(told)
+    packed = SnapshotMeta(log.applied, *log.head_of(log.applied), log.ownership)
+    return LOG, msgspec.msgpack.encode(packed)
 
 
-def held_end(opening: Open) -> End:
+def handover_end(opening: Open) -> LastPage:
     """Return the end of a copy for a member that lacks the rows of an opening."""
-    told = Open(opening.source, opening.sealed, opening.spans)
-    return HELD, msgspec.msgpack.encode(told)
+    packed = Open(opening.source, opening.sealed, opening.spans)
+    return STAGED, msgspec.msgpack.encode(packed)
 
 
-class _Coming(NamedTuple):
-    copy: int
+class _Transfer(NamedTuple):
+    snapshot_id: int
     number: int  # Of the last page.
     spans: tuple[Span, ...]
     heard_ns: int
     leaf: int = 0  # The furthest one that a page has begun with.
 
 
-class Incoming:
+class SnapshotReceiver:
     """The copies that a node is being sent.
 
     Attributes:
@@ -271,63 +273,63 @@ class Incoming:
             or have come already, where a leader changed: so it is forgotten after a while.
     """
 
-    def __init__(self, context: GroupContext) -> None:
-        self._context = context
-        self._coming: dict[tuple[NodeId, int], _Coming] = {}
-        self.held: dict[tuple[int, int], Open] = {}
-        kept = context.store.get_meta(_HELD_META)
-        for opening in msgspec.msgpack.decode(kept or b"\x90", type=list[Open]):
-            self.held[opening.source, opening.sealed] = opening
-        self._held_ns = dict.fromkeys(self.held, context.env.now_ns())  # Since when.
+    def __init__(self, host: GroupHost) -> None:
+        self._host = host
+        self._transfers: dict[tuple[NodeId, int], _Transfer] = {}
+        self.staged: dict[tuple[int, int], Open] = {}
+        stored = host.store.get_meta(_STAGED_META)
+        for opening in msgspec.msgpack.decode(stored or b"\x90", type=list[Open]):
+            self.staged[opening.source, opening.sealed] = opening
+        self._staged_ns = dict.fromkeys(self.staged, host.env.now_ns())  # Since when.
 
     def spans(self) -> list[Span]:
         """List the leaves whose rows are coming, or are here for a group that will have them."""
-        now_ns = self._context.env.now_ns()
-        self._coming = {
+        now_ns = self._host.env.now_ns()
+        self._transfers = {
             key: each
-            for key, each in self._coming.items()
-            if now_ns - each.heard_ns < FORGOTTEN_MS * _MS
+            for key, each in self._transfers.items()
+            if now_ns - each.heard_ns < ABANDONED_MS * _MS
         }
-        coming = [span for each in self._coming.values() for span in each.spans]
-        held = [span for each in self.held.values() for span in each.spans]
+        transfer = [span for each in self._transfers.values() for span in each.spans]
+        staged = [span for each in self.staged.values() for span in each.spans]
         # Their rows may go from the next call on: by then this is on disk.
         self._keep_only(
-            [key for key in self.held if now_ns - self._held_ns[key] < HELD_MS * _MS]
+            [key for key in self.staged if now_ns - self._staged_ns[key] < STAGED_MS * _MS]
         )
-        return coming + held
+        return transfer + staged
 
     def arrived(self) -> list[Span]:
         """List the leaves whose rows have come, as far as the pages show; for progress reports."""
         copied = [
             (first, min(last, first - first % LEAVES + each.leaf - 1))
-            for each in self._coming.values()
+            for each in self._transfers.values()
             for first, last in each.spans
             if first % LEAVES < each.leaf
         ]
-        return copied + [span for each in self.held.values() for span in each.spans]
+        return copied + [span for each in self.staged.values() for span in each.spans]
 
-    def opened(self, taken: dict[int, int]) -> None:
+    def opened(self, last_opened: dict[int, int]) -> None:
         """Forget what is held for openings that have been applied."""
-        self._keep_only([key for key in self.held if taken.get(key[0], 0) < key[1]])
+        self._keep_only([key for key in self.staged if last_opened.get(key[0], 0) < key[1]])
 
-    def hold(self, opening: Open) -> None:
+    def stage(self, opening: Open) -> None:
         """Note that all rows of an opening are here."""
         key = opening.source, opening.sealed
-        self.held[key] = opening
-        self._held_ns[key] = self._context.env.now_ns()
-        self._write_held()
+        self.staged[key] = opening
+        self._staged_ns[key] = self._host.env.now_ns()
+        self._save_staged()
 
     def _keep_only(self, keys: Sequence[tuple[int, int]]) -> None:
-        if len(keys) < len(self.held):
-            self.held = {key: self.held[key] for key in keys}
-            self._held_ns = {key: self._held_ns[key] for key in keys}
-            self._write_held()
+        if len(keys) < len(self.staged):
+            self.staged = {key: self.staged[key] for key in keys}
+            self._staged_ns = {key: self._staged_ns[key] for key in keys}
+            self._save_staged()
 
-    def _write_held(self) -> None:
-        held = list(self.held.values())
-        self._context.journal.put(_HELD_META, msgspec.msgpack.encode(held))
+    def _save_staged(self) -> None:
+        staged = list(self.staged.values())
+        self._host.batch.put(_STAGED_META, msgspec.msgpack.encode(staged))
 
-    def on_page(self, peer: NodeId, message: bytes, member: Member | None) -> None:
+    def on_snapshot(self, peer: NodeId, message: bytes, member: Member | None) -> None:
         """Take a page.
 
         Args:
@@ -335,66 +337,71 @@ class Incoming:
             message: PAGE.
             member: This node's part in the group, if it follows this leader in it.
         """
-        _, group, term, copy, number, kind = PAGE.unpack_from(message)
-        rest = message[PAGE.size :]
-        context = self._context
-        now_ns = context.env.now_ns()
+        _, group, term, snapshot_id, number, kind = SNAPSHOT.unpack_from(message)
+        body = message[SNAPSHOT.size :]
+        host = self._host
+        now_ns = host.env.now_ns()
         key = peer, group
-        coming = self._coming.get(key)
+        transfer = self._transfers.get(key)
         if number == 1:
-            coming = _Coming(copy, 1, (), now_ns)
+            transfer = _Transfer(snapshot_id, 1, (), now_ns)
         elif (
-            coming is None
-            or coming.copy != copy
-            or number > coming.number + 1
-            or (kind == ROWS and rest and self._is_outdated(rest))
+            transfer is None
+            or transfer.snapshot_id != snapshot_id
+            or number > transfer.number + 1
+            or (kind == ROWS and body and self._is_outdated(body))
         ):  # It has been down since, or forgot them, or they have to be read again.
-            context.env.send(
-                peer, PAGED.pack(MessageType.GROUP_PAGED, group, term, copy, _LOST)
+            host.env.send(
+                peer,
+                SNAPSHOT_REPLY.pack(
+                    MessageType.GROUP_SNAPSHOT_REPLY, group, term, snapshot_id, _LOST
+                ),
             )
             return
-        elif number < coming.number:
+        elif number < transfer.number:
             return  # Taken long ago.
-        self._coming[key] = coming = coming._replace(number=number, heard_ns=now_ns)
-        told = PAGED.pack(MessageType.GROUP_PAGED, group, term, copy, number)
+        self._transfers[key] = transfer = transfer._replace(number=number, heard_ns=now_ns)
+        packed = SNAPSHOT_REPLY.pack(
+            MessageType.GROUP_SNAPSHOT_REPLY, group, term, snapshot_id, number
+        )
         if kind == TABLE:
-            number, spans = _spans_decoder.decode(rest[TABLE_SIZE:])
-            self._coming[key] = coming._replace(spans=spans)
-            there = [span for each, span in by_keyspace(spans) if each == number]
-            context.env.send(peer, told + self._hashes(rest[:TABLE_SIZE], there))
+            number, spans = _spans_decoder.decode(body[TABLE_SIZE:])
+            self._transfers[key] = transfer._replace(spans=spans)
+            remote = [span for each, span in by_keyspace(spans) if each == number]
+            host.env.send(peer, packed + self._hashes(body[:TABLE_SIZE], remote))
         elif kind == ROWS:
-            if self._merge(rest):
-                if first_key := rest[_FIRST_KEY_AT : _FIRST_KEY_AT + KEY_TOKEN.stop]:
-                    leaf = max(coming.leaf, leaf_of(first_key))
-                    self._coming[key] = coming._replace(leaf=leaf)
-                context.env.send(peer, told)
-        elif kind == HELD:
-            opening = msgspec.msgpack.decode(rest, type=Open)
-            del self._coming[key]
-            self.hold(opening)
-            context.journal.when_synced(lambda: _send(context, peer, told))
+            if self._merge(body):
+                if first_key := body[_FIRST_KEY_AT : _FIRST_KEY_AT + KEY_TOKEN.stop]:
+                    leaf = max(transfer.leaf, leaf_of(first_key))
+                    self._transfers[key] = transfer._replace(leaf=leaf)
+                host.env.send(peer, packed)
+        elif kind == STAGED:
+            opening = msgspec.msgpack.decode(body, type=Open)
+            del self._transfers[key]
+            self.stage(opening)
+            host.batch.when_synced(lambda: _send(host, peer, packed))
         elif member is not None:
-            del self._coming[key]
-            _install(member, peer, term, msgspec.msgpack.decode(rest, type=LogEnd))
+            del self._transfers[key]
+            _install(member, peer, term, msgspec.msgpack.decode(body, type=SnapshotMeta))
 
     def _is_outdated(self, page: bytes) -> bool:
         """Return whether a purge or their table's truncation came after some rows were read."""
-        context, read_at = self._context, _U64.unpack_from(page)[0]
+        host, read_at = self._host, _U64.unpack_from(page)[0]
         table = page[_FIRST_KEY_AT : _FIRST_KEY_AT + TABLE_SIZE]
-        return not context.bounds.lets_pass(read_at) or read_at <= context.truncated_at(table)
+        return not host.bounds.lets_pass(read_at) or read_at <= host.truncated_at(table)
 
     def _merge(self, page: bytes) -> bool:
         """Merge rows; False: not now, and they are sent again."""
-        context = self._context
+        host = self._host
         records = list(_records_in(page))
-        if any(context.fences.is_fenced(key[:TABLE_SIZE]) for key, _ in records[:1]):
+        if any(host.fences.is_fenced(key[:TABLE_SIZE]) for key, _ in records[:1]):
             return False
-        context.journal.merge_stored(records)
-        context.journal.write()
-        return not context.journal.is_held_up
+        host.batch.merge_stored(records)
+        host.batch.write()
+        return not host.batch.is_held_up
 
     def _hashes(self, table: bytes, spans: Sequence[Span]) -> bytes:
-        summary = self._context.store.summary(table)
+        summary = self._host.store.summary(table)
         if not summary.is_complete or not any(summary.span(*span) for span in spans):
             return b""
         return b"".join(
@@ -402,25 +409,25 @@ class Incoming:
         )
 
 
-_HELD_META = b"agreement-held"
+_STAGED_META = b"agreement-held"
 
 
-def _install(member: Member, peer: NodeId, term: int, end: LogEnd) -> None:
+def _install(member: Member, peer: NodeId, term: int, end: SnapshotMeta) -> None:
     log = member.log
     index = end.index
     has_it = index <= log.applied or (index <= log.last and log.term_at(index) == end.term)
     if not has_it:
-        log.begin_after(index, end.term, end.stamp, end.holding)
+        log.reset_after(index, end.term, end.stamp, end.ownership)
         member.committed = index
-        member.context.moved(member)
+        member.host.on_ownership_changed(member)
     member.matched = max(member.matched, index)
-    kind = MessageType.GROUP_APPENDED
-    told = APPENDED.pack(kind, member.group.id, term, index, 1, index)
-    member.context.journal.when_synced(lambda: _send(member.context, peer, told))
+    kind = MessageType.GROUP_APPEND_REPLY
+    packed = APPEND_REPLY.pack(kind, member.group.id, term, index, 1, index)
+    member.host.batch.when_synced(lambda: _send(member.host, peer, packed))
 
 
-def _send(context: GroupContext, peer: NodeId, told: bytes) -> None:
-    context.env.send(peer, told)
+def _send(host: GroupHost, peer: NodeId, packed: bytes) -> None:
+    host.env.send(peer, packed)
 
 
 def _records_in(page: bytes) -> Iterator[Record]:

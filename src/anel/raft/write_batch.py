@@ -26,13 +26,13 @@ from anel.errors import Overloaded
 from anel.limits import MIB
 from anel.storage.store import Record, Store
 
-_AGAIN_MS = 10
+_RETRY_MS = 10
 _STATE_BYTES = 500  # Beside an entry: its name, and the callbacks that wait for it.
 _NOTHING: Mapping[bytes, bytes] = {}
 WAITING_BYTES_MAX = 2 * MIB  # For a disk that cannot keep up; then no entry is taken.
 
 
-class Journal:
+class WriteBatch:
     """What waits to be written.
 
     Args:
@@ -188,7 +188,7 @@ class Journal:
                 for table in dict.fromkeys(key[:TABLE_SIZE] for key in self._rows):
                     self._hold(table)
                 self.is_full = self.waiting_bytes > WAITING_BYTES_MAX
-                self.env.set_timer(_AGAIN_MS, self._try_again)
+                self.env.set_timer(_RETRY_MS, self._try_again)
                 return
             self._rows, self._states = {}, {}
         if self.is_held_up:

@@ -89,7 +89,7 @@ class Admission:
 
     def found(
         self,
-        lives: tuple[tuple[NodeId, int], ...] | None = None,
+        incarnations: tuple[tuple[NodeId, int], ...] | None = None,
         *,
         is_database_0_single: bool = False,
     ) -> None:
@@ -109,7 +109,7 @@ class Admission:
         ring_id = self._env.random.randbytes(RING_ID_SIZE)
         view = msgspec.structs.replace(
             ring_view(ring_id, 1, (member,)),
-            lives=lives,
+            incarnations=incarnations,
             is_database_0_single=is_database_0_single,
         )
         adopted = self._ring.adopt(view)

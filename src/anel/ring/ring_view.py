@@ -99,11 +99,11 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
         members: In order of node id.
         placed: Keyspaces that the ring has placed, in order of name.
         change: What is under way; None while the ring is stable.
-        lives: Of members that lost their disk, which life the present one has; None in a ring
-            that does not agree by groups (`anel.raft`).
+        incarnations: The present incarnation of each member that has lost a disk; all others
+            have incarnation 0. None in a ring that does not use Raft groups (`anel.raft`).
         is_database_0_single: All keys of Redis's database 0 are one partition.
-        over: By node, its latest life whose votes nobody waits for: an operator has accepted the
-            loss of what only that disk knew.
+        accepted_losses: For each node, the latest incarnation whose votes nobody waits for,
+            because an operator has accepted the loss of what only that disk had.
         is_switching: Groups have yet to take over ranges from the rounds by which the ring agreed
             before (`anel.rounds.migration`). Until then it does not change.
     """
@@ -113,10 +113,15 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
     members: tuple[Member, ...]
     placed: tuple[Placed, ...] = ()
     change: Change | None = None
-    lives: tuple[tuple[NodeId, int], ...] | None = None
+    incarnations: tuple[tuple[NodeId, int], ...] | None = None
     is_database_0_single: bool = False
-    over: tuple[tuple[NodeId, int], ...] = ()
+    accepted_losses: tuple[tuple[NodeId, int], ...] = ()
     is_switching: bool = False
+
+    @property
+    def uses_raft(self) -> bool:
+        """Whether the ring agrees by Raft groups rather than by Paxos rounds."""
+        return self.incarnations is not None
 
     @property
     def places(self) -> list[Location]:
@@ -168,7 +173,7 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
         """
         assert self.change is not None
         members = self.members
-        if self.lives is not None:
+        if self.uses_raft:
             present = [member.node for member in members]
             coming = [
                 msgspec.structs.replace(member, tokens=())
@@ -183,15 +188,22 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
         assert self.change is not None
         change = msgspec.structs.replace(self.change, lost=lost)
         view = msgspec.structs.replace(self, epoch=self.epoch + 1, change=change)
-        if self.lives is None:
+        if not self.uses_raft:
             return view
-        lives = dict(self.lives)
-        return view._without_lives({node: lives.get(node, 0) for node in lost})
+        incarnations = dict(self.incarnations or ())
+        return view._with_losses({node: incarnations.get(node, 0) for node in lost})
 
-    def _without_lives(self, lives: dict[NodeId, int]) -> "RingView":
-        over = dict(self.over)
-        over.update({node: max(life, over.get(node, 0)) for node, life in lives.items()})
-        return msgspec.structs.replace(self, over=tuple(sorted(over.items())))
+    def _with_losses(self, incarnations: dict[NodeId, int]) -> "RingView":
+        accepted_losses = dict(self.accepted_losses)
+        accepted_losses.update(
+            {
+                node: max(incarnation, accepted_losses.get(node, 0))
+                for node, incarnation in incarnations.items()
+            }
+        )
+        return msgspec.structs.replace(
+            self, accepted_losses=tuple(sorted(accepted_losses.items()))
+        )
 
     def without(self, node: NodeId) -> "RingView":
         """Return the next epoch's view, without a member that holds no token."""
@@ -199,23 +211,27 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
         members = tuple(member for member in self.members if member.node != node)
         return msgspec.structs.replace(self, epoch=self.epoch + 1, members=members)
 
-    def reborn(self, node: NodeId, life: int, *, accepts_loss: bool = False) -> "RingView":
-        """Return the next epoch's view, in which a node has begun a new life on another disk.
+    def reincarnate(
+        self, node: NodeId, incarnation: int, *, accepts_loss: bool = False
+    ) -> "RingView":
+        """Return the next epoch's view, in which a node has a new disk.
 
         Args:
             node: The node.
-            life: Its new life.
+            incarnation: The number of the new disk.
             accepts_loss: Go on without what only the former disk knew.
         """
-        assert self.lives is not None
-        lives = tuple(sorted({**dict(self.lives), node: life}.items()))
-        view = msgspec.structs.replace(self, epoch=self.epoch + 1, lives=lives)
-        return view._without_lives({node: life - 1}) if accepts_loss else view
+        assert self.incarnations is not None
+        incarnations = tuple(sorted({**dict(self.incarnations), node: incarnation}.items()))
+        view = msgspec.structs.replace(self, epoch=self.epoch + 1, incarnations=incarnations)
+        return view._with_losses({node: incarnation - 1}) if accepts_loss else view
 
     def by_groups(self) -> "RingView":
         """Return the next epoch's view, from which on the ring agrees by groups."""
         assert self.change is None
-        return msgspec.structs.replace(self, epoch=self.epoch + 1, lives=(), is_switching=True)
+        return msgspec.structs.replace(
+            self, epoch=self.epoch + 1, incarnations=(), is_switching=True
+        )
 
     def switched(self) -> "RingView":
         """Return the next epoch's view, in which groups have all ranges."""
@@ -285,7 +301,7 @@ def encode(view: RingView) -> bytes:
 
     A stable view is written as ever, so that a node of an earlier release can read it.
     """
-    if view.lives is not None:
+    if view.uses_raft:
         return bytes((GROUPS_FORMAT,)) + _encoder.encode(view)
     is_plain = all(each.tokens and each.capacity == 1 for each in view.members)
     if view.change is None and not view.placed and is_plain:

@@ -90,15 +90,15 @@ class RoundsReply(msgspec.Struct, frozen=True, array_like=True):
 class GroupsPort(Protocol):
     """The node's groups."""
 
-    life: int
+    incarnation: int
 
     def number_of(self, keyspace: str) -> int | None:
         """Return the number of a keyspace; None while groups do not agree on it."""
 
-    def owed_by_rounds(self) -> Sequence[tuple[Member, tuple[Span, ...]]]:
+    def pending_from_rounds(self) -> Sequence[tuple[Member, tuple[Span, ...]]]:
         """List the groups of this node that have yet to take ranges from rounds, and which."""
 
-    def hold(self, opening: Open) -> None:
+    def stage(self, opening: Open) -> None:
         """Note that this node has all rows of an opening."""
 
 
@@ -127,7 +127,7 @@ class FromRounds:
         self.stop()
         if view.is_switching:
             self._flow = Flow(self._env, self._run)
-        elif view.lives is not None:
+        elif view.uses_raft:
             self._flow = Flow(self._env, self._forget_states)
 
     def stop(self) -> None:
@@ -139,7 +139,7 @@ class FromRounds:
 
     async def _run(self) -> None:
         while True:
-            for member, spans in self._groups.owed_by_rounds():
+            for member, spans in self._groups.pending_from_rounds():
                 flow = self._openings.get(member.group.id)
                 if member.lead is not None and (flow is None or flow.done):
                     begin = partial(self._open, member, spans)
@@ -150,7 +150,7 @@ class FromRounds:
 
     async def _open(self, member: Member, spans: tuple[Span, ...]) -> None:
         """Learn from a majority what rounds have chosen, and log it."""
-        lead, sealed = member.lead, member.context.clock.now()
+        lead, sealed = member.lead, member.host.clock.now()
         await synced(self._services.store)  # This node's own refusal.
         if not self._knows_all():
             return
@@ -167,8 +167,8 @@ class FromRounds:
         if lead is None or member.lead is not lead:
             return
         spans, rows = _fitting(spans, chosen)
-        self._groups.hold(Open(member.group.id, sealed, spans))
-        lead.log(Open(member.group.id, sealed, spans, rows))
+        self._groups.stage(Open(member.group.id, sealed, spans))
+        lead.propose(Open(member.group.id, sealed, spans, rows))
         await pause(self._env, 1)
         while member.lead is lead and member.log.last > member.log.applied:
             await pause(self._env, LOOK_MS)
@@ -305,7 +305,9 @@ class FromRounds:
     def _knows_all(self) -> bool:
         """Return whether this node has all that it ever accepted."""
         acceptor = self._acceptor
-        has_lost = acceptor.has_lost or self._services.store.recovering or self._groups.life
+        has_lost = (
+            acceptor.has_lost or self._services.store.recovering or self._groups.incarnation
+        )
         return not has_lost and acceptor.pending.is_whole
 
     def _unfinished(

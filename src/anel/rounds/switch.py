@@ -67,7 +67,7 @@ class AgreementSwitch:
 
         def make(_: Stamp) -> tuple[str, bytes] | None:
             view = self._ring.view
-            if view.lives is not None:
+            if view.uses_raft:
                 return None
             if view.change is not None:
                 raise InvalidRequest(
@@ -94,7 +94,7 @@ class AgreementSwitch:
         if not view.is_switching:
             return
         # Who began a new life on another disk has no part in these groups.
-        if not self._groups.life and not self._groups.owed_by_rounds():
+        if not self._groups.incarnation and not self._groups.pending_from_rounds():
             self._membership.update(by_groups=self.stage)
         living = (node for node in self._ring.members if self._membership.is_alive(node))
         is_first = next(living, None) == self._ring.self_id
@@ -133,7 +133,7 @@ class AgreementSwitch:
         Those whose majority lost their disks never will: once an operator has accepted that, their
         ranges begin anew after the switch (`anel.raft.ranges.lost_ranges`).
         """
-        gone = dict(self._ring.view.over)
+        gone = dict(self._ring.view.accepted_losses)
         told = {}
         for node in self._ring.members:
             endpoint = self._membership.endpoint(node)

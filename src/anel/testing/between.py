@@ -57,7 +57,7 @@ class WatchedServer(FaultyServer):
 
         setattr(proposers, "run_without_round", run)  # noqa: B010 - On this one node.
         setattr(proposers, "new_proposer", self._recorded(proposers.new_proposer))  # noqa: B010
-        journal = node.groups.journal
+        journal = node.groups.batch
         merge = journal.merge
 
         def heard(

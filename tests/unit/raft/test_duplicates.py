@@ -11,8 +11,8 @@ from anel.internode.messages import MessageType
 from anel.limits import GROUP_ATTEMPTS_MS
 from anel.programs.program import Language, Program
 from anel.raft import client as asking
-from anel.raft.duplicates import Attempts
-from anel.raft.messages import Asked, unpack_ask
+from anel.raft.duplicates import DuplicateFilter
+from anel.raft.messages import ClientRequest, unpack_request
 from anel.raft.plain_tables import PlainTables
 from anel.simulation.checkers.sequential import Add
 from anel.simulation.workloads.conditional_clients import Result
@@ -27,15 +27,17 @@ SERIAL = ConsistencyLevel.SERIAL
 
 
 def test_an_attempt_that_was_forgotten_is_taken_only_as_a_repeated_one() -> None:
-    attempts, kept_us = Attempts(0), GROUP_ATTEMPTS_MS * 1000
-    asked = Asked((kept_us + 5, 9), 1, False, Program(Language.RESP, b"", (), b"", True))
-    attempts.beat(kept_us + 1)
+    attempts, kept_us = DuplicateFilter(0), GROUP_ATTEMPTS_MS * 1000
+    asked = ClientRequest(
+        (kept_us + 5, 9), 1, False, Program(Language.RESP, b"", (), b"", True)
+    )
+    attempts.tick(kept_us + 1)
     assert attempts.admit(asked)
     assert attempts.admit(asked._replace(attempt=2))
     for beat in range(2, 5):
         assert not attempts.admit(asked)
-        attempts.beat(beat * (kept_us + 1))
-    assert attempts.admit(asked._replace(is_again=True))
+        attempts.tick(beat * (kept_us + 1))
+    assert attempts.admit(asked._replace(is_retry=True))
     assert attempts.admit(asked._replace(id=(4 * kept_us, 9)))
 
 
@@ -57,13 +59,13 @@ def found(shop: Shop) -> list[int | None]:
 def a_copy_comes_after_its_range_has_left(patch: pytest.MonkeyPatch) -> bool:
     """Lose the answer to a count; return whether it counts once."""
     shop, leader = shop_with("counter")
-    patch.setattr(asking, "SILENT_MS", 1_500)
+    patch.setattr(asking, "ELECTION_TIMEOUT_MS", 1_500)
     transmit, asks = shop.world.transmit, []
 
     def lose_answer(source: SimEnv, peer: NodeId, message: bytes) -> None:
-        if message[0] == MessageType.GROUP_ASK:
+        if message[0] == MessageType.GROUP_REQUEST:
             asks.append((source, peer, message))
-        if message[0] != MessageType.GROUP_ANSWER:
+        if message[0] != MessageType.GROUP_RESPONSE:
             transmit(source, peer, message)
 
     shop.world.transmit = lose_answer
@@ -71,7 +73,7 @@ def a_copy_comes_after_its_range_has_left(patch: pytest.MonkeyPatch) -> bool:
     shop.begin("UPDATE shop.items SET n = n + 1 WHERE item = 1", (leader + 1) % 3)
     groups = shop.ring.machines[leader].node.groups
     assert shop.world.run(200, lambda: bool(groups.counters.logged))
-    prefix = unpack_ask(asks[0][2]).program.prefix
+    prefix = unpack_request(asks[0][2]).program.prefix
     before = groups.owner_of(prefix)
     assert shop.world.run(1_200, lambda: groups.owner_of(prefix) is not before)
     shop.world.transmit = transmit
@@ -86,7 +88,7 @@ def the_read_of_one_copy_fails(patch: pytest.MonkeyPatch) -> bool:
     transmit, read, reads = shop.world.transmit, PlainTables.read, []
 
     def twice(source: SimEnv, peer: NodeId, message: bytes) -> None:
-        for _ in range(1 + (message[0] == MessageType.GROUP_ASK)):
+        for _ in range(1 + (message[0] == MessageType.GROUP_REQUEST)):
             transmit(source, peer, message)
 
     def first_fails(plain: PlainTables, program: Program, done: Callable[..., None]) -> None:
@@ -113,7 +115,7 @@ def test_a_second_copy_changes_nothing(
     monkeypatch: pytest.MonkeyPatch, schedule: Callable[..., bool], is_planted: bool
 ) -> None:
     if is_planted:
-        monkeypatch.setattr(Attempts, "admit", lambda *_: True)
+        monkeypatch.setattr(DuplicateFilter, "admit", lambda *_: True)
     assert schedule(monkeypatch) != is_planted
 
 
@@ -124,22 +126,22 @@ def test_a_second_copy_is_not_run_by_a_node_that_has_started_anew() -> None:
     asks: list[bytes] = []
 
     def keep(_: int, __: int, message: bytes) -> bool:
-        if message[0] == MessageType.GROUP_ASK:
+        if message[0] == MessageType.GROUP_REQUEST:
             asks.append(message)
         return False
 
     town.loses = keep
-    town.member(0).end_lead()
+    town.member(0).step_down()
     request = town.ask(2, Add(1))
     assert town.world.run(20, lambda: bool(asks))
-    (ask,) = town.groups(2)._asking._asks.values()
+    (ask,) = town.groups(2)._client._pending.values()
     assert town.world.run(20, lambda: ask.node is None)
     town.stop(0)
     town.stop(1)
     assert town.world.run(3_000, lambda: request.result is Result.REFUSED)
     town.start(0)
     assert town.world.run(3_000, lambda: town.leaders() == [0])
-    town.groups(0).on_ask(town.ids[2], asks[0])
+    town.groups(0).on_request(town.ids[2], asks[0])
     town.world.run(500)
     town.get(2)
     assert town.complaints() == []

@@ -23,7 +23,7 @@ def test_what_a_killed_leader_sent_last_may_come_late() -> None:
     beats: list[int] = []
 
     def note(source: int, peer: int, message: bytes) -> bool:
-        if source == 0 and message[0] == MessageType.GROUP_BEAT:
+        if source == 0 and message[0] == MessageType.GROUP_HEARTBEAT:
             beats.append(peer)
         return False
 
@@ -49,7 +49,7 @@ def test_who_lacks_an_entry_has_the_other_one_stand() -> None:
     assert town.member(1).log.last < town.member(2).log.last
     town.stop(0)
     town.heal()
-    town.groups(1).parts[town.group.id].election.stand(asks_first=True)
+    town.groups(1).roles[town.group.id].election.campaign(pre_vote=True)
     town.world.run(60)
     assert town.leaders() == [2]
 
@@ -59,7 +59,7 @@ def test_of_two_that_ask_at_once_one_leads_at_once() -> None:
     town.stop(0)
     town.world.run(1)
     for index in (2, 1):
-        town.groups(index).parts[town.group.id].election.stand(asks_first=True)
+        town.groups(index).roles[town.group.id].election.campaign(pre_vote=True)
     town.world.run(30)
     assert town.leaders() == [1]
 
@@ -79,7 +79,7 @@ def test_votes_of_four_far_sites_do_not_split_again_and_again(seed: int) -> None
 def test_who_stood_still_itself_does_not_take_its_leader_for_slow() -> None:
     town = GroupRing()
     for index in (1, 2):
-        town.member(index).context.env.stall(1_100 * MS)
+        town.member(index).host.env.stall(1_100 * MS)
         town.world.run(1_200)
     assert town.leaders() == [0]
     town.cut_off(0)

@@ -10,6 +10,7 @@ from anel.raft.follower import Follower
 from anel.raft.leader import Leader
 from anel.raft.log import GroupLog
 from anel.raft.messages import items_in
+from anel.raft.read_index import ReadIndex
 from anel.simulation.checkers.sequential import Add, Get
 from anel.simulation.ring import table_of
 from anel.simulation.workloads.conditional_clients import Result
@@ -44,11 +45,11 @@ def test_a_leader_that_is_cut_off_answers_no_read() -> None:
 
 
 def test_reads_answered_without_a_question_are_caught(monkeypatch: pytest.MonkeyPatch) -> None:
-    def ask_for_reads(leader: Leader) -> None:
-        leader._answer_reads(leader.reads.end())
+    def ask_for_reads(reads: ReadIndex) -> None:
+        reads._answer(reads.drain())
 
-    monkeypatch.setattr(Leader, "_ask_for_reads", ask_for_reads)
-    monkeypatch.setattr(Leader, "beat", lambda *_: None)  # It never finds out by itself.
+    monkeypatch.setattr(ReadIndex, "confirm_queued", ask_for_reads)
+    monkeypatch.setattr(Leader, "heartbeat", lambda *_: None)  # It never finds out by itself.
     assert cut_off_leader_is_read() != []
 
 
@@ -77,7 +78,7 @@ def test_an_entry_that_was_never_chosen_goes() -> None:
 
 
 def test_entries_taken_behind_others_are_caught(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Follower, "_take", _take_behind_any)
+    monkeypatch.setattr(Follower, "_append", _take_behind_any)
     with pytest.raises(AssertionError):  # Of the log itself, at the latest.
         assert never_chosen() == []
 
@@ -119,7 +120,7 @@ def test_a_node_that_goes_while_it_gets_the_rows_gets_them_later() -> None:
     town.add(0)
     town.world.run(GROUP_LOG_MS + 1_000)
     town.add(0)  # The log is cut.
-    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_PAGE
+    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_SNAPSHOT
     town.start(2)
     town.world.run(200)
     town.cut_off(2)
@@ -148,7 +149,7 @@ def test_a_program_sent_again_is_run_once(monkeypatch: pytest.MonkeyPatch) -> No
         lost = []
 
         def loses(source: int, peer: int, message: bytes) -> bool:
-            if message[0] == MessageType.GROUP_ANSWER and not lost:
+            if message[0] == MessageType.GROUP_RESPONSE and not lost:
                 lost.append(message)
                 return True
             return False
@@ -159,7 +160,7 @@ def test_a_program_sent_again_is_run_once(monkeypatch: pytest.MonkeyPatch) -> No
         return town.complaints()
 
     assert lost_answer() == []
-    monkeypatch.setattr("anel.raft.result_cache.Answers.get", lambda *_: None)
+    monkeypatch.setattr("anel.raft.result_cache.ResultCache.get", lambda *_: None)
     assert lost_answer() != []
 
 
@@ -223,8 +224,8 @@ def test_nobody_asks_for_votes_before_its_own_is_on_disk(
         unsynced.append(callback)
 
     town.loses = note
-    monkeypatch.setattr(town.groups(1).journal, "when_synced", when_synced)
-    town.stand(1)
+    monkeypatch.setattr(town.groups(1).batch, "when_synced", when_synced)
+    town.campaign(1)
     town.world.run(1)
     assert asked == []
     unsynced[0]()
@@ -289,6 +290,6 @@ def test_a_log_is_as_old_as_the_oldest_row_in_it() -> None:
     for _ in range(5):
         town.ask(0, Add(1))
     town.world.run(100)
-    items = items_in(log.entry(log.cut + 1))
+    items = items_in(log.entry(log.compacted + 1))
     assert len(items) > 1
     assert log.oldest <= min(stamp_of(value) for *_, records in items for _, value in records)

@@ -14,10 +14,10 @@ from anel.errors import AnelError
 from anel.internode.messages import MessageType, body_of, request_of
 from anel.limits import GROUP_ENTRY_PROGRAMS_MAX, GROUP_LOG_MS, LEAVES
 from anel.programs.program import Language, Program
-from anel.raft.election import SILENT_MS
+from anel.raft.election import ELECTION_TIMEOUT_MS
 from anel.raft.leader import Leader
-from anel.raft.messages import APPEND, BEAT, BEAT_PART, ENTRY
-from anel.raft.ranges.ownership import Forget, Holding, Open
+from anel.raft.messages import APPEND, ENTRY, HEARTBEAT, HEARTBEAT_PART
+from anel.raft.ranges.ownership import Forget, Open, RangeOwnership
 from anel.simulation.checkers.sequential import Add, Get
 from anel.simulation.ring import table_of
 from anel.simulation.workloads.conditional_clients import Result
@@ -116,7 +116,7 @@ def test_scans_wait_until_a_majority_can_read_what_was_chosen() -> None:
     beats = []
 
     def loses(_: int, __: int, message: bytes) -> bool:
-        beats.append(message[0] == MessageType.GROUP_BEAT)
+        beats.append(message[0] == MessageType.GROUP_HEARTBEAT)
         return False
 
     town.loses = loses
@@ -157,13 +157,13 @@ def test_a_read_is_asked_elsewhere_when_its_range_leaves() -> None:
     """Its rows may be gone by the time that a majority is heard."""
     town = GroupRing()
     town.add(0)
-    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_HEARD
+    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_HEARTBEAT_REPLY
     request = town.ask(0, Get())
     town.world.run(5)
     member = town.member(0)
     assert member.lead is not None
-    member.lead.log(Forget(member.log.holding.spans))
-    assert town.world.run(200, lambda: not member.log.holding.spans)
+    member.lead.propose(Forget(member.log.ownership.spans))
+    assert town.world.run(200, lambda: not member.log.ownership.spans)
     table = table_of(town.node(0))
     town.ring.machines[town.indexes[0]].store.remove(table.id, 0, LEAVES - 1)
     town.heal()
@@ -178,10 +178,10 @@ def test_a_deletion_that_rounds_may_have_chosen_reaches_the_rows() -> None:
     deletion = encode_deletion(Deletion(town.node(0).clock.now(), 1))
     step = Open(town.group.id, 1, (), ((key, deletion),))
     for index in range(3):
-        town.groups(index).hold(step)
+        town.groups(index).stage(step)
     lead = town.member(0).lead
     assert lead is not None
-    lead.log(step)
+    lead.propose(step)
     town.world.run(200)
     assert [machine.store.get(key) for machine in town.ring.machines] == [deletion] * 3
 
@@ -194,15 +194,15 @@ def left_alone() -> GroupRing:
     town.stop(2)
     ring = town.node(0).ring
     over = tuple((node, 0) for node in sorted(town.group.members[1:]))
-    ring.adopt(replace(ring.view, epoch=ring.view.epoch + 1, over=over))
+    ring.adopt(replace(ring.view, epoch=ring.view.epoch + 1, accepted_losses=over))
     town.add(0)
     return town
 
 
 def test_nobody_follows_a_member_that_was_given_up() -> None:
     town = left_alone()
-    message = BEAT.pack(MessageType.GROUP_BEAT, 0)
-    message += BEAT_PART.pack(town.group.id, town.member(0).log.term + 5, 0, 1)
+    message = HEARTBEAT.pack(MessageType.GROUP_HEARTBEAT, 0)
+    message += HEARTBEAT_PART.pack(town.group.id, town.member(0).log.term + 5, 0, 1)
     town.node(0).receive(town.group.members[1], message)
     assert town.leaders() == [0]
 
@@ -225,7 +225,7 @@ def test_a_killed_leader_is_replaced_before_its_silence_says_so() -> None:
     town = GroupRing()
     town.add(0)
     town.stop(0)
-    assert town.world.run(SILENT_MS - 50, lambda: bool(town.leaders()))
+    assert town.world.run(ELECTION_TIMEOUT_MS - 50, lambda: bool(town.leaders()))
 
 
 def test_a_leader_that_one_node_lost_sight_of_goes_on() -> None:
@@ -298,7 +298,7 @@ def test_a_new_leader_goes_on_with_a_node_that_went_away_while_it_got_rows() -> 
     town.elect(0)  # In this term it has heard nothing of the other's log.
     town.add(0)
     town.world.run(GROUP_LOG_MS + 1_000)
-    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_PAGE
+    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_SNAPSHOT
     town.start(2)
     town.world.run(500)
     town.stop(2)
@@ -318,7 +318,7 @@ def test_who_stood_for_election_knows_nothing_of_the_next_leaders_log() -> None:
     assert follower.matched == follower.log.last
     town.cut_off(1)
     town.ask(0, Add(1))
-    town.stand(1)
+    town.campaign(1)
     assert follower.leader is None
 
 
@@ -334,12 +334,12 @@ def test_programs_that_change_nothing_are_answered_at_once_when_ranges_move() ->
     lead = town.member(0).lead
     assert isinstance(lead, Leader)
     town.ask(0, Get())  # While its question is under way the next one waits.
-    town.world.run(0, lambda: bool(lead.reads.asking))
+    town.world.run(0, lambda: bool(lead.reads.in_flight))
     levels = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
     town.node(0).programs.run(table, program, *levels, answers.append)
-    assert town.world.run(5, lambda: bool(lead.reads.gathered))
-    lead.moved()
-    assert town.world.run(SILENT_MS // 2, lambda: bool(answers))
+    assert town.world.run(5, lambda: bool(lead.reads.queued))
+    lead.on_ownership_changed()
+    assert town.world.run(ELECTION_TIMEOUT_MS // 2, lambda: bool(answers))
 
 
 def test_rows_are_not_copied_on_once_some_of_their_ranges_were_dropped() -> None:
@@ -350,15 +350,15 @@ def test_rows_are_not_copied_on_once_some_of_their_ranges_were_dropped() -> None
     town.world.run(GROUP_LOG_MS + 1_000)
     town.add(0)
     town.world.run(GROUP_LOG_MS + 1_000)
-    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_PAGE
+    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_SNAPSHOT
     town.start(2)
     member = town.member(0)
     lead = member.lead
     assert isinstance(lead, Leader)
-    assert town.world.run(1_000, lambda: bool(lead.copies))
-    member.log.hold_on(Holding(member.log.holding.own[1:]))
-    lead.moved()
-    assert not lead.copies
+    assert town.world.run(1_000, lambda: bool(lead.replicator.snapshots))
+    member.log.set_ownership(RangeOwnership(member.log.ownership.owned[1:]))
+    lead.on_ownership_changed()
+    assert not lead.replicator.snapshots
 
 
 def test_the_second_copy_of_a_refused_program_is_not_run() -> None:
@@ -367,21 +367,21 @@ def test_the_second_copy_of_a_refused_program_is_not_run() -> None:
     asks: list[bytes] = []
 
     def keep(_: int, __: int, message: bytes) -> bool:
-        if message[0] == MessageType.GROUP_ASK:
+        if message[0] == MessageType.GROUP_REQUEST:
             asks.append(message)
-        return message[0] == MessageType.GROUP_ASK
+        return message[0] == MessageType.GROUP_REQUEST
 
     town.loses = keep
     town.ask(2, Add(1))
     town.world.run(3_000)  # It reaches nobody, and is given up.
     town.heal()
     asker = town.group.members[2]
-    town.groups(1).on_ask(asker, asks[0])
+    town.groups(1).on_request(asker, asks[0])
     town.stop(0)
     town.elect(1)
     town.world.run(500)
     logged = town.groups(1).counters.logged
-    town.groups(1).on_ask(asker, asks[0])
+    town.groups(1).on_request(asker, asks[0])
     town.world.run(500)
     assert town.groups(1).counters.logged == logged
 
@@ -390,7 +390,7 @@ def test_the_second_copy_of_a_refused_program_is_not_run() -> None:
 def test_a_leader_beats_while_a_long_program_runs(words) -> None:
     town = GroupRing()
     town.run(0, b"rpush", town.partition.tag, *[b"x"] * 1_000)
-    context = town.member(0).context
+    context = town.member(0).host
     env, store = context.env, context.store
     spent_ms, beats_ms = [0], [0]
 
@@ -402,7 +402,7 @@ def test_a_leader_beats_while_a_long_program_runs(words) -> None:
         return reading
 
     def note_beats(source, _, message):
-        if source == 0 and message[0] == MessageType.GROUP_BEAT:
+        if source == 0 and message[0] == MessageType.GROUP_HEARTBEAT:
             beats_ms.append(spent_ms[0])
         return False
 
@@ -417,19 +417,19 @@ def test_a_leader_beats_while_a_long_program_runs(words) -> None:
         lambda _: None,
         writes=True,
     )
-    assert town.world.run(50, lambda: spent_ms[0] > SILENT_MS)
+    assert town.world.run(50, lambda: spent_ms[0] > ELECTION_TIMEOUT_MS)
     silences = [later - one for one, later in pairwise([*beats_ms, spent_ms[0]])]
-    assert max(silences) < SILENT_MS
+    assert max(silences) < ELECTION_TIMEOUT_MS
 
 
 def test_reads_that_wait_for_a_first_entry_are_bounded(monkeypatch) -> None:
     monkeypatch.setattr("anel.raft.leader.GROUP_QUEUE_MAX", 8)
     town = GroupRing()
-    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_APPENDED
+    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_APPEND_REPLY
     town.elect(0)
     for _ in range(20):
         town.ask(1, Get())
         town.world.run(200)
-    assert len(town.member(0).lead.reads.gathered) == 8
+    assert len(town.member(0).lead.reads.queued) == 8
     town.heal()
     town.get(1)

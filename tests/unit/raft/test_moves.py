@@ -13,13 +13,14 @@ from anel.data.mutation import TABLE_SIZE
 from anel.env import NodeId
 from anel.internode.messages import MessageType, body_of, request_of
 from anel.raft.groups import Groups
-from anel.raft.leader import Leader
 from anel.raft.log import GroupLog
 from anel.raft.member import Member
-from anel.raft.ranges.handover import Take
-from anel.raft.ranges.ownership import Group, Holding, Span, group_of
-from anel.raft.ranges.placement import Wishes
-from anel.raft.snapshot import Copy, End
+from anel.raft.progress import Progress
+from anel.raft.ranges.handover import OpenRequest
+from anel.raft.ranges.ownership import Group, RangeOwnership, Span, group_of
+from anel.raft.ranges.placement import DesiredPlacement
+from anel.raft.replication import Replicator
+from anel.raft.snapshot import LastPage, SnapshotSender
 from anel.repair.anti_entropy import AntiEntropy
 from anel.simulation.checkers.sequential import Add
 from anel.storage.summary import LEAF_SHIFT
@@ -38,7 +39,7 @@ class MovingTown(GroupRing):
         super().__init__(nodes=nodes, copies=copies)
         self.leaf = int.from_bytes(self.prefix[TABLE_SIZE:][:2], "big") >> LEAF_SHIFT
         self.wished: Group | None = None
-        patch.setattr(Wishes, "elsewhere", lambda _, member: self._elsewhere(member))
+        patch.setattr(DesiredPlacement, "misplaced", lambda _, member: self._elsewhere(member))
 
     def _elsewhere(self, member: Member) -> tuple[Group, tuple[Span, ...]] | None:
         if self.wished is None or self.wished == member.group or not self._owns(member):
@@ -46,7 +47,7 @@ class MovingTown(GroupRing):
         return self.wished, ((self.leaf, self.leaf),)
 
     def _owns(self, member: Member) -> bool:
-        return any(first <= self.leaf <= last for first, last, _ in member.log.holding.own)
+        return any(first <= self.leaf <= last for first, last, _ in member.log.ownership.owned)
 
     def wish(self, *indexes: int) -> Group:
         """Wish the leaf in the group of some nodes."""
@@ -70,7 +71,7 @@ class MovingTown(GroupRing):
 
 def is_take(message: bytes) -> bool:
     """Return whether a message tells a group to open what was sealed."""
-    return message[0] == MessageType.GROUP_TAKE and bool(body_of(message, Take).sealed)
+    return message[0] == MessageType.GROUP_OPEN and bool(body_of(message, OpenRequest).sealed)
 
 
 # ------------------------------------------------------------------ who learns
@@ -80,7 +81,7 @@ def leader_keeps_only_a_learner(patch: Patch) -> list[str]:
     """A node that has got the rows is cut off with the leader; the two other members go on."""
     town = MovingTown(patch)
     town.add(0)
-    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_TAKE
+    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_OPEN
     town.wish(0, 3, 4)
     town.until(lambda: town.has_rows(3))
     town.world.run(100)
@@ -94,21 +95,23 @@ def leader_keeps_only_a_learner(patch: Patch) -> list[str]:
 
 
 def learners_count(patch: Patch) -> None:
-    real = Leader._has
+    real = Replicator._update_match_index
 
-    def has(leader: Leader, node: NodeId, index: int) -> None:
+    def has(leader: Replicator, node: Progress, index: int) -> None:
         real(leader, node, index)
-        if any(copy.is_near for copy in leader.handover.copies.values()):
+        if leader.member.lead and any(
+            copy.is_nearly_done for copy in leader.member.lead.handover.senders.values()
+        ):
             leader.member.commit(index)  # With the learner they are two of three.
 
-    patch.setattr(Leader, "_has", has)
+    patch.setattr(Replicator, "_update_match_index", has)
 
 
 def only_copy_is_learned_twice(patch: Patch) -> list[str]:
     """Its learner is not needed after all; it writes on without a log; the node learns again."""
     town = MovingTown(patch, nodes=3, copies=1)
     town.add(0)
-    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_TAKE
+    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_OPEN
     town.wish(1, 2)
     town.until(lambda: town.has_rows(1) and town.has_rows(2))
     town.wished = None
@@ -124,14 +127,14 @@ def only_copy_is_learned_twice(patch: Patch) -> list[str]:
 
 
 def what_was_learned_is_not_sent_again(patch: Patch) -> None:
-    real = Copy._rows
+    real = SnapshotSender._rows
 
     def rows(
-        copy: Copy, table: bytes, leaves: Sequence[int], there: dict[int, int]
-    ) -> Iterator[End | None]:
+        copy: SnapshotSender, table: bytes, leaves: Sequence[int], there: dict[int, int]
+    ) -> Iterator[LastPage | None]:
         return real(copy, table, [leaf for leaf in leaves if not there.get(leaf)], there)
 
-    patch.setattr(Copy, "_rows", rows)
+    patch.setattr(SnapshotSender, "_rows", rows)
 
 
 # ------------------------------------------------------------------ between seal and drop
@@ -146,9 +149,9 @@ def snapshot_between_seal_and_opening(patch: Patch) -> list[str]:
     town.loses = lambda _, __, message: is_take(message)
     to = town.wish(1, 0, 2)
     log = town.member(0).log
-    town.until(lambda: log.holding.leaving and log.cut == log.last)
+    town.until(lambda: log.ownership.leaving and log.compacted == log.last)
     town.start(2)
-    town.until(lambda: town.member(2).log.holding.leaving)
+    town.until(lambda: town.member(2).log.ownership.leaving)
     town.heal()
     town.until(lambda: town.has(2, to))
     town.stop(1)
@@ -159,10 +162,14 @@ def snapshot_between_seal_and_opening(patch: Patch) -> list[str]:
 
 
 def snapshots_lack_sealed_ranges(patch: Patch) -> None:
-    def copy(member: Member, node: NodeId, _: object, end: Callable[[], End]) -> Copy:
-        return Copy(member, node, [run[:2] for run in member.log.holding.own], end)
+    def copy(
+        member: Member, node: NodeId, _: object, end: Callable[[], LastPage]
+    ) -> SnapshotSender:
+        return SnapshotSender(
+            member, node, [run[:2] for run in member.log.ownership.owned], end
+        )
 
-    patch.setattr("anel.raft.leader.Copy", copy)
+    patch.setattr("anel.raft.replication.SnapshotSender", copy)
 
 
 def take_comes_again(patch: Patch) -> list[str]:
@@ -176,7 +183,7 @@ def take_comes_again(patch: Patch) -> list[str]:
             takes.append(message)
         is_append = message[0] == MessageType.GROUP_APPEND
         is_old = is_append and request_of(message) == town.group.id
-        return is_old and peer == 1 and town.member(1).log.holding.leaving is not None
+        return is_old and peer == 1 and town.member(1).log.ownership.leaving is not None
 
     town.loses = loses
     first = town.wish(1, 0, 3)
@@ -193,18 +200,18 @@ def take_comes_again(patch: Patch) -> list[str]:
 
 
 def seals_are_opened_again(patch: Patch) -> None:
-    real = Holding.after
+    real = RangeOwnership.after
 
-    def after(holding: Holding, *told: Any) -> Holding:
+    def after(holding: RangeOwnership, *told: Any) -> RangeOwnership:
         then = real(holding, *told)
-        return then if then.own else replace(then, taken={})
+        return then if then.owned else replace(then, last_opened={})
 
-    patch.setattr(Holding, "after", after)
+    patch.setattr(RangeOwnership, "after", after)
 
 
 def only_the_opener_knew(patch: Patch) -> list[str]:
     """It dies long after the drop; of the others one has the opening unapplied, one no rows."""
-    patch.setattr("anel.raft.snapshot.HELD_MS", 1_000)
+    patch.setattr("anel.raft.snapshot.STAGED_MS", 1_000)
     town = MovingTown(patch)
     town.add(0)
     to = town.wish(0, 3, 4)
@@ -213,10 +220,10 @@ def only_the_opener_knew(patch: Patch) -> list[str]:
         if peer == 3 and message[0] in OF_GROUPS:
             member = town.groups(3).members.get(to.id)
             return member is not None and bool(member.log.opening)
-        return peer == 4 and message[0] == MessageType.GROUP_PAGE
+        return peer == 4 and message[0] == MessageType.GROUP_SNAPSHOT
 
     town.loses = loses
-    town.until(lambda: town.has(0, to) and not town.member(0).log.holding.leaving)
+    town.until(lambda: town.has(0, to) and not town.member(0).log.ownership.leaving)
     town.world.run(3_000)  # Rows that no group needs are removed.
     assert not town.has(3, to)
     assert not town.has_rows(4)
@@ -229,7 +236,7 @@ def only_the_opener_knew(patch: Patch) -> list[str]:
 
 
 def rows_come_from_the_old_group_only(patch: Patch) -> None:
-    patch.setattr(Leader, "_give_rows", lambda *_: None)
+    patch.setattr(Replicator, "_send_opening_rows", lambda *_: None)
 
 
 def unapplied_openings_are_overlooked(patch: Patch) -> None:
@@ -274,16 +281,16 @@ def test_a_sealed_range_opens_once_the_loss_of_most_new_members_is_accepted(
     town = MovingTown(monkeypatch)
     town.add(0)
     log, node = town.member(0).log, town.node(0)
-    town.loses = lambda _, peer, __: peer > 2 and log.holding.leaving is not None
+    town.loses = lambda _, peer, __: peer > 2 and log.ownership.leaving is not None
     to = town.wish(0, 3, 4)
-    town.until(lambda: log.holding.leaving)
+    town.until(lambda: log.ownership.leaving)
     for index in (3, 4):
         town.stop(index)
     town.until(lambda: not any(map(node.membership.is_alive, town.ids[3:])))
     node.ring_wishes.leave(town.ids[3], lambda _: None)
     town.until(lambda: node.ring.view.change)
     node.ring_changes.accept_loss(lambda _: None)
-    town.until(lambda: len(node.ring.view.over) == 2)
+    town.until(lambda: len(node.ring.view.accepted_losses) == 2)
     town.until(lambda: town.has(0, to))
     town.add(0)
     assert town.complaints() == []

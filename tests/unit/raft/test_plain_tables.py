@@ -8,9 +8,9 @@ from anel.data.consistency import ConsistencyLevel
 from anel.env import NodeId
 from anel.errors import AnelError, OutcomeUnknown
 from anel.internode.messages import MessageType
-from anel.programs.program import Held, Program
+from anel.programs.program import Program, QuorumRead
 from anel.raft.evaluation import Evaluation
-from anel.raft.messages import PAGE
+from anel.raft.messages import SNAPSHOT
 from anel.raft.plain_tables import PlainTables
 from anel.raft.snapshot import ROWS
 from anel.simulation.ring import Machine
@@ -220,7 +220,10 @@ def test_a_row_of_the_future_that_was_being_copied_does_not_outlive_a_truncation
     table = node.schema.table("shop", "prices").id
 
     def lose_rows(source: SimEnv, peer: NodeId, message: bytes) -> None:
-        is_rows = message[0] == MessageType.GROUP_PAGE and PAGE.unpack_from(message)[5] == ROWS
+        is_rows = (
+            message[0] == MessageType.GROUP_SNAPSHOT
+            and SNAPSHOT.unpack_from(message)[5] == ROWS
+        )
         if is_rows and table in message:
             pages.append(message)
         else:
@@ -239,7 +242,7 @@ def no_quorum_is_read(patch: pytest.MonkeyPatch) -> None:
     def read(
         _: PlainTables, program: Program, done: Callable[[Program | AnelError], None]
     ) -> None:
-        done(program._replace(held=Held({}, 1 << 62, 0)))
+        done(program._replace(quorum_read=QuorumRead({}, 1 << 62, 0)))
 
     patch.setattr(PlainTables, "read", read)
 

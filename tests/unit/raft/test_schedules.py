@@ -13,19 +13,19 @@ from anel.env import NodeId
 from anel.internode.messages import MessageType, request_of
 from anel.limits import GROUP_LOG_MS
 from anel.programs.program import Moment
-from anel.raft import client as asking
-from anel.raft import evaluation
-from anel.raft import snapshot as copying
-from anel.raft.client import Asking
+from anel.raft import evaluation, snapshot
+from anel.raft.client import RaftClient
 from anel.raft.follower import Follower
 from anel.raft.leader import Leader
 from anel.raft.log import GroupLog
 from anel.raft.member import Member
-from anel.raft.messages import ANSWER, APPEND, ENTRY, PAGE, Reply
-from anel.raft.read_index import Reads
-from anel.raft.result_cache import Answers
-from anel.raft.snapshot import LOG, Copy, End, LogEnd, log_end
-from anel.raft.write_batch import Journal
+from anel.raft.messages import APPEND, ENTRY, RESPONSE, SNAPSHOT, Reply
+from anel.raft.progress import Progress
+from anel.raft.read_index import ReadIndex
+from anel.raft.replication import Replicator
+from anel.raft.result_cache import ResultCache
+from anel.raft.snapshot import LOG, LastPage, SnapshotMeta, SnapshotSender, snapshot_end
+from anel.raft.write_batch import WriteBatch
 from anel.simulation.checkers import linearizability
 from anel.simulation.checkers.sequential import Add, CompareAndSet, Get
 from anel.simulation.ring import SimulatedRing
@@ -56,19 +56,19 @@ def voter_dies_after_its_vote(_: Patch) -> list[str]:
     votes: list[bytes] = []
 
     def loses(source: int, peer: int, message: bytes) -> bool:
-        if message[0] == MessageType.GROUP_VOTED and (source, peer) == (2, 1):
+        if message[0] == MessageType.GROUP_VOTE_REPLY and (source, peer) == (2, 1):
             votes.append(message)
         return {source, peer} == {0, 1} or (source, peer) == (2, 0)
 
     town.loses = loses
-    town.stand(1)
+    town.campaign(1)
     assert town.world.run(100, lambda: bool(votes))
     town.stop(2, unsynced_stays=False)
     assert town.world.run(100, lambda: 1 in town.leaders())
     town.start(2)
     town.loses = lambda source, peer, _: {source, peer} == {0, 1}
     town.world.run(5)
-    town.stand(0)  # For the term in which the second one leads.
+    town.campaign(0)  # For the term in which the second one leads.
     town.world.run(40)
     town.ask(0, Add(1))
     town.ask(1, Add(1))
@@ -79,17 +79,17 @@ def voter_dies_after_its_vote(_: Patch) -> list[str]:
 
 
 def votes_are_not_synced(patch: Patch) -> None:
-    real = Journal.when_synced
+    real = WriteBatch.when_synced
 
     def when_synced(
-        journal: Journal, callback: Callable[[], None], *, forced: bool = False
+        journal: WriteBatch, callback: Callable[[], None], *, forced: bool = False
     ) -> None:
         if forced:
             callback()
         else:
             real(journal, callback)
 
-    patch.setattr(Journal, "when_synced", when_synced)
+    patch.setattr(WriteBatch, "when_synced", when_synced)
 
 
 def votes_are_given_twice(patch: Patch) -> None:
@@ -132,13 +132,11 @@ def figure_8(_: Patch) -> list[str]:
 
 
 def entries_of_old_terms_count(patch: Patch) -> None:
-    def has(leader: Leader, node: NodeId, index: int) -> None:
-        matched = leader.matched
-        matched[node] = max(matched[node], index)
-        chosen = sorted(matched.values(), reverse=True)[leader.member.majority - 1]
-        leader.member.commit(chosen)
+    def update(replicator: Replicator, progress: Progress, index: int) -> None:
+        progress.match_index = max(progress.match_index, index)
+        replicator.member.commit(replicator.tracker.quorum(lambda each: each.match_index))
 
-    patch.setattr(Leader, "_has", has)
+    patch.setattr(Replicator, "_update_match_index", update)
 
 
 def leader_writes_alone(_: Patch) -> list[str]:
@@ -156,7 +154,9 @@ def leader_writes_alone(_: Patch) -> list[str]:
 
 
 def writes_are_answered_early(patch: Patch) -> None:
-    patch.setattr(Leader, "_has", lambda leader, _, index: leader.member.commit(index))
+    patch.setattr(
+        Replicator, "_update_match_index", lambda it, _, index: it.member.commit(index)
+    )
 
 
 def deposed_leader_has_a_tail(_: Patch) -> list[str]:
@@ -201,7 +201,7 @@ def old_append_comes_late(_: Patch) -> list[str]:
     town.add(0)
 
     def loses(source: int, peer: int, message: bytes) -> bool:
-        tells = message[0] == MessageType.GROUP_HEARD and (source, peer) == (2, 0)
+        tells = message[0] == MessageType.GROUP_HEARTBEAT_REPLY and (source, peer) == (2, 0)
         return tells or {source, peer} == {0, 1}
 
     town.loses = loses
@@ -234,7 +234,9 @@ def answer_to_an_older_question(_: Patch) -> list[str]:
     """A leader asks whether it still leads; when it hears so, it does no longer."""
     town = GroupRing()
     town.add(0)
-    town.delays = lambda _, peer, message: peer == 0 and message[0] == MessageType.GROUP_HEARD
+    town.delays = lambda _, peer, message: (
+        peer == 0 and message[0] == MessageType.GROUP_HEARTBEAT_REPLY
+    )
     town.ask(0, Get())
     town.world.run(10)
     town.loses = lambda source, peer, _: source == 0 or peer == 0
@@ -251,15 +253,15 @@ def answer_to_an_older_question(_: Patch) -> list[str]:
 
 
 def reads_join_the_present_question(patch: Patch) -> None:
-    real = Reads.go
+    real = ReadIndex.confirm_queued
 
-    def go(reads: Reads) -> None:
-        if reads.asking:
-            reads.asking += reads.gathered
-            reads.gathered = []
+    def go(reads: ReadIndex) -> None:
+        if reads.in_flight:
+            reads.in_flight += reads.queued
+            reads.queued = []
         real(reads)
 
-    patch.setattr(Reads, "go", go)
+    patch.setattr(ReadIndex, "confirm_queued", go)
 
 
 def heartbeat_of_an_old_term_comes_late(_: Patch) -> list[str]:
@@ -268,7 +270,7 @@ def heartbeat_of_an_old_term_comes_late(_: Patch) -> list[str]:
     town.add(0)
     town.world.run(3_000)  # The first term's sequence numbers grow past those of the next.
     town.delays = lambda source, peer, message: (
-        (source, peer) == (0, 2) and message[0] == MessageType.GROUP_BEAT
+        (source, peer) == (0, 2) and message[0] == MessageType.GROUP_HEARTBEAT
     )
     town.world.run(60)
     town.delays = lambda *_: False
@@ -276,7 +278,9 @@ def heartbeat_of_an_old_term_comes_late(_: Patch) -> list[str]:
     town.add(0)
     town.deliver()
     town.world.run(10)
-    town.delays = lambda _, peer, message: peer == 0 and message[0] == MessageType.GROUP_HEARD
+    town.delays = lambda _, peer, message: (
+        peer == 0 and message[0] == MessageType.GROUP_HEARTBEAT_REPLY
+    )
     town.world.run(60)
     town.cut_off(0)
     town.elect(1)
@@ -284,7 +288,7 @@ def heartbeat_of_an_old_term_comes_late(_: Patch) -> list[str]:
     town.ask(0, Get())
     town.world.run(1)
     town.loses = lambda source, peer, message: (
-        source == 0 or (peer == 0 and message[0] != MessageType.GROUP_HEARD)
+        source == 0 or (peer == 0 and message[0] != MessageType.GROUP_HEARTBEAT_REPLY)
     )
     town.deliver()
     town.world.run(20)
@@ -294,7 +298,7 @@ def heartbeat_of_an_old_term_comes_late(_: Patch) -> list[str]:
 
 
 def followers_echo_old_heartbeats(patch: Patch) -> None:
-    real = Follower.on_beat
+    real = Follower.on_heartbeat
 
     def on_beat(
         follower: Follower, peer: NodeId, term: int, committed: int, sequence: int
@@ -302,11 +306,11 @@ def followers_echo_old_heartbeats(patch: Patch) -> None:
         group, own_term, _, matched, applied = real(follower, peer, term, committed, sequence)
         return group, own_term, sequence, matched, applied
 
-    patch.setattr(Follower, "on_beat", on_beat)
+    patch.setattr(Follower, "on_heartbeat", on_beat)
 
 
 def sequences_restart_in_each_term(patch: Patch) -> None:
-    patch.setattr("anel.raft.leader.first_sequence", lambda _: 0)
+    patch.setattr("anel.raft.heartbeat.first_sequence", lambda _: 0)
 
 
 def old_heartbeats_confirm_reads(patch: Patch) -> None:
@@ -333,7 +337,7 @@ def leader_sleeps(_: Patch) -> list[str]:
 
 
 def reads_are_from_memory(patch: Patch) -> None:
-    patch.setattr(Leader, "_ask_for_reads", lambda it: it._answer_reads(it.reads.end()))
+    patch.setattr(ReadIndex, "confirm_queued", lambda it: it._answer(it.drain()))
 
 
 def new_leader_is_read_at_once(_: Patch) -> list[str]:
@@ -343,7 +347,7 @@ def new_leader_is_read_at_once(_: Patch) -> list[str]:
     told: list[bytes] = []
 
     def loses(source: int, _: int, message: bytes) -> bool:
-        if message[0] == MessageType.GROUP_BEAT and source == 0:
+        if message[0] == MessageType.GROUP_HEARTBEAT and source == 0:
             told.append(message)  # They say what was chosen.
             return True
         return False
@@ -354,7 +358,7 @@ def new_leader_is_read_at_once(_: Patch) -> list[str]:
     town.cut_off(0)
     for machine in town.ring.machines:
         machine.sync_ms = 5.0
-    town.stand(1)
+    town.campaign(1)
     assert town.world.run(100, lambda: 1 in town.leaders())
     town.get(1)
     return town.complaints()
@@ -390,10 +394,10 @@ def only_copy_is_read_early(_: Patch) -> list[str]:
 
 
 def nothing_waits_for_the_fsync(patch: Patch) -> None:
-    def when_synced(journal: Journal, callback: Callable[[], None], **_: object) -> None:
+    def when_synced(journal: WriteBatch, callback: Callable[[], None], **_: object) -> None:
         journal.env.post(callback)
 
-    patch.setattr(Journal, "when_synced", when_synced)
+    patch.setattr(WriteBatch, "when_synced", when_synced)
 
 
 # ------------------------------------------------------------------ programs sent again
@@ -406,8 +410,8 @@ def late_no(_: Patch) -> list[str]:
     answers: list[int] = []
 
     def delays(_: int, peer: int, message: bytes) -> bool:
-        if message[0] == MessageType.GROUP_ANSWER and peer == 2:
-            answers.append(ANSWER.unpack_from(message)[3])
+        if message[0] == MessageType.GROUP_RESPONSE and peer == 2:
+            answers.append(RESPONSE.unpack_from(message)[3])
             return True
         return False
 
@@ -423,14 +427,14 @@ def late_no(_: Patch) -> list[str]:
 
 
 def any_answer_is_believed(patch: Patch) -> None:
-    real = Asking.take
+    real = RaftClient.on_reply
 
     def take(
-        asks: Asking, peer: NodeId, stamp: int, attempt: int, reply: int, rest: bytes
+        asks: RaftClient, peer: NodeId, stamp: int, attempt: int, reply: int, rest: bytes
     ) -> None:
         real(asks, peer, stamp, attempt, Reply.LOGGED if reply == Reply.DONE else reply, rest)
 
-    patch.setattr(asking.Asking, "take", take)
+    patch.setattr(RaftClient, "on_reply", take)
 
 
 def answer_is_forgotten(patch: Patch) -> list[str]:
@@ -438,7 +442,7 @@ def answer_is_forgotten(patch: Patch) -> list[str]:
     patch.setattr("anel.raft.log.GROUP_LOG_MS", 100)
     town = GroupRing()
     town.add(0)
-    town.loses = lambda _, peer, message: message[0] == MessageType.GROUP_ANSWER and peer == 2
+    town.loses = lambda _, peer, message: message[0] == MessageType.GROUP_RESPONSE and peer == 2
     town.ask(2, Add(1))
     town.world.run(220)
     town.heal()
@@ -448,7 +452,7 @@ def answer_is_forgotten(patch: Patch) -> list[str]:
 
 
 def forgotten_programs_are_run(patch: Patch) -> None:
-    patch.setattr(Answers, "forgotten", property(lambda _: 0, lambda *_: None))
+    patch.setattr(ResultCache, "forgotten", property(lambda _: 0, lambda *_: None))
 
 
 def next_leader_has_a_slow_clock(_: Patch) -> list[str]:
@@ -495,7 +499,9 @@ def late_last_page(_: Patch) -> list[str]:
     pages: list[bytes] = []
 
     def delays(_: int, peer: int, message: bytes) -> bool:
-        is_last = message[0] == MessageType.GROUP_PAGE and PAGE.unpack_from(message)[5] == LOG
+        is_last = (
+            message[0] == MessageType.GROUP_SNAPSHOT and SNAPSHOT.unpack_from(message)[5] == LOG
+        )
         if is_last and peer == 2 and request_of(message) == town.group.id:
             pages.append(message)
             return len(pages) == 1
@@ -506,7 +512,7 @@ def late_last_page(_: Patch) -> list[str]:
     log = town.member(0).log
     assert town.world.run(5_000, lambda: len(pages) > 1 and town.member(2).log.last == log.last)
     town.stop(1)
-    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_BEAT
+    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_HEARTBEAT
     for _ in range(3):  # Of the last one the third node does not hear that it was chosen.
         town.add(0)
     town.deliver()
@@ -520,14 +526,14 @@ def late_last_page(_: Patch) -> list[str]:
 
 
 def late_pages_clear_the_log(patch: Patch) -> None:
-    real = copying._install
+    real = snapshot._install
 
-    def install(member: Member, peer: NodeId, term: int, end: LogEnd) -> None:
-        member.log.begin_after(end.index, end.term, end.stamp, end.holding)
+    def install(member: Member, peer: NodeId, term: int, end: SnapshotMeta) -> None:
+        member.log.reset_after(end.index, end.term, end.stamp, end.ownership)
         member.committed = member.matched = end.index
         real(member, peer, term, end)
 
-    patch.setattr(copying, "_install", install)
+    patch.setattr(snapshot, "_install", install)
 
 
 def written_while_copied(_: Patch) -> list[str]:
@@ -536,9 +542,9 @@ def written_while_copied(_: Patch) -> list[str]:
     copied: list[bytes] = []
 
     def delays(_: int, peer: int, message: bytes) -> bool:
-        if message[0] == MessageType.GROUP_PAGE and town.partition.tag in message:
+        if message[0] == MessageType.GROUP_SNAPSHOT and town.partition.tag in message:
             copied.append(message)
-        return bool(copied) and peer == 0 and message[0] == MessageType.GROUP_PAGED
+        return bool(copied) and peer == 0 and message[0] == MessageType.GROUP_SNAPSHOT_REPLY
 
     town.delays = delays
     town.start(2)
@@ -554,17 +560,17 @@ def written_while_copied(_: Patch) -> list[str]:
 
 
 def snapshots_are_named_by_their_end(patch: Patch) -> None:
-    class NamedByItsEnd(Copy):
+    class NamedByItsEnd(SnapshotSender):
         def __init__(self, member: Member, *args: Any) -> None:
             self.member = member
             super().__init__(member, *args)
 
-        def _pages(self) -> Iterator[End | None]:
+        def _pages(self) -> Iterator[LastPage | None]:
             for page in super()._pages():
                 is_last = page is not None and page[0] == LOG
-                yield log_end(self.member) if is_last else page
+                yield snapshot_end(self.member) if is_last else page
 
-    patch.setattr("anel.raft.leader.Copy", NamedByItsEnd)
+    patch.setattr("anel.raft.replication.SnapshotSender", NamedByItsEnd)
 
 
 # ------------------------------------------------------------------ the tests

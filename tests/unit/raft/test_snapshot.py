@@ -5,7 +5,7 @@ import pytest
 from anel.data.mutation import TABLE_SIZE
 from anel.limits import GROUP_LOG_MS
 from anel.raft.leader import Leader
-from anel.raft.snapshot import Copy
+from anel.raft.snapshot import SnapshotSender
 from anel.storage.memory import MemoryStore
 from tests.kit.groups import GroupRing
 
@@ -17,21 +17,21 @@ def test_a_pass_over_many_tables_lets_others_run(monkeypatch: pytest.MonkeyPatch
     town = GroupRing()
     town.add(0)
     member = town.member(0)
-    context, store = member.context, member.context.store
+    context, store = member.host, member.host.store
     key, value = store.page(b"", b"\xff" * 40, 1_000, 1 << 20).records[-1]
     ids = [b"table%011d" % number for number in range(TABLES)]
     rows = [(each + key[TABLE_SIZE:], value) for each in ids]
-    context.journal.merge_stored(rows)
-    context.journal.write()
+    context.batch.merge_stored(rows)
+    context.batch.write()
     looked: list[int] = []  # Each time that it goes on.
-    summary, go_on = MemoryStore.summary, Copy.go_on
+    summary, go_on = MemoryStore.summary, SnapshotSender.send_next
 
     def look(store: MemoryStore, table: bytes) -> object:
         if looked:
             looked[-1] += 1
         return summary(store, table)
 
-    def begin(copy: Copy) -> None:
+    def begin(copy: SnapshotSender) -> None:
         looked.append(0)
         go_on(copy)
         slices.append(looked.pop())
@@ -39,12 +39,14 @@ def test_a_pass_over_many_tables_lets_others_run(monkeypatch: pytest.MonkeyPatch
     slices: list[int] = []
     assert isinstance(member.lead, Leader)
     node = member.others[0]
-    member.lead.copies[node] = Copy(member, node, member.log.holding.spans, lambda: None)
-    other = town.member(town.group.members.index(node)).context.store
+    member.lead.tracker.followers[node].snapshot = SnapshotSender(
+        member, node, member.log.ownership.spans, lambda: None
+    )
+    other = town.member(town.group.members.index(node)).host.store
     town.world.run(1_000)
     assert all(other.summary(each).rows for each in ids)
     monkeypatch.setattr(MemoryStore, "summary", look)
-    monkeypatch.setattr(Copy, "go_on", begin)
+    monkeypatch.setattr(SnapshotSender, "send_next", begin)
     town.world.run(200)
     assert sum(slices) > 2 * TABLES
     assert max(slices) < TABLES
@@ -60,8 +62,8 @@ def test_the_log_does_not_wait_for_a_member_that_answers_but_takes_no_rows() -> 
     store.is_slow = True
     lead, log = town.member(0).lead, town.member(0).log
     assert isinstance(lead, Leader)
-    assert town.world.run(2_000, lambda: bool(lead.copies))
+    assert town.world.run(2_000, lambda: bool(lead.replicator.snapshots))
     town.add(0)
-    assert town.world.run(3 * GROUP_LOG_MS, lambda: log.cut == log.last)
+    assert town.world.run(3 * GROUP_LOG_MS, lambda: log.compacted == log.last)
     store.is_slow = False
     assert town.world.run(3_000, lambda: town.member(2).log.applied == log.last)

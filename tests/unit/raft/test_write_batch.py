@@ -4,7 +4,7 @@ from anel.doors.resp.layout import prefix_of_tag, string_row, suffix_of
 from anel.doors.resp.programs.payload import one_command
 from anel.errors import AnelError
 from anel.limits import GROUP_LOG_MS
-from anel.raft.groups import AT_REST_MS
+from anel.raft.groups import IDLE_MS
 from anel.raft.ranges.ownership import Forget
 from anel.raft.write_batch import WAITING_BYTES_MAX
 from anel.simulation.ring import table_of
@@ -66,7 +66,7 @@ def test_what_waits_for_a_disk_is_bounded_and_comes_later() -> None:
     town.add(0)
     store = slow_disk(town, 2)
     write(town, 3 * WAITING_BYTES_MAX // BIG, BIG)
-    journal = town.member(2).context.journal
+    journal = town.member(2).host.batch
     assert WAITING_BYTES_MAX < journal.waiting_bytes < 2 * WAITING_BYTES_MAX
     store.is_slow = False
     town.world.run(2_000)
@@ -86,7 +86,7 @@ def test_entries_on_one_key_that_wait_for_a_disk_are_bounded() -> None:
     for _ in range(2 * WAITING_BYTES_MAX // BIG):
         town.run(0, b"set", town.partition.tag, b"x" * BIG)
         town.world.run(10)
-    journal = town.member(2).context.journal
+    journal = town.member(2).host.batch
     assert journal.is_full
     assert journal.waiting_bytes < WAITING_BYTES_MAX + 4 * BIG
 
@@ -103,7 +103,7 @@ def test_what_waits_for_a_disk_is_not_read_once_it_is_truncated() -> None:
     def truncated(failure: AnelError | None) -> None:
         ended.append(failure)
         key = prefix_of_tag(table.id, town.partition.tag)
-        journal = town.member(0).context.journal
+        journal = town.member(0).host.batch
         answers.extend(journal.row(each) for each in journal.waiting(key, key + b"\xff"))
 
     table = table_of(town.node(0))
@@ -115,7 +115,7 @@ def test_what_waits_for_a_disk_is_not_read_once_it_is_truncated() -> None:
 def test_a_row_of_the_future_that_waits_for_a_disk_goes_with_a_truncation() -> None:
     town = GroupRing()
     store, table = slow_disk(town, 2), table_of(town.node(2))
-    journal, prefix = town.member(2).context.journal, prefix_of_tag(table.id, b"k")
+    journal, prefix = town.member(2).host.batch, prefix_of_tag(table.id, b"k")
     late = string_row(b"v", town.node(2).clock.now() + 60_000_000)
     journal.merge(prefix, [(suffix_of(b"k"), late)])
     journal.write()
@@ -133,18 +133,18 @@ def test_a_group_stays_in_memory_until_its_log_is_cut_and_written() -> None:
     """Its entries are read from the store when it wakes, and nobody cuts them while it rests."""
     town = GroupRing()
     town.add(0)
-    town.world.run(AT_REST_MS)
+    town.world.run(IDLE_MS)
     member, members = town.member(0), town.groups(0).members
     assert member.lead is not None
-    member.lead.log(Forget(member.log.holding.spans))
+    member.lead.propose(Forget(member.log.ownership.spans))
     town.world.run(1_000)
     assert member.lead is None
     assert town.group.id in members
-    store, journal = slow_disk(town, 0), member.context.journal
+    store, journal = slow_disk(town, 0), member.host.batch
     journal.merge(town.prefix, [(suffix_of(b"k"), string_row(b"v", 1))])
     journal.write()
     town.world.run(GROUP_LOG_MS)
-    assert member.log.cut == member.log.last
+    assert member.log.compacted == member.log.last
     assert town.group.id in members
     store.is_slow = False
     assert town.world.run(200, lambda: town.group.id not in members)
@@ -158,11 +158,11 @@ def with_a_full_leader(*slow: int) -> GroupRing:
     for _ in range(5):
         town.run(0, b"append", town.partition.tag, b"x" * (WAITING_BYTES_MAX // 4))
         town.world.run(20)
-        if town.member(0).context.journal.is_full:
+        if town.member(0).host.batch.is_full:
             break
     for index in slow:
         slow_disk(town, index)
-        journal = town.member(index).context.journal
+        journal = town.member(index).host.batch
         journal.merge(town.prefix, [(suffix_of(b"k"), string_row(b"v", 1))])
         journal.write()
     town.world.run(2_000)
@@ -182,7 +182,7 @@ def test_it_goes_on_serving_reads_where_no_other_could_be_elected() -> None:
 
 def test_it_lets_another_one_lead_as_soon_each_time() -> None:
     town = GroupRing()
-    journal = town.member(0).context.journal
+    journal = town.member(0).host.batch
     for _ in range(5):
         store = slow_disk(town, 0)
         while not journal.is_full:

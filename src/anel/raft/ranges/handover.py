@@ -26,15 +26,15 @@ from anel.env import NodeId
 from anel.internode.messages import MessageType, pack_control
 from anel.raft.member import Member
 from anel.raft.ranges.ownership import Drop, Group, Open, Seal, Span, Step
-from anel.raft.snapshot import HELD_MS, Copy, End, held_end
+from anel.raft.snapshot import STAGED_MS, LastPage, SnapshotSender, handover_end
 
 PATIENCE_MS = 30_000  # For members of the new group that do not answer;
-SILENT_MS = 1_000  # but no longer than this where as many have the rows as now.
+SHORT_PATIENCE_MS = 1_000  # but no longer than this where as many have the rows as now.
 READY_MS = 500  # So long ago the new group had a leader.
 _MS = 1_000_000
 
 
-class Take(msgspec.Struct, frozen=True, array_like=True):
+class OpenRequest(msgspec.Struct, frozen=True, array_like=True):
     """TAKE: open ranges in your group; or, where nothing is sealed yet, could you?
 
     Attributes:
@@ -50,13 +50,13 @@ class Take(msgspec.Struct, frozen=True, array_like=True):
     spans: tuple[Span, ...]
 
 
-class Took(msgspec.Struct, frozen=True, array_like=True):
+class OpenReply(msgspec.Struct, frozen=True, array_like=True):
     """TOOK: what was sealed with this stamp is open; 0: this group has a leader."""
 
     sealed: int
 
 
-class HandOver:
+class Handover:
     """The move that a leader is about.
 
     Args:
@@ -66,122 +66,118 @@ class HandOver:
     """
 
     def __init__(
-        self, member: Member, log: Callable[[Step], None], living: Callable[[], int]
+        self, member: Member, log: Callable[[Step], None], count_alive: Callable[[], int]
     ) -> None:
         self._member = member
-        self._context = member.context
-        self._log = log
-        self._living = living
+        self._host = member.host
+        self._propose = log
+        self._count_alive = count_alive
         self._move: tuple[Group, tuple[Span, ...]] | None = None
-        self.copies: dict[NodeId, Copy] = {}
+        self.senders: dict[NodeId, SnapshotSender] = {}
         self._ready_ns = -READY_MS * _MS
 
-    def beat(self, now_ns: int) -> None:
+    def tick(self, now_ns: int) -> None:
         """Do what is next."""
-        leaving = self._member.log.holding.leaving
+        leaving = self._member.log.ownership.leaving
         if leaving is not None:
             move = leaving.to, leaving.spans
         else:
-            wished = self._context.wished(self._member)
-            if wished is None:
-                self._move, self.copies = None, {}
+            misplaced = self._host.misplaced(self._member)
+            if misplaced is None:
+                self._move, self.senders = None, {}
                 return
-            move = wished
+            move = misplaced
         if move != self._move:
             self._begin(move)
-        for node, copy in self.copies.items():
-            is_old = copy.is_done and now_ns - copy.heard_ns > HELD_MS // 2 * _MS
-            if copy.is_lost or is_old:  # The node has forgotten it, or is about to.
-                self.copies[node] = self._copy(node, move[1])
+        for node, sender in self.senders.items():
+            is_old = sender.is_done and now_ns - sender.heard_ns > STAGED_MS // 2 * _MS
+            if sender.is_lost or is_old:  # The node has forgotten it, or is about to.
+                self.senders[node] = self._new_sender(node, move[1])
             else:
-                copy.beat(now_ns)
-        self._go_on(now_ns)
+                sender.tick(now_ns)
+        self._advance(now_ns)
 
     def _begin(self, move: tuple[Group, tuple[Span, ...]]) -> None:
         self._move = to, spans = move
         self._ready_ns = -READY_MS * _MS
         group = self._member.group
-        self.copies = {
-            node: self._copy(node, spans)
-            for node, life in zip(to.members, to.lives, strict=True)
-            if not group.has(node, life)
+        self.senders = {
+            node: self._new_sender(node, spans)
+            for node, incarnation in zip(to.members, to.incarnations, strict=True)
+            if not group.has(node, incarnation)
         }
 
-    def _copy(self, node: NodeId, spans: tuple[Span, ...]) -> Copy:
-        return Copy(self._member, node, spans, self._end)
+    def _new_sender(self, node: NodeId, spans: tuple[Span, ...]) -> SnapshotSender:
+        return SnapshotSender(self._member, node, spans, self._last_page)
 
-    def _end(self) -> End | None:
-        leaving = self._member.log.holding.leaving
+    def _last_page(self) -> LastPage | None:
+        leaving = self._member.log.ownership.leaving
         if leaving is None:
             return None
-        return held_end(Open(self._member.group.id, leaving.sealed, leaving.spans))
+        return handover_end(Open(self._member.group.id, leaving.sealed, leaving.spans))
 
-    def _go_on(self, now_ns: int) -> None:
+    def _advance(self, now_ns: int) -> None:
         if self._move is None:
             return
         to, spans = self._move
-        leaving = self._member.log.holding.leaving
+        leaving = self._member.log.ownership.leaving
         if leaving is None:
-            self._ask(0)
+            self._request_open(0)
             if now_ns - self._ready_ns < READY_MS * _MS and self._is_copied(now_ns):
-                self._log(Seal(to, spans))
+                self._propose(Seal(to, spans))
         elif self._can_open(to):
-            self._ask(leaving.sealed)
+            self._request_open(leaving.sealed)
 
     def _is_copied(self, now_ns: int) -> bool:
         """Return whether all members of the new group have the rows, or enough have."""
-        lacking = [copy for copy in self.copies.values() if not copy.is_near]
+        lacking = [sender for sender in self.senders.values() if not sender.is_nearly_done]
         if not lacking:
             return True
         assert self._move is not None
         to = self._move[0]
         having = len(to.members) - len(lacking)
-        patience_ms = SILENT_MS if having >= self._living() else PATIENCE_MS
-        is_over = all(now_ns - copy.heard_ns > patience_ms * _MS for copy in lacking)
-        return is_over and having >= to.majority
+        patience_ms = SHORT_PATIENCE_MS if having >= self._count_alive() else PATIENCE_MS
+        has_waited = all(now_ns - sender.heard_ns > patience_ms * _MS for sender in lacking)
+        return has_waited and having >= to.majority
 
     def _can_open(self, to: Group) -> bool:
         """Return whether so many members of the new group have all rows as decide in it."""
-        over, copies = self._context.over, self.copies
-        have = [
-            node not in copies or copies[node].is_done
-            for node, life in zip(to.members, to.lives, strict=True)
-            if life > over.get(node, -1)
-        ]
-        return sum(have) >= min(to.majority, len(have))
+        voters, majority = self._host.voters(to)
+        senders = self.senders
+        return sum(node not in senders or senders[node].is_done for node in voters) >= majority
 
-    def _ask(self, sealed: int) -> None:
+    def _request_open(self, sealed: int) -> None:
         assert self._move is not None
         to, spans = self._move
         group = self._member.group.id
-        told = Take(to, group, sealed, spans)
-        message = pack_control(MessageType.GROUP_TAKE, to.id, told)
+        request = OpenRequest(to, group, sealed, spans)
+        message = pack_control(MessageType.GROUP_OPEN, to.id, request)
         for node in to.members:
-            self._context.send(node, message)
+            self._host.send(node, message)
 
-    def moved(self) -> None:
+    def on_ownership_changed(self) -> None:
         """Act on what was logged: after a seal each millisecond counts."""
-        leaving = self._member.log.holding.leaving
+        leaving = self._member.log.ownership.leaving
         if leaving is None:
-            self._move, self.copies = None, {}
+            self._move, self.senders = None, {}
         else:  # Once its rows can be read.
-            self._context.env.post(self._hurry)
+            self._host.env.post(self._tick_now)
 
-    def _hurry(self) -> None:
+    def _tick_now(self) -> None:
         if self._member.lead is not None:
-            self.beat(self._context.env.now_ns())
+            self.tick(self._host.env.now_ns())
 
-    def on_paged(self, peer: NodeId, message: bytes) -> None:
+    def on_snapshot_reply(self, peer: NodeId, message: bytes) -> None:
         """Hear that a node took a page of rows."""
-        copy = self.copies.get(peer)
-        if copy is not None:
-            copy.on_paged(message)
-            if copy.is_done:
-                self._go_on(self._context.env.now_ns())
+        sender = self.senders.get(peer)
+        if sender is not None:
+            sender.on_snapshot_reply(message)
+            if sender.is_done:
+                self._advance(self._host.env.now_ns())
 
-    def on_took(self, sealed: int) -> None:
+    def on_open_reply(self, sealed: int) -> None:
         """Hear that the other group has a leader, or has opened the ranges."""
         if sealed:
-            self._log(Drop(sealed))
+            self._propose(Drop(sealed))
         else:
-            self._ready_ns = self._context.env.now_ns()
+            self._ready_ns = self._host.env.now_ns()

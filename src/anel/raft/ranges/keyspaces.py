@@ -32,7 +32,7 @@ META = b"agreement-keyspaces"  # On disk: never change.
 NUMBERS_MAX = 1 << 32
 
 
-class Begun(msgspec.Struct, frozen=True, array_like=True):
+class KeyspaceStart(msgspec.Struct, frozen=True, array_like=True):
     """A keyspace that groups agree on.
 
     Attributes:
@@ -48,7 +48,7 @@ class Begun(msgspec.Struct, frozen=True, array_like=True):
     epoch: int
 
 
-class Anew(msgspec.Struct, frozen=True, array_like=True):
+class RangeRestart(msgspec.Struct, frozen=True, array_like=True):
     """Ranges that begin anew, since nobody is left who had them (`lost_ranges`).
 
     Attributes:
@@ -62,7 +62,7 @@ class Anew(msgspec.Struct, frozen=True, array_like=True):
     spans: tuple[Span, ...]
 
 
-class Beginning(NamedTuple):
+class InitialRanges(NamedTuple):
     """Ranges that groups are to open with the rows that their members have."""
 
     number: int
@@ -75,37 +75,39 @@ class Beginning(NamedTuple):
 class _Entry(msgspec.Struct, frozen=True, array_like=True):
     """What the ring's log says: a keyspace or some ranges begin, and some keyspaces are gone."""
 
-    begun: Begun | None
+    started: KeyspaceStart | None
     view: bytes
     gone: tuple[int, ...]
-    anew: Anew | None = None
+    restarts: RangeRestart | None = None
 
 
 class _State(msgspec.Struct, frozen=True, array_like=True):
     """What all entries amount to: the last number, keyspaces by number, views by epoch."""
 
     last: int = 0
-    begun: dict[int, Begun] = {}
+    started: dict[int, KeyspaceStart] = {}
     views: dict[int, bytes] = {}
-    anew: tuple[Anew, ...] = ()
+    restarts: tuple[RangeRestart, ...] = ()
 
     def after(self, entry: _Entry) -> "_State":
         """Return the state after one more entry."""
-        last, views, anew = self.last, dict(self.views), self.anew
-        begun = {n: each for n, each in self.begun.items() if n not in entry.gone}
-        if entry.begun is not None:
-            if entry.begun in self.begun.values():
+        last, views, restarts = self.last, dict(self.views), self.restarts
+        started = {n: each for n, each in self.started.items() if n not in entry.gone}
+        if entry.started is not None:
+            if entry.started in self.started.values():
                 return self
             last += 1
-            begun[last] = entry.begun
-            views[entry.begun.epoch] = entry.view
-        if entry.anew is not None:
-            if any(each.epoch >= entry.anew.epoch for each in anew):
+            started[last] = entry.started
+            views[entry.started.epoch] = entry.view
+        if entry.restarts is not None:
+            if any(each.epoch >= entry.restarts.epoch for each in restarts):
                 return self
-            anew += (entry.anew,)
-            views[entry.anew.epoch] = entry.view
-        epochs = sorted({*(each.epoch for each in begun.values()), *(a.epoch for a in anew)})
-        return _State(last, begun, {epoch: views[epoch] for epoch in epochs}, anew)
+            restarts += (entry.restarts,)
+            views[entry.restarts.epoch] = entry.view
+        epochs = sorted(
+            {*(each.epoch for each in started.values()), *(a.epoch for a in restarts)}
+        )
+        return _State(last, started, {epoch: views[epoch] for epoch in epochs}, restarts)
 
 
 _encoder = msgspec.msgpack.Encoder()
@@ -146,10 +148,10 @@ class Keyspaces:
         self._waiting: dict[str, list[Done]] = {}
         self.listeners: list[Callback] = []
 
-    def connect(self, log: LogPort, tell_all: Callback) -> None:
+    def connect(self, log: LogPort, broadcast: Callback) -> None:
         """Take the ring's log, and what tells the others of its entries."""
         self._log = log
-        self._tell_all = tell_all
+        self._broadcast = broadcast
 
     def load(self) -> None:
         """Read what is on disk.
@@ -157,7 +159,7 @@ class Keyspaces:
         Raises:
             CorruptData: It cannot be read.
         """
-        self._show(self._store.get_meta(META) or b"")
+        self._decode(self._store.get_meta(META) or b"")
 
     # ------------------------------------------------------------------ reading
 
@@ -171,14 +173,14 @@ class Keyspaces:
         """Return a keyspace's name; None once it is dropped, and where it is not known yet."""
         if not number:
             return REDIS
-        begun = self._state.begun.get(number)
-        return None if begun is None or self._is_dropped(begun) else begun.keyspace
+        started = self._state.started.get(number)
+        return None if started is None or self._is_dropped(started) else started.keyspace
 
     def names(self) -> list[tuple[int, str]]:
         """List them by number, but for dropped ones."""
         living = [
             (number, each.keyspace)
-            for number, each in sorted(self._state.begun.items())
+            for number, each in sorted(self._state.started.items())
             if not self._is_dropped(each)
         ]
         return [(0, REDIS), *living]
@@ -187,27 +189,27 @@ class Keyspaces:
         """Return whether a keyspace was dropped."""
         return 0 < number <= self._state.last and self.name_of(number) is None
 
-    def _is_dropped(self, begun: Begun) -> bool:
-        return self._drops_of(begun.keyspace) > begun.drops
+    def _is_dropped(self, started: KeyspaceStart) -> bool:
+        return self._drops_of(started.keyspace) > started.drops
 
-    def beginnings(self) -> list[Beginning]:
+    def initial_ranges(self) -> list[InitialRanges]:
         """List how each keyspace was placed first, `redis` but once it begins anew; then the rest."""
         state = self._state
         views = {epoch: decode(view) for epoch, view in state.views.items()}
         first = [
-            Beginning(
+            InitialRanges(
                 n,
                 1,
-                begun.replication,
-                views[begun.epoch],
+                started.replication,
+                views[started.epoch],
                 ((n * LEAVES, (n + 1) * LEAVES - 1),),
             )
-            for n, begun in sorted(state.begun.items())
-            if not self._is_dropped(begun)
+            for n, started in sorted(state.started.items())
+            if not self._is_dropped(started)
         ]
         return first + [
-            Beginning(number, each.epoch, replication, views[each.epoch], each.spans)
-            for each in state.anew
+            InitialRanges(number, each.epoch, replication, views[each.epoch], each.spans)
+            for each in state.restarts
             for number, replication in each.replications.items()
             if not self.is_gone(number)
         ]
@@ -225,25 +227,25 @@ class Keyspaces:
             if self.number_of(keyspace.name) is not None:
                 return None
             present = keyspace.replication
-            begun = Begun(
+            started = KeyspaceStart(
                 keyspace.name,
                 self._drops_of(keyspace.name),
                 Replication(present.factors, present.strategy),  # Not where it moves.
                 self._ring.epoch,
             )
-            gone = [n for n, each in self._state.begun.items() if self._is_dropped(each)]
-            entry = _Entry(begun, encode(self._ring.view), tuple(sorted(gone)))
+            gone = [n for n, each in self._state.started.items() if self._is_dropped(each)]
+            entry = _Entry(started, encode(self._ring.view), tuple(sorted(gone)))
             return f"Raft groups agree on keyspace {keyspace.name}", _encoder.encode(entry)
 
         def decided(outcome: RequestRefused | RequestFailed | None) -> None:
             if outcome is None:
-                self._tell_all()
+                self._broadcast()
             for each in self._waiting.pop(keyspace.name):
                 each(outcome)
 
         self._log.propose(EntryKind.GROUPS, make, decided)
 
-    def begin_anew(
+    def restart_ranges(
         self,
         epoch: int,
         replications: dict[int, Replication],
@@ -253,15 +255,17 @@ class Keyspaces:
         """Assign ranges that nobody has, as was found at an epoch, to groups."""
 
         def make(_: Stamp) -> tuple[str, bytes] | None:
-            has_begun = any(each.epoch >= epoch for each in self._state.anew)
+            has_begun = any(each.epoch >= epoch for each in self._state.restarts)
             if has_begun or self._ring.epoch != epoch:
                 return None
-            entry = _Entry(None, encode(self._ring.view), (), Anew(epoch, replications, spans))
+            entry = _Entry(
+                None, encode(self._ring.view), (), RangeRestart(epoch, replications, spans)
+            )
             return "ranges that only lost disks had begin anew", _encoder.encode(entry)
 
         def decided(outcome: RequestRefused | RequestFailed | None) -> None:
             if outcome is None:
-                self._tell_all()
+                self._broadcast()
             done(outcome)
 
         self._log.propose(EntryKind.GROUPS, make, decided)
@@ -283,17 +287,17 @@ class Keyspaces:
     def install(self, state: bytes) -> None:
         """Take in all keyspaces in the place of those known here."""
         if state != self._encoded:
-            self._show(state)
+            self._decode(state)
             self._store.put_meta(META, state or None)
             for listener in self.listeners:
                 listener()
 
-    def _show(self, state: bytes) -> None:
+    def _decode(self, state: bytes) -> None:
         try:
             self._state = _state_decoder.decode(state) if state else _State()
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             raise CorruptData(f"the keyspaces of groups cannot be read: {error}") from error
         self._encoded = state
         self._numbers = {
-            (each.keyspace, each.drops): number for number, each in self._state.begun.items()
+            (each.keyspace, each.drops): number for number, each in self._state.started.items()
         }

@@ -27,17 +27,17 @@ from anel.raft.ranges.keyspaces import Keyspaces
 from anel.raft.ranges.ownership import Span, without
 from anel.ring.ring import Ring
 
-ROUNDS = 3
+POLLS = 3
 _TIMEOUT_MS = 2_000
 
 
-class AskHeld(msgspec.Struct, frozen=True, array_like=True):
+class RangesRequest(msgspec.Struct, frozen=True, array_like=True):
     """GROUP_HELD: which ranges have you?"""
 
     epoch: int
 
 
-class Held(msgspec.Struct, frozen=True, array_like=True):
+class RangesReply(msgspec.Struct, frozen=True, array_like=True):
     """The answer: at which epoch, and the ranges that groups here have, or are to open."""
 
     epoch: int
@@ -77,10 +77,15 @@ class LostRanges:
     def beat(self) -> None:
         """Search, if a loss was accepted and this node is the one to do it."""
         view = self._ring.view if self._ring.is_formed else None
-        if view is None or not view.over or self._searched == view.epoch or view.is_switching:
+        if (
+            view is None
+            or not view.accepted_losses
+            or self._searched == view.epoch
+            or view.is_switching
+        ):
             return
         is_idle = self._flow is None or self._flow.done
-        if is_idle and next(iter(self._living()), None) == self._ring.self_id:
+        if is_idle and next(iter(self._alive()), None) == self._ring.self_id:
             self._flow = Flow(self._env, self._search)
 
     def stop(self) -> None:
@@ -88,19 +93,22 @@ class LostRanges:
         if self._flow is not None:
             self._flow.close()
 
-    def _left(self) -> list[NodeId]:
+    def _remaining(self) -> list[NodeId]:
         """List the members but for those whose present disk was given up."""
         view = self._ring.view
-        lives, over = dict(view.lives or ()), dict(view.over)
+        incarnations, accepted_losses = (
+            dict(view.incarnations or ()),
+            dict(view.accepted_losses),
+        )
         return [
             member.node
             for member in view.everyone
-            if lives.get(member.node, 0) > over.get(member.node, -1)
+            if incarnations.get(member.node, 0) > accepted_losses.get(member.node, -1)
         ]
 
-    def _living(self) -> list[NodeId]:
+    def _alive(self) -> list[NodeId]:
         own, is_alive = self._ring.self_id, self._membership.is_alive
-        return [node for node in self._left() if node == own or is_alive(node)]
+        return [node for node in self._remaining() if node == own or is_alive(node)]
 
     async def _search(self) -> None:
         epoch = self._ring.epoch
@@ -109,15 +117,15 @@ class LostRanges:
             for number, each in self._groups.replications().items()
         }
         lost = tuple((number * LEAVES, (number + 1) * LEAVES - 1) for number in replications)
-        for _ in range(ROUNDS):
-            others = [node for node in self._left() if node != self._ring.self_id]
-            answered: Signal[Replies[Held]] = Signal()
+        for _ in range(POLLS):
+            others = [node for node in self._remaining() if node != self._ring.self_id]
+            answered: Signal[Replies[RangesReply]] = Signal()
             Poll(
                 self._env,
                 self._requests,
                 others,
-                (MessageType.GROUP_HELD, AskHeld(epoch)),
-                read=body(Held),
+                (MessageType.GROUP_RANGES, RangesRequest(epoch)),
+                read=body(RangesReply),
                 timeout_ms=_TIMEOUT_MS,
                 done=answered.fire,
             )
@@ -125,19 +133,22 @@ class LostRanges:
             is_one_epoch = all(each.epoch == epoch for each in replies.values())
             if len(replies) < len(others) or not is_one_epoch or self._ring.epoch != epoch:
                 return
-            for spans in (self._groups.held(), *(each.spans for each in replies.values())):
+            for spans in (
+                self._groups.claimed_spans(),
+                *(each.spans for each in replies.values()),
+            ):
                 lost = without(lost, spans)
         if not lost:
             self._searched = epoch
             return
         decided: Signal[object] = Signal()
-        self._keyspaces.begin_anew(epoch, replications, lost, decided.fire)
+        self._keyspaces.restart_ranges(epoch, replications, lost, decided.fire)
         await decided
 
-    def on_held(self, peer: NodeId, message: bytes) -> None:
+    def on_ranges_request(self, peer: NodeId, message: bytes) -> None:
         """Answer which ranges groups have here."""
-        if body_of(message, AskHeld).epoch > self._ring.epoch:
+        if body_of(message, RangesRequest).epoch > self._ring.epoch:
             self._ring.pull(peer)
-        answer = Held(self._ring.epoch, tuple(self._groups.held()))
-        kind = MessageType.GROUP_HELD | REPLY
+        answer = RangesReply(self._ring.epoch, tuple(self._groups.claimed_spans()))
+        kind = MessageType.GROUP_RANGES | REPLY
         self._env.send(peer, pack_control(kind, request_of(message), answer))

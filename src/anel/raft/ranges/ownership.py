@@ -47,23 +47,25 @@ class Group(msgspec.Struct, frozen=True, array_like=True):
 
     id: int
     members: tuple[NodeId, ...]
-    lives: tuple[int, ...]
+    incarnations: tuple[int, ...]
 
     @property
     def majority(self) -> int:
         """How many of the members decide."""
         return len(self.members) // 2 + 1
 
-    def has(self, node: NodeId, life: int) -> bool:
+    def has(self, node: NodeId, incarnation: int) -> bool:
         """Return whether a node is a member with the disk that it has now."""
-        return (node, life) in zip(self.members, self.lives, strict=True)
+        return (node, incarnation) in zip(self.members, self.incarnations, strict=True)
 
 
-def group_of(members: Sequence[NodeId], lives: Sequence[int]) -> Group:
+def group_of(members: Sequence[NodeId], incarnations: Sequence[int]) -> Group:
     """Return the group of some members; it has the same id on every node."""
-    told = b"".join(members) + b"".join(life.to_bytes(8, "big") for life in lives)
-    digest = blake2b(told, digest_size=8).digest()
-    return Group(int.from_bytes(digest, "big"), tuple(members), tuple(lives))
+    packed = b"".join(members) + b"".join(
+        incarnation.to_bytes(8, "big") for incarnation in incarnations
+    )
+    digest = blake2b(packed, digest_size=8).digest()
+    return Group(int.from_bytes(digest, "big"), tuple(members), tuple(incarnations))
 
 
 class Seal(msgspec.Struct, frozen=True, array_like=True, tag=1):
@@ -110,7 +112,7 @@ class Leaving(msgspec.Struct, frozen=True, array_like=True):
     sealed: int
 
 
-class Holding(msgspec.Struct, frozen=True, array_like=True):
+class RangeOwnership(msgspec.Struct, frozen=True, array_like=True):
     """What a group's log amounts to. On disk.
 
     Attributes:
@@ -121,40 +123,42 @@ class Holding(msgspec.Struct, frozen=True, array_like=True):
         from_rounds: The ranges that rounds decided before: no group takes them from there twice.
     """
 
-    own: tuple[tuple[int, int, int], ...] = ()
+    owned: tuple[tuple[int, int, int], ...] = ()
     leaving: Leaving | None = None
-    taken: dict[int, int] = {}
+    last_opened: dict[int, int] = {}
     from_rounds: tuple[Span, ...] = ()
 
-    def after(self, step: Step, stamp: int) -> "Holding":
+    def after(self, step: Step, stamp: int) -> "RangeOwnership":
         """Return what it amounts to after one more step, which was logged with a stamp."""
         if isinstance(step, Seal):
             leaving = Leaving(step.to, step.spans, stamp)
-            own = self._changed(step.spans, None)
-            return replace(self, own=own, leaving=leaving)
+            owned = self._changed(step.spans, None)
+            return replace(self, owned=owned, leaving=leaving)
         if isinstance(step, Open):
-            own = self._changed(step.spans, stamp)
-            taken = {**self.taken, step.source: step.sealed}
+            owned = self._changed(step.spans, stamp)
+            last_opened = {**self.last_opened, step.source: step.sealed}
             begun = self.from_rounds if step.chosen is None else self.from_rounds + step.spans
-            return replace(self, own=own, taken=taken, from_rounds=begun)
+            return replace(self, owned=owned, last_opened=last_opened, from_rounds=begun)
         if isinstance(step, Forget):
             gone = dict(by_keyspace(step.spans))
-            taken = {source: at for source, at in self.taken.items() if source not in gone}
-            return replace(self, own=self._changed(step.spans, None), taken=taken)
+            last_opened = {
+                source: at for source, at in self.last_opened.items() if source not in gone
+            }
+            return replace(self, owned=self._changed(step.spans, None), last_opened=last_opened)
         return replace(self, leaving=None)
 
     def _changed(
         self, spans: Sequence[Span], since: int | None
     ) -> tuple[tuple[int, int, int], ...]:
-        held = [
+        pieces = [
             (*span, stamp)
-            for first, last, stamp in self.own
+            for first, last, stamp in self.owned
             for span in without([(first, last)], spans)
         ]
         if since is not None:
-            held += [(*span, since) for span in spans]
+            pieces += [(*span, since) for span in spans]
         runs: list[tuple[int, int, int]] = []
-        for first, last, stamp in sorted(held):
+        for first, last, stamp in sorted(pieces):
             if runs and runs[-1][1:] == (first - 1, stamp):
                 runs[-1] = (runs[-1][0], last, stamp)
             else:
@@ -164,8 +168,8 @@ class Holding(msgspec.Struct, frozen=True, array_like=True):
     @property
     def spans(self) -> tuple[Span, ...]:
         """All whose rows the group has: its own, and those that it is giving away."""
-        own = tuple((first, last) for first, last, _ in self.own)
-        return own if self.leaving is None else own + self.leaving.spans
+        owned = tuple((first, last) for first, last, _ in self.owned)
+        return owned if self.leaving is None else owned + self.leaving.spans
 
 
 def without(spans: Iterable[Span], away: Iterable[Span]) -> tuple[Span, ...]:

@@ -20,7 +20,7 @@ from anel.ring.token_map import TokenMap
 Owned: TypeAlias = tuple[tuple[int, int, int], ...]
 
 
-class Wish(NamedTuple):
+class Assignment(NamedTuple):
     """Leaves, first to last, and the group in which the ring wishes them."""
 
     first: int
@@ -40,7 +40,7 @@ class Owners:
             (
                 (since, first, last, member)
                 for member in members
-                for first, last, since in member.log.holding.own
+                for first, last, since in member.log.ownership.owned
             ),
             key=lambda run: run[:3],
         )
@@ -62,61 +62,63 @@ class Owners:
         yield from self._owners[start:end]
 
 
-class Wishes:
+class DesiredPlacement:
     """Where the ring wishes the ranges of some keyspaces.
 
     Args:
         wishes: In order of leaves.
     """
 
-    def __init__(self, wishes: Sequence[Wish] = ()) -> None:
-        self._wished = wishes
-        self._starts = [wish.first for wish in wishes]
+    def __init__(self, assignments: Sequence[Assignment] = ()) -> None:
+        self._assignments = assignments
+        self._starts = [assignment.first for assignment in assignments]
         self._in_place: dict[int, Owned] = {}  # By group: ranges that are where they should be.
 
-    def elsewhere(self, member: Member) -> tuple[Group, tuple[Span, ...]] | None:
+    def misplaced(self, member: Member) -> tuple[Group, tuple[Span, ...]] | None:
         """Return a group, and what a member's group has that is wished there; None for nothing."""
-        own = member.log.holding.own
+        own = member.log.ownership.owned
         if self._in_place.get(member.group.id) is own:
             return None
-        elsewhere: dict[int, tuple[Group, list[Span]]] = {}
+        misplaced: dict[int, tuple[Group, list[Span]]] = {}
         for first, last, _ in own:
-            for wish in self._between(first, last):
-                if wish.group.id != member.group.id:
-                    spans = elsewhere.setdefault(wish.group.id, (wish.group, []))[1]
-                    spans.append((max(first, wish.first), min(last, wish.last)))
-        if not elsewhere:
+            for assignment in self._between(first, last):
+                if assignment.group.id != member.group.id:
+                    spans = misplaced.setdefault(assignment.group.id, (assignment.group, []))[1]
+                    spans.append((max(first, assignment.first), min(last, assignment.last)))
+        if not misplaced:
             self._in_place[member.group.id] = own
             return None
-        group, spans = elsewhere[min(elsewhere)]
+        group, spans = misplaced[min(misplaced)]
         return group, _joined(spans)
 
-    def _between(self, first: int, last: int) -> Iterator[Wish]:
+    def _between(self, first: int, last: int) -> Iterator[Assignment]:
         at = max(bisect_right(self._starts, first) - 1, 0)
-        while at < len(self._wished) and self._wished[at].first <= last:
-            if self._wished[at].last >= first:
-                yield self._wished[at]
+        while at < len(self._assignments) and self._assignments[at].first <= last:
+            if self._assignments[at].last >= first:
+                yield self._assignments[at]
             at += 1
 
-    def are_at(self, node: NodeId, spans: Iterable[Span]) -> bool:
+    def includes(self, node: NodeId, spans: Iterable[Span]) -> bool:
         """Return whether a node is in every group in which some ranges are wished."""
         return all(
-            node in wish.group.members for span in spans for wish in self._between(*span)
+            node in assignment.group.members
+            for span in spans
+            for assignment in self._between(*span)
         )
 
-    def are_met_at(self, node: NodeId, owners: Owners) -> bool:
+    def is_met_at(self, node: NodeId, owners: Owners) -> bool:
         """Return whether a node's groups have all that is wished in them."""
-        return bool(self._wished) and all(
+        return bool(self._assignments) and all(
             node not in group.members
             or all(
                 owner is not None and owner.group.id == group.id
                 for owner in owners.within(first, last)
             )
-            for first, last, group in self._wished
+            for first, last, group in self._assignments
         )
 
 
-def wishes_in(number: int, view: RingView, replication: Replication) -> list[Wish]:
+def assignments_of(number: int, view: RingView, replication: Replication) -> list[Assignment]:
     """Return the group in which each range of a keyspace is wished.
 
     Args:
@@ -126,15 +128,15 @@ def wishes_in(number: int, view: RingView, replication: Replication) -> list[Wis
     """
     start = number * LEAVES
     return [
-        Wish(start + first, start + last, group)
+        Assignment(start + first, start + last, group)
         for first, last, group in _placed(view, replication)
     ]
 
 
 @lru_cache(maxsize=16)  # There may be a thousand keyspaces, but few ways to place them.
-def _placed(view: RingView, replication: Replication) -> list[Wish]:
-    lives = dict(view.lives or ())
-    wishes: list[Wish] = []
+def _placed(view: RingView, replication: Replication) -> list[Assignment]:
+    incarnations = dict(view.incarnations or ())
+    assignments: list[Assignment] = []
     known: dict[tuple[NodeId, ...], Group] = {}
     for part in TokenMap(view).ranges(replication):
         replicas = part.replicas if part.sides is None else part.sides.new
@@ -142,9 +144,9 @@ def _placed(view: RingView, replication: Replication) -> list[Wish]:
             continue
         if replicas not in known:  # The first copy leads, if it can.
             members = (*replicas[:1], *sorted(replicas[1:]))
-            known[replicas] = group_of(members, [lives.get(node, 0) for node in members])
-        wishes.append(Wish(part.leaves.start, part.leaves.stop - 1, known[replicas]))
-    return wishes
+            known[replicas] = group_of(members, [incarnations.get(node, 0) for node in members])
+        assignments.append(Assignment(part.leaves.start, part.leaves.stop - 1, known[replicas]))
+    return assignments
 
 
 def percent_arrived(
@@ -161,24 +163,24 @@ def percent_arrived(
     return 100 * (total - missing) // total if total else 100
 
 
-def within(spans: Iterable[Span], wishes: Iterable[Wish]) -> list[Wish]:
+def within(spans: Iterable[Span], assignments: Iterable[Assignment]) -> list[Assignment]:
     """Return the parts of wishes that lie in some spans, both in order."""
     found = []
     left = deque(spans)
-    for first, last, group in wishes:
+    for first, last, group in assignments:
         while left and left[0][1] < first:
             left.popleft()
         for start, end in left:
             if start > last:
                 break
-            found.append(Wish(max(first, start), min(last, end), group))
+            found.append(Assignment(max(first, start), min(last, end), group))
     return found
 
 
-def spans_by_group(wishes: Iterable[Wish]) -> list[tuple[Group, tuple[Span, ...]]]:
+def spans_by_group(assignments: Iterable[Assignment]) -> list[tuple[Group, tuple[Span, ...]]]:
     """Return all that is wished in each group."""
     found: dict[int, tuple[Group, list[Span]]] = {}
-    for first, last, group in wishes:
+    for first, last, group in assignments:
         found.setdefault(group.id, (group, []))[1].append((first, last))
     return [(group, _joined(spans)) for group, spans in found.values()]
 

@@ -78,7 +78,7 @@ class DoorBackend:
     @property
     def uses_raft(self) -> bool:
         """Programs run on Raft groups."""
-        return self._node.ring.view.lives is not None
+        return self._node.ring.view.uses_raft
 
     @property
     def is_database_0_single(self) -> bool:

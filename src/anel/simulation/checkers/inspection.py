@@ -59,13 +59,13 @@ BOUNDED = {
     "appliers": "the schema",
     "ages": "entries of a group's log, of the last ten seconds",
     "of_entry": "answers of these entries",
-    "sent": "beats of the last two seconds",
-    "attempts": "forwarded writes of the last six seconds",
+    "last_sent": "heartbeats of the last two seconds",
+    "duplicates": "forwarded writes of the last six seconds",
     "recent": "entries of the ring's log, by LOG_SLOTS",
     "owners": "by ranges of the ring",
-    "wished": "by ranges of the ring",
+    "assignments": "by ranges of the ring",
     "starts": "by ranges of the ring, or tables",
-    "taken": "by groups that gave ranges away",
+    "last_opened": "by groups that gave ranges away",
     "foreign": "by groups that others took this node for a member of",
 }
 _ATOMS = (int, float, str, bytes, bytearray, bool, type(None))

@@ -12,14 +12,14 @@ from anel.data.schema.schema import REDIS
 from anel.env import NodeId
 from anel.internode.messages import MessageType, body_of, pack_control, request_of
 from anel.limits import LEAVES
-from anel.raft.dispatch import Messages
+from anel.raft.dispatch import Dispatcher
 from anel.raft.groups import Groups
 from anel.raft.leader import Leader
 from anel.raft.member import Member
-from anel.raft.messages import ENTRY, PAGE, Meet, pack_step
-from anel.raft.ranges.handover import PATIENCE_MS, Take
-from anel.raft.ranges.ownership import Drop, Group, Holding, Open, Seal, Span, group_of
-from anel.raft.snapshot import HELD, Copy
+from anel.raft.messages import ENTRY, SNAPSHOT, GroupInfo, pack_step
+from anel.raft.ranges.handover import PATIENCE_MS, OpenRequest
+from anel.raft.ranges.ownership import Drop, Group, Open, RangeOwnership, Seal, Span, group_of
+from anel.raft.snapshot import STAGED, SnapshotSender
 from anel.simulation.checkers.sequential import Add
 from anel.simulation.ring import Machine, table_of
 from anel.simulation.workloads.conditional_clients import (
@@ -137,29 +137,33 @@ def a_node_joins(_: Patch) -> list[str]:
 
 
 def who_seals_serves_on(patch: Patch) -> None:
-    real = Holding.after
+    real = RangeOwnership.after
 
-    def after(holding: Holding, step: Seal | Open | Drop, stamp: int) -> Holding:
+    def after(holding: RangeOwnership, step: Seal | Open | Drop, stamp: int) -> RangeOwnership:
         sealed = real(holding, step, stamp)
         is_seal = isinstance(step, Seal)
-        return Holding(holding.own, sealed.leaving, sealed.taken) if is_seal else sealed
+        return (
+            RangeOwnership(holding.owned, sealed.leaving, sealed.last_opened)
+            if is_seal
+            else sealed
+        )
 
-    patch.setattr(Holding, "after", after)
+    patch.setattr(RangeOwnership, "after", after)
 
 
 def the_ring_knows_nothing_of_groups(patch: Patch) -> list[str]:
     """The change ends at once, and former owners remove what they need not have."""
     patch.setattr(Groups, "is_in_place", lambda _: True)
-    on_take, takes_nothing = Messages.on_take, [True]
-    patch.setattr(Messages, "on_take", lambda it, *told: takes_nothing or on_take(it, *told))
+    on_take, takes_nothing = Dispatcher.on_open, [True]
+    patch.setattr(Dispatcher, "on_open", lambda it, *told: takes_nothing or on_take(it, *told))
     town = ChangingTown()
     town.load(200)
     town.ring.add()
     town.load(500)
     town.world.run(5_000)
     for machine in range(3):  # Each has all rows of the groups that it can come to lead.
-        for part in town.groups_at(machine).parts.values():
-            part.election.stand()
+        for part in town.groups_at(machine).roles.values():
+            part.election.campaign()
         town.load(400)
     takes_nothing.clear()
     town.load(2_000)
@@ -174,7 +178,7 @@ def a_newcomer_gets_no_rows(_: Patch) -> list[str]:
     """The others go on without it, and it leads nobody before it has them."""
     town = ChangingTown()
     town.load(200)
-    town.drops = lambda _, peer, message: peer == 3 and message[0] == MessageType.GROUP_PAGE
+    town.drops = lambda _, peer, message: peer == 3 and message[0] == MessageType.GROUP_SNAPSHOT
     town.ring.crash(2)
     town.ring.add()
     town.load(5_000)
@@ -185,7 +189,7 @@ def a_newcomer_gets_no_rows(_: Patch) -> list[str]:
 
 
 def openings_are_taken_without_rows(patch: Patch) -> None:
-    patch.setattr(Groups, "_has_rows", lambda *_: True)
+    patch.setattr(Groups, "has_rows", lambda *_: True)
 
 
 def an_old_take_comes_late(_: Patch) -> list[str]:
@@ -194,7 +198,7 @@ def an_old_take_comes_late(_: Patch) -> list[str]:
     takes: list[tuple[SimEnv, NodeId, bytes]] = []
 
     def drops(_: int, peer: int, message: bytes) -> bool:
-        if message[0] == MessageType.GROUP_TAKE and body_of(message, Take).sealed:
+        if message[0] == MessageType.GROUP_OPEN and body_of(message, OpenRequest).sealed:
             source = town.ring.machines[_].env
             assert source is not None
             takes.append((source, NodeId(b"%016d" % (peer + 1)), message))
@@ -258,11 +262,11 @@ def a_newcomer_dies_and_a_disk_is_lost(_: Patch) -> list[str]:
     """Two whole copies are left, and serve; once the third is back, another one may die."""
     town = ChangingTown()
     town.load(200)
-    town.drops = lambda _, peer, message: peer == 3 and message[0] == MessageType.GROUP_PAGE
+    town.drops = lambda _, peer, message: peer == 3 and message[0] == MessageType.GROUP_SNAPSHOT
     town.ring.add()
     lead = next(each.lead for each in town.groups_at(0).members.values() if each.lead)
     assert isinstance(lead, Leader)
-    assert town.world.run(5_000, lambda: bool(lead.handover.copies))
+    assert town.world.run(5_000, lambda: bool(lead.handover.senders))
     town.ring.dismiss(3)
     town.ring.lose_disk(0)
     town.load(1_000)
@@ -312,15 +316,15 @@ A, B = (group_of([NodeId(bytes(15) + bytes((number,)))], [0]) for number in (1, 
 
 
 def test_ranges_pass_by_three_steps() -> None:
-    first = Holding(((0, 9, 0),)).after(Seal(B, ((3, 5),)), 100)
-    assert first.own == ((0, 2, 0), (6, 9, 0))
+    first = RangeOwnership(((0, 9, 0),)).after(Seal(B, ((3, 5),)), 100)
+    assert first.owned == ((0, 2, 0), (6, 9, 0))
     assert first.leaving is not None
     assert sorted(first.spans) == [(0, 2), (3, 5), (6, 9)]
-    other = Holding().after(Open(A.id, 100, ((3, 5),)), 200)
-    assert other == Holding(((3, 5, 200),), None, {A.id: 100})
+    other = RangeOwnership().after(Open(A.id, 100, ((3, 5),)), 200)
+    assert other == RangeOwnership(((3, 5, 200),), None, {A.id: 100})
     assert first.after(Drop(100), 300).leaving is None
     back = other.after(Open(A.id, 400, ((6, 9),)), 500)
-    assert back.own == ((3, 5, 200), (6, 9, 500))
+    assert back.owned == ((3, 5, 200), (6, 9, 500))
 
 
 def test_a_disk_of_another_life_is_another_member() -> None:
@@ -337,7 +341,7 @@ def test_ranges_of_an_entry_not_yet_applied_are_known() -> None:
     entry = ENTRY.pack(log.term, log.last_stamp + 1) + pack_step(Open(A.id, 1, ((3, 5),)))
     log.append(entry)
     assert log.opening == [(3, 5)]
-    log.remove_from(log.last)
+    log.truncate_from(log.last)
     assert log.opening == []
 
 
@@ -347,28 +351,28 @@ def test_rows_of_ranges_that_have_left_are_offered_to_nobody() -> None:
     town.add(0)
     town.world.run(200)
     town.stop(2)
-    own = town.member(0).log.holding.spans
+    own = town.member(0).log.ownership.spans
     leaf = next(i for i in range(LEAVES) if all(not a <= i <= b for a, b in own))
     opening = Open(A.id, 1, ((leaf, leaf),))
     for index in range(2):
-        town.groups(index).incoming.hold(opening)
+        town.groups(index).receiver.stage(opening)
     lead, log = town.member(0).lead, town.member(0).log
     assert lead is not None
-    lead.log(opening)
-    assert town.world.run(500, lambda: bool(log.holding.taken))
+    lead.propose(opening)
+    assert town.world.run(500, lambda: bool(log.ownership.last_opened))
     # The ring wishes it in another group: so it leaves.
-    assert town.world.run(3_000, lambda: (leaf, leaf) not in log.holding.spans)
+    assert town.world.run(3_000, lambda: (leaf, leaf) not in log.ownership.spans)
     offered: list[bytes] = []
 
     def notes(_: int, __: int, message: bytes) -> bool:
-        if message[0] == MessageType.GROUP_PAGE and request_of(message) == town.group.id:
+        if message[0] == MessageType.GROUP_SNAPSHOT and request_of(message) == town.group.id:
             offered.append(message)
         return False
 
     town.loses = notes
     town.start(2)
     assert town.world.run(3_000, lambda: town.member(2).log.applied == log.last)
-    assert HELD not in [PAGE.unpack_from(message)[-1] for message in offered]
+    assert STAGED not in [SNAPSHOT.unpack_from(message)[-1] for message in offered]
     assert offered
 
 
@@ -384,12 +388,12 @@ def test_a_node_is_in_no_group_before_it_knows_what_became_of_its_disk() -> None
     assert not node.ring.is_formed
     other = town.ring.machines[0].settings.node
     group = group_of([machine.settings.node, other], [0, 0])
-    take = Take(group, A.id, 0, ((0, 1),))
-    node.receive(other, pack_control(MessageType.GROUP_TAKE, group.id, take))
-    node.receive(other, pack_control(MessageType.GROUP_MEET, group.id, Meet(group)))
+    take = OpenRequest(group, A.id, 0, ((0, 1),))
+    node.receive(other, pack_control(MessageType.GROUP_OPEN, group.id, take))
+    node.receive(other, pack_control(MessageType.GROUP_INFO, group.id, GroupInfo(group)))
     assert not node.groups.members
     assert town.world.run(20_000, lambda: node.ring.is_formed)
-    assert node.groups.life
+    assert node.groups.incarnation
 
 
 def test_rows_that_come_when_the_ring_no_longer_wishes_it_are_removed() -> None:
@@ -412,11 +416,11 @@ def test_rows_that_come_when_the_ring_no_longer_wishes_it_are_removed() -> None:
     copied = []
     for giver in range(3):
         for member in town.groups_at(giver).members.values():
-            spans = member.log.holding.spans
+            spans = member.log.ownership.spans
             is_strange = newcomer not in member.group.members
             if isinstance(member.lead, Leader) and is_strange:
-                copy = Copy(member, newcomer, spans, lambda: None)
-                member.lead.handover.copies[newcomer] = copy
+                copy = SnapshotSender(member, newcomer, spans, lambda: None)
+                member.lead.handover.senders[newcomer] = copy
                 copied += spans
     assert not rows(machine.store, copied)
     assert town.world.run(40, lambda: rows(machine.store, copied) > 0)
@@ -426,13 +430,13 @@ def test_rows_that_come_when_the_ring_no_longer_wishes_it_are_removed() -> None:
 def test_rows_of_an_opening_that_never_comes_are_given_up(monkeypatch: Patch) -> None:
     """Another leader opened the range, and this one's clock was ahead: nothing tells it so."""
     town = GroupRing()
-    town.groups(0).incoming.hold(Open(A.id, 1 << 60, ((3, 5),)))
+    town.groups(0).receiver.stage(Open(A.id, 1 << 60, ((3, 5),)))
     town.world.run(100)
     town.stop(0)
     town.start(0)
-    incoming = town.groups(0).incoming
+    incoming = town.groups(0).receiver
     assert incoming.spans() == [(3, 5)]
-    monkeypatch.setattr("anel.raft.snapshot.HELD_MS", 100)
+    monkeypatch.setattr("anel.raft.snapshot.STAGED_MS", 100)
     town.world.run(200)
     assert incoming.spans() == [(3, 5)]  # Its rows go once this is on disk.
     assert incoming.spans() == []
@@ -454,19 +458,23 @@ def test_a_group_that_loses_its_majority_after_its_ranges_have_left_ends(missed:
     town = ChangingTown()
     town.load(200)
     groups = set(town.groups_at(2).members)
-    kind = MessageType.GROUP_TOOK if missed == "the opening" else MessageType.GROUP_APPENDED
+    kind = (
+        MessageType.GROUP_OPEN_REPLY
+        if missed == "the opening"
+        else MessageType.GROUP_APPEND_REPLY
+    )
 
     def drops(_: int, peer: int, message: bytes) -> bool:
         if message[0] != kind or request_of(message) not in groups:
             return False
         member = town.groups_at(peer).members.get(request_of(message))
-        return member is not None and member.log.holding.leaving is not None
+        return member is not None and member.log.ownership.leaving is not None
 
     town.drops = drops
     old = disks_are_lost_in_turn(town)
     town.drops = lambda *_: False
     assert town.wrong() == []
-    assert not any(member.is_needed or member.log.holding.spans for member in old)
+    assert not any(member.is_needed or member.log.ownership.spans for member in old)
     node = town.ring.machines[2].node
     assert node is not None
     instant = node.clock.now()
@@ -478,7 +486,7 @@ def test_a_group_that_loses_its_majority_keeps_the_ranges_that_it_has() -> None:
     town.load(200)
     old = disks_are_lost_in_turn(town, may_move=False)
     town.world.run(30_000)
-    assert all(member.log.holding.own for member in old)
+    assert all(member.log.ownership.owned for member in old)
 
 
 def test_a_newcomer_keeps_what_it_could_not_give_back_after_its_join_was_given_up() -> None:
@@ -489,8 +497,8 @@ def test_a_newcomer_keeps_what_it_could_not_give_back_after_its_join_was_given_u
     newcomer = town.ring.machines[index].node
     assert newcomer is not None
     groups = newcomer.groups
-    assert town.world.run(20_000, lambda: bool(groups.held()) and groups.is_in_place())
-    held = groups.held()
+    assert town.world.run(20_000, lambda: bool(groups.claimed_spans()) and groups.is_in_place())
+    held = groups.claimed_spans()
     of_groups = [kind for kind in MessageType if kind.name.startswith("GROUP_")]
     town.drops = lambda _, __, message: message[0] in of_groups
     newcomer.ring_changes.give_up(lambda _: None)
@@ -498,8 +506,8 @@ def test_a_newcomer_keeps_what_it_could_not_give_back_after_its_join_was_given_u
     for count, machine in enumerate((0, 1), 1):
         town.ring.lose_disk(machine)
         town.world.run(5_000)
-        assert len(newcomer.ring.view.lives or ()) == count
-    assert groups.held() == held
+        assert len(newcomer.ring.view.incarnations or ()) == count
+    assert groups.claimed_spans() == held
 
 
 def test_nothing_is_sealed_for_a_leader_whose_disk_takes_no_rows() -> None:
@@ -513,7 +521,7 @@ def test_nothing_is_sealed_for_a_leader_whose_disk_takes_no_rows() -> None:
         return town.world.run(1_000, lambda: all(it.result is Result.ANSWER for it in asked))
 
     assert are_all_served()
-    town.drops = lambda _, peer, message: peer == 3 and message[0] == MessageType.GROUP_PAGE
+    town.drops = lambda _, peer, message: peer == 3 and message[0] == MessageType.GROUP_SNAPSHOT
     store = town.ring.machines[town.ring.add()].store
     assert town.world.run(10_000, lambda: town.groups_at(3).led > 0)
     town.world.run(300)
@@ -532,10 +540,10 @@ def test_a_node_leaves_though_its_groups_lose_their_majority(starts_anew: bool) 
     groups = set(town.groups_at(3).members)
 
     def drops(_: int, peer: int, message: bytes) -> bool:
-        if message[0] != MessageType.GROUP_TOOK or request_of(message) not in groups:
+        if message[0] != MessageType.GROUP_OPEN_REPLY or request_of(message) not in groups:
             return False
         member = town.groups_at(peer).members.get(request_of(message))
-        return member is not None and not member.log.holding.own
+        return member is not None and not member.log.ownership.owned
 
     town.drops = drops
     leaver, node = town.ring.machines[3].settings.node, town.ring.machines[2].node

@@ -39,7 +39,7 @@ def test_its_ranges_pass_to_a_node_that_joins(shop: Shop) -> None:
 
     def keyspaces() -> set[int]:
         members = newcomer.node.groups.members.values() if newcomer.node else ()
-        return {n for each in members for n, _ in by_keyspace(each.log.holding.spans)}
+        return {n for each in members for n, _ in by_keyspace(each.log.ownership.spans)}
 
     assert shop.world.run(20_000, lambda: keyspaces() == {0, 1} and shop.is_in_place())
     assert shop.stock(20) == [1] * 20
@@ -61,7 +61,9 @@ def test_one_that_is_dropped_is_forgotten_and_one_made_again_is_another(shop: Sh
 def test_nothing_is_left_of_one_that_was_dropped(shop: Shop) -> None:
     def taken() -> list[int]:
         nodes = [machine.node for machine in shop.ring.machines if machine.node]
-        return [len(m.log.holding.taken) for n in nodes for m in n.groups.members.values()]
+        return [
+            len(m.log.ownership.last_opened) for n in nodes for m in n.groups.members.values()
+        ]
 
     for _ in range(3):
         shop.ask(KEYSPACE)
@@ -96,7 +98,7 @@ def test_ranges_begin_anew_once_at_each_epoch(shop: Shop) -> None:
     ends: list[object] = []
     indexes = []
     for count in (1, 2):
-        node.group_keyspaces.begin_anew(node.ring.epoch, {}, (), ends.append)
+        node.group_keyspaces.restart_ranges(node.ring.epoch, {}, (), ends.append)
         assert shop.world.run(2_000, lambda count=count: ends == [None] * count)
         assert node.log.position is not None
         indexes.append(node.log.position.index)
@@ -193,11 +195,11 @@ def test_a_node_that_was_given_up_hears_of_it_while_a_keyspace_begins(shop: Shop
 
     def has_something_to_log() -> bool:
         members = node.groups.members.values()
-        return any(member.context.next_step(member) is not None for member in members)
+        return any(member.host.next_step(member) is not None for member in members)
 
     assert shop.world.run(5_000, has_something_to_log)
     view, gone = node.ring.view, node.ring.self_id
-    node.ring.adopt(replace(view, epoch=view.epoch + 1, over=((gone, 0),)))
+    node.ring.adopt(replace(view, epoch=view.epoch + 1, accepted_losses=((gone, 0),)))
     assert shop.world.run(20_000, shop.is_in_place)
     shop.sell(9)
     assert shop.stock(9) == [2] + [1] * 8

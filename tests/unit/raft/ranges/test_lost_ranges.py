@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from anel.env import NodeId
 from anel.internode.messages import MessageType
-from anel.raft.ranges.lost_ranges import ROUNDS
+from anel.raft.ranges.lost_ranges import POLLS
 from tests.kit.groups import GroupRing
 
 
@@ -13,7 +13,7 @@ def test_a_search_ends_where_all_ranges_are_found() -> None:
     asked = []
 
     def loses(_: int, __: int, message: bytes) -> bool:
-        if message[0] == MessageType.GROUP_HELD:
+        if message[0] == MessageType.GROUP_RANGES:
             asked.append(message)
         return False
 
@@ -23,7 +23,7 @@ def test_a_search_ends_where_all_ranges_are_found() -> None:
     before = node.log.position.index
     view = node.ring.view
     gone = NodeId(b"g" * 16)
-    node.ring.adopt(replace(view, epoch=view.epoch + 1, over=((gone, 0),)))
+    node.ring.adopt(replace(view, epoch=view.epoch + 1, accepted_losses=((gone, 0),)))
     town.world.run(10_000)
-    assert len(asked) == 2 * ROUNDS
+    assert len(asked) == 2 * POLLS
     assert node.log.position.index == before

@@ -3,7 +3,7 @@
 from random import Random
 
 from anel.raft.ranges.ownership import Group, Span, leaves_in, without
-from anel.raft.ranges.placement import Wish, within
+from anel.raft.ranges.placement import Assignment, within
 
 LEAVES = 40
 
@@ -37,7 +37,9 @@ def test_wishes_within_spans_are_cut_at_their_ends() -> None:
     groups = [Group(number, (), ()) for number in range(3)]
     for _ in range(500):
         own = some(random)
-        wishes = [Wish(first, first + 3, groups[first % 3]) for first in range(0, LEAVES, 4)]
+        wishes = [
+            Assignment(first, first + 3, groups[first % 3]) for first in range(0, LEAVES, 4)
+        ]
         found = within(spans_of(own), wishes)
         assert [leaf for each in found for leaf in range(each.first, each.last + 1)] == sorted(
             own

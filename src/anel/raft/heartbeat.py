@@ -1,0 +1,120 @@
+"""A leader's heartbeats, and what their replies prove.
+
+Heartbeats are numbered, and a follower echoes the number. A reply therefore shows that the
+follower was still in this term after that heartbeat was sent, which is what ReadIndex needs. It
+also shows that entries sent before the heartbeat have either arrived or been lost.
+
+The periodic heartbeats of all groups that a node leads travel in one message per peer
+(`GroupHost.send_heartbeats`).
+
+Source: Ongaro (2014), sections 6.2 (a leader without a quorum steps down) and 6.4.
+"""
+
+from operator import attrgetter
+
+from anel.env import NodeId
+from anel.internode.messages import MessageType
+from anel.raft.election import ELECTION_TIMEOUT_MS_MAX, HEARTBEAT_MS
+from anel.raft.member import Member
+from anel.raft.messages import HEARTBEAT, HEARTBEAT_PART
+from anel.raft.progress import ProgressTracker
+
+_NS = 1_000_000
+_ROUNDS_KEPT = 40  # Two seconds, which is longer than a round trip between continents.
+_ACKED_SEQUENCE = attrgetter("acked_sequence")
+_LAST_ACK_NS = attrgetter("last_ack_ns")
+
+
+def first_sequence(term: int) -> int:
+    """Return the number from which the leader of `term` counts its heartbeats.
+
+    It is above the numbers of all earlier terms. A follower of an older release echoes the number
+    of a stale heartbeat together with its present term, and that must not confirm a read.
+    """
+    return term << 32
+
+
+class Heartbeats:
+    """The heartbeats of one group during one term.
+
+    Attributes:
+        sequence: The number of the latest heartbeat.
+    """
+
+    def __init__(self, member: Member, tracker: ProgressTracker) -> None:
+        self._member = member
+        self._env = member.host.env
+        self._term = member.log.term
+        self._tracker = tracker
+        self.sequence = first_sequence(self._term)
+        self._last_sent: dict[int, dict[NodeId, int]] = {}  # Entry indexes, by sequence.
+        self._rotation = 0
+
+    def pack(self) -> bytes:
+        """Return this group's part of a heartbeat message."""
+        member = self._member
+        return HEARTBEAT_PART.pack(member.group.id, self._term, member.committed, self.sequence)
+
+    def begin_round(self) -> None:
+        """Number the next periodic heartbeat, and note which entries were sent before it."""
+        self._advance()
+        self._last_sent[self.sequence] = {
+            node: each.next_index - 1 for node, each in self._tracker.followers.items()
+        }
+        if len(self._last_sent) > _ROUNDS_KEPT:
+            del self._last_sent[next(iter(self._last_sent))]
+
+    def _advance(self) -> None:
+        self.sequence += 1
+        self._tracker.own.acked_sequence = self.sequence
+
+    def last_sent_before(self, sequence: int, node: NodeId) -> int:
+        """Return the last entry sent to `node` before a periodic heartbeat, or 0 if unknown."""
+        return self._last_sent[sequence][node] if sequence in self._last_sent else 0
+
+    def send_to_all(self) -> None:
+        """Repeat the latest heartbeat now, so that followers learn the commit index."""
+        self._send(list(self._member.others))
+
+    def send_to_quorum(self) -> int:
+        """Send an extra heartbeat to just enough followers for a quorum; return its number.
+
+        The followers take turns, and those that have not replied recently come last. If a chosen
+        one does not reply, the next periodic heartbeat reaches the others.
+        """
+        self._advance()
+        others, followers = self._member.others, self._tracker.followers
+        self._rotation += 1
+        first = self._rotation % len(others)
+        since_ns = self._env.now_ns() - 2 * HEARTBEAT_MS * _NS
+        nodes = sorted(
+            others[first:] + others[:first],
+            key=lambda node: followers[node].last_ack_ns < since_ns,
+        )
+        self._send(nodes[: self._member.majority - 1])
+        return self.sequence
+
+    def _send(self, nodes: list[NodeId]) -> None:
+        message = HEARTBEAT.pack(MessageType.GROUP_HEARTBEAT, 0) + self.pack()
+        for node in nodes:
+            self._env.send(node, message)
+
+    def on_reply(self, peer: NodeId, sequence: int, applied: int) -> None:
+        """Record a follower's reply. `applied` is 0 while its disk cannot keep up."""
+        progress = self._tracker.followers[peer]
+        progress.last_ack_ns = now_ns = self._env.now_ns()
+        if sequence > progress.acked_sequence:
+            progress.acked_sequence = sequence
+        if applied:
+            progress.disk_ok_ns = now_ns
+        if applied > progress.applied_index:
+            progress.applied_index = applied
+
+    def confirmed(self) -> int:
+        """Return the latest heartbeat that a majority has acknowledged."""
+        return self._tracker.quorum(_ACKED_SEQUENCE)
+
+    def has_quorum(self, now_ns: int) -> bool:
+        """Return whether a majority has replied within the longest election timeout."""
+        self._tracker.own.last_ack_ns = now_ns
+        return now_ns - self._tracker.quorum(_LAST_ACK_NS) <= ELECTION_TIMEOUT_MS_MAX * _NS

@@ -1,0 +1,61 @@
+"""What a leader knows about each of its followers."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from anel.raft.election import ELECTION_TIMEOUT_MS
+from anel.raft.member import Member
+from anel.raft.snapshot import SnapshotSender
+
+_NS = 1_000_000
+
+
+@dataclass(slots=True)
+class Progress:
+    """The replication state of one member, during one term.
+
+    Attributes:
+        next_index: The next entry to send.
+        last_ack_ns: When the member last replied.
+        disk_ok_ns: When it last reported that its disk keeps up.
+        match_index: The last entry known to be on its disk.
+        applied_index: The last entry that it has applied.
+        durable_index: The last entry whose rows it has applied and synced.
+        acked_sequence: The latest heartbeat that it has acknowledged.
+        resent_sequence: The latest heartbeat at the time of the last retransmission. Only a reply
+            to a later one can cause another, so there is at most one per round trip.
+        is_probing: The leader sends one entry at a time, to find where the two logs diverge.
+        snapshot: The snapshot that is being sent to it. No entries are resent meanwhile.
+    """
+
+    next_index: int
+    last_ack_ns: int
+    disk_ok_ns: int
+    match_index: int = 0
+    applied_index: int = 0
+    durable_index: int = 0
+    acked_sequence: int = 0
+    resent_sequence: int = 0
+    is_probing: bool = False
+    snapshot: SnapshotSender | None = None
+
+
+class ProgressTracker:
+    """The `Progress` of every follower, and the leader's own, which counts towards a quorum."""
+
+    def __init__(self, member: Member) -> None:
+        self._env = member.host.env
+        self._majority = member.majority
+        now_ns, next_index = self._env.now_ns(), member.log.last + 1
+        self.own = Progress(next_index, now_ns, now_ns)
+        self.followers = {node: Progress(next_index, now_ns, now_ns) for node in member.others}
+        self._all = (self.own, *self.followers.values())
+
+    def quorum(self, field: Callable[[Progress], int]) -> int:
+        """Return the highest value of `field` that a majority of the members has reached."""
+        return sorted(map(field, self._all), reverse=True)[self._majority - 1]
+
+    def count_alive(self) -> int:
+        """Count the leader and the followers that have replied recently."""
+        since_ns = self._env.now_ns() - 2 * ELECTION_TIMEOUT_MS * _NS
+        return 1 + sum(each.last_ack_ns > since_ns for each in self.followers.values())

@@ -1,0 +1,226 @@
+"""Log replication at the leader: send entries, advance the commit index, repair followers.
+
+A new entry goes at once to every follower that has been sent all earlier ones. There are no
+retransmission timers: a follower's reply to a heartbeat shows what was lost before it. A follower
+that needs entries which have been compacted gets a snapshot.
+
+Source: Ongaro and Ousterhout (2014), sections 5.3, 5.4.2 and 7.
+"""
+
+from collections.abc import Sequence
+from functools import partial
+from operator import attrgetter
+
+from anel.env import NodeId
+from anel.internode.messages import MessageType
+from anel.limits import GROUP_LOG_MS
+from anel.raft.heartbeat import Heartbeats
+from anel.raft.member import Member
+from anel.raft.messages import APPEND, LACKS_ROWS, Item, step_in
+from anel.raft.progress import Progress, ProgressTracker
+from anel.raft.ranges.ownership import Open, without
+from anel.raft.snapshot import SnapshotSender, handover_end, snapshot_end
+
+_NS = 1_000_000
+_CATCH_UP_BYTES = 1 << 20  # Sent in one burst to a follower that is behind.
+_MATCH_INDEX = attrgetter("match_index")
+
+
+class Replicator:
+    """Replicates the leader's log during one term.
+
+    Attributes:
+        first_index: The index of the term's first entry.
+    """
+
+    def __init__(
+        self, member: Member, tracker: ProgressTracker, heartbeats: Heartbeats
+    ) -> None:
+        self.member = member
+        self.tracker = tracker
+        self._host = member.host
+        self._term = member.log.term
+        self._followers = tracker.followers
+        self._heartbeats = heartbeats
+        self._has_stopped = False
+        self.first_index = member.log.last + 1
+
+    def stop(self) -> None:
+        """Ignore fsyncs that finish after the leader has stepped down."""
+        self._has_stopped = True
+        self.member.log.pin(None)
+
+    # ------------------------------------------------------------------ entries
+
+    def append(self, entry: bytes, items: Sequence[Item] = ()) -> None:
+        """Append an entry, and send it while the leader's own fsync is under way."""
+        member, host = self.member, self._host
+        log = member.log
+        prev_index, prev_term = log.last, log.last_term
+        log.append(entry, items)
+        index = log.last
+        host.counters.entries += 1
+        kind = MessageType.GROUP_APPEND
+        head = APPEND.pack(
+            kind, member.group.id, self._term, prev_index, prev_term, member.committed
+        )
+        message = head + entry
+        for node, progress in self._followers.items():
+            if progress.next_index == index:
+                progress.next_index = index + 1
+                host.env.send(node, message)
+        host.keep_alive()
+        host.batch.when_synced(partial(self._update_match_index, self.tracker.own, index))
+
+    def send_append(self, node: NodeId, prev_index: int, entry: bytes = b"") -> None:
+        """Send the entry after `prev_index`; without one, ask whether `prev_index` is on disk."""
+        member = self.member
+        head = APPEND.pack(
+            MessageType.GROUP_APPEND,
+            member.group.id,
+            self._term,
+            prev_index,
+            member.log.term_at(prev_index),
+            member.committed,
+        )
+        self._host.env.send(node, head + entry)
+
+    def on_append_reply(self, peer: NodeId, index: int, status: int) -> None:
+        """Handle a reply of this term.
+
+        If the follower accepted, `index` is its last entry known to match. If it rejected,
+        `index` is where the leader should try next.
+        """
+        progress = self._followers[peer]
+        progress.last_ack_ns = self._host.env.now_ns()
+        if status == LACKS_ROWS:
+            progress.next_index = index + 1
+            progress.is_probing = True
+            self._send_opening_rows(peer, index + 1)
+        elif status:
+            if progress.snapshot is not None and progress.snapshot.has_ended:
+                self._end_snapshot(progress)
+            self._update_match_index(progress, index)
+            if index + 1 >= progress.next_index:
+                progress.is_probing = False
+                progress.next_index = index + 1
+                if index < self.member.log.last:
+                    self._catch_up(peer)
+        elif index + 1 < progress.next_index:  # Otherwise it rejects an earlier message.
+            progress.is_probing = True
+            progress.next_index = index + 1
+            self._catch_up(peer)
+
+    def _update_match_index(self, progress: Progress, index: int) -> None:
+        """Record that a member has the log up to `index` on disk; commit what a majority has."""
+        if index <= progress.match_index or self._has_stopped:
+            return
+        progress.match_index = index
+        # Entries of earlier terms are committed only together with one of this term (figure 8).
+        if index >= self.first_index:
+            replicated = self.tracker.quorum(_MATCH_INDEX)
+            if replicated >= self.first_index:
+                self.member.commit(replicated)
+
+    def _catch_up(self, node: NodeId) -> None:
+        """Send a follower the entries from its next index on, or a snapshot if they are gone."""
+        log, progress = self.member.log, self._followers[node]
+        prev_index = progress.next_index - 1
+        if progress.snapshot is not None:
+            return
+        if prev_index < log.compacted:
+            self._send_snapshot(node)
+            return
+        if progress.is_probing:
+            entry = log.entry(prev_index + 1) if prev_index < log.last else b""
+            self.send_append(node, prev_index, entry)
+            return
+        size = 0
+        while prev_index < log.last and size < _CATCH_UP_BYTES:
+            entry = log.entry(prev_index + 1)
+            self.send_append(node, prev_index, entry)
+            size += len(entry)
+            prev_index += 1
+        progress.next_index = prev_index + 1
+
+    def retransmit(self, peer: NodeId, sequence: int, matched: int, applied: int) -> None:
+        """Resend whatever a follower's reply to heartbeat `sequence` shows to be lost."""
+        log, progress = self.member.log, self._followers[peer]
+        # A stalled disk reports 0 as applied. So may a follower after a power loss, but then it
+        # has matched nothing either.
+        is_stalled = matched and not applied and progress.applied_index
+        if sequence <= progress.resent_sequence or is_stalled:
+            return
+        sent = self._heartbeats.last_sent_before(sequence, peer)
+        is_acked = progress.match_index >= sent
+        if matched < sent and not is_acked:
+            progress.next_index = matched + 1  # The entries were lost.
+        elif not (is_acked and matched >= sent) and sent >= log.compacted:
+            # Either the acknowledgement was lost, or the follower has restarted since.
+            progress.resent_sequence = self._heartbeats.sequence
+            self.send_append(peer, sent)
+            return
+        elif progress.next_index != sent + 1 or sent >= log.last:
+            return  # It has everything, or more is in flight.
+        progress.resent_sequence = self._heartbeats.sequence
+        self._catch_up(peer)
+
+    # ------------------------------------------------------------------ snapshots
+
+    @property
+    def snapshots(self) -> dict[NodeId, SnapshotSender]:
+        """The snapshots being sent, by follower."""
+        return {
+            node: progress.snapshot
+            for node, progress in self._followers.items()
+            if progress.snapshot is not None
+        }
+
+    def _send_snapshot(self, node: NodeId) -> None:
+        member = self.member
+        member.log.pin(member.log.applied)
+        end = snapshot_end(member)
+        self._host.counters.copies += 1
+        spans = member.log.ownership.spans
+        self._followers[node].snapshot = SnapshotSender(member, node, spans, lambda: end)
+
+    def _send_opening_rows(self, node: NodeId, index: int) -> None:
+        """Send a follower the rows that it needs before it can accept the `Open` at `index`."""
+        log, progress = self.member.log, self._followers[node]
+        step = step_in(log.entry(index)) if log.compacted < index <= log.last else None
+        if not isinstance(step, Open) or progress.snapshot is not None:
+            return
+        has_left = bool(without(step.spans, log.ownership.spans))
+        if index <= log.applied and has_left:  # The leader may have deleted those rows by now.
+            self._send_snapshot(node)
+        else:
+            end = handover_end(step)
+            progress.snapshot = SnapshotSender(self.member, node, step.spans, lambda: end)
+
+    def on_snapshot_reply(self, peer: NodeId, message: bytes) -> None:
+        """Send the next page, or return to sending entries once the transfer is over."""
+        progress = self._followers.get(peer)
+        if progress is not None and (snapshot := progress.snapshot) is not None:
+            snapshot.on_snapshot_reply(message)
+            if snapshot.is_done or snapshot.is_lost:
+                self._end_snapshot(progress)
+                self._catch_up(peer)
+
+    def tick(self, now_ns: int) -> None:
+        """Resend unacknowledged pages, and abandon snapshots that only hold up compaction."""
+        for node, snapshot in self.snapshots.items():
+            if snapshot.is_lost or now_ns - snapshot.heard_ns > GROUP_LOG_MS * _NS:
+                self._end_snapshot(self._followers[node])
+            else:
+                snapshot.tick(now_ns)
+
+    def _end_snapshot(self, progress: Progress) -> None:
+        progress.snapshot = None
+        if not self.snapshots:
+            self.member.log.pin(None)
+
+    def cancel_snapshots(self) -> None:
+        """Abandon all snapshots; followers that still need one will get a new one."""
+        for progress in self._followers.values():
+            progress.snapshot = None
+        self.member.log.pin(None)
