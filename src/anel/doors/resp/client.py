@@ -42,7 +42,13 @@ class Guard(Protocol):
         """Return the error to a command that the client may not run, None where it may."""
 
     def may_listen(self, client: "Client") -> bool:
-        """Return whether a client's subscriptions are all allowed."""
+        """Return whether a client may keep its subscriptions, its tracking and MONITOR."""
+
+    def may_read(self, key: bytes) -> bool:
+        """Return whether the user may read a key, and so be told that it changed."""
+
+    def may_see(self, words: list[bytes]) -> bool:
+        """Return whether MONITOR may show the user another client's command."""
 
 
 class Users(Protocol):
@@ -179,9 +185,7 @@ class RespDoor:
     def leave(self, client: "Client") -> None:
         """Forget a connection."""
         self.clients.pop(client.id, None)
-        client.unsubscribe()
-        self.tracking.end(client)
-        self.monitors.pop(client, None)
+        client.stop_listening()
 
     def _requeued(self, database: Database, event: bytes, key: bytes) -> None:
         self.waiting.tell([database.name(key)])
@@ -194,14 +198,9 @@ class RespDoor:
             principal = client.principal
             if principal is None or isinstance(principal, Anyone) or roles.get(principal.name):
                 client.enter(principal)
-                if (
-                    any(client.subscribed)
-                    and client.guard
-                    and not client.guard.may_listen(client)
-                ):
-                    client.end()
             else:
                 client.end()
+                client.enter(None)
 
 
 class Transaction:
@@ -240,6 +239,9 @@ class Releasable(Protocol):
 
     def release(self, reply: bytes | None = None) -> None:
         """Stop waiting, by default as after a timeout."""
+
+    def check_rights(self) -> None:
+        """Fail with NOPERM if the client's user may not run the command any more."""
 
 
 class Client:
@@ -330,9 +332,7 @@ class Client:
 
     def reset(self) -> None:
         """Reset the connection to its initial state."""
-        self.unsubscribe()
-        self.door.tracking.end(self)
-        self.door.monitors.pop(self, None)
+        self.stop_listening()
         self.set_protocol(2)
         self.name = b""
         self.library = b""
@@ -351,12 +351,33 @@ class Client:
         return DEFAULT_USER if principal in (None, ANYONE) else principal.name
 
     def enter(self, principal: Principal | None) -> None:
-        """Be somebody from now on, or be held to what has changed about it."""
+        """Switch to another user, or apply the changed rights of the present one."""
         guard = self.door.users.guard(principal)
-        if self.transaction is not None and guard is not self.guard:
-            self.transaction.is_aborted = True  # Its commands were looked at by the old one.
+        is_changed = guard is not self.guard
         self.principal = principal
         self.guard = guard
+        if not is_changed:
+            return
+        if self.transaction is not None:
+            self.transaction.is_aborted = (
+                True  # Its commands were checked against the old rights.
+            )
+        if self.blocked is not None:
+            self.blocked.check_rights()
+        self.check_listening()
+        if self.tracking is not None and guard is not None:
+            self.door.tracking.forget(self)  # It may have cached keys that it will not hear of.
+
+    def check_listening(self) -> None:
+        """Close the connection if it listens to something that its user may not hear."""
+        is_listening = any(self.subscribed) or self.tracking or self in self.door.monitors
+        if is_listening and self.guard is not None and not self.guard.may_listen(self):
+            self.stop_listening()
+            self.end()
+
+    def may_read(self, key: bytes) -> bool:
+        """Return whether the client's user may read a key."""
+        return self.guard is None or self.guard.may_read(key)
 
     def names_of(self, keys: Iterable[bytes]) -> list[bytes]:
         """Return names of keys of the client's database, each once."""
@@ -372,10 +393,12 @@ class Client:
         """Restrict the client, or not any more, after its subscriptions or version changed."""
         self.is_restricted = self.protocol == 2 and any(self.subscribed)
 
-    def unsubscribe(self) -> None:
-        """End all subscriptions."""
+    def stop_listening(self) -> None:
+        """End all subscriptions, tracking and MONITOR."""
         if any(self.subscribed):
             self.door.subscriptions.leave(self)
+        self.door.tracking.end(self)
+        self.door.monitors.pop(self, None)
 
 
 class Operation:

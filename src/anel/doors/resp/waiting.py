@@ -41,6 +41,7 @@ class Blocked(Operation):
 
     Args:
         client: Who waits.
+        words: The command, to check it again when the user's rights change.
         plan: Its programs, tried in order.
         timeout_ms: For how long; 0: for ever.
         group: The consumer group for which it waits, if any.
@@ -50,11 +51,20 @@ class Blocked(Operation):
     """
 
     def __init__(
-        self, client: Client, plan: Plan, timeout_ms: int, group: bytes | None = None
+        self,
+        client: Client,
+        words: list[bytes],
+        plan: Plan,
+        timeout_ms: int,
+        group: bytes | None = None,
     ) -> None:
         super().__init__(client)
         client.blocked = self
+        self._command = words
         self._is_released = False
+        self._empty_reply = NULL_ARRAYS[
+            client.protocol
+        ]  # Of a wait that ends without an element.
         self._tries_once = client.has_ended or client.is_closing
         self.queue = None
         if plan.writes:
@@ -89,7 +99,7 @@ class Blocked(Operation):
     def _go_on(self) -> None:
         self._is_trying = self._is_told and self.reply is None
         if self._is_trying and self.is_abandoned:
-            self._end(NULL_ARRAYS[self.client.protocol])
+            self._end(self._empty_reply)
         elif self._is_trying:
             self._is_told = False
             self._try(0)
@@ -103,7 +113,7 @@ class Blocked(Operation):
         if not (self._is_told or self.is_abandoned):
             self._news.clear()
         if self._tries_once:
-            self._end(NULL_ARRAYS[self.client.protocol])
+            self._end(self._empty_reply)
             return
         if not self._is_waiting:
             self._is_waiting = True
@@ -124,15 +134,24 @@ class Blocked(Operation):
         if self._is_trying:  # What it takes now must not be lost.
             self._timer = self.client.backend.set_timer(1, self._give_up)
         else:
-            self._end(NULL_ARRAYS[self.client.protocol])
+            self._end(self._empty_reply)
 
     def release(self, reply: bytes | None = None) -> None:
         """Stop waiting, by default as after a timeout; a try that is under way counts."""
         self._is_released = True
+        self._empty_reply = reply or self._empty_reply
         if self.reply is None and self._is_trying:
-            self.client.backend.set_timer(1, partial(self.release, reply))
+            self.client.backend.set_timer(1, self.release)
         elif self.reply is None:
-            self._end(reply or NULL_ARRAYS[self.client.protocol])
+            self._end(self._empty_reply)
+
+    def check_rights(self) -> None:
+        """Fail with NOPERM if the client's user may not run the command any more."""
+        guard = self.client.guard
+        if guard is not None and not self.is_abandoned:
+            refusal = guard.refusal(self.client, self._command)
+            if refusal is not None:
+                self.release(refusal)
 
     def _end(self, reply: bytes) -> None:
         self.client.blocked = None
@@ -149,14 +168,18 @@ class Blocked(Operation):
 class LeasedPop(Blocked):
     """BLPOP or BRPOP in a database of one partition, which leaves a lease; see `leases`."""
 
-    def __init__(self, client: Client, plan: Plan, timeout_ms: int, leases: Leases) -> None:
+    def __init__(
+        self, client: Client, words: list[bytes], plan: Plan, timeout_ms: int, leases: Leases
+    ) -> None:
         self._leases = leases
         self._lease = leases.new()
         (part,) = plan.parts
         previous = leases.held(client.database, client.id)
         self._words = [b"anel." + part.words[0], self._lease, previous, *part.keys]
         parts = (Part(part.tag, part.keys, self._words),)
-        super().__init__(client, Plan(parts, plan.writes, plan.spread, plan.keys), timeout_ms)
+        super().__init__(
+            client, words, Plan(parts, plan.writes, plan.spread, plan.keys), timeout_ms
+        )
 
     def _take(self, at: int, answer: bytes | AnelError) -> None:
         client = self.client
@@ -182,9 +205,9 @@ def blocking(at: int, make_plan: MakePlan) -> Run:
         leases = client.door.leases
         operation: Blocked
         if leases and client.database.tag and plan.parts[0].words[0] in _LEASED:
-            operation = LeasedPop(client, plan, timeout_ms, leases)
+            operation = LeasedPop(client, words, plan, timeout_ms, leases)
         else:
-            operation = Blocked(client, plan, timeout_ms)
+            operation = Blocked(client, words, plan, timeout_ms)
         operation.begin()
         return operation.reply or operation
 

@@ -16,6 +16,11 @@ from anel.doors.resp.server.script_commands import called_by
 _COMMAND, _KEY, _CHANNEL = "command", "key", "channel"
 _SORTS = (b"SORT", b"SORT_RO")
 _SORTS_OPTIONS = {b"LIMIT": 2, b"STORE": 1, b"BY": 1}  # How many words follow.
+_SUBSCRIBE = (
+    b"subscribe",
+    b"psubscribe",
+    b"ssubscribe",
+)  # In the order of `Client.subscribed`.
 _BEFORE_LOGIN = (b"AUTH", b"HELLO", b"QUIT", b"RESET")
 _HTTP = (b"POST", b"HOST:")  # They close the connection.
 _NOAUTH = error("NOAUTH Authentication required.")
@@ -48,7 +53,15 @@ class NotLoggedIn:
         return None if words[0].upper() in (*_BEFORE_LOGIN, *_HTTP) else _NOAUTH
 
     def may_listen(self, client: Client) -> bool:
-        """Return whether a client's subscriptions are all allowed."""
+        """Return False: nothing is pushed before a login."""
+        return False
+
+    def may_read(self, key: bytes) -> bool:
+        """Return False: no key may be read before a login."""
+        return False
+
+    def may_see(self, words: list[bytes]) -> bool:
+        """Return False: no command is shown before a login."""
         return False
 
 
@@ -211,12 +224,25 @@ class Guard:
         return denied
 
     def may_listen(self, client: Client) -> bool:
-        """Return whether a client's subscriptions are all allowed."""
-        channels, patterns, shards = client.subscribed
-        return all(
-            any(allowance.allows_channel(name) for allowance in self._allowances)
-            for name in (*channels, *shards)
-        ) and all(
-            any(allowance.allows_pattern(name) for allowance in self._allowances)
-            for name in patterns
+        """Return whether the user may still run every command that makes a client listen."""
+        commands = [
+            [verb, name]
+            for verb, names in zip(_SUBSCRIBE, client.subscribed, strict=True)
+            for name in names
+        ]
+        if client in client.door.monitors:
+            commands.append([b"monitor"])
+        if client.tracking is not None:
+            commands.append([b"client", b"tracking", b"on"])
+        return all(self.denial(words) is None for words in commands)
+
+    def may_read(self, key: bytes) -> bool:
+        """Return whether a key matches one of the user's patterns for reading."""
+        return any(allowance.allows(key, READ) for allowance in self._allowances)
+
+    def may_see(self, words: list[bytes]) -> bool:
+        """Return whether the user may read all keys and channels of another client's command."""
+        command = self._commands[words[0].decode("latin-1").lower()]
+        return all(map(self.may_read, command.keys_of(words))) and any(
+            allowance.denied_channel(command, words) is None for allowance in self._allowances
         )

@@ -2,7 +2,8 @@
 
 A role that has Redis rules is held to them. One without, as CQL and `anel role` make them, may do
 what the roles it belongs to may, and what its permissions on the table `redis.data` say: SELECT
-reads and subscribes, MODIFY writes and publishes. A superuser may do everything.
+reads, subscribes and tracks keys; MODIFY writes, publishes and flushes scripts; either runs scripts.
+A superuser may do everything.
 """
 
 from collections.abc import Callable, Mapping
@@ -23,8 +24,8 @@ _OF_EVERYBODY = (
     "-@all",
     "+@connection",
     "-@admin",  # CLIENT LIST shows who else is connected.
+    "-client|tracking",
     "+@transaction",
-    "+@scripting",
     "+info",
     "+time",
     "+acl|whoami",
@@ -116,9 +117,10 @@ def _permitted(principal: Principal) -> Selector:
     commands: tuple[str, ...] = _OF_EVERYBODY
     access = 0
     if principal.may(Permission.SELECT, _KEYS):
-        commands += ("+@read", "+@pubsub", "-publish", "-spublish")
+        commands += ("+@read", "+@pubsub", "-publish", "-spublish", "+client|tracking")
+        commands += ("+@scripting", "-script|flush")
         access |= READ
     if principal.may(Permission.MODIFY, _KEYS):
-        commands += ("+@write", "+publish", "+spublish")
+        commands += ("+@write", "+publish", "+spublish", "+@scripting")
         access |= WRITE
     return Selector({"*": access} if access else {}, ("*",) if access else (), commands)

@@ -27,7 +27,7 @@ def _reading(make_plan: MakePlan) -> Run:
         if isinstance(plan, bytes):
             return plan
         check_written(plan.keys, client.backend)
-        operation = Blocked(client, plan, options.block_ms, options.group)
+        operation = Blocked(client, words, plan, options.block_ms, options.group)
         operation.begin()
         return operation.reply or operation
 

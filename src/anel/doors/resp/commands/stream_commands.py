@@ -66,7 +66,8 @@ class _Tailing(Operation):
             self.finish(plan)
             return
         assert block_ms is not None
-        blocked = Blocked(self.client, plan, block_ms)
+        blocked = Blocked(self.client, self._words, plan, block_ms)
+        blocked.check_rights()  # They may have changed while `$` was read.
         blocked.begin()
         self._then(blocked.reply or blocked, self.finish)
 

@@ -73,7 +73,9 @@ class _Subscribing(Operation):
     def begin(self) -> None:
         """Subscribe, unless the client has left."""
         if not self.client.is_gone:
-            self.finish(_subscribed(self.client, self._kind, self._names))
+            reply = _subscribed(self.client, self._kind, self._names)
+            self.client.check_listening()  # Its rights may have changed in the meantime.
+            self.finish(reply)
 
 
 def _subscribe(kind: Kind, client: Client, words: list[bytes]) -> bytes | Operation:

@@ -224,10 +224,10 @@ class KeyspaceEvents:
             return
         if "K" in self.classes:
             channel = b"__keyspace@%d__:%b" % (database, key)
-            self._subscriptions.deliver(Kind.CHANNEL, channel, event)
+            self._subscriptions.deliver(Kind.CHANNEL, channel, event, key)
         if "E" in self.classes:
             channel = b"__keyevent@%d__:%b" % (database, event)
-            self._subscriptions.deliver(Kind.CHANNEL, channel, key)
+            self._subscriptions.deliver(Kind.CHANNEL, channel, key, key)
 
     def _ended(self, named: tuple[int, bytes], ends_ms: int) -> None:
         """Tell that a key has expired, if it ended then: it may have been written meanwhile."""

@@ -40,6 +40,9 @@ class Subscriber(Protocol):
     def push(self, data: bytes) -> None:
         """Send what was not asked for."""
 
+    def may_read(self, key: bytes) -> bool:
+        """Return whether its user may read a key."""
+
 
 class Subscriptions:
     """All subscriptions of one node.
@@ -123,17 +126,22 @@ class Subscriptions:
 
     # What this node does.
 
-    def deliver(self, kind: Kind, channel: bytes, message: bytes) -> int:
-        """Send a message to all that listen here; return to how many."""
+    def deliver(
+        self, kind: Kind, channel: bytes, message: bytes, key: bytes | None = None
+    ) -> int:
+        """Send a message to this node's subscribers, and return to how many.
+
+        A keyspace event passes its `key`, and reaches only those who may read that key.
+        """
         listeners = self._listeners[kind].get(channel)
         count = 0
         if listeners is not None:
-            count = _send(listeners, [_MESSAGES[kind], channel, message])
+            count = _send(listeners, [_MESSAGES[kind], channel, message], key)
         if kind is Kind.CHANNEL:
             for pattern, matches in self._matchers.items():
                 if matches(channel):
                     listeners = self._listeners[Kind.PATTERN][pattern]
-                    count += _send(listeners, [b"pmessage", pattern, channel, message])
+                    count += _send(listeners, [b"pmessage", pattern, channel, message], key)
         return count
 
 
@@ -145,7 +153,9 @@ def may_hear_events(kind: Kind, name: bytes) -> bool:
     return kind is Kind.CHANNEL and name.startswith(_EVENTS)
 
 
-def _send(listeners: dict[Subscriber, None], words: list[bytes]) -> int:
+def _send(listeners: dict[Subscriber, None], words: list[bytes], key: bytes | None) -> int:
+    if key is not None:
+        listeners = {each: None for each in listeners if each.may_read(key)}
     frames: dict[int, bytes] = {}  # One for all that speak the same version.
     for subscriber in listeners:
         protocol = subscriber.protocol

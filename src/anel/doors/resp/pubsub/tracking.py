@@ -1,7 +1,7 @@
 """CLIENT TRACKING: clients that cache what they read are told when it changes.
 
 In its plain modes the node remembers who read a key, until it tells them once that the key has
-changed. In mode BCAST a client hears of all keys with its prefixes, read or not.
+changed. In mode BCAST a client hears of all keys with its prefixes that its user may read.
 
 Source: redis-server 7.0.15.
 """
@@ -52,6 +52,9 @@ class Client(Protocol):
     def push(self, data: bytes, *, in_turn: bool = False) -> None:
         """Send what was not asked for; in turn: behind the answers to what was."""
 
+    def may_read(self, key: bytes) -> bool:
+        """Return whether its user may read a key."""
+
 
 class Tracking:
     """The tracking clients of one node.
@@ -61,12 +64,14 @@ class Tracking:
         clock: What keys expire by.
 
     Attributes:
-        expiries: Of keys that clients have read.
+        expiries: Of the keys that clients have read, by database and name.
     """
 
     def __init__(self, clients: Mapping[int, Client], clock: Clock) -> None:
         self._all = clients
-        self.expiries = Expiries(clock, lambda key, _: self.changed(key))
+        self.expiries: Expiries[tuple[int, bytes]] = Expiries(
+            clock, lambda named, _: self.changed(named[1])
+        )
         self._clients: dict[Client, set[bytes]] = {}  # With the keys that each has read.
         self._readers: dict[bytes, dict[Client, None]] = {}
 
@@ -87,6 +92,14 @@ class Tracking:
             del readers[client]
             if not readers:
                 del self._readers[key]
+
+    def forget(self, client: Client) -> None:
+        """Invalidate everything that one client has cached."""
+        mode = client.tracking
+        assert mode is not None
+        self.end(client)
+        self.begin(client, mode)
+        self._tell(client, mode, None)
 
     def read(self, client: Client, keys: Iterable[bytes]) -> list[bytes]:
         """Note that a client begins to read some keys, and return those that it may cache."""
@@ -112,7 +125,11 @@ class Tracking:
             self._clients[client].remove(key)
         for client in self._clients:
             mode = client.tracking
-            if mode is not None and any(key.startswith(prefix) for prefix in mode.prefixes):
+            if (
+                mode is not None
+                and any(key.startswith(prefix) for prefix in mode.prefixes)
+                and client.may_read(key)
+            ):
                 told[client] = None
         for client in told:
             if client.tracking is not None and not (client is by and client.tracking.is_quiet):
@@ -130,6 +147,8 @@ class Tracking:
         target = self._all.get(mode.redirect) if mode.redirect else client
         if target is None:
             return
+        if keys is not None and target is not client and not all(map(target.may_read, keys)):
+            keys = None  # The cache must not go stale, but this user may not learn the name.
         if target.protocol == 3:
             target.push(encode(Push([b"invalidate", keys]), 3), in_turn=True)
         elif _CHANNEL in target.subscribed[0]:

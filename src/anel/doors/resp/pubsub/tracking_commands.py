@@ -33,16 +33,17 @@ class _Tracking(Operation):
         """Track, unless the client has left."""
         if not self.client.is_gone:
             self.client.door.tracking.begin(self.client, self._mode)
+            self.client.check_listening()  # Its rights may have changed in the meantime.
             self.finish(OK)
 
 
 def note_read(client: Client, keys: list[bytes]) -> None:
     """Note that a client that tracks begins to read keys; one that expires is told of then."""
-    door = client.door
+    door, database = client.door, client.database.number
 
     def take(key: bytes, answer: bytes | AnelError) -> None:
         if isinstance(answer, bytes) and answer[:1] == b":" and int(answer[1:]) > 0:
-            door.tracking.expiries.add(key, int(answer[1:]))
+            door.tracking.expiries.add((database, key), int(answer[1:]))
 
     for key in door.tracking.read(client, keys):
         asked = one_command([b"pexpiretime", key], protocol=2, is_read=True)

@@ -16,14 +16,14 @@ _HIDDEN = ("auth", "hello", "acl", "config", "")
 
 
 def show(client: Client, command: Command, words: list[bytes]) -> None:
-    """Show a command to all that monitor, unless it may carry a password or is an operator's."""
+    """Show a command to the monitors that may read its keys, unless it may carry a password or is an operator's."""
     if "admin" in command.flags or command.name in _HIDDEN:
         return
     now_ms = client.backend.now_ms()
     shown = " ".join(f'"{"".join(map(_escaped, word))}"' for word in words)
     line = f"+{now_ms // 1000}.{now_ms % 1000:03}000 [{client.database.number} {client.address}] {shown}\r\n".encode()
     for monitor in client.door.monitors:
-        if monitor is not client:
+        if monitor is not client and (monitor.guard is None or monitor.guard.may_see(words)):
             monitor.push(line)
 
 

@@ -57,6 +57,15 @@ def test_a_key_that_expires_is_told_of(ring: list[FakeConnection]) -> None:
     assert reader.take() == gone(b"a")
 
 
+def test_keys_of_one_name_expire_apart_in_two_databases(ring: list[FakeConnection]) -> None:
+    reader = ring[0]
+    reader.send(b"SET a 1 PX 9000", b"CLIENT TRACKING ON", b"GET a")
+    reader.send(b"SELECT 1", b"SET a 1 PX 900000", b"GET a")
+    reader.send(b"SELECT 0", b"GET a", b"SELECT 1", b"GET a")
+    reader.node.ring_timers(9_001)
+    assert reader.take() == gone(b"a")
+
+
 def test_a_change_comes_behind_the_answer_that_it_outdates(ring: list[FakeConnection]) -> None:
     reader = ring[0]
     reader.send(b"SET a 1", b"CLIENT TRACKING ON")
