@@ -1,8 +1,8 @@
 """Check the house rules that no off-the-shelf linter knows.
 
 * every module opens with a docstring;
-* every module that does something is imported by a test, or by a tested module of its
-  component (a top-level package, or a door);
+* every module that does something has a test file of its name, or is imported by a test or by a
+  tested module of its component (a top-level package, or a door);
 * no module imports itself through others;
 * no text in the repository names a folder of somebody's machine, and none is very large.
 """
@@ -61,6 +61,8 @@ def untested(package: list[Source], tests: list[Source]) -> Iterator[Complaint]:
     """Yield the modules that do something and that no test reaches inside their own component."""
     reached = {name for test in tests for name in imported(test)}
     reached |= RUN_AS_PROGRAMS.keys()
+    test_files = {test.path for test in tests}
+    reached |= {dotted_name(each) for each in package if unit_test_of(each) in test_files}
     waiting = [source for source in package if does_something(source)]
     imports = {source.path: set(imported(source)) for source in package}
     grown = True
@@ -72,9 +74,13 @@ def untested(package: list[Source], tests: list[Source]) -> Iterator[Complaint]:
             reached |= {name for name in imports[source.path] if component(name) == own}
         grown = bool(here)
     for source in waiting:
-        path = PurePosixPath(source.path)
-        mirror = PurePosixPath("tests/unit", *path.parts[2:-1], f"test_{path.name}")
-        yield source.complain(1, f"no test reaches it: expected {mirror}")
+        yield source.complain(1, f"no test reaches it: expected {unit_test_of(source)}")
+
+
+def unit_test_of(source: Source) -> str:
+    """Return the path of the test file that is named after a module."""
+    path = PurePosixPath(source.path)
+    return str(PurePosixPath("tests/unit", *path.parts[2:-1], f"test_{path.name}"))
 
 
 def component(module: str) -> list[str]:

@@ -173,6 +173,10 @@ class Overloaded(RequestFailed, code="X3"):
     """A bound was reached before any work was done: a retry after a pause is safe."""
 
 
+class Locked(Overloaded, code="X16"):
+    """A transaction held the partition for the whole wait. Nothing was done: a retry is safe."""
+
+
 class NotReady(RequestFailed, code="X4"):
     """The node has not read its store and ring yet, or is stopping: retry soon or elsewhere."""
 

@@ -5,7 +5,7 @@ from inside its own stack. There is no event loop here: the runtime and the simu
 same flow the same way. Hot paths do not use flows: a read or a write is a callback object.
 """
 
-from collections.abc import Callable, Coroutine, Generator
+from collections.abc import Callable, Coroutine, Generator, Sequence
 from functools import partial
 from typing import Any, Generic, TypeVar
 
@@ -110,15 +110,25 @@ def drained(steps: Generator[None, None, T]) -> T:
             return found
 
 
+async def gather(
+    env: Env, flows: Sequence[Callable[[], Coroutine[Signal[Any], None, T]]]
+) -> list[T]:
+    """Run flows concurrently and return their results in order; they end with whoever waits."""
+    ends: list[Signal[T]] = [Signal() for _ in flows]
+
+    async def run(index: int) -> None:
+        ends[index].fire(await flows[index]())
+
+    running = [Flow(env, partial(run, index)) for index in range(len(flows))]
+    try:
+        return [await end for end in ends]
+    finally:
+        for each in running:
+            each.close()
+
+
 async def side_by_side(
     env: Env, count: int, flow: Callable[[], Coroutine[Signal[Any], None, None]]
 ) -> None:
     """Run so many flows of one kind until all have ended; they end with whoever waits."""
-    ends: list[Signal[None]] = [Signal() for _ in range(count)]
-    flows = [Flow(env, flow, partial(end.fire, None)) for end in ends]
-    try:
-        for end in ends:
-            await end
-    finally:
-        for each in flows:
-            each.close()
+    await gather(env, [flow] * count)

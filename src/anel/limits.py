@@ -77,6 +77,14 @@ GROUP_RUNNING_MAX = 256  # Programs asked of one node and under way; more wait f
 GROUP_QUEUE_MAX = 8_192  # Programs waiting for one group; past it Overloaded.
 GROUP_PAGE_BYTES = 64 * KIB  # Of a snapshot: about 1 ms at each side.
 
+# Work that programs leave behind.
+DUE_ROWS_RUNNING_MAX = 64  # Handlers of due rows on one node: a quarter of GROUP_RUNNING_MAX.
+LOCK_WAIT_MS = (
+    100  # At a leader, well before its silence is noticed; then the sender asks again.
+)
+TRANSACTION_PARTITIONS_MAX = 4_096  # Each costs two programs, and a place in the record.
+TRANSACTION_TIMEOUT_MS = 5_000  # For all attempts; a dead coordinator's locks last 1.3 s.
+
 # The ring's own log.
 LOG_VOTERS_MAX = 5  # Two of them may be away; more would cost each entry and gain little.
 LOG_SLOTS = 64  # Entries kept: who missed more takes the state after them instead.

@@ -22,6 +22,18 @@ def load(place: str) -> Any:
     return getattr(import_module(module), name)
 
 
+class IndexClass(NamedTuple):
+    """A kind of sorted index (`anel.derived.sorted_index`), named by `Index.class_name`.
+
+    Attributes:
+        sort_key: MODULE:FUNCTION, which takes a `Table` and an `Index` and returns a `SortKey`.
+        on_due: If the sort key is a time: MODULE:FUNCTION of the handler, as in `Door.due_rows`.
+    """
+
+    sort_key: str
+    on_due: str = ""
+
+
 class Door(NamedTuple):
     """A protocol that a node speaks with its clients, on a port of its own.
 
@@ -36,6 +48,10 @@ class Door(NamedTuple):
         evaluators: MODULE:FUNCTION of the evaluator for each of its program languages, by the
             name of the `anel.programs.program.Language`. A node with the door turned off imports
             it on the event loop when the first program arrives, so keep its imports light.
+        index_classes: Its kinds of sorted index, by class name.
+        due_rows: By KEYSPACE or KEYSPACE.TABLE, MODULE:FUNCTION of the handler for rows whose due
+            cell has passed (`anel.programs.sweeper`). It takes the node's `Backend`, the table,
+            the store key, the raw row, and a callback for when it has ended.
         metrics: The help text of each metric that `OpenDoor.measures` reports, by name. Names
             start with `anel_NAME_`, counters end in `_total`, and one `{label}` may follow.
         samples: The module that has its sample data for the table of promises, `tests/promises`.
@@ -48,6 +64,8 @@ class Door(NamedTuple):
     scheme: str = ""
     is_slow: bool = False
     evaluators: Mapping[str, str] = MappingProxyType({})
+    index_classes: Mapping[str, IndexClass] = MappingProxyType({})
+    due_rows: Mapping[str, str] = MappingProxyType({})
     metrics: Mapping[str, str] = MappingProxyType({})
     samples: str = ""
 
@@ -88,6 +106,19 @@ def register(door: Door) -> None:
 def base_ports() -> dict[str, int]:
     """Return the port of each listener of a machine's node 0: the doors and internode."""
     return {**{door.name: door.port for door in DOORS.values()}, INTERNODE: INTERNODE_PORT}
+
+
+def index_class(name: str) -> IndexClass | None:
+    """Return the kind of sorted index with this class name; None for CQL's own indexes."""
+    found = (door.index_classes[name] for door in DOORS.values() if name in door.index_classes)
+    return next(found, None)
+
+
+def due_handler(keyspace: str, table: str) -> str | None:
+    """Return the handler of a table's due rows, or None if its rows are never due."""
+    names = (f"{keyspace}.{table}", keyspace)
+    found = (door.due_rows.get(name) for name in names for door in DOORS.values())
+    return next(filter(None, found), None)
 
 
 def data_doors() -> list[Door]:

@@ -173,13 +173,14 @@ def restamp(data: bytes, timestamp: int, issued: int) -> bytes:
     """
     mutation = decode(data)
     records = [
-        (suffix, _restamp_record(suffix, value, timestamp, issued))
+        (suffix, restamp_record(suffix, value, timestamp, issued))
         for suffix, value in mutation.records
     ]
     return encode(issued, mutation.prefix, records)
 
 
-def _restamp_record(suffix: bytes, value: bytes, timestamp: int, issued: int) -> bytes:
+def restamp_record(suffix: bytes, value: bytes, timestamp: int, issued: int) -> bytes:
+    """Shift a record's timestamps so that its greatest is this one."""
     if suffix[0] >= FIRST_ROW_KIND:
         return row.restamp(value, timestamp, issued)
     return encode_deletion(Deletion(timestamp, issued))

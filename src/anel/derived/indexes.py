@@ -15,19 +15,22 @@ Source: CORRECTNESS 5 and 23; decision 0035.
 
 import logging
 from collections.abc import Sequence
-from typing import Protocol
+from typing import NamedTuple, Protocol, TypeAlias
 
 from anel.data.mutation import TABLE_SIZE
-from anel.data.schema.keyspace import Keyspace, Table
+from anel.data.schema.keyspace import Index, Keyspace, Table
 from anel.data.schema.schema_view import INDEX_ID_SIZE
 from anel.data.schema.table_shape import shape_of
+from anel.derived.due_index import DUE_INDEX_ID, DueIndex, by_due_cell
 from anel.derived.index_entries import IndexEntries
 from anel.derived.index_search import Lookup
-from anel.env import Env
+from anel.derived.sorted_index import SortedIndex, SortKey
+from anel.env import Callback, Env
 from anel.errors import CorruptData, DiskFailed, Overloaded
 from anel.flow import Flow, pause
 from anel.limits import SLICE_NS_MAX
-from anel.storage.store import Store
+from anel.registry import due_handler, index_class, load
+from anel.storage.store import Changes, Derive, Store
 from anel.storage.summary import after
 
 STATE = b"index"  # On disk: never change. Behind it table, index -> where the walk goes on.
@@ -39,6 +42,14 @@ _REST_MS = 1  # Between slices: clients go first.
 _RETRY_MS = 1_000  # When the disk refuses.
 
 _log = logging.getLogger("anel.indexes")
+
+
+Entries: TypeAlias = IndexEntries | SortedIndex
+
+
+class _Followed(NamedTuple):
+    table: Table
+    indexes: dict[bytes, Entries]
 
 
 class SchemaPort(Protocol):
@@ -58,20 +69,36 @@ class Indexes:
 
     Attributes:
         unbuilt: What is still to be built, in this order, by the name of the index's state.
+        due: The indexes whose sort key is a time.
+        on_due: Called when one of them may have an entry that is due earlier than before.
     """
 
     def __init__(self, env: Env, store: Store, schema: SchemaPort) -> None:
         self._env = env
         self._store = store
         self._schema = schema
-        self._followed: dict[bytes, Table] = {}
-        self._known: dict[bytes, IndexEntries] = {}
-        self.unbuilt: dict[bytes, IndexEntries] = {}
+        self._followed: dict[bytes, _Followed] = {}
+        self._known: dict[bytes, Entries] = {}
+        self.unbuilt: dict[bytes, Entries] = {}
+        self.due: list[DueIndex] = []
+        self.on_due: Callback = lambda: None
         self._flow: Flow | None = None
 
     def whole(self, table: bytes, index: bytes) -> IndexEntries | None:
         """Return an index that has all rows of this node; None while it lacks some."""
-        name = STATE + table + index
+        found = self._built(STATE + table + index)
+        return found if isinstance(found, IndexEntries) else None
+
+    def sorted(self, table: bytes, index: bytes) -> SortedIndex | None:
+        """Return a sorted index that has all rows of this node; None while it lacks some."""
+        found = self._built(STATE + table + index)
+        return found if isinstance(found, SortedIndex) else None
+
+    def is_built(self, table: bytes, index: bytes) -> bool:
+        """Return whether an index of either kind has all rows of this node."""
+        return self._built(STATE + table + index) is not None
+
+    def _built(self, name: bytes) -> Entries | None:
         return None if name in self.unbuilt else self._known.get(name)
 
     def rarest(self, table: bytes, lookups: Sequence[Lookup]) -> Lookup:
@@ -96,33 +123,63 @@ class Indexes:
 
     def _follow(self, known: list[bytes]) -> None:
         """Follow the schema; `known` are the indexes that the store has entries of."""
-        present: dict[bytes, IndexEntries] = {}
-        followed: dict[bytes, Table] = {}
+        followed: dict[bytes, _Followed] = {}
         for keyspace in self._schema.keyspaces():
             for table in keyspace.tables:
-                if table.indexes:
-                    followed[table.id] = table
-                    shape = shape_of(table, keyspace.type)
-                    if self._followed.get(table.id) is not table:
-                        self._store.derive(table.id, IndexEntries(shape, table.indexes).changes)
-                    for index in table.indexes:
-                        name = STATE + table.id + index.id
-                        present[name] = IndexEntries(shape, [index])
+                before = self._followed.get(table.id)
+                if before is not None and before.table is table:
+                    followed[table.id] = before
+                elif table.indexes or due_handler(keyspace.name, table.name):
+                    followed[table.id] = _Followed(table, self._derive(keyspace, table))
         for id_ in [id_ for id_ in self._followed if id_ not in followed]:
             self._store.derive(id_, None)
         self._followed = followed
-        for name in known:
+        present = {name: of for each in followed.values() for name, of in each.indexes.items()}
+        stored = dict.fromkeys(known)
+        for name in stored:
             if name not in present:
                 self._store.drop_entries(name[len(STATE) :], [(name, None)])
                 self.unbuilt.pop(name, None)
-        self._known = present
         for name, entries in present.items():
-            if name not in known:
+            if name not in stored:
                 self._begin(name)
-            if name in self.unbuilt or self._store.get_meta(name) != _WHOLE:
+            is_new = name not in self._known
+            if name in self.unbuilt or (is_new and self._store.get_meta(name) != _WHOLE):
                 self.unbuilt[name] = entries
+        self._known = present
+        self.due = [each for each in present.values() if isinstance(each, DueIndex)]
+        self.on_due()
         if self.unbuilt and (self._flow is None or self._flow.done):
             self._flow = Flow(self._env, self._build)
+
+    def _derive(self, keyspace: Keyspace, table: Table) -> dict[bytes, Entries]:
+        """Make the store keep a table's entries; return its indexes by the names of their states."""
+        sorted_: dict[bytes, SortedIndex] = {}
+        of_cql: list[Index] = []
+        for index in table.indexes:
+            kind = index_class(index.class_name)
+            if kind is None:
+                of_cql.append(index)
+            else:
+                sort_key = load(kind.sort_key)(table, index)
+                sorted_[index.id] = self._sorted(table, index.id, sort_key, kind.on_due)
+        if handler := due_handler(keyspace.name, table.name):
+            sorted_[DUE_INDEX_ID] = self._sorted(table, DUE_INDEX_ID, by_due_cell, handler)
+        found: dict[bytes, Entries] = dict(sorted_)
+        derives: list[Derive] = [index.changes for index in sorted_.values()]
+        if of_cql:
+            shape = shape_of(table, keyspace.type)
+            found |= {index.id: IndexEntries(shape, [index]) for index in of_cql}
+            derives.append(IndexEntries(shape, of_cql).changes)
+        self._store.derive(table.id, derives[0] if len(derives) == 1 else _joined(derives))
+        return {STATE + table.id + id_: entries for id_, entries in found.items()}
+
+    def _sorted(
+        self, table: Table, index: bytes, sort_key: SortKey, on_due: str
+    ) -> SortedIndex:
+        if not on_due:
+            return SortedIndex(table.id, index, sort_key)
+        return DueIndex(table.id, index, sort_key, on_due, lambda: self.on_due())
 
     def stop(self) -> None:
         """End at the present step."""
@@ -150,7 +207,7 @@ class Indexes:
                 delay_ms = _RETRY_MS
             await pause(self._env, delay_ms)
 
-    def _step(self, name: bytes, entries: IndexEntries) -> None:
+    def _step(self, name: bytes, entries: Entries) -> None:
         """Index the next rows of a table."""
         table = name[len(STATE) :][:TABLE_SIZE]
         start = self._store.get_meta(name) or table
@@ -161,3 +218,10 @@ class Indexes:
         if not page.more:
             del self.unbuilt[name]
             _log.info("built index %s of table %s", name[-INDEX_ID_SIZE:].hex(), table.hex())
+
+
+def _joined(derives: Sequence[Derive]) -> Derive:
+    def derive(key: bytes, before: Sequence[bytes], after: bytes) -> Changes:
+        return [change for each in derives for change in each(key, before, after)]
+
+    return derive

@@ -27,6 +27,7 @@ class MessageType(IntEnum):
     READ_PAGE = 0x03
     BATCH_STORE = 0x04
     READ_INDEX = 0x06  # In `anel.internode.index_messages`; answered as READ_PAGE.
+    READ_SORTED = 0x07  # In `anel.programs.sorted_reads`.
     BATCH_REMOVE = 0x05  # Has no answer: a batch that stays is written once more, for nothing.
     PING = 0x10
     PING_REQUEST = 0x11  # SWIM's indirect probe.

@@ -43,6 +43,7 @@ class Poll(Generic[T]):
         read: Reads a reply.
         timeout_ms: How long to wait for the slowest.
         done: Called once, never before the constructor has returned.
+        is_enough: Ends the wait early, when it holds for the replies so far.
     """
 
     def __init__(
@@ -55,7 +56,9 @@ class Poll(Generic[T]):
         read: Reader[T],
         timeout_ms: int,
         done: Callable[[Replies[T]], None],
+        is_enough: Callable[[Replies[T]], bool] = lambda _: False,
     ) -> None:
+        self._is_enough = is_enough
         self._requests = requests
         self._read = read
         self._done = done
@@ -75,7 +78,7 @@ class Poll(Generic[T]):
                 self._replies[peer] = self._read(message)
             except (CorruptData, UnknownFormat, msgspec.DecodeError) as error:
                 _log.warning("what node %s answers cannot be read: %s", short(peer), error)
-            if not self._missing:
+            if not self._missing or self._is_enough(self._replies):
                 self._end()
 
     def on_link_down(self, peer: NodeId) -> None:

@@ -205,6 +205,7 @@ class Node(NodeParts):
             self.groups,
             self.lost_ranges,
             self.purging,
+            self.sweeper,
             self.membership,
         ):
             part.stop()

@@ -50,6 +50,10 @@ from anel.paxos.proposers import Proposers
 from anel.programs.program import Evaluator, Language, nothing
 from anel.programs.runner import ProgramRunner
 from anel.programs.single_copy import SingleCopy
+from anel.programs.sorted_reads import SortedReads
+from anel.programs.sweeper import Sweeper
+from anel.programs.transactions import steps
+from anel.programs.transactions.coordinator import Transactions
 from anel.raft.engine import RaftEngine
 from anel.raft.groups import Groups
 from anel.raft.ranges.keyspaces import Keyspaces
@@ -220,6 +224,7 @@ class NodeParts:
             Language.NOTHING: nothing,
             Language.LOG: log_program.evaluate,
         }
+        evaluators[Language.TRANSACTION] = partial(steps.evaluate, evaluators)
         self.proposers = Proposers(services, self.acceptor, evaluators)
         self.group_keyspaces = Keyspaces(store, self.ring, self.schema.drops_of)
         self.groups = Groups(
@@ -237,6 +242,18 @@ class NodeParts:
         single_copy = SingleCopy(services, self.proposers.is_settled)
         self.acceptor.is_single_copy = single_copy.is_only_here
         self.programs = ProgramRunner(services, evaluators, self._raft_engine, single_copy)
+        self.transactions = Transactions(services, self.programs)
+        self.sorted_reads = SortedReads(
+            services, self.indexes, self.programs, self._raft_engine
+        )
+        self.sweeper = Sweeper(
+            env,
+            store,
+            self.indexes,
+            self.schema.table_by_id,
+            self._raft_engine,
+            self.transactions,
+        )
         self.lost_ranges = LostRanges(
             env, self.requests, self.ring, self.membership, self.group_keyspaces, self.groups
         )
@@ -376,6 +393,7 @@ class NodeParts:
             MessageType.READ_ROW: self.replica.on_read_row,
             MessageType.READ_PAGE: self.replica.on_read_page,
             MessageType.READ_INDEX: self.replica.on_read_index,
+            MessageType.READ_SORTED: self.sorted_reads.on_read_sorted,
             MessageType.BATCH_STORE: self.batches.on_batch_store,
             MessageType.BATCH_REMOVE: self.batches.on_batch_remove,
             MessageType.TRUNCATE: self.replica.on_truncate,

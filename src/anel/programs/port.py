@@ -1,6 +1,6 @@
 """What doors ask of conditional writes (`anel.programs.runner` does it)."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol, TypeAlias
 
 from anel.coordinator.services import Failure
@@ -149,3 +149,13 @@ class Engine(Protocol):
         Returns:
             False, without calling `done`, if there is nothing to wait for.
         """
+
+
+class Leadership(Protocol):
+    """What this node leads, with every committed entry in its store."""
+
+    def leader_of(self, prefix: bytes) -> object | None:
+        """Return an object that stands for this node's term as a partition's leader, or None."""
+
+    def led_leaves(self, table: bytes) -> Sequence[tuple[int, int]]:
+        """List the runs of a table's leaves that this node leads, first to last."""

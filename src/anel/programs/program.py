@@ -27,6 +27,7 @@ class Language(IntEnum):
     RESTORE = 5  # Rows of a backup, where there are none.
     FILES = 6  # Names of files; since `Feature.FILES`.
     RESTORE_KEYS = 7  # Redis keys of a backup; since `Feature.RESTORE_KEYS`.
+    TRANSACTION = 16  # The steps of a transaction over several partitions.
 
 
 ALL_ACCEPTORS = b"all"

@@ -18,7 +18,7 @@ from anel.coordinator.services import Services
 from anel.data.mutation import TABLE_SIZE, token_of_key
 from anel.data.schema.keyspace import Keyspace
 from anel.env import Callback, NodeId
-from anel.errors import AnelError, OutcomeUnknown, Overloaded, ReadTimeout, Unavailable
+from anel.errors import AnelError, Locked, OutcomeUnknown, Overloaded, ReadTimeout, Unavailable
 from anel.limits import GROUP_RUNNING_MAX
 from anel.programs.errors import unpack_failure
 from anel.programs.port import ProgramRequest as ProgramRequest
@@ -259,7 +259,11 @@ class RaftClient:
         elif reply == Reply.TOO_OLD:
             self._finish(pending, self._unknown(pending))
         elif reply == Reply.FAILED and not (writes and pending.is_retry):
-            self._finish(pending, unpack_failure(body))
+            failure, request = unpack_failure(body), pending.request
+            if isinstance(failure, Locked) and self._host.env.now_ns() < request.deadline_ns:
+                # It queues for admission again, so that the lock's holder gets its turn.
+                pending.request = request._replace(done=lambda _: self._admit(request))
+            self._finish(pending, failure)
         else:  # It may be done yet, or was before it failed now.
             self._resend(pending)
 

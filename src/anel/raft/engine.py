@@ -14,16 +14,19 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import PREFIX_HEAD_SIZE, token_of_key
 from anel.data.schema.keyspace import Keyspace, Table
 from anel.errors import AnelError, ReadTimeout, RequestFailed, RequestRefused, UnknownTable
+from anel.limits import LEAVES
 from anel.programs.port import ProgramRequest, RangeFinished
 from anel.programs.program import Language, Program
 from anel.raft.groups import Groups
+from anel.raft.member import LeaderPort, Member
+from anel.raft.ranges.ownership import Span
 
 HANDOVER_RETRY_MS = 50  # Between barriers while a range is on its way to its new replicas.
 _NS = 1_000_000
 
 
 class RaftEngine:
-    """Implements `anel.programs.port.Engine` with the node's Raft groups."""
+    """Implements `Engine` and `Leadership` of `anel.programs.port` with the node's Raft groups."""
 
     has_local_serial = False  # A group spans all datacenters.
 
@@ -82,3 +85,24 @@ class RaftEngine:
         for prefix in prefixes:
             self.finish_pending(table, prefix, ConsistencyLevel.SERIAL, on_finished)
         return True
+
+    def leader_of(self, prefix: bytes) -> object | None:
+        return self._applied_leader(self._groups.owner_of(prefix))
+
+    def led_leaves(self, table: bytes) -> list[Span]:
+        keyspace = self._services.keyspace_of(table)
+        number = None if keyspace is None else self._groups.number_of(keyspace.name)
+        if number is None:
+            return []
+        start = number * LEAVES
+        return [
+            (max(first - start, 0), min(last - start, LEAVES - 1))
+            for member in self._groups.members.values()
+            if self._applied_leader(member)
+            for first, last, _ in member.log.ownership.owned
+            if first < start + LEAVES and last >= start
+        ]
+
+    def _applied_leader(self, member: Member | None) -> LeaderPort | None:
+        lead = None if member is None or self._groups.batch.is_held_up else member.lead
+        return lead if lead is not None and lead.is_ready else None

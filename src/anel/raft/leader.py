@@ -26,11 +26,12 @@ from typing import NamedTuple
 from anel.coordinator.fault import fault
 from anel.data.mutation import TABLE_SIZE
 from anel.env import NodeId
-from anel.errors import AnelError, InvalidRequest
+from anel.errors import AnelError, InvalidRequest, Locked
 from anel.internode.messages import MessageType
 from anel.limits import GROUP_ENTRY_BYTES_MAX, GROUP_ENTRY_PROGRAMS_MAX, GROUP_QUEUE_MAX
 from anel.programs.preparing import Preparing
 from anel.programs.program import Program, UnreadyError, UnsureError
+from anel.programs.transactions.locks import LockedError, LockQueue, releases_lock
 from anel.raft.election import ELECTION_TIMEOUT_MS, ELECTION_TIMEOUT_MS_MAX
 from anel.raft.evaluation import FEW_ROWS, AppliedRows, Evaluation
 from anel.raft.heartbeat import Heartbeats
@@ -82,6 +83,7 @@ class Leader:
         self._spans = member.log.ownership.spans
         self._paused_until_ns = 0
         self.preparing = Preparing(host.env)
+        self.lock_queue = LockQueue[tuple[NodeId, ClientRequest]]()
         self.tracker = ProgressTracker(member)
         self.heartbeats = Heartbeats(member, self.tracker)
         self.replicator = Replicator(member, self.tracker, self.heartbeats)
@@ -92,8 +94,7 @@ class Leader:
         self.replicator.append(ENTRY.pack(self._term, self.own_since))
 
     @property
-    def _is_ready(self) -> bool:
-        """Whether the first entry of this term has been applied."""
+    def is_ready(self) -> bool:
         return self.member.log.applied >= self.replicator.first_index
 
     @property
@@ -113,7 +114,7 @@ class Leader:
         return max(self._host.clock.now(), self.member.log.last_stamp + 1)
 
     def on_tick_end(self) -> None:
-        if not self._is_ready:
+        if not self.is_ready:
             return
         if not self._has_entry_in_flight:
             responses, self._responses = self._responses, []
@@ -132,6 +133,7 @@ class Leader:
     def stop(self) -> None:
         respond = self._host.respond
         self.preparing.end()
+        self._queue += self.lock_queue.drain()
         for response in self._responses:  # The next leader may still commit their entry.
             respond(response.peer, response.request, Reply.UNKNOWN, b"")
         reads = self.reads.drain() + self.reads.drain_barriers()
@@ -172,6 +174,7 @@ class Leader:
         host, member = self._host, self.member
         results, fenced_tables = member.log.results, host.fences.standing
         queue, responses, preparing = self._queue, self._responses, self.preparing.waiting
+        lock_queue = self.lock_queue
         evaluation = Evaluation(host, self.own_since)
         items: list[Item] = []
         in_this_entry: dict[ProgramId, _Response] = {}
@@ -203,7 +206,7 @@ class Leader:
                 fenced.append((peer, request))
                 continue
             if prefix in preparing:
-                self.preparing.wait(prefix, partial(self._requeue, peer, request))
+                self.preparing.wait(prefix, partial(self.requeue, peer, request))
                 continue
             if quorum_read is not None and host.plain.is_stale(program):
                 host.route(peer, request)
@@ -217,6 +220,9 @@ class Leader:
             except UnreadyError as unready:
                 self.preparing.begin(prefix, unready, partial(self._on_prepared, peer, request))
                 continue
+            except LockedError as locked:
+                lock_queue.add(prefix, (peer, request), locked, host.env.now_ns())
+                continue
             except Exception as error:
                 if host.store.found_corrupt:
                     queue.appendleft((peer, request))
@@ -228,6 +234,8 @@ class Leader:
                 write_back = WriteBack.of(quorum_read, stamp, records, rows.lacking)
             if records or is_retry:
                 evaluation.keep(prefix, records)
+                if prefix in lock_queue.waiting and releases_lock(records):
+                    queue.extendleft(reversed(lock_queue.release(prefix)))
                 if len(records) > FEW_ROWS:
                     host.keep_alive()
                 item = (id_, result, prefix, records)
@@ -276,21 +284,21 @@ class Leader:
         if isinstance(payload, AnelError):
             self._host.fail(peer, request, payload)
         elif payload is None:
-            self._requeue(peer, request)
+            self.requeue(peer, request)
         else:
             # The client may have retried during the preparation, so the result must be logged.
             program = request.program._replace(payload=payload)
             self._queue.appendleft((peer, request._replace(program=program, is_retry=True)))
             self.member.wake()
 
-    def _requeue(self, peer: NodeId, request: ClientRequest) -> None:
+    def requeue(self, peer: NodeId, request: ClientRequest) -> None:
         self._queue.append((peer, request))
         self.member.wake()
 
     # ------------------------------------------------------------------ range ownership
 
     def propose(self, step: Step) -> None:
-        if self._is_ready and step not in self._steps:
+        if self.is_ready and step not in self._steps:
             self._steps.append(step)
             self.member.wake()
 
@@ -317,6 +325,7 @@ class Leader:
         # The rows of newly opened ranges were written by other leaders, with other clocks.
         self.own_since = max([self.own_since, *(since for _, _, since in ownership.owned)])
         self.preparing.end()
+        self._queue += self.lock_queue.drain()
         writes, self._queue = self._queue, deque()
         reads = self.reads.drain()  # Their rows may be deleted before they are confirmed.
         for peer, request in writes:
@@ -352,7 +361,7 @@ class Leader:
         self.heartbeats.on_reply(peer, sequence, applied)
         self.replicator.retransmit(peer, sequence, matched, applied)
         self.reads.answer_confirmed()
-        if self._is_ready:
+        if self.is_ready:
             self.reads.confirm_queued()
 
     def on_snapshot_reply(self, peer: NodeId, message: bytes) -> None:
@@ -374,7 +383,9 @@ class Leader:
             return
         self.replicator.tick(now_ns)
         self.reads.poll_durable()
-        if self._is_ready:
+        for peer, request in self.lock_queue.expire(now_ns):
+            self._host.fail(peer, request, Locked("a transaction holds the partition: retry"))
+        if self.is_ready:
             self.propose_next_step()
             self.handover.tick(now_ns)
         self._transfer_leadership(now_ns)

@@ -16,6 +16,7 @@ from anel.limits import CLOCK_DRIFT_MS_MAX
 from anel.programs.errors import pack_failure
 from anel.programs.preparing import Preparing
 from anel.programs.program import Evaluator, Language
+from anel.programs.transactions.locks import LockQueue
 from anel.raft.log import GroupLog
 from anel.raft.messages import ClientRequest, Reply
 from anel.raft.plain_tables import PlainTables, WriteBack
@@ -206,10 +207,16 @@ class LeaderPort(Protocol):
     Attributes:
         own_since: Rows stamped from here on got their expiry times from this node's clock.
         preparing: Partitions whose writes wait while a slow program, such as a script, runs.
+        lock_queue: Requests that wait for a transaction to release their partition.
     """
 
     own_since: int
     preparing: Preparing
+    lock_queue: LockQueue[tuple[NodeId, ClientRequest]]
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the first entry of this term, and so every earlier one, has been applied."""
 
     @property
     def can_bypass_log(self) -> bool:
@@ -217,6 +224,9 @@ class LeaderPort(Protocol):
 
     def submit(self, peer: NodeId, request: ClientRequest) -> None:
         """Queue a client request, or refuse it if the queue is full."""
+
+    def requeue(self, peer: NodeId, request: ClientRequest) -> None:
+        """Evaluate a request, even a read, with the writes of the next entry."""
 
     def propose(self, step: Step) -> None:
         """Queue an ownership step. It is discarded if it is no longer valid when its turn comes."""

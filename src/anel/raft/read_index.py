@@ -22,6 +22,7 @@ from typing import NamedTuple
 from anel.coordinator.fault import fault
 from anel.env import NodeId
 from anel.programs.program import Language, UnsureError
+from anel.programs.transactions.locks import LockedError
 from anel.raft.evaluation import Evaluation
 from anel.raft.heartbeat import Heartbeats
 from anel.raft.messages import ClientRequest, Reply
@@ -117,6 +118,10 @@ class ReadIndex:
                     outcome, rows = evaluation.read(program)
                 except UnsureError as unsure:
                     host.route_at(unsure.until_ms, peer, request)
+                    continue
+                except LockedError:  # The entry in flight may be about to release the lock.
+                    assert member.lead is not None
+                    member.lead.requeue(peer, request)
                     continue
                 except Exception as error:  # noqa: BLE001 - Only this request fails.
                     if host.store.found_corrupt:  # Another member will take over.

@@ -33,7 +33,7 @@ from anel.runtime.admin.role_orders import RoleOrders
 from anel.runtime.born import settings_of
 from anel.runtime.encryption_file import read_encryption_keys
 from anel.runtime.env import RuntimeEnv
-from anel.runtime.host.door_backend import DoorBackend
+from anel.runtime.host.door_backend import DoorBackend, sweep_when_ready
 from anel.runtime.host.door_host import DoorHost
 from anel.runtime.host.languages import teach
 from anel.runtime.identity import Identity, begin_life, next_life, outlive
@@ -445,6 +445,7 @@ class NodeServer:
             draw=self._machine.draw,
             encryption=self._encryption,
         )
+        sweep_when_ready(node, env, self._logins)
         self._quota = ClientQuota(clients_max(), self.config.limits.client_buffer_bytes)
         admin = NodeAdmin(
             node,

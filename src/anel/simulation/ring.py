@@ -28,9 +28,12 @@ from anel.node.node import Node
 from anel.node.settings import NodeSettings
 from anel.ring.allocation import initial_tokens
 from anel.ring.ring_view import Location, Member, RingView, ring_view
+from anel.runtime.host.door_backend import sweep_when_ready
 from anel.runtime.host.languages import teach
+from anel.security.logins import Logins
 from anel.simulation.world import EPOCH_US, MS, SimEnv, World
 from anel.storage.memory import MemoryStore
+from anel.storage.syncer import ImmediateSyncer
 
 SYNC_MS_MIN = 0.1
 SYNC_MS_MAX = 4.0
@@ -219,6 +222,10 @@ class SimulatedRing:
         machine.env = env
         machine.node = env.node = Node(env, machine.store, settings)
         teach(machine.node.programs.register_evaluator)
+        logins = Logins(
+            env, machine.node.roles, ImmediateSyncer(), draw=Random(index).randbytes
+        )
+        sweep_when_ready(machine.node, env, logins)
         self.parts.prepare(machine.node)
         machine.node.ring.listeners.append(partial(self._tell_watchers, machine.node))
         if not self.anti_entropy:

@@ -252,6 +252,10 @@ class MemoryStore(RecordStore):
             size += len(name) + len(values[name])
         return found
 
+    def _states_back(self, start: bytes, end: bytes, count_max: int) -> list[Record]:
+        values = self._states.values
+        return [(name, values[name]) for name in self._states.last_keys(start, end, count_max)]
+
     def scan(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page:
         """Read records in order."""
         keys = self._records.some_keys(start, end, records_max + 1)

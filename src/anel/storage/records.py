@@ -155,6 +155,10 @@ class RecordStore(ABC):
         """Read states with start <= name < end, in order, to the one that fills bytes_max."""
 
     @abstractmethod
+    def _states_back(self, start: bytes, end: bytes, count_max: int) -> list[Record]:
+        """Read states from the greatest name down."""
+
+    @abstractmethod
     def scan(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page:
         """Read records in order."""
 
@@ -411,6 +415,11 @@ class RecordStore(ABC):
     def entries(self, start: bytes, end: bytes, count_max: int) -> list[Record]:
         """List entries, in order."""
         found = self.states(ENTRY_STATE + start, ENTRY_STATE + end, count_max)
+        return [(name[1:], value) for name, value in found]
+
+    def entries_back(self, start: bytes, end: bytes, count_max: int) -> list[Record]:
+        """List entries from the greatest name down."""
+        found = self._states_back(ENTRY_STATE + start, ENTRY_STATE + end, count_max)
         return [(name[1:], value) for name, value in found]
 
     def put_entries(self, entries: Changes, changes: Changes) -> None:

@@ -388,10 +388,16 @@ class RocksStore(RecordStore):
         return self._run(self.database, start, end, (records_max, bytes_max))
 
     def _scan_back(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page:
+        return self._run_back(self.database, start, end, (records_max, bytes_max))
+
+    def _states_back(self, start: bytes, end: bytes, count_max: int) -> list[Record]:
+        return self._run_back(self._states, start, end, (count_max, 1 << 62)).records
+
+    def _run_back(self, family: Rdict, start: bytes, end: bytes, most: tuple[int, int]) -> Page:
         try:
-            rows = _between(self.database, start, end)
+            rows = _between(family, start, end)
             rows.seek_to_last()
-            return _page(rows, rows.prev, start, records_max, bytes_max)
+            return _page(rows, rows.prev, start, *most)
         except Exception as error:
             raise self.fault(error) from error
 

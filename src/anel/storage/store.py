@@ -230,6 +230,9 @@ class Store(Protocol):
     def entries(self, start: bytes, end: bytes, count_max: int) -> list[Record]:
         """List entries with start <= name < end, in order."""
 
+    def entries_back(self, start: bytes, end: bytes, count_max: int) -> list[Record]:
+        """List the same entries from the greatest name down."""
+
     def put_entries(self, entries: Changes, changes: Changes) -> None:
         """Write entries and named states, all or nothing.
 

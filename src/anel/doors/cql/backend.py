@@ -7,7 +7,6 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol
 
 from anel.data.consistency import ConsistencyLevel
-from anel.data.schema.keyspace import Index
 from anel.data.schema.schema import Table
 from anel.derived.index_search import Lookup
 from anel.doors.kit.backend import Backend, Page
@@ -131,9 +130,6 @@ class CqlBackend(Backend, Protocol):
 
     def rarest(self, table: Table, lookups: Sequence[Lookup]) -> Lookup:
         """Return the lookup that finds fewest rows on this node."""
-
-    def is_built(self, table: Table, index: Index) -> bool:
-        """Return whether this node's part of an index has all its rows."""
 
     def log_entries(self) -> list[LogEntryFacts]:
         """List the last entries of the ring's log that this node has applied."""

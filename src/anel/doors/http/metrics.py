@@ -39,6 +39,8 @@ _TABLE: Final = {
     "anel_suspicions_total": "Times this node's failure detector suspected another node.",
     "anel_requests_total{kind}": "Reads and writes coordinated by this node for clients of any protocol, by kind.",
     "anel_requests_failed_total{code}": "Client requests coordinated by this node that failed, by error code.",
+    "anel_transaction_events_total{event}": "Transactions over several partitions: commits, retries, wounds, and locks or records recovered by the sweeper.",
+    "anel_due_rows_handled_total": "Calls of the handlers of due rows: expiries, stream records and abandoned transactions.",
     "anel_requests_in_flight": "Client requests waiting for replicas or disk.",
     "anel_differing_reads_total": "Reads for which replicas returned different data.",
     "anel_read_repairs_total": "Rows sent to stale replicas by read repair.",

@@ -14,14 +14,16 @@ from typing import NamedTuple, Protocol
 
 from anel.coordinator.merged_page import MergedPage as Page
 from anel.data.consistency import ConsistencyLevel
-from anel.data.schema.keyspace import Keyspace, Table
+from anel.data.schema.keyspace import Index, Keyspace, Table
 from anel.derived.index_search import Lookup
+from anel.derived.sorted_index import SortedPage, SortedRange
 from anel.doors.kit.peer_calls import DoorCalls
 from anel.doors.kit.schema_port import SchemaPort
 from anel.env import Address, Callback, NodeId, Timer
 from anel.errors import AnelError, InvalidRequest
 from anel.limits import SHORT_KEY_BYTES_MAX
 from anel.programs.port import ProgramRunnerPort
+from anel.programs.transactions.coordinator import Transactions
 from anel.security.logins import Logins
 
 __all__ = ["Backend", "NodePlace", "Page", "Table", "check_long"]
@@ -73,6 +75,10 @@ class Backend(Protocol):
     def programs(self) -> ProgramRunnerPort:
         """Runs programs: linearizable reads and writes of one partition."""
 
+    @property
+    def transactions(self) -> Transactions:
+        """Runs programs on several partitions as one strictly serializable step."""
+
     def write(
         self,
         table: Table,
@@ -115,6 +121,18 @@ class Backend(Protocol):
         When reading backward, `resume` is the exclusive end of the next page. With a `lookup`
         only the rows in that index are read, and some of them may not match any more.
         """
+
+    def read_sorted(
+        self,
+        table: Table,
+        index: Index,
+        wanted: SortedRange,
+        done: Callable[[SortedPage | AnelError], None],
+    ) -> None:
+        """Read a page of a serial table in the order of a sorted index (`Door.index_classes`)."""
+
+    def is_built(self, table: Table, index: Index) -> bool:
+        """Return whether this node has finished indexing the rows that are older than an index."""
 
     def truncate(self, table: Table, done: Callable[[AnelError | None], None]) -> None:
         """Delete all rows of a table; fails unless every node is up."""

@@ -1,6 +1,7 @@
 """What a node counts, under the names of `anel.doors.http.metrics.METRICS`."""
 
 from collections.abc import Iterator
+from dataclasses import asdict
 from math import inf
 
 from anel.errors import ChangeUnknown, LogUnavailable
@@ -86,6 +87,9 @@ def _coordinated(node: Node) -> Iterator[tuple[str, str, float]]:
         yield "anel_requests_total", kind, count
     for code, count in requests.failed.items():
         yield "anel_requests_failed_total", code, count
+    for event, count in asdict(node.transactions.counters).items():
+        yield "anel_transaction_events_total", event, count
+    yield "anel_due_rows_handled_total", "", node.sweeper.handled
     yield "anel_requests_in_flight", "", node.coordinator.in_flight
     yield "anel_differing_reads_total", "", counters.differing_reads
     yield "anel_read_repairs_total", "", counters.repairs_sent

@@ -4,7 +4,6 @@ from collections.abc import Callable, Sequence
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.log_entry import EntryKind
-from anel.data.schema.keyspace import Index
 from anel.data.schema.schema import Table
 from anel.derived.index_search import Lookup
 from anel.doors.cql.backend import HintsFacts, LogEntryFacts, NodeFacts, SummaryFacts
@@ -82,10 +81,6 @@ class CqlNode(DoorBackend):
     def rarest(self, table: Table, lookups: Sequence[Lookup]) -> Lookup:
         """Return the lookup that finds fewest rows on this node."""
         return self._node.indexes.rarest(table.id, lookups)
-
-    def is_built(self, table: Table, index: Index) -> bool:
-        """Return whether this node's part of an index has all its rows."""
-        return self._node.indexes.whole(table.id, index.id) is not None
 
     def log_entries(self) -> list[LogEntryFacts]:
         """List the last entries of the ring's log that this node has applied."""

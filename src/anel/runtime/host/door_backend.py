@@ -1,9 +1,11 @@
 """A node as its doors see it (`anel.doors.kit.backend.Backend`)."""
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Protocol
 
 from anel.config import ANYWHERE, parse_address
+from anel.data.schema.keyspace import Index
 from anel.data.schema.schema import Keyspace, Table
 from anel.doors.kit.backend import NodePlace
 from anel.doors.kit.schema_port import SchemaPort
@@ -12,6 +14,7 @@ from anel.membership.endpoint import Standing
 from anel.node.node import Node
 from anel.node.own_states import Feature, nodes_without
 from anel.programs.port import ProgramRunnerPort
+from anel.registry import load
 from anel.ring.ring_view import RingView
 from anel.security.logins import Logins
 
@@ -57,7 +60,13 @@ class DoorBackend:
         self.post = env.post
         self.set_timer = env.set_timer
         self.programs: ProgramRunnerPort = node.programs
+        self.transactions = node.transactions
+        self.read_sorted: Callable[..., None] = node.sorted_reads.read
         self.door_calls = node.door_calls
+
+    def is_built(self, table: Table, index: Index) -> bool:
+        """Return whether this node's part of an index has all its rows."""
+        return self._node.indexes.is_built(table.id, index.id)
 
     def all_nodes_support(self, feature: str) -> bool:
         """Return whether every node that owns tokens runs a release with a feature."""
@@ -106,6 +115,16 @@ class DoorBackend:
                     NodePlace(each, address, endpoint.address[1], is_up, is_self=each == own)
                 )
         return found
+
+
+def sweep_when_ready(node: Node, env: DoorWorld, logins: Logins) -> None:
+    """Start a node's sweeper, which calls the doors' handlers even where their ports are closed."""
+
+    def start() -> None:
+        backend = DoorBackend(node, env, logins)
+        node.sweeper.start(lambda handler: partial(load(handler), backend))
+
+    node.when_ready(start)
 
 
 def holders_in(view: RingView) -> dict[NodeId, None]:

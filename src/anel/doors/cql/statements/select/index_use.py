@@ -20,6 +20,7 @@ from anel.doors.cql.statements.select.relations import Refusals, Restriction
 from anel.doors.kit.backend import Page
 from anel.doors.kit.backend import Table as DoorTable
 from anel.errors import AnelError
+from anel.registry import index_class
 
 # Of storage-attached indexes: the types whose values are found by ranges too.
 _ORDERED = frozenset(
@@ -122,7 +123,7 @@ def uses_of(shape: TableShape, restrictions: Sequence[Restriction]) -> list[Inde
         IndexUse(index, restriction)
         for restriction in restrictions
         for index in shape.table.indexes
-        if _serves(index, restriction)
+        if index_class(index.class_name) is None and _serves(index, restriction)
     ]
 
 

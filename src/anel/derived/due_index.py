@@ -1,0 +1,75 @@
+r"""Due rows: work that is left to do is written into the row that causes it, with a due time.
+
+A due index is a sorted index whose sort key is a time. Most are keyed by the hidden cell `\0due`,
+which every table has whose door registers a handler for it; a door may also compute the time from
+a row's own data, as DynamoDB's TTL does. `anel.programs.sweeper` calls the handlers.
+
+Source: decision 0046.
+"""
+
+from anel.data import row
+from anel.derived.sorted_index import SortedIndex, SortKey
+from anel.env import Callback
+from anel.storage.store import Record
+
+DUE = b"\0due"  # On disk: never change. No CQL column can have this name.
+DUE_INDEX_ID = b"\0\0\0\0\0due"
+TIME_SIZE = 8
+NEVER_MS = 1 << 62
+
+
+def time_key(due_ms: int) -> bytes:
+    """Return the sort key of a time in milliseconds since the Unix epoch."""
+    return min(max(due_ms, 0), NEVER_MS).to_bytes(TIME_SIZE, "big")
+
+
+def time_in(position: bytes) -> int:
+    """Return the time at the start of a position in a due index."""
+    return int.from_bytes(position[:TIME_SIZE], "big")
+
+
+def due_cell(due_ms: int | None, timestamp: int) -> row.Entry:
+    """Return the cell that makes its row due at a time, or with None its tombstone."""
+    if due_ms is None:
+        return row.tombstone(DUE, timestamp, timestamp)
+    return row.cell(DUE, time_key(due_ms), timestamp)
+
+
+def by_due_cell(key: bytes, value: bytes) -> bytes | None:
+    """Return the time in a row's due cell; a `SortKey`."""
+    del key
+    if value.find(DUE, 0, row.HEADER_SIZE + len(row.shape_of(value))) < 0:
+        return None
+    cell = row.live(row.decode(value), now_ms=0).cells.get((DUE, b""))
+    return None if cell is None else cell.value
+
+
+class DueIndex(SortedIndex):
+    """A sorted index by time that remembers when its first entry is due.
+
+    Attributes:
+        handler: MODULE:FUNCTION of the door's handler.
+        earliest_ms: No entry is due before this. Reads start here, and so skip the tombstones
+            that RocksDB keeps for earlier entries.
+    """
+
+    def __init__(
+        self, table: bytes, index: bytes, sort_key: SortKey, handler: str, on_earlier: Callback
+    ) -> None:
+        super().__init__(table, index, sort_key)
+        self.handler = handler
+        self.earliest_ms = 0
+        self._on_earlier = on_earlier
+
+    def of(self, key: bytes, value: bytes) -> list[Record]:
+        """Return a record's entry, and note its time."""
+        entries = super().of(key, value)
+        for name, _ in entries:
+            self.expect(time_in(name[len(self._head) :]))
+        return entries
+
+    def expect(self, due_ms: int) -> None:
+        """Note that an entry may be due at a time."""
+        if due_ms < self.earliest_ms:
+            self.earliest_ms = due_ms
+            self._on_earlier()

@@ -1,0 +1,173 @@
+"""The sweeper calls a handler for each row that is due, on the node that leads the row's group.
+
+It calls again until the row is no longer due. A handler changes rows only through programs, and
+must be harmless when it runs twice, early, or on two nodes at once. Leadership is therefore only a
+hint, and a new leader needs no hand-over.
+
+Source: decision 0046.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from typing import TypeAlias
+
+from anel.coordinator.fault import guarded
+from anel.data.schema.keyspace import Table
+from anel.derived.due_index import NEVER_MS, DueIndex, time_in, time_key
+from anel.derived.indexes import Indexes
+from anel.derived.sorted_index import SortedRange
+from anel.env import Callback, Env, Timer
+from anel.errors import CorruptData
+from anel.limits import DUE_ROWS_RUNNING_MAX
+from anel.programs.port import Leadership
+from anel.programs.transactions.coordinator import Transactions, is_lock_or_record
+from anel.storage.store import Store
+
+DueHandler: TypeAlias = Callable[[Table, bytes, bytes, Callback], None]
+"""Takes a due row's table, store key and raw value, and calls back when it has ended."""
+
+RETRY_MS = 100  # Between two passes over an index that still has overdue rows.
+_PAGE = 64  # Entries read in one turn: well under a millisecond.
+_TURN_MS = 2  # Between the turns of one pass, so that clients go first.
+_SLEEP_MS_MAX = 1_000  # The wall clock may jump while a timer runs.
+
+
+@dataclass(slots=True)
+class _Pass:
+    """One walk over the overdue entries of an index; `cursor` is None once it is over."""
+
+    cursor: bytes | None
+    not_before_ns: int = 0
+
+
+class Sweeper:
+    """Finds the due rows of one node, a page of each index in turn.
+
+    Attributes:
+        handled: How many handlers were called since the start.
+    """
+
+    def __init__(
+        self,
+        env: Env,
+        store: Store,
+        indexes: Indexes,
+        table_by_id: Callable[[bytes], Table | None],
+        leadership: Leadership,
+        transactions: Transactions,
+    ) -> None:
+        self._transactions = transactions
+        self._env = env
+        self._store = store
+        self._indexes = indexes
+        self._table_by_id = table_by_id
+        self._leadership = leadership
+        self._handler_of: Callable[[str], DueHandler] | None = None
+        self._passes: dict[DueIndex, _Pass] = {}
+        self._running: dict[tuple[str, bytes], None] = {}
+        self._timer: Timer | None = None
+        self._timer_ns = 0
+        self.handled = 0
+        indexes.on_due = self.wake
+
+    def start(self, handler_of: Callable[[str], DueHandler]) -> None:
+        """Start sweeping; `handler_of` loads the handler that a door has registered."""
+        self._handler_of = handler_of
+        self.wake()
+
+    def stop(self) -> None:
+        """Call no further handlers."""
+        self._handler_of = None
+        if self._timer is not None:
+            self._timer.cancel()
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether no handler is running and no row is known to be overdue here."""
+        now_ms = self._env.wall_us() // 1000
+        return not self._running and not any(
+            index.earliest_ms <= now_ms or self._is_passing(index)
+            for index in self._indexes.due
+        )
+
+    def wake(self) -> None:
+        """Look at the indexes soon: a row is due earlier than any other, or the clock jumped."""
+        if self._indexes.due:
+            self._look_in(_TURN_MS)
+
+    def _look_in(self, delay_ms: int) -> None:
+        at_ns = self._env.now_ns() + delay_ms * 1_000_000
+        if self._handler_of is None or (self._timer is not None and self._timer_ns <= at_ns):
+            return
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer, self._timer_ns = self._env.set_timer(delay_ms, self._turn), at_ns
+
+    def _is_passing(self, index: DueIndex) -> bool:
+        return index in self._passes and self._passes[index].cursor is not None
+
+    def _turn(self) -> None:
+        self._timer = None
+        now_ms, now_ns = self._env.wall_us() // 1000, self._env.now_ns()
+        passes, self._passes = self._passes, {}
+        delay_ms = NEVER_MS
+        for index in self._indexes.due:
+            current = passes.get(index)
+            if current is None or (current.cursor is None and current.not_before_ns <= now_ns):
+                current = None
+                if index.earliest_ms <= now_ms:
+                    current = _Pass(time_key(index.earliest_ms))
+                    index.earliest_ms = NEVER_MS  # The pass, and every write, lower it again.
+            if current is None:
+                if index.earliest_ms < NEVER_MS:
+                    delay_ms = min(delay_ms, index.earliest_ms - now_ms, _SLEEP_MS_MAX)
+                continue
+            self._passes[index] = current
+            if current.cursor is not None:
+                try:
+                    current.cursor = self._sweep(index, current.cursor, now_ms)
+                except CorruptData:  # The store has noted it, and the node will be refilled.
+                    return
+                current.not_before_ns = now_ns + RETRY_MS * 1_000_000
+            delay_ms = min(delay_ms, RETRY_MS if current.cursor is None else _TURN_MS)
+        if delay_ms < NEVER_MS:
+            self._look_in(delay_ms)
+
+    def _sweep(self, index: DueIndex, cursor: bytes, now_ms: int) -> bytes | None:
+        """Handle the next page of overdue rows; return where to continue, or None at the end."""
+        table = self._table_by_id(index.table)
+        if table is None:
+            return None
+        if len(self._running) >= DUE_ROWS_RUNNING_MAX:
+            return cursor
+        found = index.positions(self._store, SortedRange(cursor, b"", _PAGE))
+        for position, key in found:
+            due_ms = time_in(position)
+            index.earliest_ms = min(index.earliest_ms, due_ms)
+            if due_ms > now_ms:
+                return None
+            if len(self._running) >= DUE_ROWS_RUNNING_MAX:
+                return position
+            if (index.handler, key) not in self._running and self._leadership.leader_of(key):
+                self._handle(index.handler, table, key)
+        return found[-1][0] + b"\0" if len(found) == _PAGE else None
+
+    def _handle(self, handler: str, table: Table, key: bytes) -> None:
+        value = self._store.get(key) or b""
+        self.handled += 1
+        self._running[handler, key] = None
+
+        def ended(*_: object) -> None:
+            self._running.pop((handler, key), None)
+
+        guarded(partial(self._call, handler, table, key, value, ended), ended)()
+
+    def _call(
+        self, handler: str, table: Table, key: bytes, value: bytes, ended: Callback
+    ) -> None:
+        assert self._handler_of is not None
+        if is_lock_or_record(key, value):
+            self._transactions.recover(key, value, ended)
+        else:
+            self._handler_of(handler)(table, key, value, ended)

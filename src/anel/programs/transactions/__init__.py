@@ -1,0 +1,18 @@
+"""Transactions over several partitions: two-phase commit with partition locks and wound-wait.
+
+::
+
+    LOCK     each partition, in parallel   take the lock, run the partition's programs, and keep
+                                           their writes as an intent beside the lock
+    DECIDE   the record                    commit with all locks' stamps, or abort; the first
+                                           decision holds
+    FINISH   each partition, in parallel   apply the intent if the record names this lock; unlock
+    CLOSE    the record                    mark it done, so that it can expire
+
+Each step is an ordinary program on one partition (`steps`), so locks and records are replicated,
+moved and repaired as rows. `coordinator` drives the steps from the client's node, and recovers the
+transactions of nodes that died. `locks` has the lock's format, and the queue in which programs wait
+for it at the leader.
+
+Source: CORRECTNESS 19; decision 0047; Rosenkrantz, Stearns and Lewis (1978) for wound-wait.
+"""

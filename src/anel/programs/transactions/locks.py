@@ -1,0 +1,173 @@
+r"""The lock of a partition, and the queue in which programs wait for it at the group's leader.
+
+The lock is the hidden cell `\0lock` in the partition's static row, so it also covers rows that do
+not exist yet. An evaluator whose rows take part in transactions starts with `require_unlocked`.
+"""
+
+from collections.abc import Iterable, Mapping
+from typing import Generic, NamedTuple, TypeAlias, TypeVar
+
+import msgspec
+
+from anel.data import row
+from anel.data.mutation import STATIC
+from anel.derived.due_index import due_cell
+from anel.limits import LOCK_WAIT_MS
+from anel.programs.rows import Rows
+from anel.storage.store import Record
+
+T = TypeVar("T")
+Priority: TypeAlias = tuple[int, bytes, int]
+"""Orders attempts: the lesser one is older, and may wound the other."""
+
+LOCK = b"\0lock"  # On disk: never change.
+
+
+class Attempt(msgspec.Struct, frozen=True, array_like=True):
+    """One try of a transaction. On disk and between nodes.
+
+    Attributes:
+        age: The stamp of the transaction's first attempt; a retry keeps it, so none starves.
+        origin: The coordinator's node id.
+        stamp: The coordinator's hybrid clock when this attempt began.
+        began_ms: Its wall clock at that moment.
+        home: The store prefix of the partition that holds the attempt's record.
+    """
+
+    age: int
+    origin: bytes
+    stamp: int
+    began_ms: int
+    home: bytes
+
+    @property
+    def priority(self) -> Priority:
+        """Its rank in wound-wait; a retry outranks the earlier attempts of its transaction."""
+        return self.age, self.origin, -self.stamp
+
+
+class Lock(msgspec.Struct, frozen=True, array_like=True):
+    """A held lock with its intent: the records to write if the attempt commits.
+
+    Attributes:
+        stamp: Of the program that took it. It tells this lock from one that a delayed LOCK of the
+            same attempt takes later.
+    """
+
+    attempt: Attempt
+    stamp: int
+    intent: list[Record]
+
+
+class LockedError(Exception):
+    """Raised by an evaluator: run the program again once the partition is unlocked.
+
+    Attributes:
+        priority: Of the attempt that wants the lock; None for an ordinary program.
+    """
+
+    def __init__(self, priority: Priority | None = None) -> None:
+        super().__init__()
+        self.priority = priority
+
+
+_decode_lock = msgspec.msgpack.Decoder(Lock).decode
+
+
+def _lock_cell(static_row: bytes) -> row.Entry | None:
+    if not static_row:
+        return None
+    return row.live(row.decode(static_row), now_ms=0).cells.get((LOCK, b""))
+
+
+def lock_in(static_row: bytes) -> Lock | None:
+    """Return the lock that a partition's raw static row holds, if any."""
+    cell = _lock_cell(static_row)
+    return None if cell is None else _decode_lock(cell.value)
+
+
+def require_unlocked(rows: Mapping[bytes, bytes]) -> None:
+    """Make the running program wait if a transaction holds its partition.
+
+    Raises:
+        LockedError: The partition is locked.
+    """
+    if isinstance(rows, Rows) and _lock_cell(rows.read(STATIC)) is not None:
+        raise LockedError
+
+
+def locked(lock: Lock, due_ms: int) -> Record:
+    """Return the record that takes a lock, which the sweeper looks at from `due_ms` on."""
+    cell = row.cell(LOCK, msgspec.msgpack.encode(lock), lock.stamp)
+    return STATIC, row.encode([cell, due_cell(due_ms, lock.stamp)])
+
+
+def unlocked(timestamp: int) -> Record:
+    """Return the record that releases a lock."""
+    tombstone = row.tombstone(LOCK, timestamp, timestamp)
+    return STATIC, row.encode([tombstone, due_cell(None, timestamp)])
+
+
+def releases_lock(records: Iterable[Record]) -> bool:
+    """Return whether a program's writes unlock its partition."""
+    return any(
+        entry.name == LOCK and entry.kind is row.Kind.TOMBSTONE
+        for suffix, value in records
+        if suffix == STATIC
+        for entry in row.decode(value)
+    )
+
+
+class _Waiter(NamedTuple):
+    priority: Priority | None
+    until_ns: int
+
+
+class LockQueue(Generic[T]):
+    """The requests that wait for locks at one leader.
+
+    A request waits here for LOCK_WAIT_MS at most, and is then refused with `Locked`, which makes
+    its sender send it again. So the sender never mistakes a waiting leader for a dead one, and
+    waiters cannot use up the admission places that the lock's holder needs to finish.
+
+    Attributes:
+        waiting: By partition prefix, in order of arrival.
+    """
+
+    def __init__(self) -> None:
+        self.waiting: dict[bytes, list[tuple[_Waiter, T]]] = {}
+
+    def add(self, prefix: bytes, request: T, locked: LockedError, now_ns: int) -> None:
+        """Queue a request that met a lock."""
+        waiter = _Waiter(locked.priority, now_ns + LOCK_WAIT_MS * 1_000_000)
+        self.waiting.setdefault(prefix, []).append((waiter, request))
+
+    def release(self, prefix: bytes) -> list[T]:
+        """Take what runs next on an unlocked partition: ordinary programs, then the oldest LOCK.
+
+        An ordinary program therefore waits for one holder at most.
+        """
+        waiting = self.waiting.pop(prefix)
+        ready = [request for waiter, request in waiting if waiter.priority is None]
+        locks = [each for each in waiting if each[0].priority is not None]
+        if locks:
+            oldest = min(range(len(locks)), key=lambda index: locks[index][0])
+            ready.append(locks.pop(oldest)[1])
+        if locks:
+            self.waiting[prefix] = locks
+        return ready
+
+    def expire(self, now_ns: int) -> list[T]:
+        """Take the requests that have waited long enough."""
+        expired: list[T] = []
+        for prefix, waiting in list(self.waiting.items()):
+            while waiting and waiting[0][0].until_ns <= now_ns:
+                expired.append(waiting.pop(0)[1])
+            if not waiting:
+                del self.waiting[prefix]
+        return expired
+
+    def drain(self) -> list[T]:
+        """Take all requests: this node has stopped leading their partitions."""
+        waiting, self.waiting = self.waiting, {}
+        return [request for each in waiting.values() for _, request in each]

@@ -1,0 +1,252 @@
+r"""The steps of a transaction, as programs of the language TRANSACTION.
+
+An attempt's *record* is a row with the hidden cell `\0record`. There is no BEGIN: the first step
+that reaches the record creates it, also to abort. All records but committed ones expire. An attempt
+may therefore commit only while it is young enough that a record of its abort would still be there.
+"""
+
+from collections.abc import Mapping
+from enum import IntEnum
+from typing import TypeAlias
+
+import msgspec
+
+from anel.data import row
+from anel.data.mutation import ROW, STATIC, restamp_record, stamp_of_record
+from anel.data.types.scalars import BLOB
+from anel.derived.due_index import due_cell
+from anel.errors import NotSupported
+from anel.programs.program import Evaluator, Language, Moment, Outcome, Program
+from anel.programs.rows import Rows
+from anel.programs.transactions.locks import (
+    Attempt,
+    Lock,
+    LockedError,
+    lock_in,
+    locked,
+    require_unlocked,
+    unlocked,
+)
+from anel.storage.store import Record
+
+RECORD = b"\0record"  # On disk: never change.
+LEASE_MS = 1_000  # An attempt that was not renewed for this long may be aborted by the sweeper.
+COMMIT_WITHIN_MS = 30_000
+_RECORD_TTL_S = 2 * COMMIT_WITHIN_MS // 1000  # The other half allows for clocks that differ.
+
+Call: TypeAlias = tuple[int, bytes]
+"""The language and payload of a door's program."""
+
+
+class State(IntEnum):
+    """What became of an attempt. On disk and between nodes: never renumber."""
+
+    OPEN = 0
+    COMMITTED = 1
+    DONE = 2  # Committed, and every partition has finished.
+    ABORTED = 3
+    FORGOTTEN = 4  # Never stored: the attempt is so old that its record may have expired.
+
+
+class Status(msgspec.Struct, frozen=True, array_like=True):
+    """The content of a record, and the answer of every step on it.
+
+    Attributes:
+        locks: Of a committed attempt, the stamp of each lock by partition prefix.
+        lease_ms: Of an open one, until when the sweeper leaves it alone.
+    """
+
+    attempt: Attempt
+    state: State
+    locks: dict[bytes, int] = {}
+    lease_ms: int = 0
+
+
+class Result(msgspec.Struct, frozen=True, array_like=True):
+    """The answer of LOCK and READ.
+
+    Attributes:
+        answers: Of the door's programs.
+        stamp: The new lock's; of READ, the greatest timestamp in the rows read.
+        younger: Set instead if a younger attempt holds the lock, which the caller should wound.
+    """
+
+    answers: list[bytes] = []
+    stamp: int = 0
+    younger: Attempt | None = None
+
+
+class _Step(msgspec.Struct, frozen=True, array_like=True):
+    pass
+
+
+class Read(_Step, frozen=True, tag=0):
+    """Run programs that write nothing, and report the version of what they read."""
+
+    calls: list[Call]
+
+
+class TakeLock(_Step, frozen=True, tag=1):
+    """LOCK. It waits for an older holder, and for a younger one that the caller has `wounded`."""
+
+    attempt: Attempt
+    calls: list[Call]
+    wounded: Attempt | None = None
+
+
+class Finish(_Step, frozen=True, tag=2):
+    """FINISH: release the attempt's lock, and apply its intent if it has the committed stamp."""
+
+    attempt: Attempt
+    committed_stamp: int | None
+
+
+class Renew(_Step, frozen=True, tag=3):
+    """Extend the lease of an open attempt."""
+
+    attempt: Attempt
+
+
+class Commit(_Step, frozen=True, tag=4):
+    """DECIDE to commit. Without `locks` nothing is written: it confirms that none was lost."""
+
+    attempt: Attempt
+    locks: dict[bytes, int]
+
+
+class Abort(_Step, frozen=True, tag=5):
+    """DECIDE to abort; the sweeper does so only `if_lapsed`, a wound always."""
+
+    attempt: Attempt
+    if_lapsed: bool
+
+
+class Close(_Step, frozen=True, tag=6):
+    """CLOSE a committed record."""
+
+    attempt: Attempt
+
+
+RecordStep: TypeAlias = Renew | Commit | Abort | Close
+Step: TypeAlias = Read | TakeLock | Finish | RecordStep
+
+_encode = msgspec.msgpack.encode
+_decode_step = msgspec.msgpack.Decoder(Step).decode
+decode_status = msgspec.msgpack.Decoder(Status).decode
+decode_result = msgspec.msgpack.Decoder(Result).decode
+
+
+def program_of(step: Step, prefix: bytes, suffixes: tuple[bytes, ...] = ()) -> Program:
+    """Return the program that runs a step on a partition; `suffixes` are those of its calls."""
+    writes = not isinstance(step, Read)
+    return Program(Language.TRANSACTION, prefix, suffixes, _encode(step), writes)
+
+
+def status_in(value: bytes) -> Status | None:
+    """Return the content of a raw row if it is a record; one that expired counts until purged."""
+    cell = row.live(row.decode(value), now_ms=0).cells.get((RECORD, b""))
+    return None if cell is None else decode_status(cell.value)
+
+
+def evaluate(
+    evaluators: Mapping[Language, Evaluator],
+    payload: bytes,
+    rows: Mapping[bytes, bytes],
+    moment: Moment,
+) -> Outcome:
+    """Evaluate one step; `evaluators` run the doors' programs within LOCK and READ."""
+    if not isinstance(rows, Rows):
+        raise NotSupported("transactions need a ring that agrees by Raft groups")
+    step: Step = _decode_step(payload)
+    match step:
+        case Read():
+            require_unlocked(rows)
+            answers, _ = _run(evaluators, step.calls, rows, moment)
+            return Outcome(_encode(Result(answers, rows.newest)))
+        case TakeLock():
+            return _lock(evaluators, step, rows, moment)
+        case Finish():
+            return _finish(step, rows, moment)
+        case _:
+            return _update_record(step, rows, moment)
+
+
+def _run(
+    evaluators: Mapping[Language, Evaluator], calls: list[Call], rows: Rows, moment: Moment
+) -> tuple[list[bytes], list[Record]]:
+    outcomes = [evaluators[Language(language)](each, rows, moment) for language, each in calls]
+    records = [record for outcome in outcomes for record in outcome.records]
+    return [outcome.answer for outcome in outcomes], records
+
+
+def _lock(
+    evaluators: Mapping[Language, Evaluator], step: TakeLock, rows: Rows, moment: Moment
+) -> Outcome:
+    attempt, held = step.attempt, lock_in(rows.read(STATIC))
+    if held is not None:
+        if attempt.priority < held.attempt.priority and held.attempt != step.wounded:
+            return Outcome(_encode(Result(younger=held.attempt)))
+        raise LockedError(attempt.priority)
+    answers, intent = _run(evaluators, step.calls, rows, moment)
+    # The lease counts from the attempt's start. Counted from now, each attempt that a dead node
+    # left in the queue would hold the partition for another second.
+    record = locked(Lock(attempt, moment.timestamp, intent), attempt.began_ms + LEASE_MS)
+    return Outcome(_encode(Result(answers, moment.timestamp)), (record,))
+
+
+def _finish(step: Finish, rows: Rows, moment: Moment) -> Outcome:
+    held = lock_in(rows.read(STATIC))
+    if held is None or held.attempt != step.attempt:
+        return Outcome(b"")
+    now = moment.timestamp
+    intent = held.intent if held.stamp == step.committed_stamp else []
+    # A purge may have passed the time of the LOCK, so the rows are stamped as written now.
+    shift = now - held.stamp
+    records = [
+        (suffix, restamp_record(suffix, value, stamp_of_record(suffix, value) + shift, now))
+        for suffix, value in intent
+    ]
+    return Outcome(b"", (*records, unlocked(now)))
+
+
+def _update_record(step: RecordStep, rows: Rows, moment: Moment) -> Outcome:
+    attempt = step.attempt
+    suffix = ROW + BLOB.sort_key(attempt.stamp.to_bytes(8, "big") + attempt.origin)
+    before = status_in(rows.read(suffix)) or Status(attempt, State.OPEN)
+    after = next_status(step, before, moment.now_ms)
+    if after == before or after.state is State.FORGOTTEN:
+        return Outcome(_encode(after))
+    return Outcome(_encode(after), ((suffix, _record_row(after, moment)),))
+
+
+def next_status(step: RecordStep, status: Status, now_ms: int) -> Status:
+    """Return a record after a step. An attempt without a record is open, with no lease."""
+    attempt = step.attempt
+    if isinstance(step, Close):
+        return Status(attempt, State.DONE) if status.state is State.COMMITTED else status
+    if status.state in (State.COMMITTED, State.DONE):
+        return status
+    if isinstance(step, Abort):
+        is_spared = step.if_lapsed and now_ms < status.lease_ms
+        return status if is_spared else Status(attempt, State.ABORTED)
+    if now_ms > attempt.began_ms + COMMIT_WITHIN_MS:
+        # Even a record of an abort proves nothing by now: it may have been written for a delayed
+        # lock, after the record of a commit had expired.
+        return Status(attempt, State.FORGOTTEN)
+    if status.state is State.ABORTED:
+        return status
+    if isinstance(step, Renew):
+        return Status(attempt, State.OPEN, lease_ms=now_ms + LEASE_MS)
+    return Status(attempt, State.COMMITTED if step.locks else State.DONE, step.locks)
+
+
+def _record_row(status: Status, moment: Moment) -> bytes:
+    now = moment.timestamp
+    cell = row.cell(RECORD, _encode(status), now)
+    if status.state is State.COMMITTED:
+        return row.encode([cell, due_cell(moment.now_ms + LEASE_MS, now)])
+    expiry_ms = max(moment.now_ms, status.attempt.began_ms) + _RECORD_TTL_S * 1000
+    expiring = cell._replace(
+        kind=row.Kind.EXPIRING, expiry_ms=expiry_ms, ttl_s=_RECORD_TTL_S, issued=now
+    )
+    return row.encode([expiring, due_cell(None, now)])
