@@ -142,7 +142,7 @@ class RingChanges:
         self._propose_next(view, what, lambda view: view.accepting(lost), done)
 
     def reincarnate(self, incarnation: int, accepts_loss: bool) -> None:
-        """Replace this node's lost disk by its new one; see `RingView.reborn`."""
+        """Replace this node's lost disk by its new one; see `RingView.reincarnate`."""
         self_id = self._ring.self_id
         self._propose_next(
             self._ring.view,

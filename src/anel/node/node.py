@@ -304,7 +304,7 @@ class Node(NodeParts):
         self._tell_self()
         self.log_spread.log_changed()
         self.log_spread.beat()
-        self.lost_ranges.beat()
+        self.lost_ranges.on_timer()
         if self.loaded_rounds is not None:
             self.loaded_rounds.switch.beat()
         self.ring_changes.retire_if(self._holds_nothing, self.hints.close)

@@ -1,20 +1,26 @@
-"""Agreement by Raft groups: one group for all ranges that the same replicas hold.
+"""Multi-Raft: one Raft group for all token ranges that share the same replicas.
 
 ::
 
-    asking      on the node that a client asked: finds who leads the key's group, asks again
-    leader      evaluates programs on the applied rows; what they change is one log entry
-    follower    takes the entries, acknowledges them once they are on disk
-    election    who leads: terms, votes, and a question before a candidate disturbs anybody
-    reads       answered once a majority has heard from the leader after they came
-    copying     the rows themselves, for a follower that lacks entries the log has no more
-    log         entries, votes and applied rows; what a tick changes is one write and one fsync
-    answers     what each program was answered, so that one sent again is not run again
-    attempts    which writes came of late, so that a second copy of a message is not taken
-    frames      the messages between members, as bytes
-    messages    which part of which group takes each
-    groups      which groups a node is in, and what each has
+    engine, client    on the node that the client called: find the group's leader, and retry
+    leader            evaluates programs on the applied rows, and logs the rows that they change
+    replication       sends entries to followers and advances the commit index (`progress`)
+    heartbeat         checks the leader's quorum, and confirms reads (`read_index`)
+    follower          appends entries, and acknowledges them after the fsync
+    election          terms, votes and pre-vote
+    snapshot          streams rows to a node that cannot catch up from the log
+    log               a member's persistent state; `write_batch` syncs all groups at once
+    result_cache      with `duplicates`, makes a retried write take effect at most once
+    messages          the wire format; `dispatch` routes each message to its group
+    member, groups    a node's replica of one group, and all groups of a node
+    ranges/           which group owns which ranges, and the handover between groups
 
-A group never changes its members. It is Raft as Ongaro's thesis has it ("Consensus: Bridging
-Theory and Practice", 2014), with pre-vote and ReadIndex, without leases.
+This is Raft as in Ongaro's thesis ("Consensus: Bridging Theory and Practice", 2014), with pre-
+vote, ReadIndex and leadership transfer, and without leases. It has no membership changes: a
+group's members are fixed, and when the ring changes, ranges are handed over to another group.
+
+Four terms recur. A *tick* is one iteration of the event loop. A *stamp* is a timestamp from the
+hybrid logical clock, in microseconds. A *leaf* is a fixed slice of the token space, the unit in
+which ranges are owned and hashed. An *incarnation* identifies one disk of a node: a node that
+loses its disk has forgotten its votes, so it returns as a different member.
 """

@@ -1,12 +1,13 @@
-"""Programs on their way to the leaders of their groups, from the node that a client asked.
+"""The Raft client: finds a group's leader, sends it a program, and retries until the deadline.
 
 ::
 
-    refused (no leader there)      another replica is asked, or who is said to lead; in the end
-                                   any node, for ranges may be elsewhere while the ring changes
-    not answered in time           the same id is sent again: it may have been run. From now on
-                                   only a logged answer to a write is believed
-    time is up                     unknown where it may have been run, else nothing was done
+    NOT_LEADER          try the suggested leader or the next replica, and finally any node,
+                        since ranges can be elsewhere during a ring change
+    no reply in time    resend under the same id. The write may have been applied, so from now on
+                        only a logged result is trusted
+    deadline            report an unknown outcome if the write may have been applied, and
+                        otherwise that nothing was done
 
 Source: Ongaro (2014), section 6.3; CORRECTNESS 18.
 """
@@ -21,7 +22,7 @@ from anel.env import Callback, NodeId
 from anel.errors import AnelError, Locked, OutcomeUnknown, Overloaded, ReadTimeout, Unavailable
 from anel.limits import GROUP_RUNNING_MAX
 from anel.programs.errors import unpack_failure
-from anel.programs.port import ProgramRequest as ProgramRequest
+from anel.programs.port import ProgramRequest
 from anel.raft.election import ELECTION_TIMEOUT_MS
 from anel.raft.member import GroupHost
 from anel.raft.messages import RESPONSE, ClientRequest, ProgramId, Reply, pack_request
@@ -29,24 +30,24 @@ from anel.raft.single_member import SingleMemberPath
 from anel.ring.ring import Ring
 
 _NS = 1_000_000
-_DOUBLINGS_MAX = 3  # Each further silence may last twice as long: leaders can be busy.
+_DOUBLINGS_MAX = 3  # Each timeout doubles the next one, since the leader may just be busy.
 
 
 class _Pending:
-    """One program on its way.
+    """A request that has not been answered yet, and the state of its search for the leader.
 
     Attributes:
-        node: Who has it now; None while it waits here.
-        attempt: How often it was sent.
-        is_again: An earlier attempt may have been run.
-        nodes: The replicas, in order, once they matter.
-        majority: How many of them are one.
-        is_astray: All replicas have refused.
-        is_told: The last refusal named who leads.
-        refused: Who has refused since somebody was last said to lead.
-        silent: Who did not answer; others are preferred, though they may say that it leads,
-        silent_until_ns: until then.
-        silences: How often nobody answered.
+        node: The node that has the present attempt; None between attempts.
+        attempt: How many attempts have been made.
+        is_retry: An earlier attempt may have been executed.
+        nodes: The partition's replicas; looked up only when needed.
+        majority: The size of a quorum of those replicas.
+        tries_any_node: All replicas have refused, so other nodes are tried too.
+        has_leader_hint: The last refusal named a leader.
+        refused: The nodes that have refused during this pass over the candidates.
+        suspect: A node that did not reply. It is avoided until `suspect_until_ns`, even if others
+            name it as the leader.
+        timeouts: How many attempts have timed out.
     """
 
     node: NodeId | None = None
@@ -72,15 +73,10 @@ class _Pending:
 
 
 class RaftClient:
-    """The programs that clients asked of this node.
-
-    Args:
-        context: The groups'.
-        services: The coordinator's.
-        ring: The node's.
+    """Tracks the programs of this node's own clients until they are answered.
 
     Attributes:
-        alone: Programs that need no log.
+        single_member: The fast path for groups whose only member is this node.
     """
 
     def __init__(self, host: GroupHost, services: Services, ring: Ring) -> None:
@@ -88,18 +84,18 @@ class RaftClient:
         self._services = services
         self._ring = ring
         self._owner_of = host.owner_of
-        self._client_id = 0  # Drawn with the first program.
+        self._client_id = 0  # Random for each process; drawn on first use.
         self._pending: dict[int, _Pending] = {}
-        self._leaders: dict[tuple[NodeId, ...], NodeId] = {}  # By the replicas.
+        self._leaders: dict[tuple[NodeId, ...], NodeId] = {}  # By replica set.
         self._admission = Admission(host.env, GROUP_RUNNING_MAX)
         self.single_member = SingleMemberPath(host, services, self._admit)
 
     def ring_changed(self) -> None:
-        """Forget who led."""
+        """Forget the cached leaders."""
         self._leaders.clear()
 
     def run(self, request: ProgramRequest) -> None:
-        """Have a program run by its group's leader."""
+        """Run a program at its group's leader, and call `request.done` exactly once."""
         self._host.counters.programs += 1
         if not self.single_member.run(request):
             self._admit(request)
@@ -128,7 +124,7 @@ class RaftClient:
         else:
             self._send(pending)
 
-    # ------------------------------------------------------------------ there
+    # ------------------------------------------------------------------ sending
 
     def _locate(self, pending: _Pending, then: Callback) -> None:
         """Call back once the replicas are known: at once, unless requests are routed by Chord."""
@@ -158,9 +154,8 @@ class RaftClient:
             member.lead.submit(host.self_id, attempt)
             return
         suspect = pending.suspect if pending.sent_ns < pending.suspect_until_ns else None
-        if (
-            member is not None and not pending.has_leader_hint
-        ):  # It hears of the next leader itself.
+        if member is not None and not pending.has_leader_hint:
+            # A member learns of new leaders by itself.
             node = None if member.leader in (suspect, *pending.refused) else member.leader
         else:
             self._find_replicas(pending)
@@ -190,7 +185,10 @@ class RaftClient:
             pending.majority = min(keyspace.replication.total, len(pending.nodes)) // 2 + 1
 
     def _retry_later(self, pending: _Pending, node: NodeId | None) -> None:
-        """Ask another member a little later, or all of them once more."""
+        """Schedule the next attempt after `node` has refused.
+
+        If `node` is None, no candidate was left: start over, or fail if too few replicas are up.
+        """
         services = self._services
         self._find_replicas(pending)
         if node is None:
@@ -211,19 +209,18 @@ class RaftClient:
         retry = partial(self._send_if_waiting, pending, pending.attempt)
         self._locate(pending, partial(services.retry.add, retry))  # The ring may have changed.
 
-    # ------------------------------------------------------------------ and back
+    # ------------------------------------------------------------------ replies
 
     def on_response(self, peer: NodeId, message: bytes) -> None:
-        """Hear from a leader, or from who leads no longer."""
         _, stamp, attempt, reply = RESPONSE.unpack_from(message)
         self.on_reply(peer, stamp, attempt, reply, message[RESPONSE.size :])
 
     def on_reply(self, peer: NodeId, stamp: int, attempt: int, reply: int, body: bytes) -> None:
-        """Take what came of a program."""
+        """Finish, redirect or retry the request with this stamp, according to the reply."""
         pending = self._pending.get(stamp)
         if pending is None:
             return
-        if peer == pending.suspect:  # It was only far away, or slow.
+        if peer == pending.suspect:  # It was only slow.
             pending.suspect = None
             pending.refused = tuple(node for node in pending.refused if node != peer)
         writes = pending.request.program.writes
@@ -232,7 +229,7 @@ class RaftClient:
                 self._leaders[pending.nodes] = peer
             self._finish(pending, body)
         elif attempt != pending.attempt & 0xFF or pending.node != peer:
-            return  # Of an earlier attempt: the present one is under way.
+            return  # A refusal of an earlier attempt says nothing about the present one.
         elif reply == Reply.NOT_LEADER:
             pending.node = None
             leader = NodeId(body) if len(body) == 16 else peer
@@ -264,23 +261,23 @@ class RaftClient:
                 # It queues for admission again, so that the lock's holder gets its turn.
                 pending.request = request._replace(done=lambda _: self._admit(request))
             self._finish(pending, failure)
-        else:  # It may be done yet, or was before it failed now.
+        else:  # UNKNOWN, or an unlogged reply to a retry: another attempt may still be applied.
             self._resend(pending)
 
     def _resend(self, pending: _Pending) -> None:
-        """Send a program again that may have been run."""
+        """Retry a request whose present attempt may have been executed."""
         pending.is_retry = True
         node, pending.node = pending.node, None
         self._retry_later(pending, node)
 
     def link_down(self, peer: NodeId) -> None:
-        """What a peer was asked will not be answered."""
+        """Retry the requests sent to a peer whose connection broke."""
         for pending in [pending for pending in self._pending.values() if pending.node == peer]:
             self._resend(pending)
 
-    def tick(self, now_ns: int) -> None:
-        """Look for programs that are late."""
-        self.single_member.tick(now_ns)
+    def on_timer(self, now_ns: int) -> None:
+        """Retry the attempts that have timed out, and fail the requests past their deadline."""
+        self.single_member.on_timer(now_ns)
         for pending in list(self._pending.values()):
             if now_ns < pending.deadline_ns:
                 if pending.node is None:
@@ -303,7 +300,7 @@ class RaftClient:
                 )
 
     def _is_deposed(self, pending: _Pending) -> bool:
-        """Return whether another node leads by now than the one that has a program."""
+        """Return whether the request went to a node that has since been replaced as leader."""
         member = self._owner_of(pending.request.program.prefix)
         return member is not None and member.leader not in (None, pending.node)
 

@@ -1,4 +1,4 @@
-"""Hands each message between members to this node's part in its group, in the role it is for."""
+"""Routes each Raft message to the right group, and to its follower, election or leader."""
 
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -24,7 +24,7 @@ from anel.raft.snapshot import SnapshotReceiver
 
 
 class Roles:
-    """This node's part in one group, in all its roles."""
+    """A member with its follower and candidate logic. Its leader is `member.lead`."""
 
     __slots__ = ("backlog", "election", "follower", "member")
 
@@ -39,16 +39,14 @@ class Roles:
 
 
 class Dispatcher:
-    """The handlers of one node.
+    """The handlers of a node's Raft messages. Votes and entries from non-voters are ignored.
 
     Args:
-        context: The groups'.
-        parts: The node's, by the groups' ids.
-        incoming: Takes pages of rows.
-        join: Returns the node's part in a group, which may be new; None where it has none.
-        wake: Returns its part in a group at rest that a peer speaks of.
-        is_on: Tells whether the ring agrees by groups.
-        rows_came: Called when rows were copied here.
+        roles: The loaded groups, by id.
+        join: Returns this node's member of a group, creating it if needed; None for a non-member.
+        wake: Loads an idle group that a peer has mentioned.
+        is_on: Returns whether the ring uses Raft.
+        on_rows_received: Called after each page of a snapshot or handover.
     """
 
     def __init__(
@@ -71,7 +69,7 @@ class Dispatcher:
         self._on_rows_received = on_rows_received
 
     def on_heartbeat(self, peer: NodeId, message: bytes) -> None:
-        """Hear which groups a peer leads."""
+        """Answer the heartbeats of all groups that `peer` leads, in one message."""
         parts = [HEARTBEAT.pack(MessageType.GROUP_HEARTBEAT_REPLY, 0)]
         for group, term, committed, sequence in HEARTBEAT_PART.iter_unpack(
             message[HEARTBEAT.size :]
@@ -83,7 +81,7 @@ class Dispatcher:
         self._host.env.send(peer, b"".join(parts))
 
     def on_heartbeat_reply(self, peer: NodeId, message: bytes) -> None:
-        """Hear who follows."""
+        """Pass each group's part of the reply to its leader, if it is of the present term."""
         for group, term, sequence, matched, applied in HEARTBEAT_REPLY_PART.iter_unpack(
             message[HEARTBEAT.size :]
         ):
@@ -98,7 +96,7 @@ class Dispatcher:
     # ------------------------------------------------------------------ messages of one group
 
     def _roles_in(self, peer: NodeId, group: int) -> Roles | None:
-        """Return this node's part in a group; None where it, or the peer, has none."""
+        """Return a group's roles, or None unless both this node and `peer` are its voters."""
         roles = self._roles.get(group) or self._wake(peer, group)
         return roles if roles is not None and peer in roles.member.others else None
 
@@ -107,7 +105,7 @@ class Dispatcher:
         return None if roles is None else roles.member
 
     def on_group_info(self, peer: NodeId, message: bytes) -> None:
-        """Hear who is in a group, or tell it."""
+        """Join the group that the message describes, or answer a query for a group's members."""
         reply = body_of(message, GroupInfo).group
         if reply is not None:
             self._join(reply)
@@ -118,39 +116,35 @@ class Dispatcher:
             )
 
     def on_vote(self, peer: NodeId, message: bytes) -> None:
-        """A member asks for a vote."""
         roles = self._roles_in(peer, request_of(message))
         if roles is not None:
             roles.election.on_vote(peer, message)
 
     def on_vote_reply(self, peer: NodeId, message: bytes) -> None:
-        """A member voted."""
         roles = self._roles_in(peer, request_of(message))
         if roles is not None:
             roles.election.on_vote_reply(peer, message)
 
     def on_append(self, peer: NodeId, message: bytes) -> None:
-        """A leader sends an entry."""
         roles = self._roles_in(peer, request_of(message))
         if roles is not None:
             roles.follower.on_append(peer, message)
 
     def on_append_reply(self, peer: NodeId, message: bytes) -> None:
-        """A member has an entry on disk, or lacks one before it."""
         roles = self._roles_in(peer, request_of(message))
         if roles is not None and roles.member.lead is not None:
             roles.member.lead.on_append_reply(peer, message)
 
     def on_timeout_now(self, peer: NodeId, message: bytes) -> None:
-        """The leader would have this node lead."""
+        """Start an election at once, without a pre-vote: the leader is transferring leadership."""
         roles = self._roles_in(peer, request_of(message))
         if roles is not None and TIMEOUT_NOW.unpack_from(message)[2] == roles.member.log.term:
             roles.election.campaign()
 
-    # ------------------------------------------------------------------ rows and ranges
+    # ------------------------------------------------------------------ snapshots and handovers
 
     def on_snapshot(self, peer: NodeId, message: bytes) -> None:
-        """A node sends rows that this one lacks."""
+        """Receive a page of rows, from this node's leader or from the source of a handover."""
         if self._is_on():
             roles = self._roles.get(request_of(message))
             term = SNAPSHOT.unpack_from(message)[2]
@@ -165,13 +159,12 @@ class Dispatcher:
             self._on_rows_received()
 
     def on_snapshot_reply(self, peer: NodeId, message: bytes) -> None:
-        """A node took rows."""
         member = self._member(request_of(message))
         if member is not None and member.lead is not None:
             member.lead.on_snapshot_reply(peer, message)
 
     def send(self, node: NodeId, message: bytes) -> None:
-        """Send TAKE or TOOK to a node, which may be this one."""
+        """Send OPEN or OPEN_REPLY to a node, which may be this one."""
         if node == self._host.self_id:
             handle = (
                 self.on_open if message[0] == MessageType.GROUP_OPEN else self.on_open_reply
@@ -181,7 +174,12 @@ class Dispatcher:
             self._host.env.send(node, message)
 
     def on_open(self, peer: NodeId, message: bytes) -> None:
-        """A leader would give ranges to a group of this node."""
+        """Handle OPEN at a member of a handover's target group.
+
+        Before the seal, the leader reports that it is ready. After the seal, the leader proposes
+        the `Open` step, and any member that has applied it says so. The source repeats OPEN until
+        then.
+        """
         request = body_of(message, OpenRequest)
         member = self._join(request.to)
         if member is None:
@@ -197,7 +195,7 @@ class Dispatcher:
         elif member.lead is not None:
             if request.sealed:
                 member.lead.propose(Open(request.source, request.sealed, request.spans))
-            elif not self._host.batch.is_held_up:  # Else it could not get the last rows.
+            elif not self._host.batch.is_held_up:  # Otherwise it could not take the last rows.
                 sealed = 0
         elif not log.term and request.to.members[0] == self._host.self_id:
             self._roles[request.to.id].election.campaign()
@@ -208,7 +206,6 @@ class Dispatcher:
             self.send(peer, reply)
 
     def on_open_reply(self, _: NodeId, message: bytes) -> None:
-        """A group can take ranges, or has taken them."""
         member = self._member(request_of(message))
         if member is not None and member.lead is not None:
             member.lead.on_open_reply(body_of(message, OpenReply).sealed)

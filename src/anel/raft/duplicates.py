@@ -1,8 +1,8 @@
-"""The attempts of writes that came to this node of late, so that each is taken once.
+"""Drops duplicate deliveries of a forwarded write.
 
-A message may come twice. Until a program is sent again, its asker believes "nothing was done" and
-"the condition failed", which a second copy with another fate would make untrue. Programs that are
-sent again need no such care: of them only the log's answer is believed.
+Until a client retries, it trusts unlogged replies such as "nothing was done" and "the condition
+failed". A duplicate of the same message could be executed later and make that reply false. Retries
+need no filter, because the client trusts only their logged result.
 
 Source: CORRECTNESS 18.
 """
@@ -12,20 +12,23 @@ from anel.raft.messages import ClientRequest
 
 
 class DuplicateFilter:
-    """Those of the last seconds. An earlier one may have come already: its asker has to repeat it.
+    """Remembers the attempts of the last few seconds, in two generations.
+
+    An attempt that is too old to check is dropped too; its client times out and retries.
 
     Args:
-        start: The clock when this process began. An earlier one may have taken what is older.
+        start: The clock when this process started. An earlier process may have seen older
+            attempts.
     """
 
     def __init__(self, start: int) -> None:
         self._recent: set[int] = set()
         self._older: set[int] = set()
-        self._since = start  # The clock when `_of_late` began,
-        self._forgotten = start  # and when `_before` did. What came before has no later stamp.
+        self._since = start  # When `_recent` began.
+        self._forgotten = start  # When `_older` began; attempts up to this stamp are dropped.
 
     def admit(self, request: ClientRequest) -> bool:
-        """Return whether a program may be taken, and remember it."""
+        """Return whether a request may be executed, and remember it if so."""
         if request.is_retry or not request.program.writes:
             return True
         stamp, client_id = request.id
@@ -35,8 +38,8 @@ class DuplicateFilter:
         self._recent.add(attempt)
         return True
 
-    def tick(self, now: int) -> None:
-        """Forget old ones, by the node's hybrid clock."""
+    def on_timer(self, now: int) -> None:
+        """Drop the older generation when it is due; `now` is from the hybrid clock."""
         if now - self._since > GROUP_ATTEMPTS_MS * 1000:
             self._older, self._recent = self._recent, set()
             self._forgotten, self._since = self._since, now

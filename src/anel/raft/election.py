@@ -1,11 +1,12 @@
-"""Who leads a group: one node in each term, chosen by a majority.
+"""Leader election with pre-vote.
 
-A member that has not heard from a leader for a while first asks whether the others would vote
-for it, and changes nothing by that: one that was only cut off, or slow, deposes nobody. Then it
-enters the next term and asks for votes. A vote is on disk before it is told, the candidate's
-own before it asks. Nobody votes for a log that lacks an entry of its own, but asks itself.
+A member whose election timeout expires first asks whether the others would vote for it, without
+raising its term, so a node that was only slow or partitioned deposes nobody. Every vote is synced
+before it is sent, and the candidate syncs its own before it asks for others. A member that rejects
+a candidate for its shorter log campaigns itself if it has no leader.
 
-The first member of a group asks soonest, and the others lead only while it is away.
+Timeouts are staggered by rank. The group's first member campaigns soonest, and any other leader
+transfers leadership back to it.
 
 Source: Ongaro (2014), sections 3.4 and 9.6.
 """
@@ -19,16 +20,16 @@ from anel.raft.member import Member
 from anel.raft.messages import VOTE, VOTE_REPLY
 
 HEARTBEAT_MS = 50
-ELECTION_TIMEOUT_MS = 250  # Five beats: a leader that stands still for less is not deposed.
-ELECTION_TIMEOUT_MS_MAX = 1_000  # Half of the time that a write has.
-RANK_MS = 40  # Each further member waits so much longer, so that two seldom ask at once.
+ELECTION_TIMEOUT_MS = 250  # Five heartbeats.
+ELECTION_TIMEOUT_MS_MAX = 1_000  # Half of a write's timeout.
+RANK_MS = 40  # Added to the timeout for each position in the group, to avoid split votes.
 _DOUBLINGS_MAX = 2
 _IDLE_TERMS_MAX = 3
 _NS = 1_000_000
 
 
 class _Votes:
-    """Who would vote for this node, or has, in the term that it asked for last."""
+    """The votes or pre-votes granted to this node for one term."""
 
     __slots__ = ("term", "voters")
 
@@ -38,43 +39,42 @@ class _Votes:
 
 
 class Election:
-    """How a member comes to lead.
+    """A member's election timer, and its behaviour as a candidate and as a voter.
 
     Args:
-        member: The member.
-        lead: Begins to lead, in the present term.
+        become_leader: Called when this member has won the present term.
     """
 
-    def __init__(self, member: Member, lead: Callable[[], None]) -> None:
+    def __init__(self, member: Member, become_leader: Callable[[], None]) -> None:
         self._member = member
-        self._become_leader = lead
+        self._become_leader = become_leader
         self._rank = member.group.members.index(member.host.self_id)
-        # Votes may be late, on a slow disk, and come after the next question.
+        # Counted apart, because votes from slow disks may arrive after the next pre-vote has begun.
         self._pre_votes, self._votes = _Votes(), _Votes()
         self._campaigned_ns = 0
-        self._unsynced_term = 0  # The term of a vote that is not on disk yet.
-        self._campaigns = 0  # Since there was a leader.
+        self._unsynced_term = 0  # The term of a vote that is not on disk yet, or 0.
+        self._campaigns = 0  # Since there last was a leader.
         self._jitter_ms = self._draw_jitter(0)
 
     @property
     def _timeout_ns(self) -> int:
-        """How long a leader may be silent: twice as long as it was of late.
+        """The election timeout: at least twice the leader's longest recent pause.
 
-        On a machine that is too busy each new leader would be as slow as the one before.
+        On an overloaded machine a new leader would be as slow as the old one.
         """
         return max(ELECTION_TIMEOUT_MS * _NS, 2 * self._member.pause_ns)
 
     @property
     def _doublings(self) -> int:
-        """Votes from the other side of the world come later than one would ask again at first."""
+        """The backoff exponent, for votes that take longer to arrive than the first timeout."""
         return min(max(self._campaigns - 1, 0), _DOUBLINGS_MAX)
 
-    def tick(self, now_ns: int) -> None:
-        """Ask for votes when nobody has led for a while."""
+    def on_timer(self, now_ns: int) -> None:
+        """Start a pre-vote if the election timeout has expired or the leader's link is down."""
         member = self._member
         pause_ns = min(member.pause_ns, ELECTION_TIMEOUT_MS_MAX // 2 * _NS)
-        member.pause_ns = pause_ns - (pause_ns >> 6)  # Half is forgotten after two seconds.
-        # Only a leader counts: after a split vote all have voted, and would ask in step again.
+        member.pause_ns = pause_ns - (pause_ns >> 6)  # Decays by half in two seconds.
+        # Only a leader resets the backoff. A vote must not, or a split vote would repeat in step.
         if (
             self._campaigns
             and member.leader is not None
@@ -97,12 +97,12 @@ class Election:
         self._jitter_ms = self._draw_jitter(0)
 
     def _draw_jitter(self, doublings: int) -> int:
-        """Draw how much longer this node waits than others, so that two seldom ask at once."""
+        """Return the milliseconds to add to the timeout, by rank and at random."""
         random = self._member.host.env.random
         return self._rank * RANK_MS + random.randrange(RANK_MS << doublings)
 
     def campaign(self, *, pre_vote: bool = False) -> None:
-        """Ask for votes, or whether there would be any."""
+        """Start an election; a pre-vote does not raise the term (Ongaro, 9.6)."""
         member = self._member
         log, host = member.log, member.host
         self._campaigned_ns = host.env.now_ns()
@@ -122,12 +122,13 @@ class Election:
             self._votes = _Votes(term)
             host.counters.elections += 1
             member.step_down()
-            member.leader = None  # The same node may lead again, with others' entries.
-            # Only then: after a power loss it would ask again, perhaps with fewer entries.
+            member.leader = None  # If the old leader wins again, `matched` must be reset.
+            # Sync first: after a power loss it could campaign again in this term, with a shorter
+            # log.
             self._vote(term, host.self_id, request_votes)
 
     def _vote(self, term: int, candidate: NodeId, on_synced: Callback) -> None:
-        """Vote; `voted` is called once it is on disk, unless a later term has begun."""
+        """Persist a vote, and call `on_synced` after the fsync unless the term has changed."""
         member = self._member
         log, env = member.log, member.host.env
 
@@ -135,11 +136,11 @@ class Election:
             if self._unsynced_term == term:
                 self._unsynced_term = 0
             if log.term == term:
-                member.heard_ns = env.now_ns()  # Others may take as long.
+                member.heard_ns = env.now_ns()  # Other voters' fsyncs may take as long.
                 on_synced()
 
         if term - log.term_at(log.applied) > _IDLE_TERMS_MAX:
-            # Leaders are deposed before they commit, as where round trips are long: give time.
+            # Leaders keep being deposed before they commit, as on slow links, so wait longer.
             member.pause_ns = ELECTION_TIMEOUT_MS_MAX // 2 * _NS
         self._unsynced_term = term
         member.heard_ns = env.now_ns()
@@ -147,7 +148,7 @@ class Election:
         member.host.batch.when_synced(synced, forced=True)
 
     def on_vote(self, peer: NodeId, message: bytes) -> None:
-        """Vote, or say whether this node would."""
+        """Grant or reject a request for a vote or a pre-vote."""
         _, group, term, last_term, last, pre_vote = VOTE.unpack_from(message)
         member = self._member
         log, host = member.log, member.host
@@ -164,7 +165,7 @@ class Election:
             host.env.send(peer, packed)
 
         if pre_vote:
-            # Of two that ask at once and have the same, the one that is named first is to lead.
+            # Of two simultaneous candidates with equal logs, the one of lower rank wins.
             rivalry_ns = (ELECTION_TIMEOUT_MS << self._doublings) // 2 * _NS
             is_rival = now_ns - self._campaigned_ns < rivalry_ns and not is_ahead
             is_first = self._rank < member.group.members.index(peer)
@@ -180,13 +181,13 @@ class Election:
                 reply(False)
             else:
                 self._vote(term, peer, partial(reply, is_granted=True))
-        if not is_up_to_date:  # Who asks lacks something, and can only get it from a leader.
+        if not is_up_to_date:  # Only a leader can bring the candidate up to date.
             member.need()
             if is_leaderless:
                 self.campaign(pre_vote=True)
 
     def on_vote_reply(self, peer: NodeId, message: bytes) -> None:
-        """Count a vote."""
+        """Count a granted vote; on a rejection from a later term, adopt it and try again."""
         _, _, term, pre_vote, is_granted, own_term = VOTE_REPLY.unpack_from(message)
         if is_granted:
             self._count_vote(peer, term, pre_vote=bool(pre_vote))
@@ -198,9 +199,10 @@ class Election:
         member = self._member
         votes = self._pre_votes if pre_vote else self._votes
         if votes.term != term or member.log.term != term - pre_vote:
-            return  # Another one leads meanwhile.
+            return  # The reply is for an earlier campaign, or the term has moved on.
         votes.voters.add(voter)
-        has_own = member.host.self_id in votes.voters  # On disk: it leads once in a term.
+        # Its own vote must be on disk, so that it leads at most once in a term.
+        has_own = member.host.self_id in votes.voters
         if len(votes.voters) < member.majority or not has_own or member.lead is not None:
             return
         if pre_vote:

@@ -1,4 +1,4 @@
-"""Evaluate programs on a leader's applied rows: on what the entries before have left."""
+"""Evaluates programs at the leader, on the applied rows and the entry being built."""
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping
@@ -21,21 +21,20 @@ from anel.programs.rows import Rows, overlaid, pages
 from anel.raft.member import GroupHost
 from anel.storage.store import Page, Record
 
-FEW_ROWS = 256  # So many are read or written in a millisecond or two.
+FEW_ROWS = 256  # Up to so many take a millisecond or two; beyond that, heartbeats are kept up.
 _NEVER = 1 << 62
 _PAST_ROWS = b"\xff"
 
 
 class AppliedRows(Rows):
-    """A partition at its leader.
-
-    Attributes:
-        lacking: Of a plain table, rows that the replicas did not have as they are.
+    """One partition as a program sees it at the leader, with range tombstones applied.
 
     Args:
-        context: The groups'.
-        program: Names the partition and the first rows.
-        written: What programs before it write in the same entry, by store key.
+        program: Names the partition, and the rows to read in advance.
+        written: The changes of earlier programs in the same entry, by store key.
+
+    Attributes:
+        lacking: For a plain table, the rows whose merged value differs from the quorum read.
     """
 
     __slots__ = (
@@ -80,14 +79,14 @@ class AppliedRows(Rows):
 
     @property
     def are_durable(self) -> bool:
-        """Whether all that was read is known to be on disk."""
+        """Whether every row that was read is known to be on disk."""
         store, prefix = self._host.store, self._prefix
         return store.is_synced or (
             not self._has_scanned and all(store.is_durable(prefix + suffix) for suffix in self)
         )
 
     def _merge(self, quorum_read: Mapping[bytes, bytes]) -> None:
-        """Take in what a quorum holds of the named rows, and note what it lacks."""
+        """Merge in the rows of a quorum read, and note those that the quorum lacks."""
         for suffix, value in quorum_read.items():
             here = self._merged(suffix)
             self[suffix] = merged = self._shown(
@@ -100,7 +99,7 @@ class AppliedRows(Rows):
 
     @property
     def as_stored(self) -> Mapping[bytes, bytes]:
-        """The rows that were read, unless tombstones were laid over them."""
+        """The rows that were read, to save reading them again; empty if tombstones alter them."""
         return self if self._covers is None else {}
 
     def _read(self, suffix: bytes) -> bytes:
@@ -124,7 +123,7 @@ class AppliedRows(Rows):
         return value
 
     def _shown(self, suffix: bytes, value: bytes) -> bytes:
-        """Return a row with the tombstones over it."""
+        """Return a row with the partition's range tombstones applied."""
         covered = self._covers.over(suffix) if self._covers and value else None
         if covered is None:
             return value
@@ -135,7 +134,7 @@ class AppliedRows(Rows):
             yield suffix, self._shown(suffix, value)
 
     def _present(self, start: bytes, end: bytes, backward: bool) -> Iterator[Record]:
-        """Read records as they are, tombstones of ranges too."""
+        """Scan raw records, including range tombstones and changes not yet in the store."""
         self._has_scanned = True
         prefix, store = self._prefix, self._host.store
         size = len(prefix)
@@ -154,8 +153,8 @@ class AppliedRows(Rows):
             yield key[size:], value
 
     def _changed(self, first: bytes, last: bytes) -> list[bytes]:
-        """List the keys in a range of rows that the store does not have as they are."""
-        if self._unwritten is None:  # While a program runs nothing else changes them.
+        """List the keys from `first` up to `last` with changes that are not yet in the store."""
+        if self._unwritten is None:  # Nothing else changes them while a program runs.
             prefix = self._prefix
             waiting = self._host.batch.waiting(prefix, prefix + _PAST_ROWS)
             written = (key for key in self._written if key.startswith(prefix))
@@ -165,11 +164,11 @@ class AppliedRows(Rows):
 
 
 class Evaluation:
-    """Evaluates programs one after another, each on what was kept of those before it.
+    """Evaluates the programs of one entry in order, each seeing the changes kept before it.
 
     Args:
-        context: The groups'.
-        own_since: The stamp since which this leader's clock chose all expiries.
+        own_since: Rows stamped from here on got their expiry times from this leader's clock. For
+            older rows, a write must allow for clock skew before it treats them as expired.
     """
 
     def __init__(self, host: GroupHost, own_since: int) -> None:
@@ -180,21 +179,18 @@ class Evaluation:
         self._written: dict[bytes, bytes] = {}  # By store key.
 
     def run(self, program: Program, stamp: int) -> tuple[Outcome, AppliedRows]:
-        """Evaluate one program; return what came of it, and the rows that it read.
+        """Evaluate a program; return its outcome and the rows that it read.
 
-        Args:
-            program: What to evaluate.
-            stamp: For what it writes.
+        Its writes get `stamp`, or a later one if it read a row that is newer than that.
 
         Raises:
-            UnsureError: Whether something has expired depends on the clock.
-            InvalidRequest: It reads or writes too much.
+            UnsureError: A row's expiry is so close that the nodes' clocks may disagree.
+            InvalidRequest: The program reads or writes too much.
         """
         language, _, _, payload, writes, quorum_read = program
         rows = AppliedRows(self._host, program, self._written)
-        own_since = (
-            self._own_since if quorum_read is None else _NEVER
-        )  # Others write here, too.
+        # Any node writes to a plain table.
+        own_since = self._own_since if quorum_read is None else _NEVER
         skew_ms = 0
         if writes:
             for value in rows.values():
@@ -204,7 +200,7 @@ class Evaluation:
                         skew_ms = CLOCK_DRIFT_MS_MAX
         evaluator = self._host.evaluators[language]
         while True:
-            # Rows may be of the future: restored, or written by a client with a time of its own.
+            # A row may be stamped in the future, by a restore or by a client's own timestamp.
             if rows.newest >= stamp:
                 stamp = rows.newest + 1
             outcome = evaluator(payload, rows, Moment(stamp, self._now_ms, skew_ms))
@@ -215,7 +211,7 @@ class Evaluation:
         return outcome, rows
 
     def read(self, program: Program) -> tuple[Outcome, AppliedRows]:
-        """Evaluate a program that writes nothing; its random choices go by its stamp."""
+        """Evaluate a read. Each gets a distinct stamp, which seeds commands like SRANDMEMBER."""
         self._read_us += 1
         return self.run(program, self._read_us)
 
@@ -232,7 +228,7 @@ class Evaluation:
 
 
 def _check(outcome: Outcome, rows: Mapping[bytes, bytes]) -> None:
-    """Refuse a change that is too large."""
+    """Raise InvalidRequest if a row or the whole change exceeds its size limit."""
     size = sum(map(len, chain.from_iterable(outcome.records)))
     if size + max(map(len, rows.values()), default=0) > ROW_BYTES_MAX:
         for suffix, value in outcome.records:

@@ -1,10 +1,8 @@
-"""Following a leader: its entries are taken in order, and acknowledged once they are on disk.
+"""The follower: appends the leader's entries, and acknowledges them once they are on disk.
 
-An entry is taken only behind the one that the leader has before it. Where another leader's
-entries stand in its place, they were never committed, and go.
-
-An entry that opens ranges is taken only by who has all their rows. So once it is committed a
-majority has them, and so has each later leader.
+There is one addition to Raft's AppendEntries. A follower accepts an entry that opens ranges only
+if it has all their rows. Once that entry is committed, a majority has the rows, and so does every
+later leader.
 
 Source: Ongaro and Ousterhout (2014), section 5.3.
 """
@@ -20,13 +18,13 @@ from anel.raft.ranges.ownership import Open
 
 
 class Follower:
-    """A member while another one leads."""
+    """Handles a leader's entries and heartbeats for one member."""
 
     def __init__(self, member: Member) -> None:
         self.member = member
 
     def follow(self, leader: NodeId, term: int) -> bool:
-        """Follow who leads in a term; False where a later term is known."""
+        """Accept `leader` for `term` and reset the election timer; False if the term is stale."""
         member = self.member
         if term < member.log.term:
             return False
@@ -34,19 +32,19 @@ class Follower:
         now_ns = member.host.env.now_ns()
         if member.leader != leader:
             member.leader = leader
-            member.matched = member.log.applied  # Those every leader has.
+            member.matched = member.log.applied  # Every leader has the applied entries.
             if member.group.members[0] in (leader, member.host.self_id):
                 member.failed_transfers = 0
         elif leader in member.host.unlinked:
-            return True  # It was on its way when the leader was killed, perhaps.
+            return True  # The leader may have sent this just before it was killed.
         elif member.pause_ns < now_ns - member.heard_ns < ELECTION_TIMEOUT_MS_MAX * 1_000_000:
-            # A longer one was this node's own standstill: nobody waits so long for a leader.
+            # A longer gap would have caused an election, so it was this node that stalled.
             member.pause_ns = now_ns - member.heard_ns
         member.heard_ns = now_ns
         return True
 
     def on_append(self, peer: NodeId, message: bytes) -> None:
-        """Take an entry."""
+        """Check the previous entry, append the new one if any, and reply after the fsync."""
         _, _, term, prev_index, prev_term, committed = APPEND.unpack_from(message)
         log = self.member.log
         if not self.follow(peer, term):
@@ -62,12 +60,12 @@ class Follower:
                 return
             if len(message) > APPEND.size:
                 if self.member.host.batch.is_full:
-                    return  # It is sent again once the disk keeps up.
+                    return  # The leader resends it once the disk keeps up.
                 index += 1
                 if not self._append(index, message[APPEND.size :]):
                     self._reply(peer, term, prev_index, status=LACKS_ROWS)
                     return
-        else:  # It was chosen, and is in the rows.
+        else:  # Applied entries are committed, so they match.
             index = log.applied
         member = self.member
         member.matched = max(member.matched, index)
@@ -80,7 +78,7 @@ class Follower:
         log = self.member.log
         if index <= log.last and log.term_at(index) == ENTRY.unpack_from(entry)[0]:
             return True
-        items = items_in(entry)  # What does not add up is refused before it is in the log.
+        items = items_in(entry)  # Raises for a malformed entry before it is logged.
         if index <= log.last:
             log.truncate_from(index)
         step = step_in(entry)
@@ -100,7 +98,7 @@ class Follower:
     def on_heartbeat(
         self, peer: NodeId, term: int, committed: int, sequence: int
     ) -> tuple[int, int, int, int, int]:
-        """Hear that somebody leads; answer at once, for reads wait for it."""
+        """Return the fields of the reply. It does not wait for the disk, since reads wait for it."""
         member = self.member
         log = member.log
         if self.follow(peer, term):

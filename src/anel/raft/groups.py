@@ -1,10 +1,10 @@
-"""The groups of one node: which there are, what they have, and their beat.
+"""All Raft groups of one node: their lifecycle, the routing of requests, and the timer.
 
-All ranges that the same replicas hold, with the same first copy, are one group, whatever keyspace
-they belong to, so that each of three nodes leads a third of the keys. When the ring changes,
-ranges pass from group to group (`anel.raft.ranges.handover`) to where the ring wishes them
-(`anel.raft.ranges.placement`). A group that has nothing left is only on disk, some hundred bytes,
-until somebody speaks of it.
+Ranges with the same replicas and the same first replica share a group, whatever their keyspace.
+The first replica is the preferred leader, so each of three nodes leads a third of the keys. When
+the ring changes, ranges are handed over (`anel.raft.ranges.handover`) to the groups to which the
+new ring assigns them (`anel.raft.ranges.placement`). A group without ranges is unloaded; a few
+hundred bytes stay on disk, and it is loaded again if a peer mentions it.
 """
 
 from collections.abc import Callable, Mapping
@@ -23,7 +23,7 @@ from anel.env import NodeId, Timer
 from anel.errors import CorruptData, Overloaded, RequestFailed, RequestRefused
 from anel.internode.messages import MessageType, pack_control
 from anel.limits import LEAVES
-from anel.programs.port import ProgramRequest as ProgramRequest
+from anel.programs.port import ProgramRequest
 from anel.programs.program import Evaluator, Language
 from anel.raft.backlog import by_node
 from anel.raft.client import RaftClient
@@ -70,26 +70,25 @@ from anel.storage.summary import LEAF_SHIFT
 
 INCARNATION = b"agreement-life"
 RECORD = b"agreement-group"
-CHANGE_DONE = b"agreement-change-done"  # The last epoch whose latest change was seen done.
+# The latest epoch at which this node knew that the last ring change had completed.
+CHANGE_DONE = b"agreement-change-done"
 ANNOUNCE_AGAIN_MS = 2_000
-STRANDED_MS = 2_000  # Without a leader for so long, a group is looked at more closely.
+STRANDED_MS = 2_000  # A group without a leader for this long is checked by `_is_stranded`.
 IDLE_MS = 20_000
 _MS = 1_000_000
 
 
 class Groups(GroupHost):
-    """All groups of a node.
+    """Creates, loads and drives this node's members, and submits programs to their leaders.
 
     Args:
-        reborn: Has the ring put this node's new disk in the place of the lost one, and accept the
-            loss of what only that one knew if so told.
-        rows_came: Called when rows were copied here.
+        reincarnate: Proposes this node's new incarnation to the ring's log. The second argument
+            says whether the loss of the earlier ones is accepted.
+        on_rows_received: Called after each page of a snapshot or handover.
 
     Attributes:
-        members: Its parts, by the groups' ids.
-        life: Of its disk: 0 for the first one.
-        counters: How often each thing happened.
-        messages: Takes what other members send.
+        members: The loaded members, by group id.
+        incarnation: 0 for the node's first disk; for a later one, the stamp at which it began.
     """
 
     def __init__(
@@ -110,25 +109,27 @@ class Groups(GroupHost):
         self.members: dict[int, Member] = {}
         self.roles: dict[int, Roles] = {}
         self._owners = Owners()
-        self._starts: dict[bytes, int] = {}  # By table: the number of its first leaf.
-        # Ranges that are first of groups here, by keyspace and epoch, then by group.
+        self._starts: dict[bytes, int] = {}  # The global number of each table's first leaf.
+        # The steps that open initial ranges, by (keyspace number, epoch) and then by group id.
         self._initial_openings: dict[tuple[int, int], dict[int, Open]] = {}
-        self._steps: dict[int, Step] = {}  # By group: what it has to log of itself.
-        # Groups that others took this node for a member of.
+        self._steps: dict[int, Step] = {}  # The result of `next_step`, by group id.
+        # Groups that peers mention but this incarnation is not in, such as those of a lost disk.
         self._foreign: dict[int, bool] = {}
         self.receiver = SnapshotReceiver(self)
         self._client = RaftClient(self, services, ring)
         self._duplicates = DuplicateFilter(max(services.clock.last_us, self.env.wall_us()))
-        self._behind: list[tuple[GroupLog, int]] = []  # Up to which entry, of one copy.
+        # The logs of one-member groups that were not fully applied at startup, with their last
+        # index.
+        self._behind: list[tuple[GroupLog, int]] = []
         self._timer: Timer | None = None
-        self._ticked_ns = self._heartbeat_ns = 0
+        self._timer_fired_ns = self._heartbeat_ns = 0
         self._checks_timeouts = True
         self._placed: tuple[int, dict[int, Replication]] | None = None
         self._placement = DesiredPlacement()
-        self._is_in_place: bool | None = None  # None: to be found out.
-        self._ever_members: dict[NodeId, None] = {}  # Of the views that this process has seen.
+        self._is_in_place: bool | None = None  # Cached; None when out of date.
+        self._ever_members: dict[NodeId, None] = {}  # Nodes in any view since the start.
         self._view: RingView | None = None
-        self._saw_change_done = False  # The ring's last change, and it was not given up.
+        self._saw_change_done = False  # The last ring change completed; it was not aborted.
         self._announced_ns = 0
         self._accepts_loss = False
         self._after_rounds: tuple[object, list[tuple[Group, tuple[Span, ...]]]] = (None, [])
@@ -143,19 +144,17 @@ class Groups(GroupHost):
             on_rows_received=on_rows_received,
         )
 
-    # ------------------------------------------------------------------ life
+    # ------------------------------------------------------------------ lifecycle
 
     @property
     def is_on(self) -> bool:
-        """The ring agrees by groups."""
+        """Whether the ring has formed and uses Raft rather than Paxos rounds."""
         return self._ring.is_formed and self._ring.view.uses_raft
 
     def ring_changed(self, view: RingView, redis_copies: int | None) -> None:
-        """Take part from the first view on.
+        """Note a new ring view; on the first that uses Raft, load or create the groups.
 
-        Args:
-            view: The ring's.
-            redis_copies: Of a new ring, as its settings say.
+        `redis_copies` is the configured replication factor of Redis, used only for a new ring.
         """
         self._note_view(view)
         if not view.uses_raft or self.members:
@@ -188,7 +187,7 @@ class Groups(GroupHost):
             batch.put(CHANGE_DONE, epoch)
 
     def _begin_incarnation(self) -> None:
-        """Be a member of no group of before: what this disk knew of them is lost, or outdated."""
+        """Leave all groups and become a new member, because the Raft state is lost or stale."""
         for member in self.members.values():
             member.step_down()
         self.members.clear()
@@ -224,7 +223,7 @@ class Groups(GroupHost):
         self._map_owners()
 
     def _keyspaces_changed(self) -> None:
-        """Join the groups that are to open the ranges of new keyspaces."""
+        """Join the groups that must open the initial ranges of new keyspaces."""
         self._starts.clear()
         self._placed = None
         if not self.is_on:
@@ -232,7 +231,7 @@ class Groups(GroupHost):
         known, self._initial_openings = self._initial_openings, {}
         for number, epoch, replication, view, spans in self._keyspaces.initial_ranges():
             if epoch == 1 and view.is_switching:
-                continue  # See `after_rounds`.
+                continue  # These ranges are taken over from rounds; see `after_rounds`.
             openings = known.get((number, epoch))
             if openings is None:
                 assignments = within(spans, assignments_of(number, view, replication))
@@ -247,7 +246,7 @@ class Groups(GroupHost):
             self._expedite(self.members[id_])
 
     def _list_steps(self) -> None:
-        """Note what groups have to log of themselves: keyspaces that begin, or were dropped."""
+        """Recompute `next_step` for every group."""
         steps: dict[int, Step] = {}
         for id_, member in self.members.items():
             ownership = member.log.ownership
@@ -265,7 +264,7 @@ class Groups(GroupHost):
         self._steps = steps
 
     def _to_open(self, member: Member) -> list[Open]:
-        """List the ranges that a group is to open as their first, or their first that is left."""
+        """List the openings of initial ranges that a group has not applied yet."""
         last_opened, id_ = member.log.ownership.last_opened, member.group.id
         return [
             openings[id_]
@@ -276,7 +275,7 @@ class Groups(GroupHost):
         ]
 
     def claimed_spans(self) -> list[Span]:
-        """List the ranges that groups of this node have, or are to open."""
+        """List the ranges that this node's groups own, are handing over, or are about to open."""
         return [
             span
             for member in self.members.values()
@@ -289,7 +288,7 @@ class Groups(GroupHost):
         ]
 
     def _expedite(self, member: Member) -> None:
-        """Run a group's next step at its leader; elect one if there was none ever."""
+        """Propose a group's next step now, or start its first election without a timeout."""
         member.need()
         if member.lead is not None:
             member.lead.propose_next_step()
@@ -300,20 +299,20 @@ class Groups(GroupHost):
         return self._steps.get(member.group.id)
 
     def start(self) -> None:
-        """Begin to lead and to follow."""
+        """Start the timer that drives heartbeats and elections."""
         if self.is_on and self._timer is None:
-            self._timer = self.env.set_timer(HEARTBEAT_MS, self._tick)
+            self._timer = self.env.set_timer(HEARTBEAT_MS, self._on_timer)
 
     def stop(self) -> None:
-        """Stop the beat."""
         if self._timer is not None:
             self._timer.cancel()
 
     @property
     def is_held_up(self) -> bool:
-        """Whether the store lacks rows that were agreed on.
+        """Whether the store may lack committed rows.
 
-        They wait for the disk, or, after a start, for a leader to find that they were chosen.
+        Either they are waiting for a slow disk, or a one-member group has restarted and has not
+        yet applied the tail of its log.
         """
         if self._behind:
             self._behind = [
@@ -327,8 +326,8 @@ class Groups(GroupHost):
         return sum(member.lead is not None for member in self.members.values())
 
     def _join(self, group: Group) -> Member | None:
-        """Return this node's part in a group, which may be new; None where it has none."""
-        if not self.is_on:  # This disk's life is not known yet.
+        """Return this node's member of `group`, creating it if needed; None for a non-member."""
+        if not self.is_on:  # This node's incarnation is not known yet.
             return None
         if not group.has(self.self_id, self.incarnation):
             self._foreign[group.id] = True
@@ -343,7 +342,7 @@ class Groups(GroupHost):
         return member
 
     def _wake(self, peer: NodeId, group: int) -> Roles | None:
-        """Return this node's part in a group at rest; ask who is in one never heard of."""
+        """Load an idle group that `peer` mentioned, or ask for the members of an unknown one."""
         if not self.is_on or group in self._foreign:
             return None
         record = self.batch.state(RECORD + group.to_bytes(8, "big"))
@@ -353,10 +352,9 @@ class Groups(GroupHost):
         self._join(msgspec.msgpack.decode(record, type=Group))
         return self.roles.get(group)
 
-    # ------------------------------------------------------------------ who has what
+    # ------------------------------------------------------------------ range ownership
 
     def owner_of(self, prefix: bytes) -> Member | None:
-        """Return this node's part in the group that has a partition, as far as it knows."""
         table = prefix[:TABLE_SIZE]
         start = self._starts.get(table)
         if start is None:
@@ -381,8 +379,7 @@ class Groups(GroupHost):
             member.lead.on_ownership_changed()
 
     def has_rows(self, opening: Open) -> bool:
-        """Return whether this node has all rows of an opening, up to the seal."""
-        if opening.source < NUMBERS_MAX:  # There are none.
+        if opening.source < NUMBERS_MAX:  # Initial ranges have no rows to wait for.
             return True
         if (opening.source, opening.sealed) in self.receiver.staged:
             return True
@@ -395,12 +392,16 @@ class Groups(GroupHost):
         return leaving is not None and leaving.sealed == opening.sealed
 
     def claims(self, table: bytes, first: int, last: int) -> bool:
-        """Return whether a group needs some leaves of a table here, whoever is a replica."""
+        """Return whether a group needs any of a table's leaves from `first` to `last` here.
+
+        The cleanup after a ring change must keep such rows, even if this node is not their
+        replica.
+        """
         found = self._services.schema.table_by_id(table)
         number = None if found is None else self._keyspaces.number_of(found.keyspace)
         if number is None:
             return False
-        if self.batch.is_held_up:  # What is given up is not on disk yet.
+        if self.batch.is_held_up:  # The step that gave them up may not be on disk yet.
             return True
         needed = self.receiver.spans()
         for member in self.members.values():
@@ -411,13 +412,13 @@ class Groups(GroupHost):
     # ------------------------------------------------------------------ from rounds to groups
 
     def after_rounds(self) -> list[tuple[Group, tuple[Span, ...]]]:
-        """List the groups that take over what rounds decided before, and which ranges each."""
+        """List each group that takes over from Paxos rounds during a switch, with its ranges."""
         view, redis = self._ring.view, self._services.schema.keyspace(REDIS)
         if not view.is_switching or redis is None:
             return []
         known = view.epoch, self._keyspaces.state()
         if self._after_rounds[0] != known:
-            # Their members are those who took part in the rounds.
+            # The groups consist of first incarnations, which are the ones that took part in rounds.
             assignments = assignments_of(0, replace(view, incarnations=()), redis.replication)
             for number, epoch, replication, first, _ in self._keyspaces.initial_ranges():
                 if epoch == 1 and first.is_switching:
@@ -428,7 +429,10 @@ class Groups(GroupHost):
         return self._after_rounds[1]
 
     def pending_from_rounds(self) -> list[tuple[Member, tuple[Span, ...]]]:
-        """List the groups of this node that have yet to take ranges from rounds, and which."""
+        """List the local members that have yet to take over ranges from rounds, and which.
+
+        This also creates those members, and starts their first elections.
+        """
         pending = []
         for group, spans in self.after_rounds():
             member = self._join(group)
@@ -439,22 +443,22 @@ class Groups(GroupHost):
         return pending
 
     def is_over(self, table: bytes) -> bool:
-        """Return whether groups decide a table's partitions by now, and rounds do no more."""
+        """Return whether Paxos rounds must refuse a table, because Raft has taken it over."""
         found = self._services.schema.table_by_id(table) if self.is_on else None
         return found is not None and self.decides(found)
 
     def number_of(self, keyspace: str) -> int | None:
-        """Return a keyspace's number; None while groups do not agree on it."""
+        """Return a keyspace's number, or None if it has no groups yet."""
         return self._keyspaces.number_of(keyspace)
 
     def stage(self, opening: Open) -> None:
-        """Note that this node has all rows of an opening."""
+        """Record that this node has all rows of `opening`, so that it may log that step."""
         self.receiver.stage(opening)
 
-    # ------------------------------------------------------------------ who is to have what
+    # ------------------------------------------------------------------ desired placement
 
     def replications(self) -> dict[int, Replication]:
-        """Return how keyspaces are placed, by number."""
+        """Return the replication of each keyspace that has groups, by keyspace number."""
         schema = self._services.schema
         return {
             number: keyspace.replication
@@ -463,7 +467,7 @@ class Groups(GroupHost):
         }
 
     def _update_placement(self) -> None:
-        """Work out where ranges are wished, when the ring or the keyspace has changed."""
+        """Recompute the desired placement if the ring or a keyspace has changed."""
         view, replications = self._ring.view, self.replications()
         if self._placed == (view.epoch, replications):
             return
@@ -479,14 +483,13 @@ class Groups(GroupHost):
         self._update_incarnations(view)
 
     def _update_incarnations(self, view: RingView) -> None:
-        """Heed which disks were lost, and have the ring know this node's."""
+        """Apply the view's accepted losses, and announce this node's incarnation if it is new."""
         own = self.self_id
         accepted_losses = self.accepted_losses
         accepted_losses.update(view.accepted_losses)
         self._ever_members.update(dict.fromkeys(self._ring.members))
-        if (
-            accepted_losses.get(own, -1) >= self.incarnation
-        ):  # It was away, and the others went on without it.
+        if accepted_losses.get(own, -1) >= self.incarnation:
+            # Its loss was accepted while it was away.
             self._begin_incarnation()
         for member in self.members.values():
             member.update_quorum()
@@ -494,42 +497,41 @@ class Groups(GroupHost):
             self._accepts_loss = False
         if self._accepts_loss or dict(view.incarnations or ()).get(own, 0) != self.incarnation:
             now_ns = self.env.now_ns()
-            self._placed = None  # Until the ring knows it.
+            self._placed = None  # Check again until the ring has recorded it.
             if now_ns - self._announced_ns > ANNOUNCE_AGAIN_MS * _MS:
                 self._announced_ns = now_ns
                 self._reincarnate(self.incarnation, self._accepts_loss)
 
     def is_gone(self, node: NodeId, incarnation: int) -> bool:
-        """Return whether a node never comes back with the disk that it had in one of its lives."""
         incarnations = dict(self._ring.view.incarnations or ())
         return incarnation < incarnations.get(node, 0) or node not in self._ring.members
 
     def _is_stranded(self, member: Member) -> bool:
-        """Return whether a group has lost its majority for good, but after its ranges had left.
+        """Return whether a group has lost its majority for good after handing over its ranges.
 
-        This member may never learn from the log that they have, and nothing is lost that an
-        operator would accept. It would hold up every purge, and its node could never leave.
+        This member may then never learn from the log that the handover finished. Unless it is
+        dissolved, it blocks every purge of tombstones, and its node can never leave.
         """
         log, group = member.log, member.group
         if log.opening or not (log.ownership.spans or log.last > log.applied):
             return False
         if self._ring.view.change is not None:
             return False
-        # Only a change that was done shows that ranges have reached groups without this node.
-        # After one that was given up, this may be their last copy.
+        # Only a completed change proves that ranges have reached groups without this node.
+        # After an aborted one, this may be their last copy.
         if not (
             self._saw_change_done or self._placement.includes(self.self_id, log.ownership.spans)
         ):
             return False
         gone = sum(
             node in self._ever_members
-            and self.is_gone(node, incarnation)  # Else it may be joining.
+            and self.is_gone(node, incarnation)  # A node never seen may still be joining.
             for node, incarnation in zip(group.members, group.incarnations, strict=True)
         )
         return len(group.members) - gone < member.majority and self.is_in_place()
 
     def accept_loss(self) -> None:
-        """Accept the loss of what only this node's former disk knew, so that its groups go on."""
+        """Let groups continue without this node's earlier disks, and what only they held."""
         if self.is_on and self.incarnation:
             self._accepts_loss = True
             self._placed = None
@@ -538,14 +540,14 @@ class Groups(GroupHost):
         return self._placement.misplaced(member)
 
     def brings_rows(self, keyspace: str) -> bool:
-        """Return whether all rows of a keyspace pass to new replicas with its groups' ranges.
+        """Return whether handovers move all rows of a keyspace, so that no streaming is needed.
 
-        Elsewhere there may be plain tables, and groups that have not begun.
+        Only Redis qualifies: other keyspaces may have plain tables, or no groups yet.
         """
         return self.is_on and keyspace == REDIS
 
     def is_in_place(self) -> bool:
-        """Return whether this node's groups have all that the ring wishes them to have."""
+        """Return whether this node's groups own all ranges that the ring assigns to them."""
         if not self.is_on:
             return True
         self._update_placement()
@@ -554,7 +556,7 @@ class Groups(GroupHost):
         return self._is_in_place
 
     def percent_arrived(self) -> int:
-        """Return how much of the Redis ranges that a ring change brings here has arrived."""
+        """Return what percentage of the Redis ranges moving to this node has arrived."""
         redis = self._services.schema.keyspace(REDIS)
         if redis is None:
             return 100
@@ -563,7 +565,7 @@ class Groups(GroupHost):
         return percent_arrived(own, token_map, redis.replication, here)
 
     def missed(self) -> list[NodeId]:
-        """List the dead members of groups that have ranges here, and too few members to decide."""
+        """List the dead nodes without which a local group that holds ranges has no quorum."""
         is_alive = self._services.liveness.is_alive
         missed: dict[NodeId, None] = {}
         for member in self.members.values():
@@ -585,22 +587,28 @@ class Groups(GroupHost):
         return node not in self.unlinked and self._services.liveness.is_alive(node)
 
     def is_logged(self, instant: int) -> bool:
-        """Return whether a log here still has an entry of up to an instant: a member may lack it."""
+        """Return whether a log here may still hold an entry stamped at or before `instant`.
+
+        A follower may yet apply such an entry, so tombstones up to then must not be purged.
+        """
         return any(member.log.oldest <= instant for member in self.members.values())
 
     def holds_nothing(self) -> bool:
-        """Return whether no group needs this node any more."""
+        """Return whether no group needs this node, so that it may leave the ring."""
         return not any(member.is_needed or member.lead for member in self.members.values())
 
-    # ------------------------------------------------------------------ asking
+    # ------------------------------------------------------------------ client requests
 
     def decides(self, table: Table) -> bool:
-        """Return whether groups agree on a table."""
+        """Return whether a table belongs to Raft. All do, except the ring's own log."""
         return table.id != LOG_TABLE_ID
 
     def run(self, table: Table, request: ProgramRequest) -> bool:
-        """Run a program by its group; False: its table has none."""
-        if table.id in self._starts:  # They have decided it before.
+        """Submit a program to its group; return False if the table is gone or not Raft's.
+
+        The first program in a keyspace waits until the ring's log has created its groups.
+        """
+        if table.id in self._starts:  # Fast path: the table is known to have groups.
             self._client.run(request)
             return True
         services = self._services
@@ -623,9 +631,10 @@ class Groups(GroupHost):
         return True
 
     def places_in(self, table: Table, extent: tuple[bytes, bytes]) -> list[bytes]:
-        """Return a place in each group's part of the rows between two keys; none: not theirs.
+        """Return one partition prefix for each group that serves part of a key range.
 
-        Ranges with the same former and the same next replicas pass from group to group together.
+        The list is empty if the table is not Raft's. During a ring change, ranges count as one if
+        both their old and their new replicas are equal, because they are handed over together.
         """
         keyspace = self._services.schema.keyspace(table.keyspace)
         if keyspace is None or not self.decides(table):
@@ -645,10 +654,10 @@ class Groups(GroupHost):
         return list(places.values())
 
     def are_replicas(self, prefix: bytes, members: bytes) -> bool:
-        """Return whether those who decide in a group, in order, are a partition's replicas now.
+        """Return whether `members`, a group's sorted voter ids, are a partition's replicas.
 
-        Only then has each quorum of these, by which rows are read, one that has what the group
-        had applied. While the ring changes, quorums of the old and of the new ones are read.
+        Only then does every read quorum overlap the majority that has applied the log. During a
+        ring change, reads use quorums of both the old and the new replicas, so either set will do.
         """
         schema, token_map = self._services.schema, self._ring.token_map
         table = schema.table_by_id(prefix[:TABLE_SIZE])
@@ -662,24 +671,22 @@ class Groups(GroupHost):
         return any(b"".join(sorted(each)) == members for each in known)
 
     def link_up(self, peer: NodeId) -> None:
-        """Messages can be sent to a peer from now on."""
         self.unlinked.pop(peer, None)
 
     def link_down(self, peer: NodeId) -> None:
-        """The link to a peer broke."""
+        """Note a broken connection: elect sooner, and retry the requests sent to that peer."""
         self.unlinked.setdefault(peer, self.env.now_ns())
         self._client.link_down(peer)
 
     def on_request(self, peer: NodeId, message: bytes) -> None:
-        """Take a program, if this node leads the group that has its key."""
+        """Handle a request forwarded by another node, unless the message is a duplicate."""
         request = unpack_request(message)
         if self._duplicates.admit(request):
             self.route(peer, request)
 
     def route(self, peer: NodeId, request: ClientRequest) -> None:
-        if (
-            request.program.quorum_read is not None
-        ):  # It was read for another leader, or too long ago.
+        if request.program.quorum_read is not None:
+            # It is too old, or was made for another leader.
             request = request._replace(program=request.program._replace(quorum_read=None))
         member = self.owner_of(request.program.prefix)
         if member is not None and member.lead is not None:
@@ -700,13 +707,11 @@ class Groups(GroupHost):
         self.dispatcher.send(node, message)
 
     def on_response(self, peer: NodeId, message: bytes) -> None:
-        """Hear what came of a program."""
         self._client.on_response(peer, message)
 
-    # ------------------------------------------------------------------ ticks and beats
+    # ------------------------------------------------------------------ ticks and the timer
 
     def on_tick_end(self) -> None:
-        """Apply what was chosen, begin what comes next, and write it all at once."""
         due = self.due
         self.due = {}
         try:
@@ -715,14 +720,14 @@ class Groups(GroupHost):
                 if member.lead is not None:
                     member.lead.on_tick_end()
             self._client.single_member.on_tick_end()
-        except CorruptData:  # The store has noted it: this node is about to begin anew.
+        except CorruptData:  # The store has recorded the damage, and the node will refill it.
             self.batch.is_broken = True
             for member in list(self.members.values()):
                 member.step_down()
         self.batch.write()
 
     def _is_idle(self, member: Member) -> bool:
-        """Return whether a group has nothing to do, no entries, and all else in the store."""
+        """Return whether a member can be unloaded: no work, an empty log, nothing unwritten."""
         log = member.log
         return not (member.is_needed or log.compacted < log.last or self.batch.is_held_up)
 
@@ -738,24 +743,23 @@ class Groups(GroupHost):
             self.env.send(node, head + b"".join(parts))
 
     def keep_alive(self) -> None:
-        """Repeat the last beat: else each new leader would be deposed over the same program."""
         now_ns = self.env.now_ns()
         if now_ns - self._heartbeat_ns > 2 * HEARTBEAT_MS * _MS:
             self._send_heartbeats(now_ns)
             self.env.flush()
 
-    def _tick(self) -> None:
-        self._timer = self.env.set_timer(HEARTBEAT_MS, self._tick)
+    def _on_timer(self) -> None:
+        self._timer = self.env.set_timer(HEARTBEAT_MS, self._on_timer)
         self._update_placement()
         now_ns = self.env.now_ns()
-        # A node that stood still has yet to read what others said meanwhile: it judges who is
-        # silent at its next beat.
-        is_late = now_ns - self._ticked_ns > 2 * HEARTBEAT_MS * _MS
-        self._ticked_ns = now_ns
+        # After a stall, unread messages make live peers look silent. Timeouts are skipped once,
+        # but never twice in a row.
+        is_late = now_ns - self._timer_fired_ns > 2 * HEARTBEAT_MS * _MS
+        self._timer_fired_ns = now_ns
         self._checks_timeouts = checks_timeouts = not (is_late and self._checks_timeouts)
         for id_ in self._steps:
             self.members[id_].need()
-        self._duplicates.tick(self.clock.last_us)
+        self._duplicates.on_timer(self.clock.last_us)
         for roles in list(self.roles.values()):
             member = roles.member
             member.log.compact()
@@ -765,11 +769,11 @@ class Groups(GroupHost):
                 if now_ns - member.heard_ns > STRANDED_MS * _MS and self._is_stranded(member):
                     member.dissolve()
                 if checks_timeouts:
-                    roles.election.tick(now_ns)
+                    roles.election.on_timer(now_ns)
                 if now_ns - member.heard_ns > IDLE_MS * _MS and self._is_idle(member):
                     del self.members[member.group.id], self.roles[member.group.id]
                 continue
             lead.heartbeat(now_ns)
         self._send_heartbeats(now_ns)
         if checks_timeouts:
-            self._client.tick(now_ns)
+            self._client.on_timer(now_ns)

@@ -333,9 +333,8 @@ class Leader:
         for read in reads:
             self._host.route(read.peer, read.request)
         before, self._spans = self._spans, ownership.spans
-        if without(
-            before, self._spans
-        ):  # The rows of dropped ranges may be deleted at any time.
+        if without(before, self._spans):
+            # The rows of dropped ranges may be deleted at any time.
             self.replicator.cancel_snapshots()
         elif ownership.leaving is not None:
             # Followers that are also in the target group must apply the seal before it can open.
@@ -381,13 +380,13 @@ class Leader:
         if not self.heartbeats.has_quorum(now_ns) or self._can_go_idle():
             self.member.step_down()
             return
-        self.replicator.tick(now_ns)
+        self.replicator.on_timer(now_ns)
         self.reads.poll_durable()
         for peer, request in self.lock_queue.expire(now_ns):
             self._host.fail(peer, request, Locked("a transaction holds the partition: retry"))
         if self.is_ready:
             self.propose_next_step()
-            self.handover.tick(now_ns)
+            self.handover.on_timer(now_ns)
         self._transfer_leadership(now_ns)
 
     def _can_go_idle(self) -> bool:
@@ -428,9 +427,8 @@ class Leader:
         elif now_ns - own.disk_ok_ns > ELECTION_TIMEOUT_MS_MAX * _NS:
             since_ns = now_ns - ELECTION_TIMEOUT_MS * _NS
             healthy = [node for node, each in followers.items() if each.disk_ok_ns > since_ns]
-            if (
-                len(healthy) >= member.majority
-            ):  # This node's own vote would not reach the disk.
+            if len(healthy) >= member.majority:
+                # This node's own vote would not reach the disk.
                 return max(healthy, key=self.match_index)
         return member.group.members[0]
 

@@ -1,16 +1,16 @@
-"""The log of one group on one node: what was agreed, in order, and how far it is in the rows.
+"""A member's persistent state: its term, vote and log, and how far the log has been applied.
 
-Among the store's named states, each name behind "group" and the group's id::
+It is kept in the store's metadata, under "group", the group's id, and one of these keys::
 
-    t               term(8) vote(16)          the latest term; whom this node voted for in it
-    s               applied(8) cut(8) term(8) stamp(8)
-    o               what the group has: see `holding`
-    e index(8)      term(8) stamp(8) item*    entries after `cut`, none missing
+    t               term(8) vote(16)
+    s               applied(8) compacted(8) term(8) stamp(8)    of the last compacted entry
+    o               the group's `RangeOwnership`
+    e index(8)      term(8) stamp(8) item*                      every entry after `compacted`
 
-`applied` is written with the rows themselves, so that no entry is applied by half, and those
-before `cut` are gone: all were applied here, and the term and stamp are those of the last one.
-Stamps grow along a log. A row has the stamp of the program that wrote it, so that merging rows
-in any order gives what the log says.
+The state machine is the store's rows. `applied` is written atomically with them, so compaction
+needs no separate snapshot and simply deletes applied entries. Stamps increase along the log, and
+each row carries the stamp of the program that wrote it, so merging rows in any order, or twice,
+gives the same result as applying the log.
 
 Source: Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014),
 sections 5.3 and 7; CORRECTNESS 1 and 5.
@@ -40,23 +40,19 @@ _NS = 1_000_000
 
 
 class GroupLog:
-    """One group's log.
+    """One member's log. Changes go into `batch`, and are durable after its next fsync.
 
     Args:
-        journal: Writes it.
-        group: The group's id.
-        metas: Lists named states, as `Store.metas` does.
-        now_ns: The monotonic clock.
+        metas: `Store.metas`, to load the entries.
 
     Attributes:
-        term: The latest term heard of.
-        vote: Whom this node voted for in it; None for nobody.
-        last, last_term, last_stamp: Of the last entry.
+        vote: The candidate that this node voted for in `term`; all zeros for none.
+        last, last_term, last_stamp: The index, term and stamp of the last entry.
         applied: The last entry whose changes are in the rows.
         applied_writes, applied_bytes: Totals of the entries applied since this process started.
-        cut, cut_term, cut_stamp: Of the last entry that is gone.
-        answers: Of the applied entries.
-        holding: What the group has, after the applied entries.
+        compacted, compacted_term, compacted_stamp: Those of the last entry deleted.
+        results: The results of the programs in the applied entries that are still in the log.
+        ownership: The group's ranges as of `applied`.
     """
 
     def __init__(
@@ -69,14 +65,14 @@ class GroupLog:
         self._batch = batch
         self._name = GROUP + _U64.pack(group)
         self._now_ns = now_ns
-        self._unapplied: dict[int, bytes] = {}  # Entries not yet applied.
-        self._items: dict[int, Sequence[Item]] = {}  # What is in those that this node made.
+        self._unapplied: dict[int, bytes] = {}
+        self._items: dict[int, Sequence[Item]] = {}  # Parsed forms of unapplied entries.
         self._ages: deque[tuple[int, int, int, int, int]] = deque()
-        # Of each entry: index, since when, bytes, term, stamp.
+        # For each entry: index, when it was appended, size, term, stamp.
         self._bytes = 0
         self.applied_writes = self.applied_bytes = 0
         self._pinned = 1 << 63
-        self._steps: dict[int, Step] = {}  # In entries not yet applied.
+        self._steps: dict[int, Step] = {}  # The ownership steps among unapplied entries.
         self.term, self.vote = 0, _NOBODY
         stored = batch.state(self._name + b"t")
         if stored is not None:
@@ -127,18 +123,18 @@ class GroupLog:
     # ------------------------------------------------------------------ terms and votes
 
     def set_term(self, term: int, vote: NodeId = _NOBODY) -> None:
-        """Enter a term, or vote in it; to be synced before anybody hears of a vote."""
+        """Set the term and the vote. The caller must sync before it reveals a vote."""
         self.term, self.vote = term, vote
         self._batch.put(self._name + b"t", _TERM.pack(term, vote))
 
     def may_vote_for(self, candidate: NodeId) -> bool:
-        """Return whether this node's vote in the present term is free, or the candidate's."""
+        """Return whether this node has not voted for anyone else in the present term."""
         return self.vote in (_NOBODY, candidate)
 
     # ------------------------------------------------------------------ entries
 
     def append(self, entry: bytes, items: Sequence[Item] = ()) -> None:
-        """Add an entry after the last one; its items, where they are at hand."""
+        """Append an entry. Passing its parsed `items` saves parsing it again when it is applied."""
         index = self.last + 1
         if items:
             self._items[index] = items
@@ -152,7 +148,7 @@ class GroupLog:
             self._steps[index] = step
 
     def truncate_from(self, index: int) -> None:
-        """Remove an entry and all after it: another leader's took their place."""
+        """Delete the entry at `index` and all later ones, which conflict with the leader's log."""
         assert index > self.applied, "an applied entry was never chosen"
         for each in range(index, self.last + 1):
             self._batch.put(self._name_of(each), None)
@@ -165,23 +161,23 @@ class GroupLog:
         self.last_term, self.last_stamp = self.head_of(self.last)
 
     def entry(self, index: int) -> bytes:
-        """Return an entry after `cut`."""
+        """Return the entry at `index`, which must be after `compacted`."""
         entry = self._unapplied.get(index) or self._batch.state(self._name_of(index))
         assert entry is not None, f"entry {index} of a group's log is missing"
         return entry
 
     def changes_of(self, id_: ProgramId) -> tuple[int, Sequence[Record]]:
-        """Return the stamp of an answered program's entry, and the rows that it changed."""
+        """Return the entry's stamp and the changed rows of a program that is in `results`."""
         entry = self.entry(self.results.entry_of(id_))
         records = next(records for each, _, _, records in items_in(entry) if each == id_)
         return ENTRY.unpack_from(entry)[1], records
 
     def term_at(self, index: int) -> int:
-        """Return the term of an entry that is `cut` or after it."""
+        """Return the term of the entry at `index`, which must not be before `compacted`."""
         return self.last_term if index == self.last else self.head_of(index)[0]
 
     def head_of(self, index: int) -> tuple[int, int]:
-        """Return the term and the stamp of an entry that is `cut` or after it."""
+        """Return the term and stamp of the entry at `index`, from `compacted` on."""
         if index == self.compacted:
             return self.compacted_term, self.compacted_stamp
         term, stamp = ENTRY.unpack_from(self.entry(index))
@@ -190,7 +186,7 @@ class GroupLog:
     def _name_of(self, index: int) -> bytes:
         return self._name + b"e" + _U64.pack(index)
 
-    # ------------------------------------------------------------------ into the rows
+    # ------------------------------------------------------------------ applying and compacting
 
     def apply(
         self,
@@ -198,13 +194,12 @@ class GroupLog:
         truncated_at: Callable[[bytes], int],
         is_early: Callable[[bytes, int], bool],
     ) -> None:
-        """Bring all entries up to a committed one into the rows.
+        """Apply the entries up to `committed`, or up to the first that has to wait.
 
         Args:
-            committed: The entry.
-            truncated_at: Tells up to which stamp a table's rows are void.
-            is_early: Tells whether a table's truncation, yet to come here, would take rows of a
-                stamp that came after it: their entry waits, and all after it.
+            truncated_at: Returns the stamp up to which a table's rows are void.
+            is_early: Returns whether a table's pending truncation would wrongly delete a row with
+                the given stamp. An entry with such a row waits until the truncation is done.
         """
         for index in range(self.applied + 1, committed + 1):
             entry = self.entry(index)
@@ -234,23 +229,22 @@ class GroupLog:
             self._unapplied.pop(index, None)
             self._items.pop(index, None)
             self.applied = index
-        if self._bytes > GROUP_LOG_BYTES_MAX:  # Else `tidy` is soon enough.
+        if self._bytes > GROUP_LOG_BYTES_MAX:  # Otherwise the periodic `compact` is enough.
             self._drop_old_entries()
         self._save_state()
 
     def _apply_step(self, step: Step, stamp: int) -> None:
         self.set_ownership(self.ownership.after(step, stamp))
-        if isinstance(step, Open):  # What was answered before, the other group knows.
+        if isinstance(step, Open):  # Only the previous owner has the results of older programs.
             self.results.forget(stamp)
 
     def set_ownership(self, ownership: RangeOwnership) -> None:
-        """Keep what the group has."""
         self.ownership = ownership
         self._batch.put(self._name + b"o", msgspec.msgpack.encode(ownership))
 
     @property
     def opening(self) -> list[Span]:
-        """The ranges that entries not yet applied will open, if they are chosen."""
+        """The ranges that unapplied entries will open if they are committed."""
         return [
             span
             for each in self._steps.values()
@@ -260,16 +254,16 @@ class GroupLog:
 
     @property
     def oldest(self) -> int:
-        """No row in it has an earlier stamp; above all stamps where it has no entry."""
+        """A lower bound on the stamps in the log; greater than any stamp if the log is empty."""
         return self.compacted_stamp + 1 if self._ages else 1 << 63
 
     def compact(self) -> None:
-        """Forget what is old."""
+        """Delete applied entries that exceed the log's age or size limit."""
         if self._drop_old_entries():
             self._save_state()
 
     def _drop_old_entries(self) -> bool:
-        """Forget applied entries that are old, or too many; tell whether there were any."""
+        """Compact without saving the new state; return whether any entry was deleted."""
         ages, before_ns = self._ages, self._now_ns() - GROUP_LOG_MS * _NS
         has_dropped = False
         end = min(self.applied, self._pinned)
@@ -287,7 +281,7 @@ class GroupLog:
         return has_dropped
 
     def pin(self, index: int | None) -> None:
-        """Cut off nothing after an entry, while others are to get it; None lets go."""
+        """Keep the entries after `index` while a snapshot is being sent; None releases all pins."""
         self._pinned = (1 << 63) if index is None else min(index, self._pinned)
 
     def _save_state(self) -> None:
@@ -297,7 +291,7 @@ class GroupLog:
         self._batch.put(self._name + b"s", stored)
 
     def reset_after(self, index: int, term: int, stamp: int, ownership: RangeOwnership) -> None:
-        """Begin anew after an entry whose rows, and those of all before it, are here."""
+        """Discard the whole log and continue after `index`, whose rows are already in the store."""
         for each in range(self.compacted + 1, self.last + 1):
             self._batch.put(self._name_of(each), None)
         self.set_ownership(ownership)
@@ -314,5 +308,5 @@ class GroupLog:
 
 
 def state_in(stored: bytes | None) -> tuple[int, int, int, int]:
-    """Return what a log's state "s" says: applied, cut, and the term and stamp of that."""
+    """Decode key "s": the applied index, and the index, term and stamp of the compacted entry."""
     return (0, 0, 0, 0) if stored is None else _STATE.unpack(stored)

@@ -31,7 +31,17 @@ NEEDED_NS = 5_000_000_000
 
 @dataclass(slots=True)
 class GroupCounters:
-    """How often each thing happened since start."""
+    """Totals since the process started, for the metrics.
+
+    Attributes:
+        forwarded: Requests sent to another node.
+        repeated: Retries that were answered without evaluating the program again.
+        entries: Entries appended as leader.
+        logged: Programs whose changes were logged or written.
+        copies: Snapshots started.
+        moves: Changes of a group's ranges.
+        unknown: Writes that ended with an unknown outcome.
+    """
 
     programs: int = 0
     forwarded: int = 0
@@ -268,21 +278,21 @@ class LeaderPort(Protocol):
 
 
 class Member:
-    """This node as a member of a group.
+    """This node's replica of one group: the state that all Raft roles share.
 
     Attributes:
-        others: Whom the group consists of besides this node.
-        majority: How many of them, this node included, decide.
-        log: Its log.
-        committed: Entries up to here were chosen.
-        matched: Entries up to here are the present leader's, too.
-        leader: Who leads, as far as known.
-        heard_ns: When it was last heard, or when this node last asked for votes.
-        pause_ns: The longest time of late between two of its messages.
-        lead: What this node does as the leader; None while it is not.
-        yields: How often it has asked another member in vain to lead.
-        may_yield_ns: When it may do so again.
-        needed_ns: When somebody last needed a leader of it, though it has no ranges.
+        others: The other voting members.
+        majority: The size of a quorum, counting this node.
+        committed: The commit index.
+        matched: The last entry known to match the present leader's log.
+        leader: The leader of the present term, if known.
+        heard_ns: When the leader was last heard from, or this node last voted.
+        pause_ns: The longest recent gap between the leader's messages; it stretches the election
+            timeout.
+        lead: The leader's state while this node leads, otherwise None.
+        failed_transfers: How many leadership transfers in a row have failed.
+        next_transfer_ns: The earliest time for another leadership transfer.
+        needed_ns: When `need` was last called.
     """
 
     def __init__(self, host: GroupHost, group: Group) -> None:
@@ -296,12 +306,12 @@ class Member:
         self.leader: NodeId | None = None
         self.heard_ns = env.now_ns() if self.others else -NEEDED_NS
         self.pause_ns = 0
-        self._is_timed = False
+        self._has_wake_timer = False
         self.failed_transfers = self.next_transfer_ns = 0
         self.needed_ns = -NEEDED_NS
 
     def update_quorum(self) -> None:
-        """Find out whom the group consists of; it is led anew where that has changed."""
+        """Recompute the voters after an accepted loss, and step down if they have changed."""
         quorum = self._quorum()
         if quorum != (self.others, self.majority):
             self.others, self.majority = quorum
@@ -312,14 +322,14 @@ class Member:
         return tuple(node for node in voters if node != self.host.self_id), majority
 
     def observe_term(self, term: int) -> None:
-        """Enter a later term, in which this node leads nobody so far."""
+        """Become a follower of `term` if it is later than the present one."""
         if term > self.log.term:
             self.log.set_term(term)
             self.step_down()
             self.leader = None
 
     def step_down(self) -> None:
-        """Lead no longer."""
+        """Stop leading, if this node leads. The term does not change."""
         lead, self.lead = self.lead, None
         if lead is not None:
             self.leader = None
@@ -327,28 +337,28 @@ class Member:
             lead.stop()
 
     def commit(self, index: int) -> None:
-        """Note that entries up to one were chosen; the end of the tick applies them."""
+        """Advance the commit index. The entries are applied at the end of the tick."""
         if index > self.committed:
             self.committed = index
             self.wake()
 
     def wake(self) -> None:
-        """Do something at the end of this tick."""
+        """Schedule this member for the end of the tick."""
         self.host.due[self] = None
         self.host.batch.wake()
 
     def wake_later(self) -> None:
-        """Do it some milliseconds later: a table is being truncated."""
-        if not self._is_timed:
-            self._is_timed = True
-            self.host.env.set_timer(_FENCED_MS, self._on_time)
+        """Wake in a few milliseconds, to retry work blocked by a truncation or a slow disk."""
+        if not self._has_wake_timer:
+            self._has_wake_timer = True
+            self.host.env.set_timer(_FENCED_MS, self._on_wake_timer)
 
-    def _on_time(self) -> None:
-        self._is_timed = False
+    def _on_wake_timer(self) -> None:
+        self._has_wake_timer = False
         self.wake()
 
     def apply(self) -> None:
-        """Bring what was committed into the rows."""
+        """Apply committed entries; one that must wait for a table's truncation is retried."""
         log, host = self.log, self.host
         if self.committed > log.applied:
             before = log.ownership
@@ -359,7 +369,10 @@ class Member:
                 host.on_ownership_changed(self)
 
     def dissolve(self) -> None:
-        """Hold nothing any more, without an entry: the ranges have left, and most members too."""
+        """Give up all ranges and entries locally, in a group that can never commit again.
+
+        The caller must know that other groups own the ranges by now.
+        """
         log = self.log
         ownership = replace(log.ownership, owned=(), leaving=None)
         log.reset_after(log.applied, *log.head_of(log.applied), ownership)
@@ -367,12 +380,12 @@ class Member:
         self.host.on_ownership_changed(self)
 
     def need(self) -> None:
-        """Note that somebody needs a leader of this group."""
+        """Make the group keep a leader for the next few seconds, even if it owns no ranges."""
         self.needed_ns = self.host.env.now_ns()
 
     @property
     def is_needed(self) -> bool:
-        """Whether the group has anything to do; else nobody leads it."""
+        """Whether the group needs a leader. If not, it holds no elections and sends nothing."""
         log = self.log
         return (
             bool(log.ownership.owned)

@@ -1,30 +1,30 @@
-"""The messages between the members of groups, packed by hand.
+"""The wire format of Raft's messages and log entries.
 
-All that a node sends a peer in one tick leaves as one frame (`anel.internode.frame`), whatever
-groups it is about. The eight bytes after a message's type, where others have a request's id,
-name the group::
+Everything that a node sends to a peer in one tick shares a frame (`anel.internode.frame`). After
+the type byte, where other messages have a request id, most of these have the group's id::
 
-    VOTE       group(8) term(8) last_term(8) last(8) asks_first(1)
-    VOTED      group(8) term(8) asks_first(1) is_granted(1) own_term(8)
-    APPEND     group(8) term(8) before(8) before_term(8) committed(8) entry
-    APPENDED   group(8) term(8) index(8) is_taken(1) applied(8)    all of it is on disk;
-                                                           is_taken 2: its rows are lacking
-    BEAT       0(8) {group(8) term(8) committed(8) question(8)}    all that one node leads
-    HEARD      0(8) {group(8) term(8) question(8) matched(8) applied(8)}
-    YIELD      group(8) term(8)                            ask for votes now
-    PAGE       group(8) term(8) copy(8) number(4) kind(1) rest        see `copying`
-    PAGED      group(8) term(8) copy(8) number(4) rest
-    ASK        stamp(8) asker(8) attempt(1) language(1) flags(1) prefix suffixes payload
-    ANSWER     stamp(8) attempt(1) reply(1) rest
-    MEET       group(8) group?                             who is in it? Answered by the same
-    TAKE, TOOK                                             see `handover`
+    VOTE             group(8) term(8) last_term(8) last_index(8) pre_vote(1)
+    VOTE_REPLY       group(8) term(8) pre_vote(1) is_granted(1) voter_term(8)
+    APPEND           group(8) term(8) prev_index(8) prev_term(8) committed(8) entry?
+    APPEND_REPLY     group(8) term(8) index(8) status(1) applied(8)
+    HEARTBEAT        0(8) {group(8) term(8) committed(8) sequence(8)}
+    HEARTBEAT_REPLY  0(8) {group(8) term(8) sequence(8) matched(8) applied(8)}
+    TIMEOUT_NOW      group(8) term(8)
+    SNAPSHOT         group(8) term(8) transfer(8) page(4) kind(1) body      see `snapshot`
+    SNAPSHOT_REPLY   group(8) term(8) transfer(8) page(4) body
+    REQUEST          stamp(8) client(8) attempt(1) language(1) flags(1) prefix suffixes payload
+    RESPONSE         stamp(8) attempt(1) reply(1) body
+    INFO             group(8) `GroupInfo`
+    OPEN, OPEN_REPLY                                                  see `ranges.handover`
 
-    entry      term(8) stamp(8) item*                                  as `log` keeps it
-    item       stamp(8) asker(8) sizes(4+4) count(4) answer prefix {sizes(4+4) suffix row}
+    entry            term(8) stamp(8) item*                           the same on disk
+    item             stamp(8) client(8) sizes(4+4) count(4) result prefix {sizes(4+4) suffix row}
 
-An item is what one program changed. Its first sixteen bytes are the program's id, and its
-answer is kept with it. A step of `holding` is the only item of its entry: it has no prefix, and
-the step is in the place of an answer.
+APPEND_REPLY's status is 0 for a rejection, 1 once the entry is on disk, and 2 if the follower
+lacks the rows that the entry opens.
+
+An item holds one program's id, result and changed rows. An ownership step is the only item of its
+entry; it has an empty prefix, and the encoded step takes the place of the result.
 """
 
 from collections.abc import Sequence
@@ -51,7 +51,7 @@ HEARTBEAT_REPLY_PART = Struct(">QQQQQ")
 TIMEOUT_NOW = Struct(">BQQ")
 SNAPSHOT = Struct(">BQQQIB")
 SNAPSHOT_REPLY = Struct(">BQQQI")
-REQUEST = Struct(">BQQBBBIH")  # To the size of the prefix and the number of suffixes.
+REQUEST = Struct(">BQQBBBIH")  # Ends with the prefix's size and the number of suffixes.
 RESPONSE = Struct(">BQBB")
 LACKS_ROWS = 2
 ENTRY = Struct(">QQ")
@@ -60,29 +60,29 @@ ROW = Struct(">II")
 _SIZE = Struct(">I")
 
 ProgramId: TypeAlias = tuple[int, int]
-"""When a program was asked, by the asking node's clock, and which life of a node asked."""
+"""The stamp at which a client began the request, and the random id of that client's process."""
 
 
 class Reply(IntEnum):
-    """What came of an ASK. Between nodes: never renumber."""
+    """The status of a RESPONSE. The numbers are on the wire and must never change."""
 
-    DONE = 0  # The answer follows. Of a program asked again it is believed only if
-    LOGGED = 1  # it was logged: this one was.
-    NOT_LEADER = 2  # Nothing was done; who leads, if known, follows.
-    UNKNOWN = 3  # It may be done yet: ask again.
-    TOO_OLD = 4  # Nothing was done now; whether before is forgotten.
-    FAILED = 5  # Nothing was done; why follows.
+    DONE = 0  # The result follows. It is not in the log, so a retried write ignores it.
+    LOGGED = 1  # The result follows, and is in the log.
+    NOT_LEADER = 2  # Nothing was done. The leader's id follows, if known.
+    UNKNOWN = 3  # The write may still be committed; retry it.
+    TOO_OLD = 4  # This attempt did nothing, and the results of its time are forgotten.
+    FAILED = 5  # Nothing was done. The error follows.
 
 
 class ClientRequest(NamedTuple):
-    """ASK taken apart.
+    """One attempt to run a program, as a leader receives it.
 
     Attributes:
-        id: The same each time that the program is sent.
-        attempt: Which time it is; the answer repeats it.
-        is_again: An earlier attempt was not answered, and may have been run.
-        program: What to run.
-        commit_level: Of a plain table: at how many replicas it must be before it is answered.
+        id: The same for all attempts.
+        attempt: The attempt's number modulo 256, which the response repeats.
+        is_retry: An earlier attempt went unanswered and may have been executed.
+        commit_level: For a plain table, how many replicas must have the change before the
+            response.
     """
 
     id: ProgramId
@@ -94,13 +94,12 @@ class ClientRequest(NamedTuple):
 
 _WRITES = 1
 _RETRY = 2
-_LEVEL_AT = 2  # Flags above these.
+_LEVEL_AT = 2  # The commit level is in the flags' higher bits.
 _LANGUAGES = {int(language): language for language in Language}
 _LEVELS = {int(level): level for level in ConsistencyLevel}
 
 
 def pack_request(request: ClientRequest) -> bytes:
-    """Build ASK."""
     language, prefix, suffixes, payload, writes, _ = request.program
     stamp, client_id = request.id
     flags = _WRITES * writes + _RETRY * request.is_retry + (request.commit_level << _LEVEL_AT)
@@ -122,7 +121,6 @@ def pack_request(request: ClientRequest) -> bytes:
 
 
 def unpack_request(data: bytes) -> ClientRequest:
-    """Read ASK."""
     _, stamp, client_id, attempt, language, flags, size, count = REQUEST.unpack_from(data)
     at = REQUEST.size + size
     prefix = data[REQUEST.size : at]
@@ -139,11 +137,10 @@ def unpack_request(data: bytes) -> ClientRequest:
 
 
 Item: TypeAlias = tuple[ProgramId, bytes, bytes, Sequence[Record]]
-"""What one program changed: its id, its answer, its partition's prefix, and the rows there."""
+"""One program in an entry: its id, its result, its partition's prefix, and the changed rows."""
 
 
 def pack_item(item: Item) -> bytes:
-    """Build the item of one program."""
     (stamp, client_id), result, prefix, records = item
     head = ITEM.pack(stamp, client_id, len(result), len(prefix), len(records))
     parts = [head, result, prefix]
@@ -153,10 +150,10 @@ def pack_item(item: Item) -> bytes:
 
 
 def items_in(entry: bytes) -> list[Item]:
-    """Take an entry apart.
+    """Parse an entry into its items.
 
     Raises:
-        CorruptData: The bytes do not add up.
+        CorruptData: The sizes in the entry do not match its length.
     """
     at, end = ENTRY.size, len(entry)
     items: list[Item] = []
@@ -180,20 +177,20 @@ def items_in(entry: bytes) -> list[Item]:
 
 
 class GroupInfo(msgspec.Struct, frozen=True, array_like=True):
-    """MEET: who is in a group, or the question."""
+    """The body of INFO: a group's members, or None to ask for them."""
 
     group: Group | None = None
 
 
-_PREFIX_SIZE = slice(ENTRY.size + 20, ENTRY.size + 24)  # Of an entry's first item.
+_PREFIX_SIZE = slice(ENTRY.size + 20, ENTRY.size + 24)  # In an entry's first item.
 _steps = msgspec.msgpack.Decoder(Step)
 
 
 def pack_step(step: Step) -> bytes:
-    """Build the only item of an entry that changes what its group has."""
+    """Encode an ownership step as the only item of an entry."""
     return pack_item(((0, 0), msgspec.msgpack.encode(step), b"", ()))
 
 
 def step_in(entry: bytes) -> Step | None:
-    """Return the step that an entry consists of; None for programs, or nothing."""
+    """Return the ownership step in an entry, or None if the entry is empty or holds programs."""
     return _steps.decode(items_in(entry)[0][1]) if entry[_PREFIX_SIZE] == b"\0\0\0\0" else None

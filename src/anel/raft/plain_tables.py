@@ -1,15 +1,14 @@
-"""Programs on tables that ordinary writes change as well, which no log orders.
+"""Programs on plain tables, which also take ordinary writes that bypass the Raft log.
 
 ::
 
-    before    a quorum of the replicas is read, as an ordinary read does: `Held`
-    evaluate  on that, merged with the leader's applied rows, which have all that was chosen
-    after     what the program changed is written to the replicas at the commit level, as an
-              ordinary write, and then answered; likewise what a program saw and the quorum
-              lacked: who then reads at a quorum sees what the answer was about
+    read          the program's rows are read at QUORUM, like any other read (`QuorumRead`)
+    evaluate      on those rows merged with the leader's, which include all committed changes
+    write back    the changes go to the replicas as an ordinary write at the commit level, with
+                  any row that the program saw and the quorum lacked (`WriteBack`)
 
-So programs are linearizable among themselves, and between them and ordinary writes the greater
-timestamp wins.
+The response is sent after the write-back, so a later QUORUM read sees whatever it was based on.
+Programs are linearizable among themselves; against ordinary writes, the later timestamp wins.
 
 Source: CORRECTNESS 15.
 """
@@ -29,11 +28,11 @@ from anel.storage.store import Record
 
 
 class WriteBack(NamedTuple):
-    """Rows that the replicas are to have before a program is answered.
+    """Rows that must reach a plain table's replicas before a program is answered.
 
     Attributes:
-        issued: When they were written or seen, at the latest.
-        records: They, by suffix.
+        issued: When the rows were written or read. Replicas refuse them if a purge has come since.
+        records: Pairs of row suffix and value.
     """
 
     issued: int
@@ -47,14 +46,7 @@ class WriteBack(NamedTuple):
         records: Sequence[Record],
         lacking: Sequence[Record],
     ) -> "WriteBack":
-        """Return what a program changed, and what it saw while the replicas lacked it.
-
-        Args:
-            held: What was read of the replicas for it.
-            stamp: Of its changes.
-            records: They.
-            lacking: Rows that it saw, and that a quorum did not have as they are.
-        """
+        """Combine a program's changed `records` with the rows that its quorum read was `lacking`."""
         if not lacking:
             return cls(stamp, records)
         rows = dict(lacking)
@@ -64,7 +56,7 @@ class WriteBack(NamedTuple):
 
 
 class PlainTables:
-    """The port on one node."""
+    """Reads and writes plain tables through the coordinator, on behalf of a leader."""
 
     def __init__(self, services: Services) -> None:
         self._services = services
@@ -77,14 +69,14 @@ class PlainTables:
         return None if table is None else self._services.schema.keyspace(table.keyspace)
 
     def applies_to(self, program: Program) -> bool:
-        """Return whether a program is to see rows of a plain table."""
+        """Return whether a program runs on a plain table, and so needs a quorum read."""
         if program.language is Language.RESP or program.language is Language.NOTHING:
             return False
         table = self._table(program)
         return table is not None and not table.is_serial
 
     def read(self, program: Program, done: Callable[[Program | AnelError], None]) -> None:
-        """Read the rows that a program names of a quorum; give it with them."""
+        """Read a program's rows at QUORUM, and pass it to `done` with `quorum_read` set."""
         services = self._services
         table, keyspace = self._table(program), self._keyspace(program)
         if table is None or keyspace is None:
@@ -121,7 +113,7 @@ class PlainTables:
             ).start()
 
     def is_stale(self, program: Program) -> bool:
-        """Return whether what was read may have been truncated or purged since."""
+        """Return whether a truncation or purge may have invalidated a program's quorum read."""
         quorum_read, table = program.quorum_read, self._table(program)
         assert quorum_read is not None
         return (
@@ -137,7 +129,10 @@ class PlainTables:
         level: ConsistencyLevel,
         done: Callable[[AnelError | None], None],
     ) -> None:
-        """Write rows as they are to the replicas; an answer about them waits for it."""
+        """Write rows to the replicas at `level`, keeping their timestamps.
+
+        The change is already committed, so a failure is reported as an unknown outcome.
+        """
         services = self._services
         keyspace = self._keyspace(program)
         if keyspace is None:
@@ -149,7 +144,7 @@ class PlainTables:
             if failure is None:
                 done(None)
                 return
-            if isinstance(failure, Unavailable):  # Nothing was sent, and it was chosen.
+            if isinstance(failure, Unavailable):  # Nothing was sent, so at least leave hints.
                 services.in_flight += 1
                 WriteOperation(
                     services,
@@ -167,4 +162,4 @@ class PlainTables:
         operation = WriteOperation(
             services, keyspace, mutation, level, done=written, server_stamped=False
         )
-        services.env.post(operation.start)  # Once what is applied in this tick is written.
+        services.env.post(operation.start)  # After this tick's batch has been written.

@@ -206,13 +206,13 @@ class Replicator:
                 self._end_snapshot(progress)
                 self._catch_up(peer)
 
-    def tick(self, now_ns: int) -> None:
+    def on_timer(self, now_ns: int) -> None:
         """Resend unacknowledged pages, and abandon snapshots that only hold up compaction."""
         for node, snapshot in self.snapshots.items():
             if snapshot.is_lost or now_ns - snapshot.heard_ns > GROUP_LOG_MS * _NS:
                 self._end_snapshot(self._followers[node])
             else:
-                snapshot.tick(now_ns)
+                snapshot.on_timer(now_ns)
 
     def _end_snapshot(self, progress: Progress) -> None:
         progress.snapshot = None

@@ -1,8 +1,8 @@
-"""What programs of a group's log were answered: one that is sent again is not run again.
+"""The results of logged programs, so that a retry is answered without running it again.
 
-An answer is kept as long as the entry that it belongs to. Which ones are forgotten is known by
-time alone: an entry has a later stamp than the ids of its programs, so a program whose id is no
-later than the last entry cut off may have been in it.
+This replaces Raft's client sessions. A result is kept for as long as its entry is in the log. An
+entry's stamp is later than the ids of its programs, so a single stamp separates the programs that
+may have been compacted from those that cannot have been.
 """
 
 from collections import deque
@@ -12,10 +12,10 @@ from anel.raft.messages import Item, ProgramId
 
 
 class ResultCache:
-    """The answers of one group's applied entries.
+    """The results in one group's applied entries, by program id.
 
     Attributes:
-        forgotten: A program with an id of up to this stamp may have been answered and forgotten.
+        forgotten: A program whose id is at or before this stamp may have run without being cached.
     """
 
     __slots__ = ("_by_id", "_of_entry", "forgotten")
@@ -26,26 +26,26 @@ class ResultCache:
         self._of_entry: deque[tuple[int, dict[ProgramId, bytes]]] = deque()
 
     def get(self, id_: ProgramId) -> bytes | None:
-        """Return what a program was answered; None where it was not run, or that is forgotten."""
+        """Return a program's result, or None if it has not run or has been forgotten."""
         return self._by_id.get(id_)
 
     def entry_of(self, id_: ProgramId) -> int:
-        """Return the index of the entry that a program is in, whose answer is known."""
+        """Return the index of the entry that holds a cached program."""
         return next(index for index, ids in self._of_entry if id_ in ids)
 
     def add(self, index: int, items: Sequence[Item]) -> None:
-        """Keep the answers of an entry."""
+        """Cache the results of the applied entry at `index`."""
         if items:
             results = {id_: result for id_, result, _, _ in items}
             self._by_id |= results
             self._of_entry.append((index, results))
 
     def forget(self, stamp: int) -> None:
-        """Note that programs with ids up to a stamp may have been answered elsewhere."""
+        """Mark programs with ids up to `stamp` as possibly run, unless they are cached."""
         self.forgotten = max(self.forgotten, stamp)
 
     def compact(self, index: int, stamp: int) -> None:
-        """Forget those of the entries up to one."""
+        """Drop the results of the entries up to `index`, whose stamp is `stamp`."""
         self.forget(stamp)
         entries = self._of_entry
         while entries and entries[0][0] <= index:

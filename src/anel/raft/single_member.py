@@ -1,13 +1,12 @@
-"""Programs on partitions whose only copy is here, asked by this node's own clients.
+"""The fast path for a node's own clients, in groups whose only member is that node.
 
 ::
 
-    programs of a tick --end of tick--> rows, in one write --the fsync after it--> answers
+    a tick's programs --end of tick--> one write of their rows --fsync--> responses
 
-A group of one member has nobody to send entries to, and a client's own node asks once: if it
-dies, nobody knows what came of the program. So neither an entry nor a kept answer is needed.
-Rows written so are found by whoever copies them (`copying`). Whatever is unusual (a table being
-truncated, a script to run, a disk that cannot keep up) goes through the log like all others.
+There is no follower to replicate to, and a local client never retries, so neither a log entry nor
+a cached result is needed. Snapshots and handovers copy the rows, so they include these writes.
+Anything unusual, such as a truncation, a script or a slow disk, falls back to the log.
 
 Source: CORRECTNESS 5 and 16.
 """
@@ -18,19 +17,17 @@ from functools import partial
 from anel.coordinator.services import Services
 from anel.data.mutation import TABLE_SIZE
 from anel.errors import OutcomeUnknown, ReadTimeout
-from anel.programs.port import ProgramRequest as ProgramRequest
+from anel.programs.port import ProgramRequest
 from anel.programs.program import Language
 from anel.raft.evaluation import Evaluation
 from anel.raft.member import GroupHost, Member
 
 
 class SingleMemberPath:
-    """What needs no log on one node.
+    """Runs local programs of one-member groups without a log entry; replies after the fsync.
 
     Args:
-        context: The groups'.
-        services: The coordinator's.
-        send: Takes a program to its group's leader, through the log.
+        fall_back: Submits a program through the log instead.
     """
 
     def __init__(
@@ -41,13 +38,12 @@ class SingleMemberPath:
         self._owner_of = host.owner_of
         self._fall_back = fall_back
         self._queue: list[ProgramRequest] = []
-        self._unsynced: dict[
-            int, list[tuple[ProgramRequest, bytes]]
-        ] = {}  # Answers, by number.
+        # Results, by batch number.
+        self._unsynced: dict[int, list[tuple[ProgramRequest, bytes]]] = {}
         self._number = 0
 
     def run(self, request: ProgramRequest) -> bool:
-        """Run a program; False: it has to go through the log, and nothing was done."""
+        """Run or queue a program; return False, having done nothing, if it needs the log."""
         program = request.program
         member = self._owner_of(program.prefix)
         if (
@@ -65,7 +61,7 @@ class SingleMemberPath:
         return self._read(member, request)
 
     def _can_bypass_log(self, member: Member, prefix: bytes) -> bool:
-        """Return whether a partition's rows are all that was agreed on, and may be written."""
+        """Return whether a partition's rows are up to date and nothing blocks writes to them."""
         host, lead = self._host, member.lead
         return (
             lead is not None
@@ -77,12 +73,12 @@ class SingleMemberPath:
         )
 
     def _read(self, member: Member, request: ProgramRequest) -> bool:
-        """Answer from the rows, once what was read is on disk."""
+        """Evaluate a read now, and answer once the rows that it saw are on disk."""
         assert member.lead is not None
         host = self._host
         try:
             outcome, rows = Evaluation(host, member.lead.own_since).read(request.program)
-        except Exception:  # noqa: BLE001 - The log's way meets it again, and says so.
+        except Exception:  # noqa: BLE001 - The leader will hit the same error and report it.
             return False
         host.counters.reads += 1
         if rows.are_durable:
@@ -93,7 +89,7 @@ class SingleMemberPath:
         return True
 
     def on_tick_end(self) -> None:
-        """At the end of a tick: run what has gathered, each program on what those before left."""
+        """Evaluate the queued writes in order, and add their rows to the batch."""
         if not self._queue:
             return
         host, clock = self._host, self._host.clock
@@ -116,7 +112,7 @@ class SingleMemberPath:
                 continue
             try:
                 outcome, rows = Evaluation(host, member.lead.own_since).run(program, stamp)
-            except Exception:  # noqa: BLE001 - As above.
+            except Exception:  # noqa: BLE001 - The leader will hit the same error and report it.
                 fallbacks.append(request)
             else:
                 host.batch.merge(program.prefix, outcome.records, rows.as_stored)
@@ -138,8 +134,8 @@ class SingleMemberPath:
             self._services.in_flight -= 1
             request.done(answer)
 
-    def tick(self, now_ns: int) -> None:
-        """Give up on answers that wait for a disk that stands still."""
+    def on_timer(self, now_ns: int) -> None:
+        """Time out the requests that are still waiting for an fsync at their deadline."""
         for number, answers in list(self._unsynced.items()):
             late = [request for request, _ in answers if request.deadline_ns <= now_ns]
             if late:

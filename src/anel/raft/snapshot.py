@@ -1,19 +1,22 @@
-"""Rows on their way to a node that lacks them, while others are written.
+"""Streams rows to another node while writes continue, for Raft snapshots and for handovers.
 
 ::
 
-    whoever has them                          who lacks them
-    TABLE   which leaves of which table  ->   the hashes of these leaves
-    ROWS    of a leaf that differs       ->   merged
-    ...     page after page; then again what was written meanwhile, for as long as that helps
-    the end, one of two:
-    LOG     all up to entry c            ->   its log begins after c
-    HELD    all up to a seal             ->   it may follow an entry that opens these ranges
+    sender                                    receiver
+    TABLE    a table and its leaves      ->   replies with the hash of each leaf
+    ROWS     of the leaves that differ   ->   merges them into its store
+    ...      one page at a time; a handover then repeats the pass for what has changed
+    and as the last page, one of:
+    LOG      complete up to entry c      ->   its log continues after c
+    STAGED   complete up to a seal       ->   it may accept the entry that opens these ranges
 
-LOG is for a member whose next entries the leader's log has no more: so c is noted before the
-first row is read. What a page has too much belongs to entries after c, which follow, and merging
-them again changes nothing. A member that has c keeps its log: what came after it may have been
-acknowledged. HELD is for hand-overs (`anel.raft.ranges.handover`), and true whoever says it.
+LOG ends a snapshot for a follower whose next entries have been compacted. The snapshot is fuzzy: c
+is fixed before the first row is read, so pages may include later changes. That is harmless,
+because those entries follow and merging a row twice changes nothing. A follower that already has
+entry c keeps its log, since it may have acknowledged later entries.
+
+STAGED ends a handover (`anel.raft.ranges.handover`). Sealed rows do not change, so it is valid
+from any sender in any term.
 
 Source: Ongaro (2014), chapter 5; CORRECTNESS 1 and 7.
 """
@@ -37,17 +40,17 @@ from anel.raft.ranges.ownership import Open, RangeOwnership, Span, by_keyspace, 
 from anel.storage.store import Record
 from anel.storage.summary import leaf_bounds, leaf_of
 
-TABLE, ROWS, LOG, STAGED = range(4)  # Between nodes: never renumber.
+TABLE, ROWS, LOG, STAGED = range(4)  # Page kinds. They are on the wire: never renumber.
 RESEND_MS = 500
-ABANDONED_MS = 10_000  # Without a page: whoever sent them is gone.
-STAGED_MS = 60_000  # By then an opening was logged, or somebody sends its end again.
-_LOST = 0  # In place of a page's number.
-_LEAVES_AT_ONCE = 512  # Looked at for one page: many are empty, or equal.
-_TABLE_COST = 8  # To look at a table that has not changed, in leaves;
-_READ_COST = 16  # to read rows.
+ABANDONED_MS = 10_000  # A transfer without a page for this long is forgotten.
+STAGED_MS = 60_000  # Staged rows expire; a sender that still needs them sends them again.
+_LOST = 0  # As a reply's page number: the transfer must start over.
+_LEAVES_AT_ONCE = 512  # The work budget of one page, in leaves; many are empty or equal.
+_TABLE_COST = 8  # Checking an unchanged table costs as much as this many leaves,
+_READ_COST = 16  # and one read of rows this many.
 _RECORDS_AT_ONCE = 1_000
-_PASSES = 10  # By then what is left is what clients write in the time of one pass.
-_NEAR_MS = 50  # So short a pass is as good as the last one.
+_PASSES = 10  # After so many, what is left is what clients write during one pass.
+_NEAR_MS = 50  # After a pass this short, the final one will be short too.
 _ROW = Struct(">II")
 _U64 = Struct(">Q")
 _FIRST_KEY_AT = _U64.size + _ROW.size  # In a page of rows.
@@ -57,11 +60,11 @@ _MS = 1_000_000
 _spans_decoder = msgspec.msgpack.Decoder(tuple[int, tuple[Span, ...]])
 
 LastPage: TypeAlias = tuple[int, bytes]
-"""The last page: its kind and the rest."""
+"""The kind and the body of a transfer's last page."""
 
 
 class SnapshotMeta(msgspec.Struct, frozen=True, array_like=True):
-    """LOG: which entry the rows are as of, and what the group had then."""
+    """The body of LOG: the snapshot's last included entry, and the group's ranges as of it."""
 
     index: int
     term: int
@@ -70,20 +73,18 @@ class SnapshotMeta(msgspec.Struct, frozen=True, array_like=True):
 
 
 class SnapshotSender:
-    """Rows of some leaves on their way to one node.
-
-    Attributes:
-        heard_ns: When the node last took a page.
-        is_near: Little is missing, as far as can be while clients write.
-        has_ended: The last page was sent.
-        is_done: All was taken, up to the end that was told.
-        is_lost: The node has forgotten what it was sent: begin anew.
+    """One transfer of the rows in `spans` to `node`, with one page in flight at a time.
 
     Args:
-        member: Whose group's rows they are.
-        node: Who gets them.
-        spans: The leaves.
-        end: Gives the last page; None: what is written now is needed, too.
+        end: Returns the last page, or None while the ranges are still being written. The pass that
+            begins after it has returned a page is the final one.
+
+    Attributes:
+        heard_ns: When the receiver last replied.
+        is_nearly_done: Further passes would not shrink what the receiver lacks.
+        has_ended: The last page has been sent.
+        is_done: The last page has been acknowledged.
+        is_lost: The receiver has lost track of the transfer, which must start over.
     """
 
     def __init__(
@@ -118,20 +119,19 @@ class SnapshotSender:
         spans: dict[int, list[Span]] = {}
         for number, span in by_keyspace(self._spans):
             spans.setdefault(number, []).append(span)
-        remote: dict[
-            bytes, dict[int, int]
-        ] = {}  # What the node has, by table and leaf: hashes.
-        sums: dict[bytes, int] = {}  # Of these, by table.
+        # The receiver's hashes, by table and leaf.
+        remote: dict[bytes, dict[int, int]] = {}
+        sums: dict[bytes, int] = {}  # The XOR of those hashes, by table.
         began_ns = host.env.now_ns()
         passes = 0
         while True:
-            if host.batch.is_held_up:  # Some rows cannot be read yet.
+            if host.batch.is_held_up:  # Some applied rows are not in the store yet.
                 yield None
                 continue
             end = self._last_page()
             for number, table in host.tables(spans):
                 if self._work >= _LEAVES_AT_ONCE:
-                    yield ROWS, b""  # Lets others run.
+                    yield ROWS, b""  # An empty page yields to the event loop.
                     self._work = 0
                 self._work += _TABLE_COST
                 summary = store.summary(table)
@@ -159,7 +159,7 @@ class SnapshotSender:
     def _rows(
         self, table: bytes, leaves: Sequence[int], remote: dict[int, int]
     ) -> Iterator[LastPage | None]:
-        """Yield what the node lacks of a table, and note that it has it."""
+        """Yield pages with the leaves whose hashes differ from `remote`, and update `remote`."""
         host = self._host
         store = host.store
         page: list[bytes] = []
@@ -174,7 +174,8 @@ class SnapshotSender:
                 while start < end:
                     while host.bounds.is_dropping:
                         yield None
-                    if not page:  # A purge refuses what was read before it.
+                    # The time of the read lets the receiver refuse rows from before a purge.
+                    if not page:
                         page.append(_U64.pack(host.clock.last_us))
                     found = store.page(start, end, _RECORDS_AT_ONCE, GROUP_PAGE_BYTES)
                     self._work += _READ_COST
@@ -192,10 +193,10 @@ class SnapshotSender:
             yield ROWS, b"".join(page)
 
     def send_next(self) -> None:
-        """Send the next page, if there is one."""
+        """Send the next page, or wait for the timer if none is ready."""
         try:
             page = next(self._remaining, None)
-        except CorruptData:  # The store has noted it: this node is about to begin anew.
+        except CorruptData:  # The store has recorded the damage, and the node will refill it.
             page = None
         self._is_waiting = page is None
         if page is not None:
@@ -219,8 +220,8 @@ class SnapshotSender:
         self._sent_ns = env.now_ns()
         env.send(self._node, self._page)
 
-    def tick(self, now_ns: int) -> None:
-        """Look for new rows, or send the last page again where nothing was heard of it."""
+    def on_timer(self, now_ns: int) -> None:
+        """Look for newly written rows, or resend a page that has not been acknowledged."""
         if self._is_waiting:
             if not self.is_done:
                 self.send_next()
@@ -228,7 +229,7 @@ class SnapshotSender:
             self._send()
 
     def on_snapshot_reply(self, message: bytes) -> None:
-        """Hear that a page was taken, or that the node knows nothing of those before."""
+        """Send the next page if the reply acknowledges the one in flight."""
         self.heard_ns = self._host.env.now_ns()
         _, _, _, snapshot_id, number = SNAPSHOT_REPLY.unpack_from(message)
         if snapshot_id == self._id and number == _LOST:
@@ -244,33 +245,33 @@ def _hashes_in(reply: bytes) -> Iterator[int]:
 
 
 def snapshot_end(member: Member) -> LastPage:
-    """Return the end of a copy for a member that lacks entries; before its first row is read."""
+    """Return the LOG page for a snapshot. Call this before reading its first row."""
     log = member.log
     packed = SnapshotMeta(log.applied, *log.head_of(log.applied), log.ownership)
     return LOG, msgspec.msgpack.encode(packed)
 
 
 def handover_end(opening: Open) -> LastPage:
-    """Return the end of a copy for a member that lacks the rows of an opening."""
+    """Return the STAGED page that completes the rows of `opening`."""
     packed = Open(opening.source, opening.sealed, opening.spans)
     return STAGED, msgspec.msgpack.encode(packed)
 
 
 class _Transfer(NamedTuple):
     snapshot_id: int
-    number: int  # Of the last page.
+    number: int  # The latest page received.
     spans: tuple[Span, ...]
     heard_ns: int
-    leaf: int = 0  # The furthest one that a page has begun with.
+    leaf: int = 0  # The highest leaf at which a page has started.
 
 
 class SnapshotReceiver:
-    """The copies that a node is being sent.
+    """Receives all snapshots and handovers sent to this node.
 
     Attributes:
-        held: What it has all rows of, up to a seal, by the sealing group and the seal's stamp:
-            it may follow an entry that opens this, and has not yet. Such an entry may never come,
-            or have come already, where a leader changed: so it is forgotten after a while.
+        staged: The openings whose rows are complete here but which have not been applied, by
+            source group and seal stamp. They are persistent, and expire because the entry may
+            never come.
     """
 
     def __init__(self, host: GroupHost) -> None:
@@ -280,10 +281,10 @@ class SnapshotReceiver:
         stored = host.store.get_meta(_STAGED_META)
         for opening in msgspec.msgpack.decode(stored or b"\x90", type=list[Open]):
             self.staged[opening.source, opening.sealed] = opening
-        self._staged_ns = dict.fromkeys(self.staged, host.env.now_ns())  # Since when.
+        self._staged_ns = dict.fromkeys(self.staged, host.env.now_ns())
 
     def spans(self) -> list[Span]:
-        """List the leaves whose rows are coming, or are here for a group that will have them."""
+        """List the ranges being received or staged, whose rows must be kept; expire old ones."""
         now_ns = self._host.env.now_ns()
         self._transfers = {
             key: each
@@ -292,14 +293,14 @@ class SnapshotReceiver:
         }
         transfer = [span for each in self._transfers.values() for span in each.spans]
         staged = [span for each in self.staged.values() for span in each.spans]
-        # Their rows may go from the next call on: by then this is on disk.
+        # Expired ranges are returned once more, so that the expiry is on disk before their rows go.
         self._keep_only(
             [key for key in self.staged if now_ns - self._staged_ns[key] < STAGED_MS * _MS]
         )
         return transfer + staged
 
     def arrived(self) -> list[Span]:
-        """List the leaves whose rows have come, as far as the pages show; for progress reports."""
+        """List the ranges whose rows have arrived, approximately, for progress reports."""
         copied = [
             (first, min(last, first - first % LEAVES + each.leaf - 1))
             for each in self._transfers.values()
@@ -309,11 +310,11 @@ class SnapshotReceiver:
         return copied + [span for each in self.staged.values() for span in each.spans]
 
     def opened(self, last_opened: dict[int, int]) -> None:
-        """Forget what is held for openings that have been applied."""
+        """Forget the staged openings that a group has applied, given its `last_opened`."""
         self._keep_only([key for key in self.staged if last_opened.get(key[0], 0) < key[1]])
 
     def stage(self, opening: Open) -> None:
-        """Note that all rows of an opening are here."""
+        """Record that this node has all rows of `opening`."""
         key = opening.source, opening.sealed
         self.staged[key] = opening
         self._staged_ns[key] = self._host.env.now_ns()
@@ -330,12 +331,9 @@ class SnapshotReceiver:
         self._host.batch.put(_STAGED_META, msgspec.msgpack.encode(staged))
 
     def on_snapshot(self, peer: NodeId, message: bytes, member: Member | None) -> None:
-        """Take a page.
+        """Process a page, and acknowledge it.
 
-        Args:
-            peer: Who sent it.
-            message: PAGE.
-            member: This node's part in the group, if it follows this leader in it.
+        `member` is given only if the sender is its present leader. Without it, LOG is ignored.
         """
         _, group, term, snapshot_id, number, kind = SNAPSHOT.unpack_from(message)
         body = message[SNAPSHOT.size :]
@@ -350,7 +348,8 @@ class SnapshotReceiver:
             or transfer.snapshot_id != snapshot_id
             or number > transfer.number + 1
             or (kind == ROWS and body and self._is_outdated(body))
-        ):  # It has been down since, or forgot them, or they have to be read again.
+        ):
+            # This node has restarted or expired the transfer, or the rows are out of date.
             host.env.send(
                 peer,
                 SNAPSHOT_REPLY.pack(
@@ -359,7 +358,7 @@ class SnapshotReceiver:
             )
             return
         elif number < transfer.number:
-            return  # Taken long ago.
+            return  # A late duplicate.
         self._transfers[key] = transfer = transfer._replace(number=number, heard_ns=now_ns)
         packed = SNAPSHOT_REPLY.pack(
             MessageType.GROUP_SNAPSHOT_REPLY, group, term, snapshot_id, number
@@ -385,13 +384,13 @@ class SnapshotReceiver:
             _install(member, peer, term, msgspec.msgpack.decode(body, type=SnapshotMeta))
 
     def _is_outdated(self, page: bytes) -> bool:
-        """Return whether a purge or their table's truncation came after some rows were read."""
+        """Return whether a page's rows were read before a purge or their table's truncation."""
         host, read_at = self._host, _U64.unpack_from(page)[0]
         table = page[_FIRST_KEY_AT : _FIRST_KEY_AT + TABLE_SIZE]
         return not host.bounds.lets_pass(read_at) or read_at <= host.truncated_at(table)
 
     def _merge(self, page: bytes) -> bool:
-        """Merge rows; False: not now, and they are sent again."""
+        """Write a page's rows; return False if that must wait, so that the page is resent."""
         host = self._host
         records = list(_records_in(page))
         if any(host.fences.is_fenced(key[:TABLE_SIZE]) for key, _ in records[:1]):

@@ -1,14 +1,15 @@
-"""What all groups of a node change in one tick: one write to the store, then one fsync.
+"""Group commit: everything that a node's groups change in one tick is one write and one fsync.
 
 ::
 
-    messages      entries taken, terms and votes          put(name, value)
-    end of tick   committed entries into the rows          merge(prefix, records)
-                  new entries of the groups led here       put(name, value)
-                  all of it                                write()
-                  the fsync after it                       when_synced(callback)
+    during the tick    followers' entries, terms and votes     put(name, value)
+    at its end         the rows of committed entries           merge(prefix, records)
+                       the leaders' new entries                put(name, value)
+                       one atomic write to the store           write()
+    after the fsync    acknowledgements                        when_synced(callback)
 
-Rows are merged and written within one call of the loop, so that nobody else writes between.
+`merge` is a read-modify-write. It must be followed by `write` in the same callback of the event
+loop, so that no other write to the store comes between them.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -27,24 +28,23 @@ from anel.limits import MIB
 from anel.storage.store import Record, Store
 
 _RETRY_MS = 10
-_STATE_BYTES = 500  # Beside an entry: its name, and the callbacks that wait for it.
+_STATE_BYTES = 500  # The overhead of a metadata value: its key and waiting callbacks.
 _NOTHING: Mapping[bytes, bytes] = {}
-WAITING_BYTES_MAX = 2 * MIB  # For a disk that cannot keep up; then no entry is taken.
+WAITING_BYTES_MAX = 2 * MIB  # Beyond this the batch is full.
 
 
 class WriteBatch:
-    """What waits to be written.
+    """The rows and metadata waiting to be written. Reads through it see them.
 
     Args:
-        env: The node's world.
-        store: The node's.
-        end_tick: Called at the end of each tick in which something is to be done; it writes.
-        truncated_at: Tells up to which stamp a table's rows are void.
+        end_tick: Called at the end of each tick in which `wake` was called; it must call `write`.
+        truncated_at: Returns the stamp up to which a table's rows are void.
 
     Attributes:
-        is_broken: The store is damaged: nothing is written any more, and nobody is told of it.
-        is_held_up: The disk cannot keep up; rows that are applied cannot be read elsewhere yet.
-        is_full: So much waits for it that no further entry is to be taken.
+        is_broken: The store is corrupt, so nothing more is written or acknowledged.
+        is_held_up: The store refused the last write as overloaded. Until a retry succeeds, some
+            applied rows are visible only through this batch.
+        is_full: So much is waiting that no more entries should be appended.
     """
 
     def __init__(
@@ -60,15 +60,15 @@ class WriteBatch:
         self._truncated_at = truncated_at
         self._is_awake = False
         self._rows: dict[bytes, tuple[bytes, bytes]] = {}
-        self._truncations: dict[bytes, int] = {}  # Of the tables of rows that are held up.
+        self._truncations: dict[bytes, int] = {}  # As recorded by `_hold`, by table.
         self._states: dict[bytes, bytes | None] = {}
         self._waiting: list[Callback] = []
-        self._forced: list[Callback] = []  # Those that wait for the disk whatever the setting.
+        self._forced: list[Callback] = []  # These need an fsync whatever the setting.
         self._is_pausing = False
         self.is_broken = self.is_held_up = self.is_full = False
 
     def wake(self) -> None:
-        """Have the end of this tick do something."""
+        """Schedule `end_tick` for the end of this tick, once."""
         if not self._is_awake:
             self._is_awake = True
             self.env.post(self._end)
@@ -78,18 +78,18 @@ class WriteBatch:
         self._end_tick()
 
     def put(self, name: bytes, value: bytes | None) -> None:
-        """Write (None: delete) a named state."""
+        """Set a metadata key, or delete it if `value` is None."""
         self._states[name] = value
         self.wake()
 
     def state(self, name: bytes) -> bytes | None:
-        """Read a named state as it will be."""
+        """Read a metadata key, including changes in this batch."""
         if name in self._states:
             return self._states[name]
         return self._store.get_meta(name)
 
     def row(self, key: bytes) -> bytes:
-        """Read a row as it will be; b"" where there is none."""
+        """Read a row, including changes in this batch; return b"" if there is none."""
         if self.is_held_up:
             self._drop_truncated()
         if key in self._rows:
@@ -97,25 +97,25 @@ class WriteBatch:
         return self._store.get(key) or b""
 
     def rows(self, keys: list[bytes]) -> list[bytes]:
-        """Read some rows as they will be."""
+        """Read several rows like `row`, with one call to the store if possible."""
         if not self._rows.keys().isdisjoint(keys):
             return [self.row(key) for key in keys]
         return [value or b"" for value in self._store.get_many(keys)]
 
     def waiting(self, start: bytes, end: bytes) -> list[bytes]:
-        """List the keys from `start` up to `end` of rows that are not written yet."""
+        """List the keys of unwritten rows from `start` up to, but not including, `end`."""
         self._drop_truncated()
         return [key for key in self._rows if start <= key < end]
 
     @property
     def waiting_bytes(self) -> int:
-        """About how much memory all takes that is not written yet."""
+        """An estimate of the memory that this batch holds."""
         rows = sum(len(key) + len(merged) for key, (_, merged) in self._rows.items())
         states = sum(_STATE_BYTES + len(value or b"") for value in self._states.values())
         return rows + states
 
     def _hold(self, table: bytes) -> None:
-        """Note that rows of a table wait for the disk, and may be truncated meanwhile."""
+        """Record a table's truncation stamp, to notice a truncation while its rows are held up."""
         self._drop_truncated()
         self._truncations[table] = self._truncated_at(table)
 
@@ -130,12 +130,11 @@ class WriteBatch:
     def merge(
         self, prefix: bytes, records: Iterable[Record], read: Mapping[bytes, bytes] = _NOTHING
     ) -> None:
-        """Merge rows and tombstones of one partition; only within the call that also writes.
+        """Merge a partition's records into its rows. Call `write` before returning to the loop.
 
         Args:
-            prefix: The partition's.
-            records: Suffixes and values.
-            read: Rows that this call has read already, by suffix.
+            records: Pairs of suffix and value.
+            read: Stored rows that the caller has just read, by suffix, to save reading them again.
         """
         if self.is_held_up:
             self._hold(prefix[:TABLE_SIZE])
@@ -154,27 +153,25 @@ class WriteBatch:
                 rows[key] = (old, merged)
 
     def merge_stored(self, records: Iterable[Record]) -> None:
-        """Merge records as a store had them, except those of before their table's truncation."""
+        """Merge records with full store keys, skipping those older than their table's truncation."""
         for key, value in records:
             suffix = suffix_in(key)
             if stamp_of_record(suffix, value) > self._truncated_at(key[:TABLE_SIZE]):
                 self.merge(key[: -len(suffix)], ((suffix, value),))
 
     def when_synced(self, callback: Callback, *, forced: bool = False) -> None:
-        """Call back once all that was put so far is as durable as the setting asks.
+        """Call back once everything put so far is as durable as the `durability` setting demands.
 
-        Args:
-            callback: What to do then.
-            forced: Whatever the setting: for votes.
+        With `forced`, wait for an fsync whatever the setting. Votes need that.
         """
         (self._forced if forced else self._waiting).append(callback)
         self.wake()
 
     def write(self) -> None:
-        """Write all that was put and merged.
+        """Write the batch to the store; if the store is overloaded, keep it and retry shortly.
 
         Raises:
-            DiskFailed: The disk refuses, and the node cannot go on.
+            DiskFailed: The write failed, and the node must stop.
         """
         if self.is_broken or self._is_pausing:
             return
@@ -206,7 +203,7 @@ class WriteBatch:
         self.wake()
 
     def _merge_again(self) -> None:
-        """Repair may have written the same rows since, or a truncation have removed them."""
+        """Redo the merges, since repair or a truncation may have changed the stored rows."""
         self._drop_truncated()
         rows, self._rows = self._rows, {}
         self.merge_stored((key, merged) for key, (_, merged) in rows.items())

@@ -31,12 +31,12 @@ def test_an_attempt_that_was_forgotten_is_taken_only_as_a_repeated_one() -> None
     asked = ClientRequest(
         (kept_us + 5, 9), 1, False, Program(Language.RESP, b"", (), b"", True)
     )
-    attempts.tick(kept_us + 1)
+    attempts.on_timer(kept_us + 1)
     assert attempts.admit(asked)
     assert attempts.admit(asked._replace(attempt=2))
     for beat in range(2, 5):
         assert not attempts.admit(asked)
-        attempts.tick(beat * (kept_us + 1))
+        attempts.on_timer(beat * (kept_us + 1))
     assert attempts.admit(asked._replace(is_retry=True))
     assert attempts.admit(asked._replace(id=(4 * kept_us, 9)))
 

@@ -1,21 +1,19 @@
-"""Giving ranges to another group, at the leader of the one that has them.
+"""Moves ranges from one group to another; this replaces Raft's membership changes.
 
-::
+The leader of the source group X drives the handover to the target group Y::
 
-    the ring wishes ranges of group X in group Y
-    copying    X serves them. Members of Y that are not in X get the rows (`copying`), again and
-               again, until little is missing; Y chooses a leader
-    Seal       X logs that they are Y's. Nobody serves them for some milliseconds
-               what was written meanwhile is copied; then X's leader tells Y's to take them
-    Open       Y logs that it has them, and serves them
-    Drop       X logs that Y has them, and the next ranges may go
+    copy    X still serves the ranges. Their rows are streamed to the members of Y that are not
+            in X (`anel.raft.snapshot`) until little is missing, and Y elects a leader
+    Seal    X logs that it stops serving them. For a few milliseconds nobody does, while the
+            last changes are copied; then X's leader sends OPEN to Y
+    Open    Y logs that it owns the ranges, and serves them
+    Drop    X logs that Y has them, and may begin its next handover
 
-Until the seal the ring may wish otherwise, and nothing has happened. From the seal on X's leader,
-whoever that is by then, sees it through; if the ring wishes otherwise, Y gives them back.
+Before the seal, a handover can be abandoned. After it, every leader of X carries it through, and
+if the ring has changed again, Y hands the ranges on.
 
-What the ring wishes may be old, or change at any moment: no promise rests on it. Whether a group
-has a range stands in its log alone, and an opening enters the log of nobody who lacks rows
-(`follower`).
+Safety never depends on the desired placement, which may be stale. Ownership is decided by each
+group's log alone, and no member accepts an `Open` without having its rows (`anel.raft.follower`).
 """
 
 from collections.abc import Callable
@@ -28,20 +26,19 @@ from anel.raft.member import Member
 from anel.raft.ranges.ownership import Drop, Group, Open, Seal, Span, Step
 from anel.raft.snapshot import STAGED_MS, LastPage, SnapshotSender, handover_end
 
-PATIENCE_MS = 30_000  # For members of the new group that do not answer;
-SHORT_PATIENCE_MS = 1_000  # but no longer than this where as many have the rows as now.
-READY_MS = 500  # So long ago the new group had a leader.
+PATIENCE_MS = 30_000  # How long to wait for silent members of the target group.
+SHORT_PATIENCE_MS = 1_000  # The same, if sealing without them does not reduce the live copies.
+READY_MS = 500  # How long the target's "ready" stays valid.
 _MS = 1_000_000
 
 
 class OpenRequest(msgspec.Struct, frozen=True, array_like=True):
-    """TAKE: open ranges in your group; or, where nothing is sealed yet, could you?
+    """The body of OPEN: asks the target group to open sealed ranges, or whether it is ready.
 
     Attributes:
-        to: The group that is to have them.
-        source: The id of the one that had them.
-        sealed: The stamp of the seal; 0 for none.
-        spans: The ranges.
+        to: The target group.
+        source: The id of the source group.
+        sealed: The stamp of the seal, or 0 to ask only whether the target has a leader.
     """
 
     to: Group
@@ -51,33 +48,35 @@ class OpenRequest(msgspec.Struct, frozen=True, array_like=True):
 
 
 class OpenReply(msgspec.Struct, frozen=True, array_like=True):
-    """TOOK: what was sealed with this stamp is open; 0: this group has a leader."""
+    """The body of OPEN_REPLY: the stamp of the seal that was opened, or 0 for "ready"."""
 
     sealed: int
 
 
 class Handover:
-    """The move that a leader is about.
+    """Drives a leader's outgoing handovers, one at a time.
 
     Args:
-        member: The leader.
-        log: Has a step logged, if it still makes sense by then.
-        living: Counts the members of the present group that answer.
+        propose: Proposes a step in the source group.
+        count_alive: Counts the members of the source group that are responding.
+
+    Attributes:
+        senders: The transfers to the target's members that are not in the source group.
     """
 
     def __init__(
-        self, member: Member, log: Callable[[Step], None], count_alive: Callable[[], int]
+        self, member: Member, propose: Callable[[Step], None], count_alive: Callable[[], int]
     ) -> None:
         self._member = member
         self._host = member.host
-        self._propose = log
+        self._propose = propose
         self._count_alive = count_alive
         self._move: tuple[Group, tuple[Span, ...]] | None = None
         self.senders: dict[NodeId, SnapshotSender] = {}
         self._ready_ns = -READY_MS * _MS
 
-    def tick(self, now_ns: int) -> None:
-        """Do what is next."""
+    def on_timer(self, now_ns: int) -> None:
+        """Start, continue or abandon the handover, according to the log and the placement."""
         leaving = self._member.log.ownership.leaving
         if leaving is not None:
             move = leaving.to, leaving.spans
@@ -91,10 +90,10 @@ class Handover:
             self._begin(move)
         for node, sender in self.senders.items():
             is_old = sender.is_done and now_ns - sender.heard_ns > STAGED_MS // 2 * _MS
-            if sender.is_lost or is_old:  # The node has forgotten it, or is about to.
+            if sender.is_lost or is_old:  # The receiver has lost the rows, or soon will.
                 self.senders[node] = self._new_sender(node, move[1])
             else:
-                sender.tick(now_ns)
+                sender.on_timer(now_ns)
         self._advance(now_ns)
 
     def _begin(self, move: tuple[Group, tuple[Span, ...]]) -> None:
@@ -129,7 +128,10 @@ class Handover:
             self._request_open(leaving.sealed)
 
     def _is_copied(self, now_ns: int) -> bool:
-        """Return whether all members of the new group have the rows, or enough have."""
+        """Return whether to seal: all target members have nearly all rows, or a majority does.
+
+        A majority is enough only once the others have been silent for a while.
+        """
         lacking = [sender for sender in self.senders.values() if not sender.is_nearly_done]
         if not lacking:
             return True
@@ -141,7 +143,7 @@ class Handover:
         return has_waited and having >= to.majority
 
     def _can_open(self, to: Group) -> bool:
-        """Return whether so many members of the new group have all rows as decide in it."""
+        """Return whether a quorum of the target group has all the sealed rows."""
         voters, majority = self._host.voters(to)
         senders = self.senders
         return sum(node not in senders or senders[node].is_done for node in voters) >= majority
@@ -156,19 +158,18 @@ class Handover:
             self._host.send(node, message)
 
     def on_ownership_changed(self) -> None:
-        """Act on what was logged: after a seal each millisecond counts."""
+        """Continue at once after a seal, since the ranges are unavailable until they are opened."""
         leaving = self._member.log.ownership.leaving
         if leaving is None:
             self._move, self.senders = None, {}
-        else:  # Once its rows can be read.
-            self._host.env.post(self._tick_now)
+        else:  # Posted, so that this tick's rows are in the store first.
+            self._host.env.post(self._advance_now)
 
-    def _tick_now(self) -> None:
+    def _advance_now(self) -> None:
         if self._member.lead is not None:
-            self.tick(self._host.env.now_ns())
+            self.on_timer(self._host.env.now_ns())
 
     def on_snapshot_reply(self, peer: NodeId, message: bytes) -> None:
-        """Hear that a node took a page of rows."""
         sender = self.senders.get(peer)
         if sender is not None:
             sender.on_snapshot_reply(message)
@@ -176,7 +177,7 @@ class Handover:
                 self._advance(self._host.env.now_ns())
 
     def on_open_reply(self, sealed: int) -> None:
-        """Hear that the other group has a leader, or has opened the ranges."""
+        """Propose `Drop` if the target has opened the ranges, or note that it is ready."""
         if sealed:
             self._propose(Drop(sealed))
         else:

@@ -1,12 +1,12 @@
-"""The keyspaces that groups agree on, by number, and where the ranges of each one were first.
+"""Numbers the keyspaces that use Raft, and records which groups first own their ranges.
 
-Keyspace `redis` is number 0, and begins with the ring. Any other begins with the first request
-that needs agreement in it: whoever is asked adds an entry to the ring's log. It names the view of
-the ring by which the ranges are placed first, so that all nodes find the same groups, whatever the
-ring is when they hear of it. These groups open the ranges, each once; from then on ranges pass
-from group to group (`anel.raft.ranges.ownership`).
+Keyspace `redis` is number 0 and gets its groups when the ring forms. Any other keyspace gets them
+on its first program, through an entry in the ring's log. That entry includes a ring view, so every
+node computes the same initial groups however late it applies it. Each of these groups opens its
+ranges once; after that, ranges move only by handover (`anel.raft.ranges.ownership`).
 
-A keyspace that was dropped is forgotten with the next entry. One of the same name is another one.
+A dropped keyspace is removed with the next entry. One created under the same name gets a new
+number.
 """
 
 from collections.abc import Callable
@@ -28,18 +28,16 @@ from anel.ring.ring_view import RingView, decode, encode
 from anel.storage.store import Store
 
 META = b"agreement-keyspaces"  # On disk: never change.
-# Ids of groups are greater, so a number says that groups opened a range new.
+# Group ids are practically always greater, so a smaller `Open.source` is a keyspace number.
 NUMBERS_MAX = 1 << 32
 
 
 class KeyspaceStart(msgspec.Struct, frozen=True, array_like=True):
-    """A keyspace that groups agree on.
+    """A keyspace as it was when it got its groups.
 
     Attributes:
-        keyspace: Its name.
-        drops: How often a keyspace of this name had been dropped.
-        replication: How it was placed then.
-        epoch: Of the ring's view then.
+        drops: How often the name had been dropped, which distinguishes keyspaces of the same name.
+        epoch: The epoch of the ring view that places its initial ranges.
     """
 
     keyspace: str
@@ -49,12 +47,11 @@ class KeyspaceStart(msgspec.Struct, frozen=True, array_like=True):
 
 
 class RangeRestart(msgspec.Struct, frozen=True, array_like=True):
-    """Ranges that begin anew, since nobody is left who had them (`lost_ranges`).
+    """Ranges that get new groups because all their members were lost (`lost_ranges`).
 
     Attributes:
-        epoch: Of the ring's view then.
-        replications: How keyspaces were placed then, by number.
-        spans: The ranges.
+        epoch: The epoch of the ring view that places them.
+        replications: The replication of each keyspace at that epoch, by keyspace number.
     """
 
     epoch: int
@@ -63,7 +60,7 @@ class RangeRestart(msgspec.Struct, frozen=True, array_like=True):
 
 
 class InitialRanges(NamedTuple):
-    """Ranges that groups are to open with the rows that their members have."""
+    """Ranges that groups open without a handover, and the view that assigns them to groups."""
 
     number: int
     epoch: int
@@ -73,7 +70,7 @@ class InitialRanges(NamedTuple):
 
 
 class _Entry(msgspec.Struct, frozen=True, array_like=True):
-    """What the ring's log says: a keyspace or some ranges begin, and some keyspaces are gone."""
+    """An entry in the ring's log: a keyspace's start or a restart, and dropped keyspaces."""
 
     started: KeyspaceStart | None
     view: bytes
@@ -82,7 +79,7 @@ class _Entry(msgspec.Struct, frozen=True, array_like=True):
 
 
 class _State(msgspec.Struct, frozen=True, array_like=True):
-    """What all entries amount to: the last number, keyspaces by number, views by epoch."""
+    """The replicated state: the highest number used, the keyspaces, and the views they need."""
 
     last: int = 0
     started: dict[int, KeyspaceStart] = {}
@@ -90,7 +87,7 @@ class _State(msgspec.Struct, frozen=True, array_like=True):
     restarts: tuple[RangeRestart, ...] = ()
 
     def after(self, entry: _Entry) -> "_State":
-        """Return the state after one more entry."""
+        """Return the state after `entry`. A repeated start or an outdated restart changes nothing."""
         last, views, restarts = self.last, dict(self.views), self.restarts
         started = {n: each for n, each in self.started.items() if n not in entry.gone}
         if entry.started is not None:
@@ -123,16 +120,14 @@ class LogPort(Protocol):
     def propose(
         self, kind: EntryKind, make: Callable[[Stamp], tuple[str, bytes] | None], done: Done
     ) -> None:
-        """Propose an entry; it is applied here once decided."""
+        """Propose the entry that `make` returns, if any; call `done` once it is decided."""
 
 
 class Keyspaces:
-    """They, on one node: the applier of the log's GROUPS entries.
+    """The state machine for the GROUPS entries of the ring's log.
 
     Args:
-        store: Keeps them.
-        ring: The node's.
-        drops_of: Tells how often a keyspace's name was dropped.
+        drops_of: Returns how often a keyspace of the given name has been dropped.
 
     Attributes:
         listeners: Called after each change.
@@ -143,41 +138,41 @@ class Keyspaces:
         self._ring = ring
         self._drops_of = drops_of
         self._state = _State()
-        self._encoded = b""  # Empty until there has been an entry.
+        self._encoded = b""  # Empty until the first entry.
         self._numbers: dict[tuple[str, int], int] = {}
         self._waiting: dict[str, list[Done]] = {}
         self.listeners: list[Callback] = []
 
     def connect(self, log: LogPort, broadcast: Callback) -> None:
-        """Take the ring's log, and what tells the others of its entries."""
+        """Set the ring's log, and the callback that announces new entries to the other nodes."""
         self._log = log
         self._broadcast = broadcast
 
     def load(self) -> None:
-        """Read what is on disk.
+        """Load the state from the store.
 
         Raises:
-            CorruptData: It cannot be read.
+            CorruptData: It cannot be decoded.
         """
         self._decode(self._store.get_meta(META) or b"")
 
     # ------------------------------------------------------------------ reading
 
     def number_of(self, keyspace: str) -> int | None:
-        """Return a keyspace's number; None while groups do not agree on it."""
+        """Return a keyspace's number, or None if it has no groups yet."""
         if keyspace == REDIS:
             return 0
         return self._numbers.get((keyspace, self._drops_of(keyspace)))
 
     def name_of(self, number: int) -> str | None:
-        """Return a keyspace's name; None once it is dropped, and where it is not known yet."""
+        """Return a keyspace's name, or None if it was dropped or is not known here yet."""
         if not number:
             return REDIS
         started = self._state.started.get(number)
         return None if started is None or self._is_dropped(started) else started.keyspace
 
     def names(self) -> list[tuple[int, str]]:
-        """List them by number, but for dropped ones."""
+        """List (number, name) for the keyspaces that have groups and have not been dropped."""
         living = [
             (number, each.keyspace)
             for number, each in sorted(self._state.started.items())
@@ -186,14 +181,14 @@ class Keyspaces:
         return [(0, REDIS), *living]
 
     def is_gone(self, number: int) -> bool:
-        """Return whether a keyspace was dropped."""
+        """Return whether a keyspace is known to have been dropped."""
         return 0 < number <= self._state.last and self.name_of(number) is None
 
     def _is_dropped(self, started: KeyspaceStart) -> bool:
         return self._drops_of(started.keyspace) > started.drops
 
     def initial_ranges(self) -> list[InitialRanges]:
-        """List how each keyspace was placed first, `redis` but once it begins anew; then the rest."""
+        """List the initial ranges of every keyspace except `redis`, and then all restarts."""
         state = self._state
         views = {epoch: decode(view) for epoch, view in state.views.items()}
         first = [
@@ -214,10 +209,10 @@ class Keyspaces:
             if not self.is_gone(number)
         ]
 
-    # ------------------------------------------------------------------ beginning
+    # ------------------------------------------------------------------ proposing
 
     def begin(self, keyspace: Keyspace, done: Done) -> None:
-        """Switch a keyspace to groups; `done` is called once it is decided."""
+        """Create a keyspace's groups through the ring's log. Concurrent calls share one entry."""
         waiting = self._waiting.setdefault(keyspace.name, [])
         waiting.append(done)
         if len(waiting) > 1:
@@ -230,7 +225,7 @@ class Keyspaces:
             started = KeyspaceStart(
                 keyspace.name,
                 self._drops_of(keyspace.name),
-                Replication(present.factors, present.strategy),  # Not where it moves.
+                Replication(present.factors, present.strategy),  # Without a pending change.
                 self._ring.epoch,
             )
             gone = [n for n, each in self._state.started.items() if self._is_dropped(each)]
@@ -252,7 +247,7 @@ class Keyspaces:
         spans: tuple[Span, ...],
         done: Done,
     ) -> None:
-        """Assign ranges that nobody has, as was found at an epoch, to groups."""
+        """Give lost ranges new groups, unless the ring has left the `epoch` of the search."""
 
         def make(_: Stamp) -> tuple[str, bytes] | None:
             has_begun = any(each.epoch >= epoch for each in self._state.restarts)
@@ -270,10 +265,10 @@ class Keyspaces:
 
         self._log.propose(EntryKind.GROUPS, make, decided)
 
-    # ------------------------------------------------------------------ the log's applier
+    # ------------------------------------------------------------------ the state machine
 
     def apply(self, body: bytes) -> None:
-        """Take in a decided entry."""
+        """Apply a decided entry of the ring's log."""
         try:
             entry = _entry_decoder.decode(body)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -281,11 +276,11 @@ class Keyspaces:
         self.install(_encoder.encode(self._state.after(entry)))
 
     def state(self) -> bytes:
-        """Return all keyspaces; nothing while there has been no entry."""
+        """Return the encoded state for a snapshot of the ring's log; b"" before the first entry."""
         return self._encoded
 
     def install(self, state: bytes) -> None:
-        """Take in all keyspaces in the place of those known here."""
+        """Replace the state with an encoded one, persist it, and notify the listeners."""
         if state != self._encoded:
             self._decode(state)
             self._store.put_meta(META, state or None)

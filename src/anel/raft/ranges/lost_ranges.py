@@ -1,15 +1,11 @@
-"""Ranges of which no group is left: all who had them lost their disks, and that was accepted.
+"""Finds ranges that no group holds any more, after an operator has accepted a loss of disks.
 
-::
+The first live node asks every remaining node which ranges its groups own or are about to open.
+Ranges that nobody claims get new groups through the ring's log (`Keyspaces.restart_ranges`).
 
-    an operator accepts the loss of a disk          the ring's view says so
-    the first living node asks all that are left    which ranges do your groups have, or open?
-    what none of them has                           an entry of the ring's log has it begin anew,
-                                                    in the groups where the ring wishes it
-
-While they are asked, a range may pass from a group that was not asked yet to one that was: at most
-twice at one epoch, once to end a move that had begun, once to where it is wished by now. So what
-three rounds at one epoch do not find is nowhere.
+A poll can miss a range that moves from a node not yet asked to one that has answered. Within one
+epoch a range moves at most twice: once to finish a handover, and once to its desired group. A
+range that three polls in the same epoch all miss is therefore lost.
 """
 
 import msgspec
@@ -32,29 +28,20 @@ _TIMEOUT_MS = 2_000
 
 
 class RangesRequest(msgspec.Struct, frozen=True, array_like=True):
-    """GROUP_HELD: which ranges have you?"""
+    """The body of GROUP_RANGES: asks a node which ranges its groups claim."""
 
     epoch: int
 
 
 class RangesReply(msgspec.Struct, frozen=True, array_like=True):
-    """The answer: at which epoch, and the ranges that groups here have, or are to open."""
+    """A node's epoch, and its `Groups.claimed_spans`."""
 
     epoch: int
     spans: tuple[Span, ...]
 
 
 class LostRanges:
-    """The search for them.
-
-    Args:
-        env: The node's world.
-        requests: The node's requests under way.
-        ring: The node's ring.
-        membership: Tells who lives.
-        keyspaces: Those that groups agree on.
-        groups: This node's.
-    """
+    """Searches for lost ranges once in each epoch, in a ring that has accepted a loss."""
 
     def __init__(
         self,
@@ -72,10 +59,10 @@ class LostRanges:
         self._keyspaces = keyspaces
         self._groups = groups
         self._flow: Flow | None = None
-        self._searched = 0  # The last epoch at which nothing was lost.
+        self._searched = 0  # The last epoch at which a search found nothing lost.
 
-    def beat(self) -> None:
-        """Search, if a loss was accepted and this node is the one to do it."""
+    def on_timer(self) -> None:
+        """Start a search if one is due and this is the first live node."""
         view = self._ring.view if self._ring.is_formed else None
         if (
             view is None
@@ -89,12 +76,12 @@ class LostRanges:
             self._flow = Flow(self._env, self._search)
 
     def stop(self) -> None:
-        """End the search at its present step."""
+        """Cancel the search."""
         if self._flow is not None:
             self._flow.close()
 
     def _remaining(self) -> list[NodeId]:
-        """List the members but for those whose present disk was given up."""
+        """List the ring's nodes, except those whose present disk has been accepted as lost."""
         view = self._ring.view
         incarnations, accepted_losses = (
             dict(view.incarnations or ()),
@@ -113,7 +100,7 @@ class LostRanges:
     async def _search(self) -> None:
         epoch = self._ring.epoch
         replications = {
-            number: Replication(each.factors, each.strategy)  # Not where it moves.
+            number: Replication(each.factors, each.strategy)  # Without a pending change.
             for number, each in self._groups.replications().items()
         }
         lost = tuple((number * LEAVES, (number + 1) * LEAVES - 1) for number in replications)
@@ -146,7 +133,7 @@ class LostRanges:
         await decided
 
     def on_ranges_request(self, peer: NodeId, message: bytes) -> None:
-        """Answer which ranges groups have here."""
+        """Reply with this node's claimed ranges; fetch the sender's ring view if it is newer."""
         if body_of(message, RangesRequest).epoch > self._ring.epoch:
             self._ring.pull(peer)
         answer = RangesReply(self._ring.epoch, tuple(self._groups.claimed_spans()))

@@ -1,19 +1,17 @@
-"""Which ranges a group answers for, and the three steps by which they pass to another group.
+"""Which ranges a group owns, and the log entries (steps) that change this.
 
 ::
 
-    Seal    in the log of the group that has them: from now on it answers for them no more
-    Open    in the other group's log: from now on that one does
-    Drop    in the first log again: the other has them, and the next move may begin
+    Seal      in the source group's log: it stops serving the ranges
+    Open      in the target group's log: it starts serving them
+    Drop      in the source group's log: the handover is complete, and the next may begin
+    Forget    in the owner's log, after the keyspace has been dropped
 
-    Forget  in the log of the group that has them, once their keyspace is dropped
+Ownership is derived from the group's log alone, so all members agree on it.
 
-Each member works out what its group has from the log alone, so all agree on it. What the ring
-wishes for (`anel.raft.ranges.handover`) is no part of it.
-
-The leaves of all keyspaces are numbered in one row, so that one group can have ranges of many,
-and one move take them all: leaf 7 of keyspace number 2 (`anel.raft.ranges.keyspaces`) is
-2 * LEAVES + 7.
+Ranges are spans of leaves, which are numbered consecutively across keyspaces. One group can thus
+own ranges of many keyspaces, and one handover can move them all. Leaf 7 of keyspace number 2
+(`anel.raft.ranges.keyspaces`) is 2 * LEAVES + 7.
 """
 
 from bisect import bisect_left
@@ -34,15 +32,15 @@ Span: TypeAlias = tuple[int, int]
 
 
 class Group(msgspec.Struct, frozen=True, array_like=True):
-    """Some replicas that agree. Another list of them is another group: members never change.
+    """The fixed membership of a Raft group. A different membership is a different group.
 
-    A node whose disk was lost forgot its votes, and what it acknowledged. So a member is a node
-    together with the life of its disk, and one that begins a new life is a member no more.
+    A node that loses its disk forgets its votes and the entries that it acknowledged. A member is
+    therefore a node together with its incarnation, and a new incarnation is not a member.
 
     Attributes:
-        id: Drawn from the members: see `group_of`.
-        members: The first leads when it can.
-        lives: Of which disk each one is meant.
+        id: A hash of the members and their incarnations.
+        members: The nodes; the first is the preferred leader.
+        incarnations: The incarnation of each node, in the same order.
     """
 
     id: int
@@ -51,16 +49,15 @@ class Group(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def majority(self) -> int:
-        """How many of the members decide."""
         return len(self.members) // 2 + 1
 
     def has(self, node: NodeId, incarnation: int) -> bool:
-        """Return whether a node is a member with the disk that it has now."""
+        """Return whether this incarnation of `node` is a member."""
         return (node, incarnation) in zip(self.members, self.incarnations, strict=True)
 
 
 def group_of(members: Sequence[NodeId], incarnations: Sequence[int]) -> Group:
-    """Return the group of some members; it has the same id on every node."""
+    """Return the group with these members. Every node computes the same id for it."""
     packed = b"".join(members) + b"".join(
         incarnation.to_bytes(8, "big") for incarnation in incarnations
     )
@@ -69,18 +66,21 @@ def group_of(members: Sequence[NodeId], incarnations: Sequence[int]) -> Group:
 
 
 class Seal(msgspec.Struct, frozen=True, array_like=True, tag=1):
-    """A group gives ranges away."""
+    """The group stops serving `spans`, and commits to handing them over to group `to`."""
 
     to: Group
     spans: tuple[Span, ...]
 
 
 class Open(msgspec.Struct, frozen=True, array_like=True, tag=2):
-    """A group takes over ranges that another one, `source`, has sealed with the stamp `sealed`.
+    """The group starts serving `spans`, which group `source` sealed at stamp `sealed`.
+
+    For a keyspace's initial ranges, `source` is the keyspace number and `sealed` is an epoch.
 
     Attributes:
-        chosen: Of ranges that rounds decided so far (`anel.rounds.migration`): the rows that
-            these may have chosen, and that no acceptor has yet. `source` is the group itself then.
+        chosen: Set only when taking over from Paxos rounds (`anel.rounds.migration`), with the
+            group itself as `source`. It holds rows that rounds may have chosen but not yet
+            committed.
     """
 
     source: int
@@ -90,13 +90,13 @@ class Open(msgspec.Struct, frozen=True, array_like=True, tag=2):
 
 
 class Drop(msgspec.Struct, frozen=True, array_like=True, tag=3):
-    """What was sealed with a stamp is in its new place."""
+    """The target has opened the ranges sealed at stamp `sealed`, so the source lets them go."""
 
     sealed: int
 
 
 class Forget(msgspec.Struct, frozen=True, array_like=True, tag=4):
-    """Nobody needs ranges any more."""
+    """The group gives up the ranges of a dropped keyspace."""
 
     spans: tuple[Span, ...]
 
@@ -105,7 +105,7 @@ Step: TypeAlias = Seal | Open | Drop | Forget
 
 
 class Leaving(msgspec.Struct, frozen=True, array_like=True):
-    """Ranges between their seal and the drop."""
+    """Ranges that have been sealed for group `to`, at stamp `sealed`, and not yet dropped."""
 
     to: Group
     spans: tuple[Span, ...]
@@ -113,14 +113,14 @@ class Leaving(msgspec.Struct, frozen=True, array_like=True):
 
 
 class RangeOwnership(msgspec.Struct, frozen=True, array_like=True):
-    """What a group's log amounts to. On disk.
+    """A group's ranges: the result of all steps in its log. It is stored on disk.
 
     Attributes:
-        own: The ranges that it answers for: first leaf, last leaf, since which stamp.
-        leaving: What it has sealed and not dropped yet: one move at a time.
-        taken: By group, the last seal of it whose ranges were opened here. So a seal that is
-            told again, however late, opens nothing. Likewise by keyspace, for its first ranges.
-        from_rounds: The ranges that rounds decided before: no group takes them from there twice.
+        owned: The ranges that it serves, as (first leaf, last leaf, stamp of their opening).
+        leaving: Its one unfinished handover, if any.
+        last_opened: The latest `Open.sealed` for each `Open.source`, so that a late duplicate of a
+            request opens nothing.
+        from_rounds: The ranges taken over from Paxos rounds, so that none is taken over twice.
     """
 
     owned: tuple[tuple[int, int, int], ...] = ()
@@ -129,7 +129,7 @@ class RangeOwnership(msgspec.Struct, frozen=True, array_like=True):
     from_rounds: tuple[Span, ...] = ()
 
     def after(self, step: Step, stamp: int) -> "RangeOwnership":
-        """Return what it amounts to after one more step, which was logged with a stamp."""
+        """Return the ownership after `step`, whose entry has the given stamp."""
         if isinstance(step, Seal):
             leaving = Leaving(step.to, step.spans, stamp)
             owned = self._changed(step.spans, None)
@@ -167,13 +167,13 @@ class RangeOwnership(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def spans(self) -> tuple[Span, ...]:
-        """All whose rows the group has: its own, and those that it is giving away."""
+        """The ranges whose rows the group must keep: those owned and those being handed over."""
         owned = tuple((first, last) for first, last, _ in self.owned)
         return owned if self.leaving is None else owned + self.leaving.spans
 
 
 def without(spans: Iterable[Span], away: Iterable[Span]) -> tuple[Span, ...]:
-    """Return what is left of some spans without others."""
+    """Return the parts of `spans` that are not in `away`."""
     cuts = sorted(away)
     ends = list(accumulate((last for _, last in cuts), max))
     left = []
@@ -191,7 +191,7 @@ def without(spans: Iterable[Span], away: Iterable[Span]) -> tuple[Span, ...]:
 
 
 def by_keyspace(spans: Iterable[Span]) -> Iterator[tuple[int, Span]]:
-    """Yield the number of each keyspace in some spans, and the leaves within its tables."""
+    """Split spans by keyspace; yield each keyspace number with a span relative to its start."""
     for first, last in spans:
         for number in range(first // LEAVES, last // LEAVES + 1):
             start = number * LEAVES
@@ -199,5 +199,4 @@ def by_keyspace(spans: Iterable[Span]) -> Iterator[tuple[int, Span]]:
 
 
 def leaves_in(spans: Iterable[Span]) -> list[int]:
-    """List the leaves of some spans."""
     return [leaf for first, last in spans for leaf in range(first, last + 1)]

@@ -1,6 +1,6 @@
-"""Where ranges are, as this node's groups say, and where the ring wishes them.
+"""Maps ranges to groups: the actual owners by their logs, and the desired ones by the ring.
 
-What the ring wishes is worked out here from its view; what a group has stands in its log alone.
+A difference between the two starts a handover (`anel.raft.ranges.handover`).
 """
 
 from bisect import bisect_right
@@ -21,7 +21,7 @@ Owned: TypeAlias = tuple[tuple[int, int, int], ...]
 
 
 class Assignment(NamedTuple):
-    """Leaves, first to last, and the group in which the ring wishes them."""
+    """A span of leaves, and the group that should own it according to the ring."""
 
     first: int
     last: int
@@ -29,10 +29,10 @@ class Assignment(NamedTuple):
 
 
 class Owners:
-    """Which of this node's groups has each leaf, as far as it knows.
+    """An index from each leaf to the local member whose group owns it.
 
-    A member that is behind may still believe that its group has what has left it: of two groups
-    the one that opened a range later has it.
+    A lagging member may still list a range that its group has handed over. If two groups claim a
+    leaf, the one that opened it later wins.
     """
 
     def __init__(self, members: Iterable[Member] = ()) -> None:
@@ -53,29 +53,28 @@ class Owners:
         self._starts, self._owners = bounds, owners
 
     def of(self, leaf: int) -> Member | None:
-        """Return who has a leaf; None where no group of this node does."""
+        """Return the member whose group owns `leaf`, or None if no local group does."""
         return self._owners[bisect_right(self._starts, leaf) - 1]
 
     def within(self, first: int, last: int) -> Iterator[Member | None]:
-        """Yield the owners of some leaves, in order."""
+        """Yield the owner of each run of leaves from `first` to `last`, in order."""
         start, end = bisect_right(self._starts, first) - 1, bisect_right(self._starts, last)
         yield from self._owners[start:end]
 
 
 class DesiredPlacement:
-    """Where the ring wishes the ranges of some keyspaces.
-
-    Args:
-        wishes: In order of leaves.
-    """
+    """The group that should own each range, given assignments sorted by leaf."""
 
     def __init__(self, assignments: Sequence[Assignment] = ()) -> None:
         self._assignments = assignments
         self._starts = [assignment.first for assignment in assignments]
-        self._in_place: dict[int, Owned] = {}  # By group: ranges that are where they should be.
+        self._in_place: dict[int, Owned] = {}  # By group id, the ranges last found in place.
 
     def misplaced(self, member: Member) -> tuple[Group, tuple[Span, ...]] | None:
-        """Return a group, and what a member's group has that is wished there; None for nothing."""
+        """Return another group that should own some of a member's ranges, and those ranges.
+
+        If there are several such groups, this is the one with the lowest id; if none, None.
+        """
         own = member.log.ownership.owned
         if self._in_place.get(member.group.id) is own:
             return None
@@ -99,7 +98,7 @@ class DesiredPlacement:
             at += 1
 
     def includes(self, node: NodeId, spans: Iterable[Span]) -> bool:
-        """Return whether a node is in every group in which some ranges are wished."""
+        """Return whether `node` is a member of every group to which `spans` are assigned."""
         return all(
             node in assignment.group.members
             for span in spans
@@ -107,7 +106,7 @@ class DesiredPlacement:
         )
 
     def is_met_at(self, node: NodeId, owners: Owners) -> bool:
-        """Return whether a node's groups have all that is wished in them."""
+        """Return whether every group of `node` owns all the ranges assigned to it."""
         return bool(self._assignments) and all(
             node not in group.members
             or all(
@@ -119,13 +118,7 @@ class DesiredPlacement:
 
 
 def assignments_of(number: int, view: RingView, replication: Replication) -> list[Assignment]:
-    """Return the group in which each range of a keyspace is wished.
-
-    Args:
-        number: The keyspace's.
-        view: The ring's; while it changes, where ranges are to be counts.
-        replication: How the keyspace is placed.
-    """
+    """Assign each range of keyspace `number` to a group; during a change, by the new ring."""
     start = number * LEAVES
     return [
         Assignment(start + first, start + last, group)
@@ -142,7 +135,7 @@ def _placed(view: RingView, replication: Replication) -> list[Assignment]:
         replicas = part.replicas if part.sides is None else part.sides.new
         if not part.leaves:
             continue
-        if replicas not in known:  # The first copy leads, if it can.
+        if replicas not in known:  # The first replica is the preferred leader.
             members = (*replicas[:1], *sorted(replicas[1:]))
             known[replicas] = group_of(members, [incarnations.get(node, 0) for node in members])
         assignments.append(Assignment(part.leaves.start, part.leaves.stop - 1, known[replicas]))
@@ -152,7 +145,7 @@ def _placed(view: RingView, replication: Replication) -> list[Assignment]:
 def percent_arrived(
     node: NodeId, token_map: TokenMap, replication: Replication, here: Iterable[Span]
 ) -> int:
-    """Return how much of the ranges of keyspace 0 that are moving to a node is among `here`."""
+    """Return what percentage of the Redis ranges moving to `node` is within `here`."""
     coming = [
         (part.leaves.start, part.leaves.stop - 1)
         for part in token_map.ranges(replication)
@@ -164,7 +157,7 @@ def percent_arrived(
 
 
 def within(spans: Iterable[Span], assignments: Iterable[Assignment]) -> list[Assignment]:
-    """Return the parts of wishes that lie in some spans, both in order."""
+    """Clip assignments to `spans`. Both must be sorted by leaf."""
     found = []
     left = deque(spans)
     for first, last, group in assignments:
@@ -178,7 +171,7 @@ def within(spans: Iterable[Span], assignments: Iterable[Assignment]) -> list[Ass
 
 
 def spans_by_group(assignments: Iterable[Assignment]) -> list[tuple[Group, tuple[Span, ...]]]:
-    """Return all that is wished in each group."""
+    """Collect each group's assigned spans, joining adjacent ones."""
     found: dict[int, tuple[Group, list[Span]]] = {}
     for first, last, group in assignments:
         found.setdefault(group.id, (group, []))[1].append((first, last))
