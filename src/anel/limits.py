@@ -151,6 +151,12 @@ SEED_CLIENTS_MAX = 500  # Connected to one seed.
 SEED_CACHE_BYTES = 64 * MIB  # Pieces that clients are fetching; each leaves about once.
 PIECES_SHOWN_MAX = 2  # To one client that nobody else has yet: one travels, one is passed on.
 
+# What all doors share.
+KEY_BATCH_REQUESTS_MAX = 128  # On one key, that run together as one program: about 2 ms.
+KEY_BATCH_BYTES_MAX = MIB  # Their size with their likely replies; one alone may be larger.
+FANOUT_MAX = 64  # Parts of one request (the keys of MGET or DEL) in flight at once.
+FANOUT_PER_SLICE = 512  # Parts that complete synchronously before other connections get a turn.
+
 # The Redis door.
 RESP_CONNECTIONS_MAX = 10_000  # Redis's default for maxclients.
 RESP_ARGUMENTS_MAX = 1_048_576  # Redis's classic bound on the words of one command.
@@ -161,9 +167,6 @@ RESP_GUEST_WORDS_MAX = 10  # Of one command before a login, and
 RESP_GUEST_WORD_BYTES_MAX = 16 * KIB  # of one word: as in Redis.
 RESP_ACL_BYTES_MAX = 16 * KIB  # A role's rules: every key of its requests meets each pattern.
 RESP_IN_FLIGHT_MAX = 64  # Commands of one connection under way; more wait, unread, in order.
-RESP_BATCH_COMMANDS_MAX = 128  # On one key, that go together as one program: about 2 ms.
-RESP_BATCH_BYTES_MAX = MIB  # Their words and likely replies; one alone may have more.
-RESP_FANOUT_MAX = 64  # Keys of one command (MGET, DEL) under way at once.
 RESP_REPLY_BYTES_MAX = 64 * MIB  # One reply (KEYS, MGET); past it an error: use SCAN, or fewer.
 RESP_PROGRAM_KEYS_MAX = 4_096  # Of one tag in one step: about 10 ms.
 RESP_ANSWER_BYTES_MAX = 48 * MIB  # Of one program; it may come in one frame from its proposer.

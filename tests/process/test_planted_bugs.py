@@ -50,7 +50,10 @@ def plant(patch: pytest.MonkeyPatch, place: str) -> None:
         ("cql.statements.row_reader.RowReader.read", SELECT),
         ("cql.statements.row_reader.RowReader.read", f"{SELECT} AND c = 1"),
         ("cql.statements.select_run.Rows", SELECT),
-        ("cql.statements.performing.row.live", "DELETE l[0] FROM k.t WHERE p = 1 AND c = 1"),
+        (
+            "cql.statements.write_execution.row.live",
+            "DELETE l[0] FROM k.t WHERE p = 1 AND c = 1",
+        ),
         ("cql.conditional.evaluator.decode_payload", "UPDATE k.n SET n = n + 1 WHERE p = 1"),
         ("cql.conditional.evaluator.decode_payload", f"{CONDITIONAL} "),
         (
@@ -77,7 +80,7 @@ def test_cql(ring: LocalRing, monkeypatch: pytest.MonkeyPatch, place: str, text:
         ("resp.programs.evaluator.read", (b"INCR", b"a")),
         ("resp.programs.evaluator.read", (b"MGET", b"a", b"b")),
         ("resp.running.one_command", (b"DEL", b"a")),
-        ("resp.lines.one_command", (b"INCR", b"a")),
+        ("resp.batching.one_command", (b"INCR", b"a")),
         ("resp.scan.head_of", (b"KEYS", b"*")),
     ],
 )

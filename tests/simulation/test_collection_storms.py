@@ -12,7 +12,8 @@ from itertools import count
 import msgspec
 import pytest
 
-from anel.doors.resp.lines import _Line
+from anel.doors.kit.key_batcher import _KeyQueue
+from anel.doors.kit.watches import LongPoll
 from anel.doors.resp.programs.scripts import Run
 from anel.doors.resp.server.script_runs import _Running
 from anel.doors.resp.waiting import Blocked
@@ -63,24 +64,24 @@ def test_storms_meet_what_they_are_for() -> None:
 
 
 def element_dropped_when_time_is_up(patch: pytest.MonkeyPatch) -> None:
-    real = Blocked._give_up
+    real = LongPoll.cancel
 
-    def give_up(operation: Blocked) -> None:
-        operation._is_trying = False
-        real(operation)
+    def cancel(poll: LongPoll) -> None:
+        poll._is_attempting = False
+        real(poll)
 
-    patch.setattr(Blocked, "_give_up", give_up)
+    patch.setattr(LongPoll, "cancel", cancel)
 
 
 def tried_again_after_an_unknown_outcome(patch: pytest.MonkeyPatch) -> None:
     real, answers = Blocked._take, count()
 
-    def take(operation: Blocked, at: int, answer: bytes | AnelError) -> None:
+    def take(operation: Blocked, at: int, done, answer: bytes | AnelError) -> None:
         # Storms seldom lose the answer of a pop that took something: here every tenth is lost.
         if isinstance(answer, OutcomeUnknown) or next(answers) % 10 == 0:
-            operation._try(at)
+            operation._try(at, done)
         else:
-            real(operation, at, answer)
+            real(operation, at, done, answer)
 
     patch.setattr(Blocked, "_take", take)
 
@@ -96,13 +97,13 @@ def script_answered_without_its_writes(patch: pytest.MonkeyPatch) -> None:
 
 
 def a_line_runs_again_what_may_have_run(patch: pytest.MonkeyPatch) -> None:
-    real, answers = _Line._take, count()
+    real, answers = _KeyQueue._on_result, count()
 
-    def take(line: _Line, answer: bytes | AnelError) -> None:
+    def take(line: _KeyQueue, answer) -> None:
         is_lost = len(line._running) > 1 and next(answers) % 3 == 0
         real(line, InvalidRequest("too large") if is_lost else answer)
 
-    patch.setattr(_Line, "_take", take)
+    patch.setattr(_KeyQueue, "_on_result", take)
 
 
 @pytest.mark.parametrize(

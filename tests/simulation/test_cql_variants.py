@@ -15,7 +15,7 @@ from anel.coordinator import batch_replay, replica
 from anel.coordinator.gathering import Gathering
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel, Quorum
-from anel.doors.cql.statements.modify import performing
+from anel.doors.cql.statements.modify import write_execution
 from anel.doors.cql.statements.modify.assignments import RemoveElements
 from anel.doors.cql.statements.modify.writing import Run
 from anel.env import NodeId
@@ -70,15 +70,15 @@ def elements_of_one_moment_at_one_place(patch: Patch) -> None:
 
 
 def elements_removed_as_the_coordinator_has_them(patch: Patch) -> None:
-    real = performing._Reading.start
+    real = write_execution._read_rows
 
-    def at_one(self: performing._Reading) -> None:
-        level = self._run.call.consistency
-        self._run.call.consistency = ConsistencyLevel.ONE
-        real(self)
-        self._run.call.consistency = level
+    def at_one(run: Run, *rest) -> None:
+        level = run.call.consistency
+        run.call.consistency = ConsistencyLevel.ONE
+        real(run, *rest)
+        run.call.consistency = level
 
-    patch.setattr(performing._Reading, "start", at_one)
+    patch.setattr(write_execution, "_read_rows", at_one)
 
 
 def elements_of_a_set_that_stay(patch: Patch) -> None:

@@ -1,13 +1,14 @@
 """What a command sees: the node's door and the connection it came on; what it leaves there."""
 
-from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple, Protocol, TypeAlias
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
 from anel.doors.kit.backend import Backend
+from anel.doors.kit.key_batcher import KeyBatcher
 from anel.doors.kit.peer_calls import PeerCalls
+from anel.doors.kit.watches import Watches
 from anel.doors.resp.databases import DATABASES, SINGLE, Database
 from anel.doors.resp.leases import Leases
 from anel.doors.resp.plan import Plan
@@ -19,7 +20,6 @@ from anel.doors.resp.pubsub.subscriptions import Names, Subscriptions
 from anel.doors.resp.pubsub.tracking import Mode, Tracking
 from anel.doors.resp.server.cursors import Cursors
 from anel.doors.resp.server.script_texts import ScriptTexts
-from anel.doors.resp.waiting_room import WaitingRoom
 from anel.errors import AnelError
 from anel.security.logins import Logins
 from anel.security.roles import ANYONE, Anyone, Principal
@@ -27,8 +27,9 @@ from anel.security.roles import ANYONE, Anyone, Principal
 REDIS_VERSION = "7.0.15"  # What clients decide by; the texts and errors follow it.
 DEFAULT_USER = "default"  # Whom Redis means where no name is given.
 
-InLine: TypeAlias = tuple["Client", list[bytes], Callable[[bytes | AnelError], None]]
-"""A command in its key's line: whose it is, its words, and what takes its reply."""
+BatchKey: TypeAlias = tuple[int, int, bytes]
+"""Database, protocol version and key: a program writes all its replies in one version."""
+BatchedCommand: TypeAlias = tuple["Client", list[bytes]]
 
 
 class Guard(Protocol):
@@ -100,8 +101,8 @@ class RespDoor:
         subscriptions: Who listens to which channels here.
         tracking: Which clients cache keys.
         events: Tells who listens, anywhere, which keys change.
-        waiting: The commands here that wait for keys.
-        lines: Commands that wait to write a key, by database, protocol and key (`lines.py`).
+        watches: Wakes the commands that are blocked on keys.
+        batcher: Queues the commands that write a busy key (`batching.py`).
         leases: On elements that were popped; None: pops are not leased.
         cursors: Where this node's scans go on.
         scripts: Those that EVALSHA finds.
@@ -158,8 +159,10 @@ class RespDoor:
             self.databases,
             read_classes(event_classes) or "",
         )
-        self.waiting = WaitingRoom(backend, self.calls)
-        self.lines: dict[tuple[int, int, bytes], deque[InLine]] = {}
+        self.watches = Watches(backend, self.calls)
+        self.batcher: KeyBatcher[BatchKey, BatchedCommand] = KeyBatcher(
+            backend.post, "too many commands wait for this key: nothing was done"
+        )
         self.leases: Leases | None = None
         if lease_id is not None:
             partitions = [each for each in self.databases if each.tag is not None]
@@ -188,7 +191,7 @@ class RespDoor:
         client.stop_listening()
 
     def _requeued(self, database: Database, event: bytes, key: bytes) -> None:
-        self.waiting.tell([database.name(key)])
+        self.watches.notify([database.name(key)])
         self.events.changed(database.number, event, key)
 
     def _roles_changed(self) -> None:
@@ -232,10 +235,6 @@ class Push(Protocol):
 
 class Releasable(Protocol):
     """A command that waits for a key (`anel.doors.resp.waiting.Blocked`)."""
-
-    @property
-    def is_abandoned(self) -> bool:
-        """Whether its client is gone, or waits no more."""
 
     def release(self, reply: bytes | None = None) -> None:
         """Stop waiting, by default as after a timeout."""

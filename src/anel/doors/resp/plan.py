@@ -110,6 +110,7 @@ def plan_of(
     writes: bool,
     spread: Spread = Spread.REFUSED,
     database: Database = SPREAD,
+    name: str = "",
 ) -> Plan:
     """Plan a command.
 
@@ -119,6 +120,7 @@ def plan_of(
         writes: It may change something.
         spread: What to do if they are of several tags.
         database: Where they are.
+        name: What an error calls the command, if not its first word.
 
     Raises:
         InvalidRequest: A key is too long, there are too many, or their tags must not differ.
@@ -132,7 +134,7 @@ def plan_of(
     for at, key in enumerate(keys):
         by_tag.setdefault(database.tag_of(key), []).append(at)
     if spread is Spread.REFUSED and len(by_tag) > 1:
-        raise tags_differ(words[0].decode("latin-1").upper())
+        raise tags_differ(name or words[0].decode("latin-1").upper())
     if len(by_tag) == 1:
         (tag,) = by_tag
         once = list(dict.fromkeys(keys))

@@ -9,15 +9,15 @@ A connection that reads at ONE (READONLY, `resp.consistency`) asks for the rows 
 and runs the same program on them here.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TypeVar
 
 from anel.coordinator.fault import fault, guarded
 from anel.data.consistency import ConsistencyLevel
+from anel.doors.kit.fanout import Done, Fanout, Start
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.command import Run
-from anel.doors.resp.fanout import Done, Fanout, Start
 from anel.doors.resp.layout import (
     SHORT_KEY_BYTES,
     KeyType,
@@ -28,18 +28,20 @@ from anel.doors.resp.layout import (
     string_row,
 )
 from anel.doors.resp.plan import MakePlan, Part, Plan
-from anel.doors.resp.programs.changes import MESSAGES
+from anel.doors.resp.programs.changes import MESSAGES, Change
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.programs.payload import one_command, telling, untold, with_ordered_keys
 from anel.doors.resp.programs.scripts import SCRIPT
 from anel.doors.resp.protocol.failure import WRONG_TYPE, failure, reply_too_large
 from anel.doors.resp.protocol.reply import OK, array
-from anel.doors.resp.waiting_room import NOTHING
 from anel.errors import AnelError, CorruptData, WriteTimeout
 from anel.limits import RESP_REPLY_BYTES_MAX
 from anel.programs.program import Language, Moment, Program
 
 T = TypeVar("T")
+
+NOTHING = (b"*-1\r\n", b"$-1\r\n", b"_\r\n")
+"""The replies of a command that found none of its keys."""
 
 _WEAK = (
     ConsistencyLevel.ANY,
@@ -181,7 +183,7 @@ class PartsRun(Operation):
         if self._plan.writes:
             start = self._start_write
         backend = self.client.backend
-        Fanout(backend, self._plan.parts, start, self._take, done=self._end).advance()
+        Fanout(backend, self._plan.parts, start, self._take, done=self._end).start()
 
     def _start_write(self, part: Part, done: Done) -> None:
         # A failure ends the command only once the parts under way have ended: what was done is
@@ -245,23 +247,11 @@ def start_part(client: Client, plan: Plan, part: Part, done: Done) -> None:
 def start_program(client: Client, plan: Plan, part: Part, done: Done) -> None:
     """Start the program of a part; `done` takes its reply or an error."""
     is_read = not plan.writes
-    if plan.writes:
-        done = partial(wake_waiters, client, part.keys, done)
     payload = one_command(part.words, protocol=client.protocol, is_read=is_read)
     if is_read and client.read_level in _WEAK:
         _read_weakly(client, part, payload, done)
     else:
         run_program(client, part.tag, part.keys, payload, done, writes=plan.writes)
-
-
-def wake_waiters(
-    client: Client, keys: Iterable[bytes], done: Done, answer: bytes | AnelError
-) -> None:
-    """Pass on the answer of a program that writes, and tell whoever waits for its keys by now."""
-    waiting = client.door.waiting
-    if waiting.hearers and answer not in NOTHING:
-        waiting.tell(client.names_of(keys))
-    done(answer)
 
 
 def run_program(
@@ -273,64 +263,99 @@ def run_program(
     *,
     writes: bool,
     is_shared: bool = False,
+    did_nothing: Callable[[bytes | AnelError], bool] = NOTHING.__contains__,
 ) -> None:
     """Run a program on keys of one tag, in order with all others on that tag.
 
-    It `is_shared` if it may have other clients' commands, too.
+    Args:
+        is_shared: The program has other clients' commands, too.
+        did_nothing: Recognises the results of a write after which nobody needs to be woken.
     """
     table = client.table
     if writes:
-        has_script = SCRIPT in payload
-        tells = has_script or client.door.events.are_wanted
-        if tells:
-            payload, done = telling(payload), partial(_tell_changes, client, is_shared, done)
-        done = partial(_invalidate, client, None if has_script else keys, tells, done)
+        write = _Write(client, keys, SCRIPT in payload, is_shared, did_nothing, done)
+        done = write.on_result
+        if write.reports_changes:
+            payload = telling(payload)
     if client.database.tag is not None:
         payload = with_ordered_keys(payload)
     suffixes = tuple(map(client.database.suffix_of, keys))
     program = Program(Language.RESP, prefix_of_tag(table.id, tag), suffixes, payload, writes)
-    # Everything of a serial table is decided by its rounds: the last level is not asked.
+    # The commit level, QUORUM, is ignored for a serial table.
     serial = ConsistencyLevel.SERIAL
     take = guarded(done, done)
     client.backend.programs.run(table, program, serial, ConsistencyLevel.QUORUM, take)
 
 
-def _invalidate(
-    client: Client,
-    keys: Sequence[bytes] | None,
-    tells: bool,
-    done: Done,
-    answer: bytes | AnelError,
-) -> None:
-    """Tell caches of a write whose events are not known; `keys` is None if it may write any."""
-    events = client.door.events
-    if events.are_wanted and (
-        not tells if isinstance(answer, bytes) else isinstance(answer, WriteTimeout)
-    ):
-        if keys is None:
-            events.emptied()
-        else:
-            events.may_have_changed(keys)
-    done(answer)
+class _Write:
+    """A program that writes, and everything that follows its result.
 
+    Attributes:
+        reports_changes: The result lists the keys that changed. That costs time, so it is asked
+            for only while somebody listens, and of scripts, which may write keys they do not name.
+    """
 
-def _tell_changes(
-    client: Client, is_shared: bool, done: Done, answer: bytes | AnelError
-) -> None:
-    """Publish the keyspace events of a program, and wake who waits for a key it did not name."""
-    if isinstance(answer, bytes):
-        answer, changes = untold(answer)
-        if client.door.waiting.hearers:
-            client.door.waiting.tell(client.names_of([key for _, key, _ in changes]))
-        events = client.door.events
+    __slots__ = (
+        "_client",
+        "_did_nothing",
+        "_done",
+        "_has_script",
+        "_is_shared",
+        "_keys",
+        "reports_changes",
+    )
+
+    def __init__(
+        self,
+        client: Client,
+        keys: Sequence[bytes],
+        has_script: bool,
+        is_shared: bool,
+        did_nothing: Callable[[bytes | AnelError], bool],
+        done: Done,
+    ) -> None:
+        self._client = client
+        self._keys = keys
+        self._has_script = has_script
+        self._is_shared = is_shared
+        self._did_nothing = did_nothing
+        self._done = done
+        self.reports_changes = has_script or client.door.events.are_wanted
+
+    def on_result(self, result: bytes | AnelError) -> None:
+        """Notify caches, subscribers and blocked clients, and then reply."""
+        client = self._client
+        door = client.door
+        if self.reports_changes and isinstance(result, bytes):
+            result, changes = untold(result)
+            self._publish(changes)
+        elif door.events.are_wanted and isinstance(result, (bytes, WriteTimeout)):
+            # The write has or may have happened, but no list of changes came with it.
+            self._invalidate_caches()
+        if door.watches.subscribers and not self._did_nothing(result):
+            door.watches.notify(client.names_of(self._keys))
+        self._done(result)
+
+    def _publish(self, changes: Sequence[Change]) -> None:
+        """Publish keyspace events and a script's messages, and wake clients on unnamed keys."""
+        client = self._client
+        door, database = client.door, client.database.number
+        if door.watches.subscribers:
+            door.watches.notify(client.names_of([key for _, key, _ in changes]))
         for event, key, ends_ms in changes:
             if event[:1] in MESSAGES.values():
-                client.door.calls.ask(_nothing, "publish", event[0], key, event[1:])
+                door.calls.ask(_nothing, "publish", event[0], key, event[1:])
                 continue
-            events.changed(client.database.number, event, key, by=None if is_shared else client)
+            door.events.changed(database, event, key, by=None if self._is_shared else client)
             if ends_ms:
-                events.expires(client.database.number, key, ends_ms)
-    done(answer)
+                door.events.expires(database, key, ends_ms)
+
+    def _invalidate_caches(self) -> None:
+        events = self._client.door.events
+        if self._has_script:
+            events.emptied()
+        else:
+            events.may_have_changed(self._keys)
 
 
 def _read_weakly(client: Client, part: Part, payload: bytes, done: Done) -> None:
@@ -351,7 +376,7 @@ def _read_weakly(client: Client, part: Part, payload: bytes, done: Done) -> None
     def end(reason: AnelError | None) -> None:
         done(_answer(payload, rows, backend.now_ms()) if reason is None else reason)
 
-    Fanout(backend, part.keys, start, take, done=end).advance()
+    Fanout(backend, part.keys, start, take, done=end).start()
 
 
 def _answer(payload: bytes, rows: Mapping[bytes, bytes], now_ms: int) -> bytes | AnelError:

@@ -1,7 +1,7 @@
 """One Redis connection without its socket: bytes in, replies out, in the order of the commands.
 
 Commands of one connection behave as if run one after another: one on keys that no earlier one
-is busy with starts at once, another waits for those (`turns.py`), and every reply waits for the
+is busy with starts at once, another waits for those (`pipeline.py`), and every reply waits for the
 replies before it. A barrier (SCAN, FLUSHALL, HELLO) waits until nothing is under way, and
 nothing starts while it is. Everything is bounded: commands under way, replies
 held back, work done before other connections get their turn.
@@ -24,13 +24,13 @@ from anel.doors.resp.client import Client, Operation, RespDoor
 from anel.doors.resp.commands.command import Command
 from anel.doors.resp.commands.command_table import TABLE
 from anel.doors.resp.commands.subcommand import find_subcommand
+from anel.doors.resp.pipeline import Pipeline, Turn
 from anel.doors.resp.protocol.failure import failure, wrong_arity
 from anel.doors.resp.protocol.parser import RequestParser
 from anel.doors.resp.protocol.reply import error
 from anel.doors.resp.pubsub.tracking_commands import note_read
 from anel.doors.resp.server.monitoring import show
 from anel.doors.resp.transaction import exec_wrongly, keep
-from anel.doors.resp.turns import Turn, Turns
 from anel.errors import AnelError, NotReady, UnknownTable
 from anel.limits import (
     RESP_COMMANDS_PER_SLICE,
@@ -75,8 +75,8 @@ class RespSession(PacedSession):
         "_is_behind_blocking",
         "_is_unblocked",
         "_parser",
+        "_pipeline",
         "_ready",
-        "_turns",
         "_unread",
         "_waiting",
         "paused",
@@ -94,7 +94,7 @@ class RespSession(PacedSession):
         # Not parsed yet: read ahead, or behind a login, which decides on its bounds.
         self._unread = bytearray()
         self._waiting: deque[list[bytes]] = deque()  # Parsed, not begun.
-        self._turns = Turns()
+        self._pipeline = Pipeline()
         self._ready: deque[Turn] = deque()  # Waited for others, and need not any more.
         self._barrier: Turn | None = None
         self._is_behind_blocking = False  # The barrier may wait for a key.
@@ -105,7 +105,7 @@ class RespSession(PacedSession):
     @property
     def is_idle(self) -> bool:
         """Nothing is under way: the connection may close without losing a reply."""
-        return not (self._turns.queue or self._waiting or self._unread)
+        return not (self._pipeline.queue or self._waiting or self._unread)
 
     @property
     def is_stranger(self) -> bool:
@@ -114,7 +114,7 @@ class RespSession(PacedSession):
 
     def give_up(self, reason: AnelError) -> None:
         """Close; the client is told why if it would not take that for an earlier reply."""
-        self._end(b"" if self._turns.queue else failure(reason))
+        self._end(b"" if self._pipeline.queue else failure(reason))
 
     def receive(self, data: bytes) -> None:
         """Take bytes from the client."""
@@ -164,7 +164,7 @@ class RespSession(PacedSession):
         self.input_ended()
         self._waiting.clear()
         self._ready.clear()
-        self._turns.clear()
+        self._pipeline.clear()
         self._door.leave(self._client)
 
     def _push(self, data: bytes, *, in_turn: bool = False) -> None:
@@ -172,8 +172,8 @@ class RespSession(PacedSession):
 
         In turn: it is about answers under way, and has to come behind them.
         """
-        if in_turn and self._turns.queue:
-            self._turns.reply(data)
+        if in_turn and self._pipeline.queue:
+            self._pipeline.reply(data)
         elif self._is_running:
             self._output.append(data)
         elif not self.is_over:
@@ -193,9 +193,9 @@ class RespSession(PacedSession):
 
     def _advance(self) -> None:
         """Start what can be started, then send what is ready."""
-        turns, output = self._turns, self._output
-        if turns.queue:
-            turns.take(output)
+        pipeline, output = self._pipeline, self._output
+        if pipeline.queue:
+            pipeline.take(output)
         self._is_running = True
         while not self._is_held and (self._ready or (self._waiting and not self._is_posted)):
             self._is_unblocked = False
@@ -211,7 +211,7 @@ class RespSession(PacedSession):
                 self._run(refusal)
             if not self._is_unblocked:
                 break
-            turns.take(output)
+            pipeline.take(output)
         self._is_running = False
         self.paused = False
         self.unfinished_bytes = self._parser.unfinished_bytes
@@ -224,7 +224,7 @@ class RespSession(PacedSession):
             self._write(output.pop())
         elif output:
             self._flush()
-        if self._waiting or turns.queue:
+        if self._waiting or pipeline.queue:
             return
         if self._parser.error is not None or self._client.is_closing:
             self._close_at_end()
@@ -232,18 +232,18 @@ class RespSession(PacedSession):
             self._post()
 
     def _run(self, refusal: bytes | None) -> None:
-        waiting, turns, output = self._waiting, self._turns.queue, self._output
+        waiting, unanswered, output = self._waiting, self._pipeline.queue, self._output
         client, lookup, find = self._client, TABLE.by_word.get, TABLE.find
         started = written = 0
         monitors = self._door.monitors
         while waiting:
             words = waiting[0]
             command = lookup(words[0]) or find(words)
-            if turns and self._must_stop(command):
+            if unanswered and self._must_stop(command):
                 break
             waiting.popleft()
             refused = None if client.guard is None else client.guard.refusal(client, words)
-            if turns and refused is None and self._must_wait(command, words):
+            if unanswered and refused is None and self._must_wait(command, words):
                 continue
             started += 1
             client.last_command = command.name
@@ -259,8 +259,8 @@ class RespSession(PacedSession):
                 reply = self._start(command, words, refusal)
             if not isinstance(reply, bytes):
                 self._begin(reply, command, words)
-            elif turns:
-                self._turns.reply(reply)
+            elif unanswered:
+                self._pipeline.reply(reply)
             else:
                 output.append(reply)
                 written += len(reply)
@@ -336,12 +336,12 @@ class RespSession(PacedSession):
             reply = self._start(command, turn.words, refusal)
             self._door.commands += 1
             if isinstance(reply, bytes):
-                self._ready += self._turns.end(turn, reply)
+                self._ready += self._pipeline.end(turn, reply)
             else:
                 reply.when_done = partial(self._finished, turn)
-                if command.is_in_line:
-                    self._ready += self._turns.entered(turn)
-        self._turns.take(self._output)
+                if command.is_batched:
+                    self._ready += self._pipeline.entered(turn)
+        self._pipeline.take(self._output)
 
     def _refusal(self) -> bytes:
         """Say why commands on data cannot be served now."""
@@ -355,30 +355,32 @@ class RespSession(PacedSession):
         """Return whether a command, and all after it, must not even be queued yet."""
         return (
             command.is_barrier
-            or (command.is_after_writes and bool(self._turns.busy))
+            or (command.is_after_writes and bool(self._pipeline.busy))
             or self._barrier is not None
-            or len(self._turns.queue) >= RESP_IN_FLIGHT_MAX
+            or len(self._pipeline.queue) >= RESP_IN_FLIGHT_MAX
         )
 
     def _must_wait(self, command: Command, words: list[bytes]) -> bool:
         """Queue a command behind those on its keys, if there are any."""
-        turns = self._turns
+        pipeline = self._pipeline
         client = self._client
-        if not turns.busy or client.transaction is not None:
+        if not pipeline.busy or client.transaction is not None:
             return False
         keys = command.keys_of(words)
-        if turns.busy.isdisjoint(keys) or (command.is_in_line and turns.is_in_line(keys[0])):
+        if pipeline.busy.isdisjoint(keys) or (
+            command.is_batched and pipeline.is_batched(keys[0])
+        ):
             return False
-        turns.wait(keys, command, words)
+        pipeline.wait(keys, command, words)
         return True
 
     def _begin(self, operation: Operation, command: Command, words: list[bytes]) -> None:
         """Give an operation that did not end at once its place."""
-        if command.is_in_line:
-            turn = self._turns.begin(words[1:2])
-            turn.is_in_line = True
+        if command.is_batched:
+            turn = self._pipeline.begin(words[1:2])
+            turn.is_batched = True
         else:
-            turn = self._turns.begin(command.keys_of(words))
+            turn = self._pipeline.begin(command.keys_of(words))
         operation.when_done = partial(self._finished, turn)
         if command.is_barrier:
             self._barrier = turn
@@ -387,18 +389,18 @@ class RespSession(PacedSession):
     def _finished(self, turn: Turn, reply: bytes) -> None:
         if self.is_over:
             return
-        if self._turns.is_only(turn) and not (
+        if self._pipeline.is_only(turn) and not (
             self._waiting
             or self._unread
             or self._is_running
             or self._client.is_closing
             or self._parser.error
         ):  # As nearly always: one client waits for one reply.
-            self._turns.clear()
+            self._pipeline.clear()
             self._barrier = None
             self._write(reply)
             return
-        self._ready += self._turns.end(turn, reply)
+        self._ready += self._pipeline.end(turn, reply)
         if turn is self._barrier:
             self._barrier = None
         if self._is_running:  # Another command's start ended it: the loop above goes on.
@@ -412,7 +414,7 @@ class RespSession(PacedSession):
 
     def _next_slice(self) -> None:
         self._is_posted = False
-        if self._unread and not (self._waiting or self._turns.queue):
+        if self._unread and not (self._waiting or self._pipeline.queue):
             data = bytes(self._unread[:RESP_INPUT_BYTES_PER_SLICE])
             del self._unread[:RESP_INPUT_BYTES_PER_SLICE]
             self._parse(data)

@@ -15,20 +15,19 @@ Source: CORRECTNESS 19; redis-server 7.0.15's answers.
 """
 
 from collections.abc import Callable, Sequence
-from functools import partial
 from typing import TypeAlias
 
 from anel.coordinator.fault import fault
+from anel.doors.kit.fanout import Done, Fanout
 from anel.doors.resp.client import Client, Operation, Transaction
 from anel.doors.resp.commands.command import ALL_KEYS, SUBCOMMAND, Command
-from anel.doors.resp.fanout import Done, Fanout
 from anel.doors.resp.layout import check_keys, check_written
 from anel.doors.resp.plan import Plan, Spread, tags_differ, too_many_keys
 from anel.doors.resp.programs import payload
 from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.reply import NULL_ARRAYS, OK, array, error
 from anel.doors.resp.pubsub.tracking_commands import note_read
-from anel.doors.resp.running import run_program, wake_waiters
+from anel.doors.resp.running import run_program
 from anel.errors import AnelError, CorruptData, InvalidRequest, NotSupported
 from anel.limits import (
     RESP_PROGRAM_KEYS_MAX,
@@ -146,7 +145,7 @@ class Execution(Operation):
                 self.client, [key for each in plans if not each.writes for key in each.keys]
             )
         backend = self.client.backend
-        Fanout(backend, self._programs, self._start, self._take, done=self._decided).advance()
+        Fanout(backend, self._programs, self._start, self._take, done=self._decided).start()
 
     def _plan(self, index: int) -> Plan:
         plan = self._steps[index]
@@ -174,8 +173,7 @@ class Execution(Operation):
             # Of several programs each may fail by itself: its commands say so.
             done(failure(answer) if isinstance(answer, AnelError) else answer)
 
-        told = partial(wake_waiters, self.client, keys, take) if writes else take
-        run_program(self.client, tag, list(keys), asked, told, writes=writes)
+        run_program(self.client, tag, list(keys), asked, take, writes=writes)
 
     def _take(self, index: int, answer: bytes) -> AnelError | None:
         _, places = self._programs[index]
@@ -207,7 +205,7 @@ class Execution(Operation):
             self.finish(self._whole)
         else:
             backend = self.client.backend
-            Fanout(backend, self._others, self._run, self._ran, done=self._end).advance()
+            Fanout(backend, self._others, self._run, self._ran, done=self._end).start()
 
     def _run(self, index: int, done: Done) -> None:
         step = self._steps[index]

@@ -1,33 +1,26 @@
-"""Clients that wait for a key to hold something: BLPOP and its kin.
-
-::
-
-    something there        answer: no timer was set, and no other node has heard of it
-    nothing there          ask all nodes to tell when the key is written; then look again
-    key written anywhere   the node where that was asked tells those that asked
-    told                   the client that has waited longest here tries once more
-
-Nodes forget after a while, or may not have heard; so who waits asks and looks again now and
-then. No client is promised its turn before one that waits at another node.
+"""Blocking commands such as BLPOP, as long polls (`anel.doors.kit.watches`).
 
 Source: redis-server 7.0.15's answers.
 """
 
 import math
+from collections.abc import Callable
 from functools import partial
 
+from anel.doors.kit.watches import EXCLUSIVE, LongPoll
+from anel.doors.resp.batching import start_batched
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.command import Run
 from anel.doors.resp.layout import check_written
 from anel.doors.resp.leases import Leases
-from anel.doors.resp.lines import start_in_line
 from anel.doors.resp.plan import MakePlan, Part, Plan
 from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.numbers import double_of
 from anel.doors.resp.protocol.reply import NULL_ARRAYS, error
-from anel.doors.resp.waiting_room import NOTHING, ONLY_QUEUE
-from anel.env import Timer
+from anel.doors.resp.running import NOTHING
 from anel.errors import AnelError
+
+Attempted = Callable[[bytes | AnelError | None], None]
 
 _NOT_A_FLOAT = error("ERR timeout is not a float or out of range")
 _NEGATIVE = error("ERR timeout is negative")
@@ -45,9 +38,6 @@ class Blocked(Operation):
         plan: Its programs, tried in order.
         timeout_ms: For how long; 0: for ever.
         group: The consumer group for which it waits, if any.
-
-    Attributes:
-        queue: See `waiting_room.Waiter`.
     """
 
     def __init__(
@@ -61,89 +51,55 @@ class Blocked(Operation):
         super().__init__(client)
         client.blocked = self
         self._command = words
-        self._is_released = False
-        self._empty_reply = NULL_ARRAYS[
-            client.protocol
-        ]  # Of a wait that ends without an element.
-        self._tries_once = client.has_ended or client.is_closing
-        self.queue = None
-        if plan.writes:
-            self.queue = ONLY_QUEUE if group is None else b"group " + group
         self._plan = plan
-        # In the queue of its destination a move would keep the news from those behind it.
+        self._empty_reply = NULL_ARRAYS[client.protocol]
+        self._is_retry = False
+        # In the queue of its destination, a move would keep notifications from those behind it.
         is_move = plan.parts[0].words[0] in _MOVES
-        self._names = client.names_of(plan.keys[:1] if is_move else plan.keys)
-        self._timeout_ms = timeout_ms
-        self._timer: Timer | None = None
-        self._news: dict[bytes, None] = {}  # Keys that were written, and not found empty since.
-        self._is_trying = self._is_told = self._is_waiting = False
+        competes_in = EXCLUSIVE if group is None else b"group " + group
+        self._poll: LongPoll[bytes] = LongPoll(
+            client.door.watches,
+            client.names_of(plan.keys[:1] if is_move else plan.keys),
+            partial(self._try, 0),
+            self._end,
+            timeout_ms=0 if client.has_ended or client.is_closing else timeout_ms or None,
+            group=competes_in if plan.writes else None,
+        )
 
     @property
     def is_abandoned(self) -> bool:
-        """Its client is gone, or waits no more."""
-        return self.client.is_gone or self._is_released
+        """It waits no more, although its last attempt may still be running."""
+        return self._poll.is_cancelled
 
     def begin(self) -> None:
-        """Take a place in the queue and try at once; wait only if there is nothing."""
-        self.client.door.waiting.enter(self, self._names)
-        self._is_told = True
-        self._go_on()
+        """Try at once, and wait only if there is nothing."""
+        if self.client.is_gone:
+            self._poll.cancel()
+        self._poll.start()
 
-    def again(self, key: bytes) -> None:
-        """Try once more: a key was written."""
-        self._news[key] = None
-        self._is_told = True
-        if not self._is_trying:
-            self._go_on()
-
-    def _go_on(self) -> None:
-        self._is_trying = self._is_told and self.reply is None
-        if self._is_trying and self.is_abandoned:
-            self._end(self._empty_reply)
-        elif self._is_trying:
-            self._is_told = False
-            self._try(0)
-
-    def _try(self, at: int) -> None:
-        is_over = self._is_waiting and self.is_abandoned  # It would take an element with it.
-        if at < len(self._plan.parts) and not is_over:
-            take = partial(self._take, at)
-            start_in_line(self.client, self._plan, self._plan.parts[at], take)
+    def _try(self, at: int, done: Attempted) -> None:
+        """Try the plan's parts from an index on, until one has something."""
+        if at == len(self._plan.parts) or (self._is_retry and self.is_abandoned):
+            self._is_retry = True
+            done(None)
             return
-        if not (self._is_told or self.is_abandoned):
-            self._news.clear()
-        if self._tries_once:
-            self._end(self._empty_reply)
-            return
-        if not self._is_waiting:
-            self._is_waiting = True
-            if self._timeout_ms:
-                self._timer = self.client.backend.set_timer(self._timeout_ms, self._give_up)
-            self.client.door.waiting.listen(self._names)
-        self._go_on()
+        take = partial(self._take, at, done)
+        start_batched(self.client, self._plan, self._plan.parts[at], take, self._skip)
 
-    def _take(self, at: int, answer: bytes | AnelError) -> None:
-        if isinstance(answer, AnelError):
-            self._end(failure(answer))
-        elif answer not in NOTHING:
-            self._end(answer)
-        else:
-            self._try(at + 1)
+    def _skip(self) -> bytes | None:
+        """Keep a queued attempt from popping an element that nobody waits for."""
+        return NOTHING[0] if self.is_abandoned else None
 
-    def _give_up(self) -> None:
-        if self._is_trying:  # What it takes now must not be lost.
-            self._timer = self.client.backend.set_timer(1, self._give_up)
+    def _take(self, at: int, done: Attempted, answer: bytes | AnelError) -> None:
+        if answer in NOTHING:
+            self._try(at + 1, done)
         else:
-            self._end(self._empty_reply)
+            done(answer)
 
     def release(self, reply: bytes | None = None) -> None:
-        """Stop waiting, by default as after a timeout; a try that is under way counts."""
-        self._is_released = True
+        """Stop waiting, by default as after a timeout; what a running attempt finds counts."""
         self._empty_reply = reply or self._empty_reply
-        if self.reply is None and self._is_trying:
-            self.client.backend.set_timer(1, self.release)
-        elif self.reply is None:
-            self._end(self._empty_reply)
+        self._poll.cancel()
 
     def check_rights(self) -> None:
         """Fail with NOPERM if the client's user may not run the command any more."""
@@ -153,15 +109,11 @@ class Blocked(Operation):
             if refusal is not None:
                 self.release(refusal)
 
-    def _end(self, reply: bytes) -> None:
+    def _end(self, found: bytes | AnelError | None) -> None:
+        reply = failure(found) if isinstance(found, AnelError) else found or self._empty_reply
         self.client.blocked = None
         if self.client.has_ended and reply in NOTHING:
             self.client.end()  # As in Redis, what it sent behind this command is dropped.
-        if self._timer is not None:
-            self._timer.cancel()
-        self.client.door.waiting.leave(self, self._names)
-        if self.queue is not None:  # News that it has not used is for the next in the queue.
-            self.client.door.waiting.tell(self._news)
         self.finish(reply)
 
 
@@ -181,14 +133,14 @@ class LeasedPop(Blocked):
             client, words, Plan(parts, plan.writes, plan.spread, plan.keys), timeout_ms
         )
 
-    def _take(self, at: int, answer: bytes | AnelError) -> None:
+    def _take(self, at: int, done: Attempted, answer: bytes | AnelError) -> None:
         client = self.client
         if isinstance(answer, bytes) and not answer.startswith(b"-"):
             self._leases.ended(client.database, client.id)
             self._words[2] = b""  # Further tries have no previous lease to end.
             if answer not in NOTHING and not client.has_ended:
                 self._leases.hold(client.database, client.id, self._lease)
-        super()._take(at, answer)
+        super()._take(at, done, answer)
 
 
 def blocking(at: int, make_plan: MakePlan) -> Run:

@@ -6,7 +6,7 @@ from anel.data.consistency import ConsistencyLevel
 from anel.doors.resp import running
 from anel.doors.resp.layout import prefix_of_tag, suffix_of
 from anel.errors import AnelError, OutcomeUnknown, Overloaded, Unavailable
-from anel.limits import RESP_FANOUT_MAX
+from anel.limits import FANOUT_MAX
 from anel.programs.program import Language
 from tests.unit.doors.resp.fake_node import FakeConnection, FakeNode, open_door
 from tests.unit.doors.resp.fake_runner import FakeProgramRunner
@@ -120,12 +120,12 @@ def test_nothing_was_done_is_said_only_where_no_tag_was_written(
 
 
 def test_after_a_failure_no_other_tag_is_written(slow: FakeConnection) -> None:
-    count = 3 * RESP_FANOUT_MAX
+    count = 3 * FANOUT_MAX
     slow.send([b"DEL", *(b"%d" % number for number in range(count))])
     slow.node.failure = Overloaded("nothing was done")
     asked = 0
     while slow.node.under_way:
         slow.node.answer(0)
         asked += 1
-    assert asked == RESP_FANOUT_MAX
+    assert asked == FANOUT_MAX
     assert slow.take().startswith(b"-ERR X3: ")

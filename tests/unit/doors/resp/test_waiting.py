@@ -34,7 +34,7 @@ def test_a_pop_that_finds_an_element_sets_no_timer_and_asks_nobody() -> None:
     client.send(b"RPUSH k a")
     assert client.send(b"BRPOP k 10") == POPPED % b"a"
     assert not client.node.timers
-    assert not client.door.waiting.hearers
+    assert not client.door.watches.subscribers
 
 
 def test_news_that_reaches_a_client_as_it_is_served_goes_to_the_next() -> None:

@@ -163,7 +163,7 @@ class Command:
         keys: Which words are keys.
         is_barrier: Waits for all commands before it and holds back all after it.
         is_after_writes: Waits for all commands on keys before it.
-        is_in_line: Runs in the line of its one key, which keeps the order (`lines.py`).
+        is_batched: Runs in a batch with other commands on its one key (`batching.py`).
         complexity: What it costs.
         subcommands: For those whose second word says what to do.
         plan: Of a command that runs as programs: what they are.
@@ -191,7 +191,7 @@ class Command:
     note: str = ""
     extra_categories: tuple[str, ...] = ()
     is_after_writes: bool = False
-    is_in_line: bool = False
+    is_batched: bool = False
 
     @cached_property
     def words_min(self) -> int:

@@ -4,10 +4,10 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
 
+from anel.doors.resp.batching import run_batched
 from anel.doors.resp.commands.command import ONE_KEY, PAIRED_KEYS, Command, Keys, Run
 from anel.doors.resp.commands.subcommand import run_subcommand
 from anel.doors.resp.databases import SPREAD, Database
-from anel.doors.resp.lines import run_in_line
 from anel.doors.resp.plan import MakePlan, Plan, Spread, plan_of, plan_of_key
 from anel.doors.resp.programs.steps import STEPS
 from anel.doors.resp.protocol.failure import wrong_arity
@@ -53,11 +53,11 @@ def data_command(
         )
 
     # SET has shorter ways, and nobody sets one key in a crowd.
-    is_in_line = run is None and writes and keys is ONE_KEY and name != "set"
+    is_batched = run is None and writes and keys is ONE_KEY and name != "set"
     if run is not None:
         running = run(plan)
     else:
-        running = partial(run_in_line, encoded) if is_in_line else runner(name, plan)
+        running = partial(run_batched, encoded) if is_batched else runner(name, plan)
     return Command(
         name,
         arguments,
@@ -72,7 +72,7 @@ def data_command(
         is_barrier="blocking" in flags,
         plan=plan,
         note=note,
-        is_in_line=is_in_line,
+        is_batched=is_batched,
     )
 
 

@@ -17,15 +17,16 @@ from anel.coordinator.fault import guarded
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.kit.backend import Backend
+from anel.doors.kit.deadlines import Deadlines
 from anel.doors.kit.peer_calls import SELF, PeerCalls
 from anel.doors.resp.databases import Database
 from anel.doors.resp.layout import lasting_head_of
 from anel.doors.resp.pubsub.event_classes import is_wanted
-from anel.doors.resp.pubsub.expiries import Expiries
 from anel.doors.resp.pubsub.subscriptions import Kind, Subscriptions
 from anel.doors.resp.pubsub.tracking import Client, Tracking
 from anel.env import Callback, NodeId, Timer
 from anel.errors import AnelError
+from anel.limits import RESP_EXPIRIES_MAX
 
 RENEWAL_MS = 5_000
 _LEASE_NS = 3 * RENEWAL_MS * 1_000_000
@@ -77,7 +78,7 @@ class KeyspaceEvents:
         self._tracking = tracking
         self._backend = backend
         self._databases = databases
-        self._expiries = Expiries(backend, self._ended)
+        self._expiries = Deadlines(backend, self._ended, capacity=RESP_EXPIRIES_MAX)
         self._wants = Wants(0)  # Of the clients here; less a renewal after they have ended.
         self._listeners: dict[NodeId, _Listener] = {}
         self._heard: dict[NodeId, tuple[int, int]] = {}  # Since when, and how many changes.
@@ -122,7 +123,7 @@ class KeyspaceEvents:
     def expires(self, database: int, key: bytes, ends_ms: int) -> None:
         """Publish `expired` when a key ends, unless it is written before."""
         if self.are_wanted:
-            self._expiries.add((database, key), ends_ms)
+            self._expiries.set((database, key), ends_ms)
 
     # What clients here call.
 

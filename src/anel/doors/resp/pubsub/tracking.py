@@ -10,9 +10,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from anel.doors.kit.deadlines import Clock, Deadlines
 from anel.doors.resp.protocol.reply import Push, encode
-from anel.doors.resp.pubsub.expiries import Clock, Expiries
-from anel.limits import RESP_TRACKED_KEYS_MAX
+from anel.limits import RESP_EXPIRIES_MAX, RESP_TRACKED_KEYS_MAX
 
 _CHANNEL = b"__redis__:invalidate"  # Where clients of version 2 hear of it.
 
@@ -69,8 +69,8 @@ class Tracking:
 
     def __init__(self, clients: Mapping[int, Client], clock: Clock) -> None:
         self._all = clients
-        self.expiries: Expiries[tuple[int, bytes]] = Expiries(
-            clock, lambda named, _: self.changed(named[1])
+        self.expiries: Deadlines[tuple[int, bytes]] = Deadlines(
+            clock, lambda named, _: self.changed(named[1]), capacity=RESP_EXPIRIES_MAX
         )
         self._clients: dict[Client, set[bytes]] = {}  # With the keys that each has read.
         self._readers: dict[bytes, dict[Client, None]] = {}

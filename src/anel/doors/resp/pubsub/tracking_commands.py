@@ -43,7 +43,7 @@ def note_read(client: Client, keys: list[bytes]) -> None:
 
     def take(key: bytes, answer: bytes | AnelError) -> None:
         if isinstance(answer, bytes) and answer[:1] == b":" and int(answer[1:]) > 0:
-            door.tracking.expiries.add((database, key), int(answer[1:]))
+            door.tracking.expiries.set((database, key), int(answer[1:]))
 
     for key in door.tracking.read(client, keys):
         asked = one_command([b"pexpiretime", key], protocol=2, is_read=True)

@@ -5,10 +5,10 @@ from functools import partial
 
 from anel.coordinator.fault import guarded
 from anel.doors.kit.backend import Page
+from anel.doors.kit.fanout import Done, Fanout
 from anel.doors.resp.client import Acknowledgement, Client, Operation
 from anel.doors.resp.commands.command import DELETE, Command
 from anel.doors.resp.databases import Database
-from anel.doors.resp.fanout import Done, Fanout
 from anel.doors.resp.plan import Plan, Spread, plan_of
 from anel.doors.resp.protocol.failure import SYNTAX, failure
 from anel.doors.resp.protocol.reply import OK
@@ -29,7 +29,7 @@ class _Flushing(Acknowledgement):
         if reason is None:
             door = self.client.door
             door.events.emptied()
-            door.waiting.tell(door.waiting.hearers)  # Consumer groups are gone.
+            door.watches.notify(door.watches.subscribers)  # Consumer groups are gone.
         super().done(reason)
 
 
@@ -84,7 +84,7 @@ class _FlushingOne(_Flushing):
     def begin(self) -> None:
         """Look whether another database holds anything."""
         backend = self.client.backend
-        Fanout(backend, self._others, self._look, self._take, done=self._end).advance()
+        Fanout(backend, self._others, self._look, self._take, done=self._end).start()
 
     def _look(self, database: Database, done: Done) -> None:
         client = self.client

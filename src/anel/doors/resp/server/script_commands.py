@@ -8,7 +8,7 @@ from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.command import DELETE, SLOW_READ, Command, subcommand
 from anel.doors.resp.commands.subcommand import run_subcommand
 from anel.doors.resp.databases import SPREAD, Database
-from anel.doors.resp.plan import Part, Plan, Spread, plan_of, tags_differ
+from anel.doors.resp.plan import Part, Plan, Spread, plan_of
 from anel.doors.resp.programs.known_scripts import SCRIPTS
 from anel.doors.resp.programs.scripts import SCRIPT as RUN_LUA
 from anel.doors.resp.programs.scripts import Script, words_of
@@ -26,6 +26,7 @@ _NEGATIVE = error("ERR Number of keys can't be negative")
 _TOO_MANY = error("ERR Number of keys can't be greater than number of args")
 _FLUSH_OPTION = error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
 _MAY_WRITE = error("ERR Can not execute a script with write flag using *_ro command.")
+_IN_ERRORS = "a script, in database 0"  # No client sent the name of its step.
 _DIGEST_SIZE = 40
 _NO_WRITES = b"no-writes"
 # The others are about states that a node is never in.
@@ -142,14 +143,7 @@ def plan_script(words: list[bytes], database: Database = SPREAD) -> Plan | bytes
     if not keys:
         part = Part(database.tag_of(b""), (), words[:2])
         return Plan((part,), writes=True, spread=Spread.REFUSED, keys=())
-    _check_tags(keys, database)
-    return plan_of(words[:2], keys, writes=True, database=database)
-
-
-def _check_tags(keys: list[bytes], database: Database) -> None:
-    """Refuse keys of several tags here: `plan_of` would name a step that no client sent."""
-    if len(keys) > 1 and len(set(map(database.tag_of, keys))) > 1:
-        raise tags_differ("a script, in database 0")
+    return plan_of(words[:2], keys, writes=True, database=database, name=_IN_ERRORS)
 
 
 def _plan_known(words: list[bytes], keys: list[bytes], database: Database) -> Plan | bytes:
@@ -157,8 +151,7 @@ def _plan_known(words: list[bytes], keys: list[bytes], database: Database) -> Pl
     if len(keys) != count or len(words) - 3 - count < needed:
         wanted = "1 key" if count == 1 else f"{count} keys"
         return error(f"ERR this script needs {wanted} and {needed} arguments")
-    _check_tags(keys, database)
-    return plan_of([step, *words[1:]], keys, writes=True, database=database)
+    return plan_of([step, *words[1:]], keys, writes=True, database=database, name=_IN_ERRORS)
 
 
 def evaluate(client: Client, words: list[bytes]) -> bytes | Operation:

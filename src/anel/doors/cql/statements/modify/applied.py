@@ -33,8 +33,8 @@ from anel.doors.cql.conditional.payload import (
     Wanted,
 )
 from anel.doors.cql.statements.modify.conditions import Condition, Conditions
-from anel.doors.cql.statements.modify.performing import Part
 from anel.doors.cql.statements.modify.program_run import Draft, ProgramRun
+from anel.doors.cql.statements.modify.write_execution import Part
 from anel.doors.cql.statements.select.row_reader import Cells, RowReader
 from anel.doors.cql.statements.select.row_sinks import pack_values
 from anel.errors import InvalidRequest

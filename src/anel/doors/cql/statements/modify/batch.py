@@ -22,14 +22,14 @@ from anel.doors.cql.statements.modify.delete import plan_delete
 from anel.doors.cql.statements.modify.insert import plan_insert
 from anel.doors.cql.statements.modify.json_insert import plan_json_insert
 from anel.doors.cql.statements.modify.modification import Modification
-from anel.doors.cql.statements.modify.performing import Batching, perform
 from anel.doors.cql.statements.modify.program_run import ProgramRun
 from anel.doors.cql.statements.modify.program_sending import (
-    ConditionalPerformance,
-    SerialPerformance,
+    ConditionalWriteExecution,
+    SerialWriteExecution,
     check_commit_level,
 )
 from anel.doors.cql.statements.modify.update import plan_update
+from anel.doors.cql.statements.modify.write_execution import Batching, perform
 from anel.doors.cql.statements.modify.writing import Run, timestamp_value
 from anel.doors.cql.statements.term_binder import bind_term
 from anel.doors.cql.statements.terms import Bound, Markers, key_markers
@@ -232,13 +232,13 @@ def _run(
             if plan.names_by is not None:
                 plan.names_by.check_conditional()
         begun = (plan.begin(programs, own) for plan, own in plans)
-        ConditionalPerformance(programs, batching).begin(begun)
+        ConditionalWriteExecution(programs, batching).begin(begun)
         return
     call.consistency = _PLAIN_LEVELS.get(call.consistency, call.consistency)
     if any(plan.is_program for plan, _ in plans):
         programs = ProgramRun(call, catalog)
         begun = (plan.begin(programs, own) for plan, own in plans)
-        SerialPerformance(programs, batching).begin(begun)
+        SerialWriteExecution(programs, batching).begin(begun)
         return
     run = Run(call, catalog)
     at = None if timestamp is None else timestamp_value(timestamp, run, call)

@@ -14,9 +14,9 @@ from anel.doors.cql.statements.modify.modification import (
     times_of,
     writable_shape,
 )
-from anel.doors.cql.statements.modify.performing import Part, Target
 from anel.doors.cql.statements.modify.update import ByWhere
 from anel.doors.cql.statements.modify.where_key import Where, bind_where
+from anel.doors.cql.statements.modify.write_execution import Part, Target
 from anel.doors.cql.statements.modify.writing import Run
 from anel.doors.cql.statements.select.restrictions import check_product
 from anel.doors.cql.statements.terms import Markers

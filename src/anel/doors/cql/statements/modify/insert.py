@@ -23,8 +23,8 @@ from anel.doors.cql.statements.modify.modification import (
     times_of,
     writable_shape,
 )
-from anel.doors.cql.statements.modify.performing import Part, Target
 from anel.doors.cql.statements.modify.plain_write import PlainWrite
+from anel.doors.cql.statements.modify.write_execution import Part, Target
 from anel.doors.cql.statements.modify.writing import Run, Times
 from anel.doors.cql.statements.terms import Bound, Markers
 from anel.errors import InvalidRequest

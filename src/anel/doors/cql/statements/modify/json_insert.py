@@ -21,7 +21,7 @@ from anel.doors.cql.statements.modify.assignments import Assignment, SetColumn, 
 from anel.doors.cql.statements.modify.conditions import Conditions
 from anel.doors.cql.statements.modify.insert import Insert, not_exists
 from anel.doors.cql.statements.modify.modification import Modification, times_of, writable_shape
-from anel.doors.cql.statements.modify.performing import Part
+from anel.doors.cql.statements.modify.write_execution import Part
 from anel.doors.cql.statements.modify.writing import Run, Times
 from anel.doors.cql.statements.select.row_sinks import RowView
 from anel.doors.cql.statements.terms import Bound, Known, Markers

@@ -3,7 +3,7 @@
     begin     the keys that the statement names, its timestamp and time to live
     finish    what it writes, into the changes of the run
 
-What lies between and after is `performing`'s. The usual plan, of plain cells, has a short way
+What lies between and after is `write_execution`'s. The usual plan, of plain cells, has a short way
 (`plain_write`).
 
 Source: Cassandra's `ModificationStatement`.
@@ -21,15 +21,15 @@ from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.ddl.schema_plan import check_changeable, full_name
 from anel.doors.cql.statements.modify.assignments import Assignment, SetColumn
 from anel.doors.cql.statements.modify.conditions import Conditions
-from anel.doors.cql.statements.modify.performing import SINGLE, Part, perform
 from anel.doors.cql.statements.modify.plain_write import PlainWrite, is_plain
 from anel.doors.cql.statements.modify.program_run import ProgramRun
 from anel.doors.cql.statements.modify.program_sending import (
-    ConditionalPerformance,
-    SerialPerformance,
+    ConditionalWriteExecution,
+    SerialWriteExecution,
     check_commit_level,
 )
 from anel.doors.cql.statements.modify.where_key import WhereKey
+from anel.doors.cql.statements.modify.write_execution import SINGLE, Part, perform
 from anel.doors.cql.statements.modify.writing import Run, Times
 from anel.doors.cql.statements.term_binder import bind_term
 from anel.doors.cql.statements.terms import Bound, Markers, key_markers
@@ -116,12 +116,12 @@ class Modification(ABC):
         run = ProgramRun(call, self.catalog)
         if self.conditions is not None:
             check_commit_level(call.consistency, self.shape, run)
-            ConditionalPerformance(run, SINGLE).begin((self.begin(run, call),))
+            ConditionalWriteExecution(run, SINGLE).begin((self.begin(run, call),))
             return
         if self.shape.table.is_counter:
             _check_counter_level(call.consistency, self.shape)
         check_level(call.consistency)
-        SerialPerformance(run).begin((self.begin(run, call),))
+        SerialWriteExecution(run).begin((self.begin(run, call),))
 
     def plain(self) -> PlainWrite | None:
         """Return the short way, if it writes one row of plain cells with its key given."""

@@ -16,8 +16,9 @@ from anel.doors.cql.call import VOID, Call
 from anel.doors.cql.catalog import SERIAL_LEVELS
 from anel.doors.cql.conditional.payload import Answer, Status, decode_answer
 from anel.doors.cql.statements.modify.applied import Asked, asked_of, told
-from anel.doors.cql.statements.modify.performing import SINGLE, Batching, Performance
 from anel.doors.cql.statements.modify.program_run import ProgramRun
+from anel.doors.cql.statements.modify.write_execution import SINGLE, Batching, WriteExecution
+from anel.doors.kit.fanout import Done, Fanout
 from anel.errors import (
     AnelError,
     InvalidRequest,
@@ -36,7 +37,7 @@ from anel.programs.program import Program
 _NOTHING_DONE = (Unavailable, Overloaded, NotReady, InvalidRequest)
 
 
-class SerialPerformance(Performance):
+class SerialWriteExecution(WriteExecution):
     """Runs statements about serial tables: a program for each partition.
 
     Args:
@@ -46,20 +47,14 @@ class SerialPerformance(Performance):
 
     __slots__ = (
         "_failure",
-        "_is_pumping",
-        "_left",
         "_may_be_done",
         "_programs",
         "_refusal",
-        "_under_way",
     )
 
     def __init__(self, run: ProgramRun, batching: Batching = SINGLE) -> None:
         super().__init__(run, batching)
         self._programs = run
-        self._left: list[tuple[Table, Program]] = []
-        self._under_way = 0
-        self._is_pumping = False
         self._may_be_done = 0  # Programs that did it, or may have.
         self._refusal: AnelError | None = None  # One of which nothing was done.
         self._failure: AnelError | None = None
@@ -80,30 +75,26 @@ class SerialPerformance(Performance):
                 "A logged batch of tables that are serial is of one partition: use UNLOGGED, "
                 "or a batch for each partition (docs/reference/cql.md)"
             )
+        programs = []
         for draft in run.drafts.values():
-            self._left.append((draft.shape.table, draft.program(run.payload(draft))))
-            if not len(self._left) % CQL_WRITES_PER_SLICE:
+            programs.append((draft.shape.table, draft.program(run.payload(draft))))
+            if not len(programs) % CQL_WRITES_PER_SLICE:
                 yield
-        self._left.reverse()
-        self._pump()
+        Fanout(
+            run.catalog.backend,
+            programs,
+            self._start,
+            lambda _, wrapped: self._take(*wrapped),
+            done=lambda error: run.call.done(error or self._failure or self._refused() or VOID),
+            concurrency=CQL_READS_BEFORE_WRITE_MAX,
+        ).start()
 
-    def _pump(self) -> None:
-        # An answer may come before `run` returns: the loop goes on, not the stack.
-        if self._is_pumping:
-            return
-        self._is_pumping = True
+    def _start(self, item: tuple[Table, Program], done: Done) -> None:
+        # Errors are wrapped so that all programs run: the client is told how many were applied.
         call, port = self.run.call, port_of(self._programs)
-        take = guarded(self._take, call.done)
-        while self._left and self._under_way < CQL_READS_BEFORE_WRITE_MAX:
-            table, program = self._left.pop()
-            self._under_way += 1
-            port.run(table, program, serial_level(call), call.consistency, take)
-        self._is_pumping = False
-        if not self._under_way:
-            call.done(self._failure or self._refused() or VOID)
+        port.run(*item, serial_level(call), call.consistency, lambda answer: done((answer,)))
 
     def _take(self, answer: bytes | AnelError) -> None:
-        self._under_way -= 1
         found = answer if isinstance(answer, AnelError) else decode_answer(answer)
         if isinstance(found, Answer) and found.status is not Status.APPLIED:
             found = InvalidRequest(found.text)
@@ -113,7 +104,6 @@ class SerialPerformance(Performance):
             self._may_be_done += 1
             if isinstance(found, AnelError) and self._failure is None:
                 self._failure = self._named(found)
-        self._pump()
 
     def _refused(self) -> AnelError | None:
         """Say that some partitions were not written; where others were, a retry is not safe."""
@@ -148,7 +138,7 @@ class SerialPerformance(Performance):
         return "BATCH" if self.batching.is_logged else "UNLOGGED_BATCH"
 
 
-class ConditionalPerformance(Performance):
+class ConditionalWriteExecution(WriteExecution):
     """Runs conditional statements: one program.
 
     Args:

@@ -20,9 +20,9 @@ from anel.doors.cql.statements.modify.modification import (
     times_of,
     writable_shape,
 )
-from anel.doors.cql.statements.modify.performing import Part, Target
 from anel.doors.cql.statements.modify.plain_write import PlainWrite
 from anel.doors.cql.statements.modify.where_key import Where, WhereKey, bind_where
+from anel.doors.cql.statements.modify.write_execution import Part, Target
 from anel.doors.cql.statements.modify.writing import Run, Times
 from anel.doors.cql.statements.select.restrictions import check_product
 from anel.doors.cql.statements.terms import Markers

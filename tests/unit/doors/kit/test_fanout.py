@@ -2,9 +2,9 @@
 
 from collections.abc import Callable
 
-from anel.doors.resp.fanout import Fanout
+from anel.doors.kit.fanout import Fanout
 from anel.errors import AnelError, Overloaded
-from anel.limits import RESP_FANOUT_MAX
+from anel.limits import FANOUT_MAX
 from tests.unit.doors.resp.fake_node import FakeNode
 
 Done = Callable[[object], None]
@@ -20,7 +20,7 @@ def test_answers_at_once_neither_nest_nor_hold_the_loop() -> None:
         taken.append(index)
 
     fanout = Fanout(node, range(5000), lambda item, done: done(item), take, done=ended.append)
-    fanout.advance()
+    fanout.start()
     assert 0 < len(taken) < 1000
     node.settle()
     assert taken == list(range(5000))
@@ -37,8 +37,8 @@ def test_only_so_many_are_under_way() -> None:
         lambda _at, _answer: None,
         done=ended.append,
     )
-    fanout.advance()
-    assert len(waiting) == RESP_FANOUT_MAX
+    fanout.start()
+    assert len(waiting) == FANOUT_MAX
     while waiting:
         waiting.pop()(None)
     assert ended == [None]
@@ -46,9 +46,7 @@ def test_only_so_many_are_under_way() -> None:
 
 def test_nothing_to_ask_ends_at_once() -> None:
     ended: list[AnelError | None] = []
-    Fanout(
-        FakeNode(), (), lambda _i, _d: None, lambda _at, _a: None, done=ended.append
-    ).advance()
+    Fanout(FakeNode(), (), lambda _i, _d: None, lambda _at, _a: None, done=ended.append).start()
     assert ended == [None]
 
 
@@ -62,12 +60,12 @@ def test_the_first_error_ends_it_once_and_starts_no_more() -> None:
         lambda _at, _answer: None,
         done=ended.append,
     )
-    fanout.advance()
+    fanout.start()
     failed = Overloaded("x")
     for done in waiting:
         done(failed)
     assert ended == [failed]
-    assert len(waiting) == RESP_FANOUT_MAX
+    assert len(waiting) == FANOUT_MAX
 
 
 def test_an_error_answered_at_once_ends_it() -> None:
@@ -79,5 +77,5 @@ def test_an_error_answered_at_once_ends_it() -> None:
         lambda _item, done: done(failed),
         lambda _at, _a: None,
         done=ended.append,
-    ).advance()
+    ).start()
     assert ended == [failed]

@@ -15,14 +15,15 @@ Source: Cassandra's `ModificationStatement` and `BatchStatement`.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
-from anel.coordinator.fault import fault, guarded
+from anel.coordinator.fault import fault
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
 from anel.data.schema.table_shape import TableShape
 from anel.doors.cql.call import VOID, Call
 from anel.doors.cql.statements.modify.writing import Run, Writing
-from anel.errors import AnelError, InvalidRequest
+from anel.doors.kit.fanout import Done, Fanout
+from anel.errors import InvalidRequest
 from anel.limits import (
     CQL_BATCH_BYTES_MAX,
     CQL_BATCH_PARTITIONS_WARN,
@@ -98,10 +99,10 @@ SINGLE = Batching()
 
 def perform(run: Run, parts: Iterable[Part], batching: Batching = SINGLE) -> None:
     """Do what parts say, made as they are taken; answers the run's call, refusals too."""
-    Performance(run, batching).begin(parts)
+    WriteExecution(run, batching).begin(parts)
 
 
-class Performance:
+class WriteExecution:
     """One run: what it still has to do. Those of programs end otherwise (`program_sending`).
 
     Attributes:
@@ -146,7 +147,7 @@ class Performance:
             raise InvalidRequest(
                 "Write operation require a read but consistency ANY is not supported on reads"
             )
-        _Reading(self.run, keys, self._resume).start()
+        _read_rows(self.run, keys, self._resume)
 
     def _resume(self) -> None:
         self._steps = self._finish()
@@ -245,54 +246,23 @@ def _kib(size: int) -> str:
     return f"{size / KIB:.3f}KiB"
 
 
-class _Reading:
-    """Reads rows, a few at once, before they are written."""
+def _read_rows(
+    run: Run, keys: list[tuple[TableShape, bytes]], then: Callable[[], None]
+) -> None:
+    """Read rows into `run.rows`, a few at once; a failure answers the call instead."""
 
-    __slots__ = ("_is_pumping", "_keys", "_run", "_then", "_under_way")
+    def read(item: tuple[TableShape, bytes], done: Done) -> None:
+        shape, key = item
+        run.catalog.source(shape).read_row(shape.table, key, run.call.consistency, done)
 
-    def __init__(
-        self, run: Run, keys: list[tuple[TableShape, bytes]], then: Callable[[], None]
-    ) -> None:
-        self._run = run
-        self._keys = keys[::-1]
-        self._then: Callable[[], None] | None = then
-        self._under_way = 0
-        self._is_pumping = False
+    def on_row(index: int, raw: bytes) -> None:
+        run.rows[keys[index][1]] = row.live(row.decode(raw), run.now_ms).cells
 
-    def start(self) -> None:
-        """Begin."""
-        self._pump()
-
-    def _pump(self) -> None:
-        # An answer may come before `read_row` returns: the loop goes on, not the stack.
-        if self._is_pumping:
-            return
-        self._is_pumping = True
-        while self._keys and self._then and self._under_way < CQL_READS_BEFORE_WRITE_MAX:
-            shape, key = self._keys.pop()
-            self._under_way += 1
-            self._run.catalog.source(shape).read_row(
-                shape.table, key, self._run.call.consistency, self._taker(key)
-            )
-        self._is_pumping = False
-        if self._under_way or self._then is None:
-            return
-        then, self._then = self._then, None
-        then()
-
-    def _taker(self, key: bytes) -> Callable[[bytes | AnelError], None]:
-        def take(answer: bytes | AnelError) -> None:
-            self._under_way -= 1
-            if self._then is None:
-                return
-            if isinstance(answer, AnelError):
-                self._fail(answer)
-                return
-            self._run.rows[key] = row.live(row.decode(answer), self._run.now_ms).cells
-            self._pump()
-
-        return guarded(take, self._fail)
-
-    def _fail(self, failure: AnelError) -> None:
-        self._then = None
-        self._run.call.done(failure)
+    Fanout(
+        run.catalog.backend,
+        keys,
+        read,
+        on_row,
+        done=lambda error: then() if error is None else run.call.done(error),
+        concurrency=CQL_READS_BEFORE_WRITE_MAX,
+    ).start()

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from anel.data.consistency import ConsistencyLevel
-from anel.doors.resp import lines
+from anel.doors.kit import key_batcher
 from anel.errors import OutcomeUnknown, Overloaded
 from tests.unit.doors.resp.fake_node import FakeConnection
 
@@ -27,7 +27,7 @@ def test_what_comes_meanwhile_is_one_program(slow: FakeConnection) -> None:
     slow.node.settle()
     assert [client.take() for client in clients] == [b":%d\r\n" % n for n in range(1, 11)]
     assert len(slow.node.programs.programs) == 2
-    assert not slow.door.lines
+    assert not slow.door.batcher.queues
 
 
 def test_a_pipeline_on_one_key_takes_few_programs_also_behind_another_command(
@@ -75,7 +75,7 @@ def test_replies_that_are_too_large_together_come_one_by_one(
 def test_after_a_timeout_who_has_waited_longest_is_told_that_nothing_was_done(
     slow: FakeConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(lines, "RESP_BATCH_COMMANDS_MAX", 2)
+    monkeypatch.setattr(key_batcher, "KEY_BATCH_REQUESTS_MAX", 2)
     slow.send(*[b"INCR n"] * 5)
     slow.node.failure = OutcomeUnknown(ConsistencyLevel.SERIAL, 2, 0)
     slow.node.answer()
@@ -85,25 +85,25 @@ def test_after_a_timeout_who_has_waited_longest_is_told_that_nothing_was_done(
     assert replies == [b"-UNKNOW", b"-ERR X3", b"-ERR X3", b":1", b":2", b""]
 
 
-@pytest.mark.parametrize("bound", ["RESP_BATCH_COMMANDS_MAX", "RESP_BATCH_BYTES_MAX"])
+@pytest.mark.parametrize("bound", ["KEY_BATCH_REQUESTS_MAX", "KEY_BATCH_BYTES_MAX"])
 def test_without_a_leader_nobody_waits_for_more_than_two_programs(
     bound: str, slow: FakeConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(lines, bound, 2)
+    monkeypatch.setattr(key_batcher, bound, 2)
     slow.send(*[b"INCR n"] * 20)
     slow.node.failure = Overloaded("the key's Raft group has no leader: nothing was done")
     slow.node.answer()
     slow.node.posted.pop()()
     slow.node.answer()
     assert slow.take().count(b"-ERR X3") == 20
-    assert not slow.door.lines
+    assert not slow.door.batcher.queues
 
 
 def test_pops_of_large_elements_do_not_make_one_huge_answer(
     slow: FakeConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     answered(slow, [b"RPUSH", b"q", *[bytes(100)] * 21])
-    monkeypatch.setattr(lines, "RESP_BATCH_BYTES_MAX", 250)
+    monkeypatch.setattr(key_batcher, "KEY_BATCH_BYTES_MAX", 250)
     slow.node.programs.programs.clear()
     assert answered(slow, *[b"LPOP q"] * 21).count(bytes(100)) == 21
     assert len(slow.node.programs.programs) == 11
@@ -149,4 +149,4 @@ def test_a_blocking_pop_whose_client_left_while_it_stood_in_line_takes_nothing(
     leaving.session.closed()
     assert answered(slow, b"LLEN q") == b":1\r\n:1\r\n"
     assert answered(slow, b"LLEN q") == b":1\r\n"
-    assert not slow.door.lines
+    assert not slow.door.batcher.queues

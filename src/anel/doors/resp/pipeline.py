@@ -8,8 +8,8 @@
     |          |          `- starts when SET a has ended
     `----------`- both under way at once
 
-Commands that run in their key's line (`lines.py`) need only wait until the one before has entered
-it.
+A batched command (`batching.py`) need only wait until the one before it has joined the key's line,
+its queue in the batcher.
 
 A turn is a command that is under way, that waits for earlier ones on its keys, or whose reply
 waits for replies before it. No I/O and no commands here: only who waits for whom.
@@ -31,7 +31,7 @@ class Turn:
         keys: What it reads or writes.
         blockers: How many turns, counted by key, must end before it starts.
         followers: Those that wait for it.
-        is_in_line: It is under way in its key's line.
+        is_batched: It is under way in its key's line.
         ahead: The turn behind which it was let into a line.
     """
 
@@ -40,7 +40,7 @@ class Turn:
         "blockers",
         "command",
         "followers",
-        "is_in_line",
+        "is_batched",
         "keys",
         "reply",
         "words",
@@ -53,15 +53,15 @@ class Turn:
         self.keys = keys
         self.blockers = 0
         self.followers: list[Turn] = []
-        self.is_in_line = False
+        self.is_batched = False
         self.ahead: Turn | None = None
 
 
-class Turns:
-    """All turns of one connection that have not been answered.
+class Pipeline:
+    """The commands of one connection that have not been answered yet.
 
     Attributes:
-        queue: They themselves, oldest first; others only look at it.
+        queue: Their turns, oldest first; others only look at it.
     """
 
     def __init__(self) -> None:
@@ -81,17 +81,17 @@ class Turns:
         self.queue.append(turn)
         return turn
 
-    def is_in_line(self, key: bytes) -> bool:
+    def is_batched(self, key: bytes) -> bool:
         """Return whether all turns on a key are in its line, where another may follow at once."""
-        return self._last[key].is_in_line
+        return self._last[key].is_batched
 
     def entered(self, turn: Turn) -> list[Turn]:
         """Note that a turn that waited is in its key's line; give the one that may follow it."""
-        turn.is_in_line, turn.ahead = True, None
+        turn.is_batched, turn.ahead = True, None
         return self._let_follow(turn)
 
     def _let_follow(self, turn: Turn) -> list[Turn]:
-        ready = [each for each in turn.followers if each.command and each.command.is_in_line]
+        ready = [each for each in turn.followers if each.command and each.command.is_batched]
         for follower in ready:
             turn.followers.remove(follower)
             follower.blockers, follower.ahead = 0, turn

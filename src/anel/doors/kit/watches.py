@@ -1,0 +1,288 @@
+"""Long polls: requests that wait until a key is written through any node.
+
+::
+
+    LongPoll finds something   it completes; no timer was set and no message was sent
+    LongPoll finds nothing     its node subscribes to the key at all nodes, then it tries again
+    a write completes          the door that ran it calls `Watches.notify`
+    a notification arrives     the poll that has waited longest on that node tries again
+
+A key is any name that the door chooses. A notification carries no data and may be spurious: it
+only causes another attempt. Polls on different nodes are served in no particular order.
+
+Notifications can be lost with a link or a node. So each node counts those it has sent to a
+subscriber, and reports the count when the subscription is renewed every few seconds. If the count
+shows a gap, or a node does not reply, all polls try again.
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from typing import Any, Generic, TypeVar
+
+from anel.coordinator.fault import fault
+from anel.doors.kit.backend import Backend
+from anel.doors.kit.peer_calls import SELF, PeerCalls
+from anel.env import NodeId, Timer
+from anel.errors import AnelError
+
+T = TypeVar("T")
+
+EXCLUSIVE = b""
+"""The group of polls that remove what they find, so that nothing is left for any other poll."""
+
+_KEYS_KEPT = 10_000  # With more subscribed keys, those whose leases have run out are dropped.
+_LEASE_MS = 60_000  # A subscription ends this long after its last renewal.
+_RENEWAL_MS = 5_000  # Also the longest delay that a lost notification can cause.
+
+
+class LongPoll(Generic[T]):
+    """Repeats an attempt whenever one of its keys is written, until it finds something.
+
+    At most one attempt runs at a time. An attempt may consume what it finds, so a timeout or
+    `cancel` waits for the running attempt and delivers its result.
+
+    Args:
+        attempt: Tries once, and passes None to its callback if there is nothing yet. Any other
+            value, an error included, ends the poll.
+        done: Called once: with that value, or with None after a timeout or `cancel`.
+        timeout_ms: How long to wait after the first attempt. 0 makes only that attempt, and None
+            waits for ever.
+        group: Polls of one group compete for the same items, so a notification wakes only the
+            oldest of them. None is for polls that only read: all of them are woken.
+
+    Attributes:
+        is_cancelled: It has timed out or was cancelled, and starts no further attempt.
+    """
+
+    def __init__(
+        self,
+        watches: "Watches",
+        keys: Sequence[bytes],
+        attempt: Callable[[Callable[[T | AnelError | None], None]], None],
+        done: Callable[[T | AnelError | None], None],
+        *,
+        timeout_ms: int | None,
+        group: bytes | None = EXCLUSIVE,
+    ) -> None:
+        self._watches = watches
+        self._keys = keys
+        self._attempt = attempt
+        self._done = done
+        self._timeout_ms = timeout_ms
+        self.group = group
+        self.is_cancelled = False
+        self._timer: Timer | None = None
+        self._written: dict[bytes, None] = {}  # Keys that were not found empty since a write.
+        self._is_attempting = self._must_retry = self._is_subscribed = self._is_done = False
+
+    def start(self) -> None:
+        """Join the queue of each key, and make the first attempt."""
+        if not self._is_done:
+            self._watches.add(self, self._keys)
+            self._try()
+
+    def cancel(self) -> None:
+        """Stop waiting; call it when the client has gone, or the poll would consume an item."""
+        self.is_cancelled = True
+        if not self._is_attempting:
+            self._finish(None)
+
+    def wake(self, key: bytes) -> None:
+        """Try again because a key was written: now, or after the running attempt."""
+        self._written[key] = None
+        if self._is_attempting:
+            self._must_retry = True
+        elif not self._is_done:
+            self._try()
+
+    def _try(self) -> None:
+        self._is_attempting, self._must_retry = True, False
+        try:
+            self._attempt(self._on_attempt)
+        except Exception as error:
+            if self._is_done:
+                raise
+            self._finish(fault(error))  # Or it would stay at the head of its queues for ever.
+
+    def _on_attempt(self, result: T | AnelError | None) -> None:
+        if result is not None or self.is_cancelled:
+            self._finish(result)
+            return
+        if not self._must_retry:
+            self._written.clear()
+        if self._timeout_ms == 0:
+            self._finish(None)
+            return
+        if not self._is_subscribed:
+            self._is_subscribed = True
+            if self._timeout_ms is not None:
+                self._timer = self._watches.backend.set_timer(self._timeout_ms, self.cancel)
+            self._watches.subscribe(self._keys)
+        self._is_attempting = False
+        if self.is_cancelled:  # Subscribing can complete other polls, and so run any door code.
+            self._finish(None)
+        elif self._must_retry:
+            self._try()
+
+    def _finish(self, result: T | AnelError | None) -> None:
+        if self._is_done:
+            return
+        self._is_done = True
+        if self._timer is not None:
+            self._timer.cancel()
+        self._watches.remove(self, self._keys)
+        if (
+            self.group is not None
+        ):  # Items may be left, and only this poll of its group was woken.
+            self._watches.notify(self._written)
+        self._done(result)
+
+
+class Watches:
+    """One door's long polls on this node, and the nodes that subscribe to its writes.
+
+    Doors create one of these, pass it to each `LongPoll`, and call `notify`. It registers the
+    functions "await" and "written" with `calls`.
+
+    Attributes:
+        subscribers: For each key, when each node's subscription ends. While it is empty, a door
+            can skip working out what to pass to `notify`.
+    """
+
+    def __init__(self, backend: Backend, calls: PeerCalls) -> None:
+        self.backend = backend
+        self._calls = calls
+        calls.functions |= {"await": self._on_subscribe, "written": self._on_written}
+        # As a subscriber.
+        self._polls: dict[bytes, dict[LongPoll[Any], None]] = {}  # Oldest first.
+        self._subscribed_ms: dict[bytes, int] = {}
+        self._renewed: dict[bytes, None] = {}  # The keys of the last renewal.
+        self._received: dict[
+            NodeId, tuple[int, int]
+        ] = {}  # Each node's start time, and a count.
+        self._timer: Timer | None = None
+        # As a writer.
+        self.subscribers: dict[bytes, dict[NodeId, int]] = {}
+        self._started_ms = backend.now_ms()
+        self._sent: dict[NodeId, int] = {}
+        self._unsent: dict[bytes, None] = {}
+
+    # Writing.
+
+    def notify(self, keys: Iterable[bytes]) -> None:
+        """Wake the polls on these keys on all nodes, with one message to each node per tick.
+
+        Call it after every write that may have given a poll something to find, also if its
+        outcome is unknown. Do not call it after an attempt that found nothing, or polls would
+        wake each other for ever.
+        """
+        wanted = [key for key in keys if key in self.subscribers]
+        if wanted and not self._unsent:
+            self.backend.post(self._send)
+        self._unsent.update(dict.fromkeys(wanted))
+
+    def _send(self) -> None:
+        unsent, self._unsent = self._unsent, {}
+        now_ms = self.backend.now_ms()
+        by_peer: dict[NodeId, list[bytes]] = {}
+        for key in unsent:
+            for peer, until_ms in self.subscribers.get(key, {}).items():
+                if until_ms > now_ms:
+                    by_peer.setdefault(peer, []).append(key)
+        for peer, keys in by_peer.items():
+            if peer == SELF:
+                self._wake(keys)
+            else:
+                self._sent[peer] = self._sent.get(peer, 0) + 1
+                self._calls.tell([peer], "written", keys)
+
+    def _on_subscribe(self, peer: NodeId, keys: list[bytes]) -> tuple[int, int]:
+        """Grant or renew leases; return our start time and how often we have notified the peer."""
+        now_ms = self.backend.now_ms()
+        if len(self.subscribers) > _KEYS_KEPT:
+            self.subscribers = {
+                key: leases
+                for key, leases in self.subscribers.items()
+                if max(leases.values()) > now_ms
+            }
+        for key in keys:
+            self.subscribers.setdefault(key, {})[peer] = now_ms + _LEASE_MS
+        return self._started_ms, self._sent.get(peer, 0)
+
+    # Waiting; only `LongPoll` calls these.
+
+    def add(self, poll: LongPoll[Any], keys: Sequence[bytes]) -> None:
+        """Append a poll to the queue of each key."""
+        for key in keys:
+            self._polls.setdefault(key, {})[poll] = None
+
+    def remove(self, poll: LongPoll[Any], keys: Iterable[bytes]) -> None:
+        """Take a poll out of the queue of each key."""
+        for key in keys:
+            polls = self._polls.get(key)
+            if polls is not None:
+                polls.pop(poll, None)
+                if not polls:
+                    del self._polls[key]
+
+    def subscribe(self, keys: Sequence[bytes]) -> None:
+        """Subscribe to keys at all nodes, unless a recent subscription covers them."""
+        if self._timer is None:
+            self._timer = self.backend.set_timer(_RENEWAL_MS, self._renew)
+        now_ms = self.backend.now_ms()
+        new = [
+            key for key in keys if self._subscribed_ms.get(key, 0) <= now_ms - _LEASE_MS // 2
+        ]
+        if new:
+            self._subscribed_ms.update(dict.fromkeys(new, now_ms))
+            self._calls.ask(partial(self._on_subscribed, new), "await", new)
+
+    def _renew(self) -> None:
+        """Subscribe again, since a node may have restarted or missed the first request."""
+        self._timer = None
+        self._subscribed_ms.clear()
+        new = [key for key in self._polls if key not in self._renewed]
+        self._renewed = dict.fromkeys(self._polls)
+        if self._polls:
+            self._timer = self.backend.set_timer(_RENEWAL_MS, self._renew)
+            keys = list(self._polls)
+            self._subscribed_ms.update(dict.fromkeys(keys, self.backend.now_ms()))
+            self._calls.ask(partial(self._on_renewed, new), "await", keys)
+
+    def _on_renewed(self, new: list[bytes], counts: dict[NodeId, tuple[int, int]]) -> None:
+        # A node that is cut off from this one may still write.
+        is_anyone_silent = len(counts) <= self._calls.count_peers()
+        self._on_subscribed(list(self._polls) if is_anyone_silent else new, counts)
+
+    def _on_subscribed(self, new: list[bytes], counts: dict[NodeId, tuple[int, int]]) -> None:
+        """Retry the polls on new keys, which may have been written before all nodes knew.
+
+        If a node has restarted, is gone, or has sent more than we received, retry all polls.
+        """
+        del counts[SELF]
+        known, self._received = self._received, {}
+        has_gap = not known.keys() <= counts.keys()
+        for peer, (started_ms, sent) in counts.items():
+            known_started_ms, received = known.get(peer, (0, 0))
+            is_same_run = started_ms == known_started_ms
+            has_gap |= not is_same_run or sent > received
+            self._received[peer] = started_ms, max(sent, received) if is_same_run else sent
+        self._wake(list(self._polls) if has_gap else new)
+
+    def _on_written(self, peer: NodeId, keys: list[bytes]) -> None:
+        if peer in self._received:
+            started_ms, received = self._received[peer]
+            self._received[peer] = started_ms, received + 1
+        self._wake(keys)
+
+    def _wake(self, keys: list[bytes]) -> None:
+        """Wake the oldest poll of each group, and those that only read, up to an exclusive one."""
+        for key in keys:
+            woken: set[bytes] = set()
+            for poll in list(self._polls.get(key, ())):
+                if not poll.is_cancelled and poll.group not in woken:
+                    poll.wake(key)
+                    if poll.group == EXCLUSIVE:
+                        break
+                    if poll.group is not None:
+                        woken.add(poll.group)
