@@ -47,20 +47,20 @@ def plant(patch: pytest.MonkeyPatch, place: str) -> None:
     [  # Blanks make a text new: a known one is planned already.
         ("cql.door.parse", SELECT + " "),
         ("cql.door.plan", SELECT + "  "),
-        ("cql.statements.row_reader.RowReader.read", SELECT),
-        ("cql.statements.row_reader.RowReader.read", f"{SELECT} AND c = 1"),
-        ("cql.statements.select_run.Rows", SELECT),
+        ("cql.statements.select.row_reader.RowReader.read", SELECT),
+        ("cql.statements.select.row_reader.RowReader.read", f"{SELECT} AND c = 1"),
+        ("cql.statements.select.select_run.Rows", SELECT),
         (
-            "cql.statements.write_execution.row.live",
+            "cql.statements.modify.write_execution.row.live",
             "DELETE l[0] FROM k.t WHERE p = 1 AND c = 1",
         ),
         ("cql.conditional.evaluator.decode_payload", "UPDATE k.n SET n = n + 1 WHERE p = 1"),
         ("cql.conditional.evaluator.decode_payload", f"{CONDITIONAL} "),
         (
-            "cql.statements.program_sending.decode_answer",
+            "cql.statements.modify.program_sending.decode_answer",
             "UPDATE k.n SET n = n + 1 WHERE p = 1",
         ),
-        ("cql.statements.program_sending.told", CONDITIONAL),
+        ("cql.statements.modify.program_sending.told", CONDITIONAL),
         ("cql.protocol.responses.rows_skipped", SELECT),
     ],
 )
@@ -81,7 +81,7 @@ def test_cql(ring: LocalRing, monkeypatch: pytest.MonkeyPatch, place: str, text:
         ("resp.programs.evaluator.read", (b"MGET", b"a", b"b")),
         ("resp.running.one_command", (b"DEL", b"a")),
         ("resp.batching.one_command", (b"INCR", b"a")),
-        ("resp.scan.head_of", (b"KEYS", b"*")),
+        ("resp.server.scan.head_of", (b"KEYS", b"*")),
     ],
 )
 def test_redis(

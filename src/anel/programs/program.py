@@ -28,6 +28,7 @@ class Language(IntEnum):
     FILES = 6  # Names of files; since `Feature.FILES`.
     RESTORE_KEYS = 7  # Redis keys of a backup; since `Feature.RESTORE_KEYS`.
     TRANSACTION = 16  # The steps of a transaction over several partitions.
+    EXTERNAL = 255  # Reserved for a door that is registered from outside this package.
 
 
 ALL_ACCEPTORS = b"all"

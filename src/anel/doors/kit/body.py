@@ -1,4 +1,4 @@
-"""Bodies that are too large to be in memory: a request's as it comes, an answer's as it goes."""
+"""Streamed bodies of requests and responses, for those that are too large to buffer."""
 
 from collections.abc import Callable
 from typing import Protocol, TypeAlias
@@ -6,48 +6,48 @@ from typing import Protocol, TypeAlias
 from anel.errors import AnelError
 
 TakePiece: TypeAlias = Callable[[bytes | AnelError | None], None]
-"""Takes the next bytes of a body; None: that was all; an error: the rest cannot be had."""
+"""Receives the next piece of a body, None at its end, or an error if the rest is unavailable."""
 
 
 class Source(Protocol):
-    """An answer's body, read as fast as the client takes it."""
+    """A response body, which is read only as fast as the client receives it."""
 
     @property
     def size(self) -> int:
-        """How many bytes there will be."""
+        """The total length in bytes, sent as Content-Length."""
 
     def read(self, take: TakePiece) -> None:
-        """Read on. `take` is called once, after this has returned."""
+        """Read the next piece; `take` is called once, and never before this call returns."""
 
 
 class BodyTaker(Protocol):
-    """Whoever stores a request's body."""
+    """Consumes a streamed request body."""
 
     def take(self, data: bytes) -> None:
-        """Take the next bytes."""
+        """Consume the next piece."""
 
     def end(self) -> None:
-        """The body was whole."""
+        """Called after the last piece."""
 
     def cut(self) -> None:
-        """The rest will not come: the client has gone, or was sent away."""
+        """Called instead of `end` if the connection closes before the body is complete."""
 
 
 class Incoming:
-    """The body of a request that is answered before it is whole.
+    """The body of a request whose handler runs before the body has arrived.
 
     Nothing is read from the client before `begin`, nor while `is_full`.
 
     Args:
-        size: As the client announced it; None: it did not.
-        invite: Called once the body is wanted.
+        size: The announced length in bytes, or None for a chunked body.
+        invite: Called once the handler wants the body, to send 100 Continue.
         look: Called when the session may read again.
 
     Attributes:
-        is_whole: All of it has come.
-        is_full: Its taker wants no more for now.
-        kept_bytes: Of it that are in memory.
-        rest_bytes: Still to come; meaningless without a size.
+        is_whole: The whole body has arrived.
+        is_full: Set by the consumer to stop reading until `go_on`.
+        kept_bytes: How much of the body is buffered in memory.
+        rest_bytes: How much has yet to arrive; meaningless without a size.
     """
 
     def __init__(
@@ -66,7 +66,7 @@ class Incoming:
 
     @property
     def is_wanted(self) -> bool:
-        """The client is to send more."""
+        """The session should read more of the body now."""
         return not (self._taker is None or self.is_full or self.is_whole)
 
     def begin(self, taker: BodyTaker) -> None:
@@ -92,7 +92,7 @@ class Incoming:
     # For the session.
 
     def take(self, data: bytes) -> None:
-        """Take what the client sent."""
+        """Pass a piece to the consumer, or buffer it until `begin`."""
         self.rest_bytes -= len(data)
         if self._taker is not None:
             self._taker.take(data)
@@ -101,13 +101,13 @@ class Incoming:
             self.kept_bytes += len(data)
 
     def end(self) -> None:
-        """The body is whole."""
+        """Record that the body is complete, and tell the consumer."""
         self.is_whole = True
         if self._taker is not None:
             self._taker.end()
 
     def cut(self) -> None:
-        """The rest will not come."""
+        """Abort an incomplete body because its connection has closed."""
         if self.is_whole or self._is_cut:
             return
         self._is_cut = True

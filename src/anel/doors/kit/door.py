@@ -1,9 +1,9 @@
-"""A door as its node sees it, and the node as a door's factory sees it.
+"""The contract between a door, which is a client protocol, and the node that runs it.
 
-    registry  --factory-->  OpenDoor  --one a client-->  Session
+    registry  --factory-->  OpenDoor  --one for each connection-->  Session
 
-A factory takes a `Host` and returns an `OpenDoor`. A session does no I/O: it is fed what its
-client sent, and answers through its `Connection`.
+A factory takes a `Host` and returns an `OpenDoor`. A session does no I/O: the node's listener
+passes it the client's bytes, and it replies through its `Connection`.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -17,7 +17,7 @@ from anel.errors import AnelError
 from anel.security.logins import Logins
 
 Measure: TypeAlias = tuple[str, str, float]
-"""A metric's name in `anel.doors.http.metrics.METRICS`, its label's value, its value."""
+"""One sample: a metric that the door has registered, its label's value (or ""), and its value."""
 
 
 class Connection(Protocol):
@@ -25,69 +25,69 @@ class Connection(Protocol):
 
     @property
     def client(self) -> str:
-        """The client's address, as people write it."""
+        """The client's address as HOST:PORT."""
 
     def is_secure(self) -> bool:
         """Return whether the client uses TLS."""
 
     def write(self, data: bytes) -> None:
-        """Answer; the bytes leave with all others of this tick."""
+        """Queue bytes for the client; all writes of one event loop iteration are sent together."""
 
     def close(self) -> None:
-        """Close once everything written has left."""
+        """Close the connection once all queued bytes have been sent."""
 
     def abort(self) -> None:
-        """Drop the connection at once."""
+        """Close the connection at once, and discard queued bytes."""
 
     @property
     def buffer_bytes(self) -> int:
-        """What waits here: a request that has not come whole, answers that nobody reads."""
+        """Bytes buffered for this connection: incomplete requests and unsent replies."""
 
 
 class Session(Protocol):
-    """One client connection of a door."""
+    """The protocol state of one connection, as the listener drives it."""
 
     @property
     def paused(self) -> bool:
-        """The session wants no more bytes until some of its answers have been written."""
+        """Backpressure: the listener stops reading, and checks again after the next write."""
 
     @property
     def is_idle(self) -> bool:
-        """Nothing is under way: the connection may be closed without losing an answer."""
+        """No request is in flight, so closing the connection loses no reply."""
 
     @property
     def is_stranger(self) -> bool:
-        """The client has to log in, and has not: it makes room for others."""
+        """The client must log in and has not yet; such connections are the first to be evicted."""
 
     @property
     def is_receiving(self) -> bool:
-        """A request is under way whose body the client is to send on."""
+        """The client is in the middle of sending a streamed request body."""
 
     @property
     def unfinished_bytes(self) -> int:
-        """What is kept of a request that has not come whole."""
+        """Bytes buffered for incomplete requests; they count against the node's buffer limit."""
 
     def receive(self, data: bytes) -> None:
-        """Take bytes from the client."""
+        """Process the next bytes from the client; they may end anywhere within a request."""
 
     def input_ended(self) -> None:
-        """The client has closed its side while something is under way; it may be dead."""
+        """Called when the client closes its sending side while requests are in flight."""
 
     def give_up(self, reason: AnelError) -> None:
-        """Close; say why where that cannot pass for the answer to an earlier request."""
+        """Close the connection, with an error unless it could be mistaken for a pending reply."""
 
     def pause(self) -> None:
-        """The client does not read its answers: start nothing new."""
+        """Called when the client is not reading its replies; start no new requests."""
 
     def resume(self) -> None:
-        """The client reads again."""
+        """Called when the client reads its replies again."""
 
     def closed(self) -> None:
-        """The connection is gone; answers of what is under way are dropped."""
+        """Called when the connection is gone; replies to requests in flight must be dropped."""
 
 
 class Host(Protocol):
-    """The node that opens a door."""
+    """What a door's factory may use of its node."""
 
     @property
     def config(self) -> NodeConfig:
@@ -99,37 +99,37 @@ class Host(Protocol):
 
     @property
     def release(self) -> str:
-        """The version of Anel that it runs."""
+        """The version of Anel that the node runs."""
 
     def draw(self, size: int, /) -> bytes:
-        """Return so many bytes that nobody can foresee."""
+        """Return `size` cryptographically secure random bytes."""
 
     @property
     def logins(self) -> Logins:
-        """Who may enter."""
+        """Authenticates clients; the same object as `backend.logins`."""
 
     @property
     def backend(self) -> Backend:
-        """What the door reads and writes through."""
+        """The door's access to data, schema, time and the other nodes."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class OpenDoor:
-    """A door that is about to serve.
+    """What the listener needs to serve a door.
 
     Attributes:
-        session: Makes the session of one connection.
-        connections_max: Past it a client gets `refusal` and is closed, unless one that is idle
-            can make room.
-        refusal: In the door's protocol: too many connections.
-        idle_s_max: Connections that have nothing under way and were silent for this long, or
-            up to half as long again, are closed; 0 keeps them.
-        serves_half_closed: A client that ends its side (`nc -N`) still gets its answers; else
-            the connection ends at once, and nobody works on for a client that has gone.
-        reads_ahead: A client that does not read its answers is still read, unless its session
-            is `paused`.
-        measures: What the door counts, but for its connections.
-        shared: What all its sessions share, for tests that look inside.
+        session: Creates the session of a new connection.
+        connections_max: At this limit a new client gets `refusal` and is closed, unless an idle
+            connection can be evicted instead.
+        refusal: The protocol's error for too many connections.
+        idle_s_max: An idle connection is closed after this much silence, or up to half as much
+            more; 0 keeps it open.
+        serves_half_closed: A client that closes its sending side (`nc -N`) still gets its replies.
+            Otherwise the connection ends at once, so that no work is done for a client that left.
+        reads_ahead: Keep reading from a client that does not read its replies, unless its session
+            is `paused`. Clients that send a whole pipeline before they read need this.
+        measures: Returns the current values of the metrics in the door's registration.
+        shared: The state that all its sessions share, for tests to inspect.
     """
 
     session: Callable[[Connection], Session]

@@ -1,11 +1,11 @@
-"""The part of a session that is the same for every protocol: when it may go on, and its end.
+"""The base class of sessions: backpressure, time slices and closing, for any protocol.
 
-A session begins requests as they come, and stops
+A subclass parses bytes in `receive` and starts requests in `_advance`. It must start none while
 
-    held     while its client does not read what it is sent
-    posted   once it has worked for a slice, until the node's other work has had its turn
+    _is_held     the client is not reading its replies
+    _is_posted   it has used up a time slice, and called `_post` to let other connections run
 
-A door's session takes bytes in `receive`, and begins in `_advance` what it can.
+`_advance` is called again when either condition ends.
 """
 
 from collections.abc import Callable
@@ -16,12 +16,12 @@ from anel.errors import AnelError
 
 
 class PacedSession:
-    """One client connection of a door (`anel.doors.kit.door.Session`).
+    """Implements `anel.doors.kit.door.Session`, except for `receive`.
 
     Args:
         write: Sends bytes to the client, in order.
-        close: Closes the connection once everything written has left.
-        post: Runs a callback after other work of the loop; needed for `_post`.
+        close: Closes the connection once all queued bytes have been sent.
+        post: `Backend.post`; only sessions that call `_post` need it.
 
     Attributes:
         is_over: The connection is closed, or about to be.
@@ -50,68 +50,68 @@ class PacedSession:
         self._write = write
         self._close = close
         self._post_callback = post
-        self._output: list[bytes] = []  # Answers of the present slice.
+        self._output: list[bytes] = []  # Replies of the current time slice.
         self._is_held = False
         self._is_posted = False
-        self._is_running = False  # `_advance` is at work, and sends what is answered meanwhile.
+        self._is_running = False  # Inside `_advance`, which flushes replies when it ends.
         self.is_over = False
 
     @property
     def paused(self) -> bool:
-        """Read no more from the client yet."""
+        """The listener should not read from the client for now."""
         return self._is_held or self._is_posted
 
     @property
     def is_idle(self) -> bool:
-        """Nothing is under way: the connection may close without losing an answer."""
+        """No request is in flight; override it if requests complete asynchronously."""
         return not self._is_posted
 
     @property
     def is_stranger(self) -> bool:
-        """The client has to log in, and has not: it makes room for others."""
+        """The client must log in and has not yet; such connections are the first to be evicted."""
         return False
 
     @property
     def is_receiving(self) -> bool:
-        """A request is under way whose body the client is to send on."""
+        """The client is in the middle of sending a streamed request body."""
         return False
 
     @property
     def unfinished_bytes(self) -> int:
-        """What is kept of a request that has not come whole."""
+        """Bytes buffered for incomplete requests; they count against the node's buffer limit."""
         return 0
 
     def receive(self, data: bytes) -> None:
-        """Take bytes from the client."""
+        """Process the next bytes from the client; they may end anywhere within a request."""
         raise NotImplementedError
 
     def input_ended(self) -> None:
-        """Note that the client has closed its side while something is under way."""
+        """Called when the client closes its sending side while requests are in flight."""
 
     def give_up(self, reason: AnelError) -> None:
-        """Close; say why where that cannot pass for the answer to an earlier request."""
+        """Close the connection, with an error unless it could be mistaken for a pending reply."""
         self._end()
 
     def pause(self) -> None:
-        """Hold back: the client does not read what it is sent."""
+        """Stop starting requests, because the client is not reading its replies."""
         self._is_held = True
 
     def resume(self) -> None:
-        """Go on after `pause`."""
+        """Start requests again after `pause`."""
         self._is_held = False
         if not self._is_running:
             self._advance()
 
     def closed(self) -> None:
-        """Forget everything: the connection is gone."""
+        """Drop buffered replies, because the connection is gone."""
         self.is_over = True
         self._output.clear()
 
     def _advance(self) -> None:
-        """Begin what can be begun."""
+        """Start as many buffered requests as backpressure and the time slice allow."""
 
     def _post(self) -> None:
-        """Go on once others have had their turn."""
+        """End the time slice; `_advance` is called again after other queued work."""
         assert self._post_callback is not None
         if not self._is_posted:
             self._is_posted = True
@@ -122,21 +122,21 @@ class PacedSession:
         if not self.is_over and not self._is_running:
             self._advance()
             if not self.paused:
-                self._write(b"")  # Has the shell look whether it may read again.
+                self._write(b"")  # Makes the listener check `paused` again.
 
     def _lost(self, reason: AnelError) -> None:
-        """End the connection: a bug met it between requests."""
+        """End the connection after an exception that belongs to no single request."""
         self.give_up(reason)
 
     def _flush(self) -> None:
-        """Send the answers of a slice at once."""
+        """Send the replies in `_output` as one write."""
         output = self._output
         data = output[0] if len(output) == 1 else b"".join(output)
         output.clear()
         self._write(data)
 
     def _end(self, last: bytes = b"") -> None:
-        """Close the connection, after a last word."""
+        """Send `last`, if given, and close the connection."""
         if self.is_over:
             return
         if last:

@@ -119,6 +119,9 @@ class LongPoll(Generic[T]):
                 self._timer = self._watches.backend.set_timer(self._timeout_ms, self.cancel)
             self._watches.subscribe(self._keys)
         self._is_attempting = False
+        self._retry_or_wait()
+
+    def _retry_or_wait(self) -> None:
         if self.is_cancelled:  # Subscribing can complete other polls, and so run any door code.
             self._finish(None)
         elif self._must_retry:
