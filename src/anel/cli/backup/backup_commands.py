@@ -42,6 +42,11 @@ def backup(*, node: int | None, to: str | None, data: str, as_json: bool) -> Non
     is_flag=True,
     help=("Restore what is available even if backups of some nodes are missing."),
 )
+@click.option(
+    "--roles",
+    is_flag=True,
+    help="Also create the roles that the ring lacks, with their passwords and permissions.",
+)
 @click.option("--check", is_flag=True, help="Verify the whole backup without restoring it.")
 @click.option(
     "--mib-per-second",
@@ -58,6 +63,7 @@ def restore(
     keyspaces: tuple[str, ...],
     merge: bool,
     partial: bool,
+    roles: bool,
     check: bool,
     mib_per_s: float | None,
     data: str,
@@ -71,7 +77,7 @@ def restore(
     from anel.cli.backup.restore import RestoreOptions
     from anel.cli.backup.restore import restore as write_back
 
-    options = RestoreOptions(backup, keyspaces, merge, partial, check, mib_per_s)
+    options = RestoreOptions(backup, keyspaces, merge, partial, check, mib_per_s, roles)
     write_back(ring_at(data, contact)[0], options, as_json=as_json)
 
 

@@ -22,11 +22,15 @@ from typing import Any, NamedTuple
 
 from anel.cli.backup.groups import late_rows
 from anel.cli.failures import CommandFailed
+from anel.data.log_entry import decode_snapshot
 from anel.data.mutation import TABLE_SIZE, decode, merge_record, prefix_of_key
 from anel.data.replication import Replication
 from anel.data.schema.schema import Schema, Table
 from anel.data.schema.schema import decode as decode_schema
+from anel.doors.resp.server.script_texts import META as SCRIPTS
 from anel.env import NodeId
+from anel.metadata.log_store import META as LOG_META
+from anel.metadata.roles import META as ROLES_META
 from anel.metadata.schema import META as SCHEMA_META
 from anel.paxos.acceptor_state import unpack_state
 from anel.paxos.ballot import NO_BALLOT, Ballot
@@ -137,6 +141,15 @@ class BackupSet:
     def tables(self) -> list[Table]:
         """List the tables, in order of keyspace and name."""
         return [table for keyspace in self.schema.keyspaces() for table in keyspace.tables]
+
+    def roles(self) -> bytes:
+        """Return the roles of the copy that is furthest in the ring's log; b"" if it has none."""
+        return max(self.copies, key=_place_in_log).store.get_meta(ROLES_META) or b""
+
+    def scripts(self) -> list[bytes]:
+        """List the Lua scripts that were loaded on any node."""
+        found = {name: text for copy in self.copies for name, text in copy.store.metas(SCRIPTS)}
+        return list(found.values())
 
     def gap(self, table: Table) -> str:
         """Say whose copies are missing so that rows of a table may be; "" when none are.
@@ -250,6 +263,14 @@ class BackupSet:
                 records = records_of(unpack_value(value), table.truncated_at)
                 found += [(prefix + suffix, record) for suffix, record in records.items()]
         return sorted(record for record in found if record[0] >= first)
+
+
+def _place_in_log(copy: NodeCopy) -> tuple[int, int]:
+    kept = copy.store.get_meta(LOG_META)
+    if kept is None:
+        return 0, 0
+    position = decode_snapshot(kept).position
+    return position.at, position.index
 
 
 def _as_placed(schema: Schema, view: RingView) -> Schema:

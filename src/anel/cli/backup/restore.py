@@ -23,6 +23,8 @@ from itertools import chain, groupby, islice, takewhile
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import msgspec
+
 from anel.cli.backup.backup_set import BackupSet
 from anel.cli.backup.restore_link import RestoreLink
 from anel.cli.backup.rows import living, partition_of
@@ -36,6 +38,7 @@ from anel.data.schema.schema import REDIS, Schema, encode
 from anel.doors.resp.databases import database_of
 from anel.errors import AnelError
 from anel.limits import KIB, MIB, RANGE_RECORDS_MAX
+from anel.security.role import Role
 from anel.storage.folder import write_durably
 from anel.storage.store import Record
 
@@ -56,6 +59,7 @@ class RestoreOptions(NamedTuple):
         partial: Rows may be missing in the backup.
         check: Read all of the backup and write nothing.
         mib_per_s: Bound on what is sent; None: as fast as the ring takes it.
+        roles: Create the backup's roles, too.
     """
 
     backup: Path
@@ -64,6 +68,7 @@ class RestoreOptions(NamedTuple):
     partial: bool
     check: bool
     mib_per_s: float | None
+    roles: bool = False
 
 
 class Progress:
@@ -136,14 +141,33 @@ def restore(contact: Contact, options: RestoreOptions, *, as_json: bool) -> None
     backup = BackupSet(options.backup)
     try:
         tables = _chosen(backup, options)
+        is_redis_chosen = any(table.keyspace == REDIS for table in tables)
+        scripts = backup.scripts() if is_redis_chosen else []
+        roles = backup.roles()
+        answer: dict[str, Any] = {
+            "taken_at": backup.taken_at,
+            "scripts": len(scripts),
+            "roles": {
+                "held": len(msgspec.msgpack.decode(roles, type=list[Role])) if roles else 0
+            },
+        }
         if options.check:
-            counts = {_name(table): {"rows": _count(backup, table)} for table in tables}
+            answer["tables"] = {
+                _name(table): {"rows": _count(backup, table)} for table in tables
+            }
         else:
-            counts = _Restore(backup, tables, contact, options).run()
+            link = RestoreLink(contact.own_addresses())
+            run = _Restore(backup, tables, contact, link, options)
+            run.write_tables()
+            for text in scripts:
+                link.put_script(text)
+            if options.roles and roles:
+                outcome = link.put_roles(roles)
+                answer["roles"] |= {what: outcome[what] for what in _OUTCOMES}
+            answer["tables"] = run.end()
     finally:
         backup.close()
-    answer = {"taken_at": backup.taken_at, "tables": counts}
-    emit(answer, as_json=as_json, text=lambda: _text(counts))
+    emit(answer, as_json=as_json, text=lambda: _text(answer, is_check=options.check))
 
 
 def _chosen(backup: BackupSet, options: RestoreOptions) -> list[Table]:
@@ -177,24 +201,32 @@ class _Restore:
     """One run."""
 
     def __init__(
-        self, backup: BackupSet, tables: list[Table], contact: Contact, options: RestoreOptions
+        self,
+        backup: BackupSet,
+        tables: list[Table],
+        contact: Contact,
+        link: RestoreLink,
+        options: RestoreOptions,
     ) -> None:
         self._backup = backup
         self._tables = tables
         self._options = options
-        self._link = RestoreLink(contact.own_addresses())
+        self._link = link
         ring_id = contact.get("/status")["ring_id"]
         self._progress = Progress(options.backup / f"restoring-{ring_id[:16]}.json")
         self._pace = _Pace(options.mib_per_s)
         self._counts = {_name(table): dict.fromkeys(_COUNTS, 0) for table in tables}
 
-    def run(self) -> dict[str, dict[str, int]]:
+    def write_tables(self) -> None:
         """Write all; where that ends early, the next run goes on there."""
         try:
             self._write_all()
         except (AnelError, KeyboardInterrupt):
             self._progress.save()
             raise
+
+    def end(self) -> dict[str, dict[str, int]]:
+        """Forget the progress, and return what became of each table's rows."""
         self._progress.end(self._counts)
         return self._counts
 
@@ -376,7 +408,23 @@ def _batches(
         yield batch
 
 
-def _text(counts: dict[str, dict[str, int]]) -> str:
+def _text(answer: dict[str, Any], *, is_check: bool) -> str:
+    scripts, roles = answer["scripts"], answer["roles"]
+    lines = []
+    if scripts:
+        lines.append(f"Lua scripts: {scripts:,}" + ("" if is_check else " loaded"))
+    if "written" in roles:
+        lines.append(
+            f"roles: {roles['written']:,} created, {roles['same']:,} already there, "
+            f"{roles['kept']:,} kept as the ring has them"
+        )
+    elif roles["held"]:
+        advice = "" if is_check else " not restored; add --roles to create them"
+        lines.append(f"roles: {roles['held']:,}{advice}")
+    return "\n\n".join(filter(None, [_tables_text(answer["tables"]), "\n".join(lines)]))
+
+
+def _tables_text(counts: dict[str, dict[str, int]]) -> str:
     if not counts:
         return "the backup holds no tables"
     names = list(next(iter(counts.values())))

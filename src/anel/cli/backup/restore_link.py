@@ -45,6 +45,14 @@ class RestoreLink:
         pairs = [(encode(key).decode(), encode(value).decode()) for key, value in records]
         return self._ask({"do": "put", "table": table, "records": pairs, **part})
 
+    def put_roles(self, roles: bytes) -> dict[str, Any]:
+        """Create the roles that the ring lacks."""
+        return self._ask({"do": "roles", "roles": base64.b64encode(roles).decode()})
+
+    def put_script(self, text: bytes) -> dict[str, Any]:
+        """Load a Lua script."""
+        return self._ask({"do": "script", "text": base64.b64encode(text).decode()})
+
     def _ask(self, body: dict[str, Any]) -> dict[str, Any]:
         """Ask until there is an answer.
 

@@ -4,6 +4,8 @@
 
     {"do": "begin", "schema": BASE64, "may_hold": ["shop.orders"]}    -> Begun
     {"do": "put", "table": "shop.orders", "records": [[BASE64, BASE64], ...]} -> Outcome
+    {"do": "roles", "roles": BASE64}                                  -> Outcome
+    {"do": "script", "text": BASE64}                                  -> Outcome
 
 A record is a store key without its table's id, and a value (`anel.data.mutation`). Redis keys
 come whole, or one key in several parts (`anel.programs.restore_keys`): each part but the last
@@ -51,6 +53,18 @@ class Put(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", tag="put")
     staged: Staged | None = None
 
 
+class PutRoles(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", tag="roles"):
+    """All roles of a backup, as `anel.metadata.roles` stores them."""
+
+    roles: bytes
+
+
+class PutScript(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", tag="script"):
+    """A Lua script that had been loaded."""
+
+    text: bytes
+
+
 class TableFacts(msgspec.Struct):
     """A table to restore into.
 
@@ -91,8 +105,14 @@ class RestorePort(Protocol):
     def put(self, put: Put, done: Callable[[Outcome | AnelError], None]) -> None:
         """Write records."""
 
+    def put_roles(self, roles: bytes, done: Callable[[Outcome | AnelError], None]) -> None:
+        """Create the roles that the ring lacks."""
 
-_Body: TypeAlias = Begin | Put
+    def put_script(self, text: bytes, done: Callable[[Outcome | AnelError], None]) -> None:
+        """Load a script on all living nodes."""
+
+
+_Body: TypeAlias = Begin | Put | PutRoles | PutScript
 
 
 def restore(port: RestorePort, body: bytes, respond: Callable[[Response], None]) -> None:
@@ -112,5 +132,9 @@ def restore(port: RestorePort, body: bytes, respond: Callable[[Response], None])
     asked = msgspec.json.decode(body, type=_Body)
     if isinstance(asked, Begin):
         port.begin(asked.schema, asked.may_hold, done)
+    elif isinstance(asked, PutRoles):
+        port.put_roles(asked.roles, done)
+    elif isinstance(asked, PutScript):
+        port.put_script(asked.text, done)
     else:
         port.put(asked, done)

@@ -128,6 +128,7 @@ class RespDoor:
         lease_id: bytes | None = None,
         usage: Callable[[], Usage] = Usage,
         facts: Callable[[], Mapping[str, str]] = dict,
+        scripts: ScriptTexts | None = None,
     ) -> None:
         self.backend = backend
         self.users = users
@@ -168,9 +169,10 @@ class RespDoor:
             partitions = [each for each in self.databases if each.tag is not None]
             self.leases = Leases(backend, partitions, lease_id, self._requeued)
         self.cursors = Cursors()
-        self.scripts = ScriptTexts()
+        self.scripts = scripts or ScriptTexts()
         self.calls.functions |= {
             "keep_script": self.scripts.keep,
+            "save_script": self.scripts.save,
             "forget_scripts": self.scripts.forget,
         }
         self.connections = 0

@@ -8,15 +8,21 @@ from anel.doors.kit.door import Host, OpenDoor
 from anel.doors.resp.acl.users import AclUsers
 from anel.doors.resp.client import RespDoor, Usage
 from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.server.script_texts import ScriptTexts
 from anel.doors.resp.session import RespSession
 from anel.env import address_text
 from anel.limits import RESP_CONNECTIONS_MAX
+from anel.storage.store import Store
 
 _FULL = b"-ERR max number of clients reached\r\n"
 
 
 class RespHost(Host, Protocol):
     """A node that also reports its resource usage, for INFO."""
+
+    @property
+    def store(self) -> Store:
+        """The node's own store, for the scripts that clients have loaded."""
 
     def usage(self) -> Usage:
         """Return what the node's process uses of its machine."""
@@ -33,6 +39,7 @@ def open_door(host: RespHost) -> OpenDoor:
         event_classes=host.config.resp.notify_keyspace_events,
         lease_id=host.draw(8) if host.config.resp.lease_pops else None,
         usage=host.usage,
+        scripts=ScriptTexts(host.store),
         facts=lambda: {
             name: address_text(address)
             for name, address in host.addresses.items()

@@ -41,14 +41,25 @@ from anel.data.mutation import (
 from anel.data.schema.schema import Schema, Table, decode
 from anel.data.token import murmur3_token
 from anel.doors.http.restore import Begun, Outcome, Put, Staged, TableFacts
+from anel.doors.kit.peer_calls import SELF
+from anel.doors.resp.server.script_texts import digest_of
 from anel.env import short
-from anel.errors import AnelError, InvalidRequest, NotSupported, Unconfirmed, UnknownTable
+from anel.errors import (
+    AnelError,
+    InvalidRequest,
+    NotReady,
+    NotSupported,
+    Unconfirmed,
+    UnknownTable,
+)
 from anel.limits import RANGE_RECORDS_MAX
 from anel.node.node import Node
 from anel.node.own_states import Feature, nodes_without
 from anel.programs import restore as absent_rows
 from anel.programs.program import Language, Program
 from anel.programs.restore_keys import Answer, Keys, Obstacle
+from anel.security.role import Role
+from anel.security.roles import Changes
 from anel.storage.store import Record
 from anel.storage.summary import after
 
@@ -164,6 +175,35 @@ class Restoring:
             self._put_rows(table, partitions, done)
         else:
             self._write(table, partitions, done)
+
+    def put_roles(self, roles: bytes, done: Callable[[Outcome | AnelError], None]) -> None:
+        """Create the roles that the ring lacks; those that it has stay as they are."""
+        wanted = msgspec.msgpack.decode(roles, type=list[Role])
+        book = self._node.roles
+        outcome = Outcome()
+
+        def missing() -> Changes:
+            absent = {role.name: role for role in wanted if book.get(role.name) is None}
+            outcome.written = len(absent)
+            outcome.same = sum(book.get(role.name) == role for role in wanted)
+            outcome.kept = len(wanted) - outcome.written - outcome.same
+            return absent
+
+        book.change(
+            "restore the roles of a backup", missing, lambda error: done(error or outcome)
+        )
+
+    def put_script(self, text: bytes, done: Callable[[Outcome | AnelError], None]) -> None:
+        """Load a script on all living nodes, by the calls that SCRIPT LOAD makes."""
+        calls = self._node.door_calls
+        if "resp" not in calls.answerers:
+            raise NotReady("the node's Redis door is not open yet")
+        keep = msgspec.msgpack.encode(("keep_script", text))
+        save = msgspec.msgpack.encode(("save_script", digest_of(text)))
+        for call in (keep, save):
+            calls.answerers["resp"](SELF, call)
+        calls.ask("resp", keep, lambda _: None)
+        calls.ask("resp", save, lambda _: done(Outcome(written=1)))
 
     def _write(
         self,

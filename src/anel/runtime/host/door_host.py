@@ -48,6 +48,7 @@ class DoorHost:
         self.names = names
         self.release = node.settings.release
         self.admin = admin
+        self.store = node.store
         self.draw = draw
         self.wall_us = env.wall_us
 

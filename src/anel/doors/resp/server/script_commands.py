@@ -177,7 +177,9 @@ class Loading(Operation):
     def compiled(self, answer: bytes | AnelError) -> None:
         """Have all nodes keep the script, if it is one."""
         if answer == OK:
-            self.client.door.calls.ask(self._kept, "keep_script", self._text)
+            calls = self.client.door.calls
+            calls.ask(_ignore, "keep_script", self._text)
+            calls.ask(self._kept, "save_script", digest_of(self._text))
         else:
             self.finish(answer if isinstance(answer, bytes) else failure(answer))
 

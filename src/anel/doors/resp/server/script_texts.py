@@ -1,9 +1,16 @@
-"""The scripts that EVALSHA runs by their names: in memory on every node, as in Redis."""
+"""The scripts that EVALSHA runs by their names, on every node.
+
+Those of SCRIPT LOAD are in the node's store, too, so that restarts and backups keep them. Those of
+EVAL are only in memory: some clients make a new one for each call.
+"""
 
 from hashlib import sha1
 
 from anel.env import NodeId
 from anel.limits import RESP_SCRIPTS_BYTES_MAX
+from anel.storage.store import Store
+
+META = b"script/"  # Then the digest. On disk: never change.
 
 
 def digest_of(script: bytes) -> bytes:
@@ -14,9 +21,12 @@ def digest_of(script: bytes) -> bytes:
 class ScriptTexts:
     """The scripts that one node knows; past a bound it forgets those not used for longest."""
 
-    def __init__(self) -> None:
-        self._texts: dict[bytes, bytes] = {}
-        self._size = 0
+    def __init__(self, store: Store | None = None) -> None:
+        self._store = store
+        saved = [] if store is None else store.metas(META, META, RESP_SCRIPTS_BYTES_MAX)
+        self._texts = {name.removeprefix(META): text for name, text in saved}
+        self._saved = set(self._texts)
+        self._size = sum(map(len, self._texts.values()))
 
     def __contains__(self, digest: bytes) -> bool:
         """Return whether a script is known."""
@@ -36,9 +46,26 @@ class ScriptTexts:
             self._texts[digest] = text
             self._size += len(text)
         while self._size > RESP_SCRIPTS_BYTES_MAX and len(self._texts) > 1:
-            self._size -= len(self._texts.pop(next(iter(self._texts))))
+            self._drop(next(iter(self._texts)))
+
+    def save(self, peer: NodeId, digest: bytes) -> None:
+        """Write a script that was just kept to the store."""
+        if digest in self._texts and digest not in self._saved:
+            self._saved.add(digest)
+            self._write(digest, self._texts[digest])
 
     def forget(self, peer: NodeId) -> None:
         """Forget all."""
-        self._texts.clear()
-        self._size = 0
+        for digest in list(self._texts):
+            self._drop(digest)
+
+    def _drop(self, digest: bytes) -> None:
+        self._size -= len(self._texts.pop(digest))
+        if digest in self._saved:
+            self._saved.remove(digest)
+            self._write(digest, None)
+
+    def _write(self, digest: bytes, text: bytes | None) -> None:
+        if self._store is not None:
+            self._store.put_meta(META + digest, text)
+            self._store.when_durable(lambda: None)  # Asks for the fsync; nobody waits for it.
