@@ -21,7 +21,7 @@ STEADY := $(patsubst %,tests/process/test_%.py,backup bad_bytes cluster cql_fixt
 	pytest_plugin start_imports sync_before_ack tcp_machines tls up up_orders upgrade)
 PARALLEL := -n auto --maxprocesses 4
 
-.PHONY: help run demo test pythons process steady clients ledger shop shop-test sim hosts files soak browser check format bench docs wheel ci clean
+.PHONY: help run demo test pythons process steady promises clients ledger shop shop-test sim hosts files soak browser check format bench docs wheel ci clean
 
 help:  ## List these targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-9s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -46,6 +46,9 @@ process: $(VENV)/.test  ## Real processes on loopback: kill -9, restart, damage
 
 steady: $(VENV)/.test  ## The share of make process that does not depend on a quiet machine
 	$(PYTEST) -n 2 --dist loadfile $(STEADY)
+
+promises: $(VENV)/.test  ## Every kind of data through backups, faults, ring changes and an upgrade
+	$(PYTEST) -n 2 --dist loadfile tests/promises
 
 clients: $(VENV)/.test $(VENV)/.programs  ## Real clients as judges: of Redis and CQL, in Python, Go and JavaScript
 	PATH="$$PATH:$(CURDIR)/$(VENV)/programs/bin" $(PYTEST) -n 2 --dist loadfile tests/clients
@@ -101,7 +104,7 @@ docs: $(VENV)/.test  ## Check the documentation: links, error codes, targets, se
 wheel: $(VENV)/.wheel  ## Build the wheel and try it in an empty environment
 	@$(BIN)/python -m tools.try_wheel
 
-ci: $(VENV)/.check  ## What .ci/run runs: check, test, the other Pythons, sim, steady, clients, browser
+ci: $(VENV)/.check  ## What .ci/run runs: check, test, the other Pythons, sim, steady, promises, clients, browser
 	@$(BIN)/python -m tools.ci
 
 clean:  ## Remove the environments, the caches and what was built; never ./data

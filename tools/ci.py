@@ -1,6 +1,6 @@
 """Run every gate in turn, and fail on any skip.
 
-Each part has a share of twenty minutes on a machine of two cores. A slow machine may take
+Each part has a share of the time on a machine of two cores. A slow machine may take
 longer: a part is stopped, with everything it started, only when it has said nothing for
 SILENT_S, or when the whole has taken WHOLE_S. A part that fails does not keep the later ones
 from running: one run tells all that is wrong. The times of the parts come near the end; the
@@ -49,6 +49,7 @@ PARTS = (
     Part("sim", 300),
     Part("pythons", 150),
     Part("steady", 300),
+    Part("promises", 180),
     Part("clients", 180),
     Part("ledger", 40, is_pytest=False),
     Part("shop-test", 60, is_pytest=False),

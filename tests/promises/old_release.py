@@ -1,0 +1,24 @@
+"""The sources of the release that rings are upgraded from, taken from the repository's history."""
+
+import io
+import subprocess
+import tarfile
+from pathlib import Path
+
+from tests.process.up_process import ROOT
+
+COMMIT = "95f00597"
+
+
+def is_in_history(commit: str = COMMIT) -> bool:
+    asked = ["git", "-C", str(ROOT), "cat-file", "-e", f"{commit}^{{commit}}"]
+    return subprocess.run(asked, capture_output=True, check=False).returncode == 0
+
+
+def sources(folder: Path, commit: str = COMMIT) -> Path:
+    """Unpack a commit's sources below a folder; return what belongs on PYTHONPATH."""
+    archive = ["git", "-C", str(ROOT), "archive", commit, "src"]
+    packed = subprocess.run(archive, capture_output=True, check=True).stdout
+    with tarfile.open(fileobj=io.BytesIO(packed)) as files:
+        files.extractall(folder / commit, filter="data")
+    return folder / commit / "src"

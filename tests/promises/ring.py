@@ -1,0 +1,193 @@
+"""A ring of `anel up` with its default settings, as the operations of the table handle it."""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Iterable
+from contextlib import ExitStack
+from http.client import HTTPException
+from itertools import count
+from pathlib import Path
+from typing import Any, Self
+
+from anel.registry import DOORS
+from tests.process.live_ring import PATIENT_NODES, own_offset
+from tests.process.up_process import REAL, UpProcess, environment, is_running
+from tests.process.waiting import HANG_SECONDS, wait_until
+from tests.promises.clients import ROOT, Clients, HttpError, Login
+from tests.promises.sample import SECRET, Sample
+
+_SPARE_NODES = 4  # Ports for the nodes that join.
+_numbers = count(1)
+
+
+class Ring:
+    """A running ring with the superuser `ROOT`; leaving the block stops it.
+
+    Args:
+        data: Its folder: a new one, or that of a stopped ring.
+        nodes: How many.
+        options: Of `anel up`.
+        sources: Of the release that runs it and its commands; by default, this one.
+        variables: Of its environment, beside patient timeouts.
+
+    Attributes:
+        members: The numbers of its nodes; whoever changes the ring keeps them up to date.
+    """
+
+    def __init__(
+        self,
+        data: Path,
+        nodes: int,
+        *options: str,
+        sources: Path | None = None,
+        **variables: str,
+    ) -> None:
+        self.data = data
+        self.members = list(range(nodes))
+        self._options = ("--nodes", str(nodes), *options)
+        self._release = {} if sources is None else {"PYTHONPATH": str(sources)}
+        self._variables = PATIENT_NODES | self._release | variables
+        self._running = ExitStack()
+
+    def __enter__(self) -> Self:
+        is_new = not self.data.exists()
+        offset = own_offset(len(self.members) + _SPARE_NODES)
+        with ExitStack() as starting:
+            self.up = UpProcess(
+                self.data, *self._options, "--port-offset", offset, variables=self._variables
+            )
+            starting.enter_context(self.up)
+            if is_new:
+                self.add_role(ROOT, "--superuser")
+            self.settle()
+            self._running = starting.pop_all()
+        return self
+
+    def __exit__(self, *outcome: Any) -> None:
+        self._running.__exit__(*outcome)
+
+    def anel(self, *words: object) -> str:
+        """Run a command on the ring's folder; return its output."""
+        done = subprocess.run(
+            [sys.executable, "-c", REAL, *map(str, words), "--data", str(self.data)],
+            env=environment() | self._release,
+            capture_output=True,
+            text=True,
+            check=False,
+            timeout=HANG_SECONDS,
+        )
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    def add_role(self, login: Login, *options: str) -> None:
+        file = self.data.parent / "password"
+        file.write_text(login.password)
+        self.anel("role", "add", login.name, "--password-file", file, *options)
+
+    def _facts(self, node: int) -> dict[str, Any]:
+        return next(facts for facts in self.up.ring()["nodes"] if facts["node"] == node)
+
+    def clients(self, node: int | None = None, login: Login = ROOT) -> Clients:
+        """Return the clients of a node; by default, of the first."""
+        facts = self._facts(self.members[0] if node is None else node)
+        ports = {door: int(facts[door].rpartition(":")[2]) for door in DOORS if facts.get(door)}
+        needs_login = self._variables.get("ANEL_PASSWORDS") == "required"
+        return Clients(ports, login, self.anel, needs_login=needs_login)
+
+    def status(self, node: int) -> dict[str, Any]:
+        """Return a node's view of the ring; an empty one while it does not answer."""
+        try:
+            return json.loads(self.clients(node).http("GET", "/status").body)
+        except (OSError, HTTPException, HttpError):
+            return {"nodes": []}
+
+    def metric(self, node: int, name: str) -> float:
+        """Return a node's metric, added up over its labels."""
+        lines = self.clients(node).http("GET", "/metrics").body.decode().splitlines()
+        pairs = (line.rsplit(" ", 1) for line in lines if not line.startswith("#"))
+        return sum(float(value) for key, value in pairs if key.partition("{")[0] == name)
+
+    def settle(self) -> None:
+        """Wait until every node says that all are up and in sync, and that nothing is missing."""
+
+        def is_at_rest(node: int) -> bool:
+            status = self.status(node)
+            states = [(each["state"], each["in_sync"]) for each in status["nodes"]]
+            is_whole = states == [("up", True)] * len(self.members)
+            return is_whole and not status["change"] and not status["behind"]
+
+        try:
+            wait_until(lambda: all(map(is_at_rest, self.members)))
+        except AssertionError as error:
+            raise AssertionError([self.status(node) for node in self.members]) from error
+
+    def kill(self, *nodes: int) -> None:
+        """Kill nodes at once with -9, and wait until the others have given them up."""
+        pids = [self._facts(node)["pid"] for node in nodes]
+        for pid in pids:
+            os.kill(pid, signal.SIGKILL)
+        wait_until(lambda: not any(self._facts(node)["pid"] for node in nodes))
+        assert not any(map(is_running, pids))
+
+        def knows(node: int) -> bool:
+            return [each["state"] for each in self.status(node)["nodes"]].count("dead") == len(
+                nodes
+            )
+
+        wait_until(lambda: all(knows(node) for node in self.members if node not in nodes))
+
+    def start(self, *nodes: int) -> None:
+        for node in nodes:
+            self.anel("start", node)
+        self.settle()
+
+    def write(self, samples: Iterable[Sample]) -> None:
+        with self.clients() as clients:
+            for sample in samples:
+                sample.write(clients)
+
+    def change(self, samples: Iterable[Sample], node: int | None = None) -> None:
+        """Change each sample, and check that the change shows."""
+        with self.clients(node) as clients:
+            for sample in samples:
+                before = sample.read(clients)
+                change(sample, clients)
+                assert sample.read(clients) != before, sample.name
+
+    def read(self, samples: Iterable[Sample]) -> dict[str, str]:
+        """Return what the samples hold before an operation, by name."""
+        with self.clients() as clients:
+            found = {sample.name: repr(sample.read(clients)) for sample in samples}
+        assert [name for name, text in found.items() if SECRET not in text] == []
+        return found
+
+    def read_everywhere(self, samples: list[Sample]) -> dict[str, set[str]]:
+        """Return the different answers that the nodes give for each sample, errors too."""
+        found: dict[str, set[str]] = {sample.name: set() for sample in samples}
+        for node in self.members:
+            with self.clients(node) as clients:
+                for sample in samples:
+                    try:
+                        found[sample.name].add(repr(sample.read(clients)))
+                    except Exception as error:  # noqa: BLE001 - It fails this sample's test alone.
+                        found[sample.name].add(repr(error))
+        return found
+
+
+def change(sample: Sample, clients: Clients) -> None:
+    """Change a sample in a way that it was not changed before."""
+    sample.change(clients, next(_numbers))
+
+
+class Survival:
+    """What the samples held before an operation, and what each node says after it."""
+
+    def __init__(self, before: dict[str, str], after: dict[str, set[str]]) -> None:
+        self._before = before
+        self._after = after
+
+    def check(self, sample: Sample) -> None:
+        assert self._after[sample.name] == {self._before[sample.name]}

@@ -1,0 +1,80 @@
+"""What a door contributes to the table of promises: one small sample of each kind of its data.
+
+The module that a door names in `anel.registry` has
+
+    SAMPLES      a list of `Sample`
+    is_refusal   a function that returns whether an exception means "you lack the right"
+    eavesdrop    a context manager: it takes `Clients`, opens every channel on which the door shows
+                 data unasked or lists it, and yields a list that holds all it heard on exit
+"""
+
+from collections.abc import Mapping
+from importlib import import_module
+from types import MappingProxyType, ModuleType
+from typing import NamedTuple
+
+from anel.registry import DOORS
+from tests.promises.clients import Clients
+
+SECRET = "s3cr3t"
+"""Part of every key and value of every sample; not of the names of tables, which are public."""
+
+OPERATIONS = (
+    *("restore", "merge", "purge"),
+    *("kill", "lost_disk", "join", "leave", "replace"),
+    *("rights", "requests", "failures", "status"),
+    "upgrade",
+)
+
+
+class Manual(NamedTuple):
+    """Where the manual says that a promise does not hold: a page below docs/, and its words."""
+
+    page: str
+    words: str
+
+
+class Sample:
+    """One kind of data, used through a real client.
+
+    Attributes:
+        name: Unique among all doors.
+        exempt: The operations whose promise this kind does not keep, on purpose.
+        is_in_95f00597: That release had this kind. `tests/formats` holds what it wrote of the
+            sample, so run `tests.formats.make_samples` after changing `write` or `read`.
+    """
+
+    name: str
+    exempt: Mapping[str, Manual] = MappingProxyType({})
+    is_in_95f00597 = False
+
+    def write(self, clients: Clients) -> None:
+        """Create the sample in a ring that lacks it, and delete or overwrite a part of it."""
+        raise NotImplementedError
+
+    def change(self, clients: Clients, number: int) -> None:
+        """Change the sample, so that `read` differs; each call has a greater number.
+
+        Remove a part where `--merge` promises not to bring it back. Errors are not caught.
+        """
+        raise NotImplementedError
+
+    def read(self, clients: Clients) -> object:
+        """Return all of the sample, in every way that it can be read, with a stable `repr`."""
+        raise NotImplementedError
+
+
+def modules() -> list[ModuleType]:
+    """Import the samples of every registered door."""
+    return [import_module(door.samples) for door in DOORS.values()]
+
+
+def samples(operation: str = "") -> list[Sample]:
+    """List all samples, or those that must keep the promise of one operation."""
+    assert not operation or operation in OPERATIONS
+    return [
+        sample
+        for module in modules()
+        for sample in module.SAMPLES
+        if operation not in sample.exempt and (operation != "upgrade" or sample.is_in_95f00597)
+    ]

@@ -1,0 +1,172 @@
+"""CQL tables of every kind, through cassandra-driver."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from string import Template
+
+from cassandra import Unauthorized
+
+from tests.promises.clients import Clients
+from tests.promises.sample import SECRET, Sample
+
+_KEYSPACE = (
+    "CREATE KEYSPACE IF NOT EXISTS promises "
+    "WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}"
+)
+
+
+class Statements(Sample):
+    """A sample given as statements between semicolons.
+
+    In them $T stands for the table, $S for the secret and $N for the number of a change.
+    """
+
+    is_in_95f00597 = True
+
+    def __init__(self, table: str, *, write: str, change: str, read: str) -> None:
+        self.name = f"cql-{table}"
+        self._table = f"promises.{table}"
+        self._write, self._change, self._read = write, change, read
+
+    def _run(self, clients: Clients, statements: str, number: int = 0) -> list[list[str]]:
+        text = Template(statements).substitute(T=self._table, S=SECRET, N=number)
+        return [
+            sorted(repr(tuple(row)) for row in clients.cql.execute(statement))
+            for statement in text.split(";\n")
+        ]
+
+    def write(self, clients: Clients) -> None:
+        self._run(clients, f"{_KEYSPACE};\n{self._write}")
+
+    def change(self, clients: Clients, number: int) -> None:
+        self._run(clients, self._change, number)
+
+    def read(self, clients: Clients) -> object:
+        return self._run(clients, self._read)
+
+
+SAMPLES = [
+    Statements(
+        "plain",
+        write="""
+            CREATE TABLE $T (k text, c int, s text static, v text, dropped int, PRIMARY KEY (k, c))
+                WITH CLUSTERING ORDER BY (c DESC);
+            INSERT INTO $T (k, c, s, v, dropped) VALUES ('$S', 1, 'static', 'one', 1);
+            INSERT INTO $T (k, c, v) VALUES ('$S', 2, 'in a deleted range');
+            INSERT INTO $T (k, c) VALUES ('$S', 5);
+            INSERT INTO $T (k, c, v) VALUES ('$S', 6, 'expiring') USING TTL 600000000;
+            INSERT INTO $T (k, c, v) VALUES ('deleted', 1, 'partition');
+            DELETE FROM $T WHERE k = '$S' AND c > 1 AND c < 4;
+            DELETE FROM $T WHERE k = 'deleted';
+            ALTER TABLE $T DROP dropped;
+            ALTER TABLE $T ADD dropped int""",
+        change="""
+            UPDATE $T SET v = '$S $N', s = '$N' WHERE k = '$S' AND c = 1;
+            DELETE FROM $T WHERE k = '$S' AND c = 5""",
+        read="""
+            SELECT k, c, s, v, dropped, writetime(v) FROM $T;
+            SELECT c FROM $T WHERE k = '$S' LIMIT 1""",
+    ),
+    Statements(
+        "collections",
+        write="""
+            CREATE TYPE promises.place (street text, number int);
+            CREATE TABLE $T (k text PRIMARY KEY, l list<text>, s set<int>,
+                m map<text, frozen<place>>, p place, t tuple<int, text>);
+            INSERT INTO $T (k, l, s, m, p, t) VALUES ('$S', ['replaced'], {1, 2, 3},
+                {'home': {street: 'Rua', number: 1}}, {street: 'Largo'}, (1, 'one'));
+            UPDATE $T SET l = ['a', 'b'], s = s - {2}, p.number = 2 WHERE k = '$S'""",
+        change="UPDATE $T SET l = l + ['$S $N'], s = s - {1} WHERE k = '$S'",
+        read="SELECT JSON * FROM $T",
+    ),
+    Statements(
+        "compact",
+        write="""
+            CREATE TABLE $T (k text, c int, v text, PRIMARY KEY (k, c)) WITH COMPACT STORAGE;
+            INSERT INTO $T (k, c, v) VALUES ('$S', 1, 'one');
+            INSERT INTO $T (k, c, v) VALUES ('$S', 2, 'deleted');
+            DELETE v FROM $T WHERE k = '$S' AND c = 2""",
+        change="UPDATE $T SET v = '$S $N' WHERE k = '$S' AND c = 1",
+        read="SELECT * FROM $T",
+    ),
+    Statements(
+        "conditional",
+        write="""
+            CREATE TABLE $T (k text PRIMARY KEY, v text);
+            INSERT INTO $T (k, v) VALUES ('$S', 'first') IF NOT EXISTS;
+            INSERT INTO $T (k, v) VALUES ('deleted', 'row') IF NOT EXISTS;
+            DELETE FROM $T WHERE k = 'deleted' IF EXISTS""",
+        change="UPDATE $T SET v = '$S $N' WHERE k = '$S' IF EXISTS",
+        read="SELECT * FROM $T",
+    ),
+    Statements(
+        "serial",
+        write="""
+            CREATE TABLE $T (k text, c int, s text static, v text, tags set<text>,
+                PRIMARY KEY (k, c)) WITH serial = true;
+            INSERT INTO $T (k, c, s, v, tags) VALUES ('$S', 1, 'static', 'one', {'a', 'b'});
+            INSERT INTO $T (k, c, v) VALUES ('$S', 2, 'in a deleted range');
+            INSERT INTO $T (k, c) VALUES ('$S', 5);
+            INSERT INTO $T (k, c, v) VALUES ('$S', 6, 'expiring') USING TTL 600000000;
+            DELETE FROM $T WHERE k = '$S' AND c > 1 AND c < 4""",
+        change="UPDATE $T SET v = '$S $N', tags = tags - {'a'} WHERE k = '$S' AND c = 1",
+        read="SELECT * FROM $T",
+    ),
+    Statements(
+        "counters",
+        write="""
+            CREATE TABLE $T (k text, c int, up counter, down counter, PRIMARY KEY (k, c));
+            UPDATE $T SET up = up + 5, down = down - 5 WHERE k = '$S' AND c = 1;
+            UPDATE $T SET up = up + 1 WHERE k = '$S' AND c = 2;
+            DELETE FROM $T WHERE k = '$S' AND c = 2""",
+        change="UPDATE $T SET up = up + 1 WHERE k = '$S' AND c = 1",
+        read="SELECT * FROM $T",
+    ),
+    Statements(
+        "indexed",
+        write="""
+            CREATE TABLE $T (k text PRIMARY KEY, colour text, size int, tags set<text>);
+            CREATE INDEX ON $T (colour);
+            CREATE INDEX ON $T (tags);
+            CREATE INDEX ON $T (size) USING 'sai';
+            INSERT INTO $T (k, colour, size, tags) VALUES ('$S', 'red', 1, {'a'});
+            INSERT INTO $T (k, colour, size, tags) VALUES ('repainted', 'red', 7, {'a', 'b'});
+            UPDATE $T SET colour = 'blue' WHERE k = 'repainted'""",
+        change="""
+            INSERT INTO $T (k, colour, size) VALUES ('$S $N', 'red', 9);
+            UPDATE $T SET tags = tags - {'a'} WHERE k = 'repainted'""",
+        read="""
+            SELECT k FROM $T WHERE colour = 'red';
+            SELECT k FROM $T WHERE size > 5;
+            SELECT k FROM $T WHERE tags CONTAINS 'a'""",
+    ),
+    Statements(
+        "batched",
+        write="""
+            CREATE TABLE $T (k text PRIMARY KEY, v text);
+            INSERT INTO $T (k, v) VALUES ('truncated', 'row');
+            TRUNCATE $T;
+            INSERT INTO $T (k, v) VALUES ('$S', 'first')""",
+        change="""
+            BEGIN BATCH UPDATE $T SET v = '$N' WHERE k = '$S'
+                UPDATE $T SET v = '$S $N' WHERE k = 'other' APPLY BATCH""",
+        read="SELECT * FROM $T",
+    ),
+]
+
+
+def is_refusal(error: Exception) -> bool:
+    return isinstance(error, Unauthorized)
+
+
+@contextmanager
+def eavesdrop(clients: Clients) -> Iterator[list[bytes]]:
+    """Read every table of every keyspace: the other doors' and the node's own, too."""
+    heard: list[bytes] = []
+    yield heard
+    for schema in ("system_schema", "system_virtual_schema"):
+        tables = clients.cql.execute(f"SELECT keyspace_name, table_name FROM {schema}.tables")
+        for keyspace, table in list(tables):
+            with suppress(Unauthorized):
+                rows = clients.cql.execute(f'SELECT * FROM "{keyspace}"."{table}"')
+                heard.append(repr(list(rows)).encode())

@@ -1,0 +1,111 @@
+"""Every kind of data outlasts crashes, lost disks and changes of the ring."""
+
+import shutil
+
+import pytest
+
+from tests.promises.ring import Ring, Survival
+from tests.promises.sample import samples
+
+
+@pytest.fixture(scope="module")
+def ring(tmp_path_factory):
+    with Ring(tmp_path_factory.mktemp("ring") / "data", 3) as ring:
+        ring.write(samples())
+        yield ring
+
+
+def survival(ring, name, operation):
+    """Change the samples, so that recent writes are at stake too, and run an operation."""
+    chosen = samples(name)
+    ring.change(chosen)
+    before = ring.read(chosen)
+    operation(ring)
+    ring.settle()
+    return Survival(before, ring.read_everywhere(chosen))
+
+
+def kill_all(ring):
+    ring.kill(*ring.members)
+    ring.start(*ring.members)
+
+
+def lose_each_disk(ring):
+    """Afterwards no copy is left that a client's write has made."""
+    for node in ring.members:
+        ring.kill(node)
+        shutil.rmtree(ring.data / f"node{node}" / "store")
+        ring.start(node)
+
+
+def add(ring, *command):
+    known = {facts["node"] for facts in ring.up.ring()["nodes"]}
+    ring.anel(*command)
+    ring.members += [
+        each["node"] for each in ring.up.ring()["nodes"] if each["node"] not in known
+    ]
+
+
+def join(ring):
+    add(ring, "add")
+
+
+def leave(ring):
+    ring.anel("leave", ring.members.pop(0))
+
+
+def replace(ring):
+    dead = ring.members[0]
+    ring.kill(dead)
+    ring.members.remove(dead)
+    add(ring, "replace", dead)
+
+
+@pytest.fixture(scope="module")
+def killed(ring):
+    return survival(ring, "kill", kill_all)
+
+
+@pytest.fixture(scope="module")
+def refilled(ring):
+    return survival(ring, "lost_disk", lose_each_disk)
+
+
+@pytest.fixture(scope="module")
+def joined(ring):
+    return survival(ring, "join", join)
+
+
+@pytest.fixture(scope="module")
+def left(ring, joined):
+    return survival(ring, "leave", leave)
+
+
+@pytest.fixture(scope="module")
+def replaced(ring):
+    return survival(ring, "replace", replace)
+
+
+@pytest.mark.promise("kill")
+def test_it_survives_kill_9_of_all_nodes(killed, sample):
+    killed.check(sample)
+
+
+@pytest.mark.promise("lost_disk")
+def test_it_survives_the_loss_of_each_disk_in_turn(refilled, sample):
+    refilled.check(sample)
+
+
+@pytest.mark.promise("join")
+def test_it_survives_a_join(joined, sample):
+    joined.check(sample)
+
+
+@pytest.mark.promise("leave")
+def test_it_survives_a_leave(left, sample):
+    left.check(sample)
+
+
+@pytest.mark.promise("replace")
+def test_it_survives_the_replacement_of_a_dead_node(replaced, sample):
+    replaced.check(sample)

@@ -1,0 +1,64 @@
+"""The metrics and the status tell the truth about every kind of data."""
+
+import pytest
+
+from tests.process.waiting import wait_until
+from tests.promises.ring import Ring, change
+from tests.promises.sample import samples
+
+
+@pytest.fixture(scope="module")
+def ring(tmp_path_factory):
+    with Ring(tmp_path_factory.mktemp("ring") / "data", 3) as ring:
+        ring.write(samples())
+        yield ring
+
+
+@pytest.fixture(scope="module")
+def clients(ring):
+    with ring.clients(0) as clients:
+        yield clients
+
+
+@pytest.mark.promise("requests")
+def test_its_reads_and_writes_are_counted(ring, clients, sample):
+    first = ring.metric(0, "anel_requests_total")
+    sample.read(clients)
+    second = ring.metric(0, "anel_requests_total")
+    change(sample, clients)
+    assert first < second < ring.metric(0, "anel_requests_total")
+
+
+class TestWhileOneReplicaIsDead:
+    @pytest.fixture(scope="class", autouse=True)
+    @staticmethod
+    def _dead(ring):
+        ring.kill(2)
+        yield
+        ring.start(2)
+
+    @pytest.mark.promise("status")
+    def test_status_shows_the_writes_that_it_lacks(self, ring, clients, sample):
+        def lacking():
+            return sum(ring.status(node)["debt"]["writes"] for node in (0, 1))
+
+        before = lacking()
+        change(sample, clients)
+        wait_until(lambda: lacking() > before)
+        wait_until(lambda: all(ring.status(node)["behind"] for node in (0, 1)))
+
+
+class TestWithoutAQuorum:
+    @pytest.fixture(scope="class", autouse=True)
+    @staticmethod
+    def _dead(ring):
+        ring.kill(1, 2)
+        yield
+        ring.start(1, 2)
+
+    @pytest.mark.promise("failures")
+    def test_its_failures_are_counted(self, ring, clients, sample):
+        before = ring.metric(0, "anel_requests_failed_total")
+        with pytest.raises(Exception):  # noqa: B017 - Each client has its own errors.
+            change(sample, clients)
+        assert ring.metric(0, "anel_requests_failed_total") > before
