@@ -59,6 +59,6 @@ class TestWithoutAQuorum:
     @pytest.mark.promise("failures")
     def test_its_failures_are_counted(self, ring, clients, sample):
         before = ring.metric(0, "anel_requests_failed_total")
-        with pytest.raises(Exception):  # noqa: B017 - Each client has its own errors.
+        with pytest.raises(Exception):  # noqa: B017, PT011 - Each client has its own.
             change(sample, clients)
         assert ring.metric(0, "anel_requests_failed_total") > before
