@@ -91,7 +91,7 @@ class Outcome(msgspec.Struct):
     written: int = 0
     same: int = 0
     kept: int = 0
-    staged: Staged | None = None
+    staged: Staged | msgspec.UnsetType = msgspec.UNSET
 
 
 class RestorePort(Protocol):
