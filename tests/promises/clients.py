@@ -24,6 +24,7 @@ class Login(NamedTuple):
 
 
 ROOT = Login("root", "root's password")
+NO_LOGIN = Login("", "")
 
 
 class HttpError(Exception):

@@ -16,7 +16,7 @@ from anel.registry import DOORS
 from tests.process.live_ring import PATIENT_NODES, own_offset
 from tests.process.up_process import REAL, UpProcess, environment, is_running
 from tests.process.waiting import HANG_SECONDS, wait_until
-from tests.promises.clients import ROOT, Clients, HttpError, Login
+from tests.promises.clients import NO_LOGIN, ROOT, Clients, HttpError, Login
 from tests.promises.sample import SECRET, Sample
 
 _SPARE_NODES = 4  # Ports for the nodes that join.
@@ -31,6 +31,7 @@ class Ring:
         nodes: How many.
         options: Of `anel up`.
         sources: Of the release that runs it and its commands; by default, this one.
+        has_roles: False for a release, or a folder of one, without roles: nobody logs in.
         variables: Of its environment, beside patient timeouts.
 
     Attributes:
@@ -43,6 +44,7 @@ class Ring:
         nodes: int,
         *options: str,
         sources: Path | None = None,
+        has_roles: bool = True,
         **variables: str,
     ) -> None:
         self.data = data
@@ -50,6 +52,7 @@ class Ring:
         self._options = ("--nodes", str(nodes), *options)
         self._release = {} if sources is None else {"PYTHONPATH": str(sources)}
         self._variables = PATIENT_NODES | self._release | variables
+        self._root = ROOT if has_roles else NO_LOGIN
         self._running = ExitStack()
 
     def __enter__(self) -> Self:
@@ -60,7 +63,7 @@ class Ring:
                 self.data, *self._options, "--port-offset", offset, variables=self._variables
             )
             starting.enter_context(self.up)
-            if is_new:
+            if is_new and self._root is ROOT:
                 self.add_role(ROOT, "--superuser")
             self.settle()
             self._running = starting.pop_all()
@@ -71,7 +74,12 @@ class Ring:
 
     def anel(self, *words: object) -> str:
         """Run a command on the ring's folder; return its output."""
-        done = subprocess.run(
+        done = self._run(*words)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    def _run(self, *words: object) -> "subprocess.CompletedProcess[str]":
+        return subprocess.run(
             [sys.executable, "-c", REAL, *map(str, words), "--data", str(self.data)],
             env=environment() | self._release,
             capture_output=True,
@@ -79,23 +87,23 @@ class Ring:
             check=False,
             timeout=HANG_SECONDS,
         )
-        assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout
 
     def add_role(self, login: Login, *options: str) -> None:
         file = self.data.parent / "password"
         file.write_text(login.password)
-        self.anel("role", "add", login.name, "--password-file", file, *options)
+        command = ("role", "add", login.name, "--password-file", file, *options)
+        # A new ring refuses roles until its nodes have heard of each other's releases.
+        wait_until(lambda: self._run(*command).returncode == 0)
 
     def _facts(self, node: int) -> dict[str, Any]:
         return next(facts for facts in self.up.ring()["nodes"] if facts["node"] == node)
 
-    def clients(self, node: int | None = None, login: Login = ROOT) -> Clients:
-        """Return the clients of a node; by default, of the first."""
+    def clients(self, node: int | None = None, login: Login | None = None) -> Clients:
+        """Return the clients of a node and a role; by default, of the first node and of root."""
         facts = self._facts(self.members[0] if node is None else node)
         ports = {door: int(facts[door].rpartition(":")[2]) for door in DOORS if facts.get(door)}
         needs_login = self._variables.get("ANEL_PASSWORDS") == "required"
-        return Clients(ports, login, self.anel, needs_login=needs_login)
+        return Clients(ports, login or self._root, self.anel, needs_login=needs_login)
 
     def status(self, node: int) -> dict[str, Any]:
         """Return a node's view of the ring; an empty one while it does not answer."""

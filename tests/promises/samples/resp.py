@@ -18,9 +18,10 @@ FAR_S = 2_900_000_000  # The year 2061.
 
 
 class Key(Sample):
-    """A sample that is one key; it has a predecessor of another type, which was deleted."""
+    """A sample that is one key; it has a predecessor, which was deleted."""
 
     is_in_95f00597 = True
+    has_elements = True
 
     def __init__(self, database: int) -> None:
         self.name = f"redis-{type(self).__name__.lower()}-db{database}"
@@ -29,7 +30,10 @@ class Key(Sample):
 
     def write(self, clients: Clients) -> None:
         door = clients.redis(self._database)
-        door.hset(self.key, "predecessor", "gone")
+        if self.has_elements:
+            door.hset(self.key, "predecessor", "gone")
+        else:  # Rings of Paxos rounds have only strings.
+            door.set(self.key, "predecessor")
         door.delete(self.key)
         self.fill(door)
 
@@ -51,6 +55,8 @@ class Key(Sample):
 
 
 class String(Key):
+    has_elements = False
+
     def fill(self, door):
         door.set(self.key, f"{SECRET} \0\xff", exat=FAR_S)
 
@@ -62,6 +68,8 @@ class String(Key):
 
 
 class Counter(Key):
+    has_elements = False
+
     def fill(self, door):
         door.incrby(self.key, 41)
         door.expireat(self.key, FAR_S + 1)
@@ -74,6 +82,8 @@ class Counter(Key):
 
 
 class Bitmap(Key):
+    has_elements = False
+
     def fill(self, door):
         door.set(self.key, SECRET)
         door.setbit(self.key, 100, 1)
@@ -86,6 +96,8 @@ class Bitmap(Key):
 
 
 class HyperLogLog(Key):
+    has_elements = False
+
     def fill(self, door):
         door.pfadd(self.key, *range(20))
 
