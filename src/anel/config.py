@@ -30,7 +30,7 @@ from anel.limits import (
     WRITE_TIMEOUT_MS,
 )
 from anel.printable import decode_text
-from anel.registry import INTERNODE, base_ports
+from anel.registry import INTERNODE, base_ports, required_ports
 
 Durability: TypeAlias = Literal["group", "periodic", "none"]
 KEYSPACE_EVENTS = "Ag$lshzxeKEtmdn"  # Letters that Redis has for them.
@@ -115,7 +115,8 @@ class InitialMember(Strict, frozen=True):
 
 
 def _default_listen() -> dict[str, str]:
-    return {name: f"127.0.0.1:{port}" for name, port in base_ports().items()}
+    ports = required_ports()
+    return {name: f"127.0.0.1:{ports[name]}" if name in ports else OFF for name in base_ports()}
 
 
 class NodeConfig(Strict, frozen=True):

@@ -7,11 +7,17 @@ same flow the same way. Hot paths do not use flows: a read or a write is a callb
 
 from collections.abc import Callable, Coroutine, Generator, Sequence
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, Protocol, TypeVar
 
-from anel.env import Env
+from anel.env import Callback, Env
 
 T = TypeVar("T")
+
+
+class Scheduler(Protocol):
+    """The part of an `Env`, or of a door's backend, that runs a flow."""
+
+    def post(self, callback: Callback) -> None: ...
 
 
 class Signal(Generic[T]):
@@ -60,7 +66,7 @@ class Flow:
 
     def __init__(
         self,
-        env: Env,
+        env: Scheduler,
         begin: Callable[[], Coroutine[Signal[Any], None, None]],
         when_done: Callable[[], None] | None = None,
     ) -> None:

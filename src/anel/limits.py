@@ -272,6 +272,33 @@ CQL_BATCH_WARN_BYTES = 5 * KIB  # Cassandra's thresholds for batches of several 
 CQL_BATCH_BYTES_MAX = 50 * KIB
 CQL_BATCH_PARTITIONS_WARN = 10  # Of an unlogged batch: past it clients should write one by one.
 
+# The AWS door.
+AWS_CONNECTIONS_MAX = 10_000  # As the Redis door: an SDK opens one for each request in flight.
+AWS_IDLE_S_MAX = 120  # Longer than the SDKs keep an idle connection, so that they close first.
+AWS_BODY_BYTES_MAX = 16 * MIB  # As at AWS; also of the items in a BatchGetItem's response.
+AWS_FORM_FIELDS_MAX = 1_000  # Of a request in the query protocol.
+
+# DynamoDB. All but the last two are AWS's own quotas.
+DYNAMODB_ITEM_BYTES_MAX = 400 * KIB
+DYNAMODB_PARTITION_KEY_BYTES_MAX = 2 * KIB
+DYNAMODB_SORT_KEY_BYTES_MAX = 1 * KIB
+DYNAMODB_NESTING_MAX = 32  # Levels of lists and maps.
+DYNAMODB_PAGE_BYTES_MAX = 1 * MIB  # Of the items that one Query or Scan looks at.
+DYNAMODB_BATCH_READS_MAX = 100
+DYNAMODB_BATCH_WRITES_MAX = 25
+DYNAMODB_EXPRESSION_BYTES_MAX = 4 * KIB
+DYNAMODB_OPERATORS_MAX = 300  # Operators and functions in one expression.
+DYNAMODB_IN_OPERANDS_MAX = 100
+DYNAMODB_PLACEHOLDER_BYTES_MAX = 255
+DYNAMODB_SUBSTITUTION_BYTES_MAX = 2 * MIB  # What the placeholders of one request stand for.
+DYNAMODB_GLOBAL_INDEXES_MAX = 20
+DYNAMODB_LOCAL_INDEXES_MAX = 5
+DYNAMODB_INDEX_KEY_ATTRIBUTES_MAX = 4  # In a global index's partition key, and in its sort key.
+DYNAMODB_INCLUDED_ATTRIBUTES_MAX = 100  # NonKeyAttributes of all indexes of a table.
+DYNAMODB_TAGS_MAX = 50
+DYNAMODB_READ_ROWS_MAX = 128  # Rows of a Query or Scan before others run: about 1 ms.
+DYNAMODB_COUNTED_ROWS_MAX = 1_000  # DescribeTable counts a larger table in the background.
+
 # Chord machines (overlays and the lab; no node of a ring uses them for ownership).
 CHORD_CALLS_MAX = 1_024  # Questions of one machine that wait for answers.
 CHORD_LOST_MAX = 16  # Contacts remembered that did not answer; the oldest go first.

@@ -45,6 +45,8 @@ class Door(NamedTuple):
             `OpenDoor`. It is imported when the door opens, never by declaring it.
         scheme: Of its URLs; empty: its name.
         is_slow: Its modules take long to import: the doors before it serve meanwhile.
+        is_optional: It listens only where the settings say so, and is imported when its first
+            client connects. `anel up` moves it alone if its ports are taken.
         evaluators: MODULE:FUNCTION of the evaluator for each of its program languages, by the
             name of the `anel.programs.program.Language`. A node with the door turned off imports
             it on the event loop when the first program arrives, so keep its imports light.
@@ -63,6 +65,7 @@ class Door(NamedTuple):
     factory: str
     scheme: str = ""
     is_slow: bool = False
+    is_optional: bool = False
     evaluators: Mapping[str, str] = MappingProxyType({})
     index_classes: Mapping[str, IndexClass] = MappingProxyType({})
     due_rows: Mapping[str, str] = MappingProxyType({})
@@ -121,6 +124,12 @@ def due_handler(keyspace: str, table: str) -> str | None:
     return next(filter(None, found), None)
 
 
+def required_ports() -> dict[str, int]:
+    """Return `base_ports` without the optional doors."""
+    optional = [door.name for door in DOORS.values() if door.is_optional]
+    return {name: port for name, port in base_ports().items() if name not in optional}
+
+
 def data_doors() -> list[Door]:
     """Return the doors to the data: all but HTTP, where the node itself is looked at."""
     return [door for door in DOORS.values() if door.name != "http"]
@@ -162,5 +171,18 @@ register(
             "anel_cql_protocol_errors_total": "CQL connections closed after a protocol error.",
         },
         samples="tests.promises.samples.cql",
+    )
+)
+register(
+    Door(
+        "aws",
+        4566,  # Where `awslocal` and `tflocal` look.
+        "AWS",
+        "anel.doors.aws.opening:open_door",
+        scheme="http",
+        is_slow=True,
+        is_optional=True,
+        evaluators={"DYNAMODB": "anel.doors.aws.dynamodb.evaluator:evaluate"},
+        index_classes={"dynamodb": IndexClass("anel.doors.aws.dynamodb.indexes:sort_key_of")},
     )
 )

@@ -32,6 +32,7 @@ from anel.cli.local.up_options import (
     UpOptions,
 )
 from anel.cli.options import contact_option, data_option, json_option, ring_at
+from anel.cli.screen import door_titles
 from anel.errors import AnelError
 from anel.printable import printable
 from anel.registry import DOORS, INTERNODE_PORT
@@ -176,6 +177,11 @@ def cli(ca: str | None, user: str | None, password_file: str | None) -> None:
     "--port-offset",
     type=click.IntRange(0, OFFSET_MAX),
     help="Added to every port. Default: the first of 0, 100, 200 ... at which all are free.",
+)
+@click.option(
+    "--protocols",
+    metavar="LIST",
+    help=f"Ports to open, separated by commas. Default: {','.join(door_titles())}.",
 )
 @click.option("--in-process", is_flag=True, help="Run all nodes as threads of one process.")
 @click.option(

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import TypeAlias
 
+from anel.data.dynamodb_rows import KEYSPACE as DYNAMODB
 from anel.data.replication import MovingReplication, Replication, simple, target_of
 from anel.data.schema.schema import (
     OWNERS,
@@ -216,7 +217,7 @@ class SchemaChanges(SchemaIndex, ABC):
             state = self.schema.states[keyspace.name]
             ranked = state.replication
             grows = ranked is not None and ranked[0].at < RANK_CHOSEN
-            yield keyspace, state.drops, keyspace.name in OWNERS and grows
+            yield keyspace, state.drops, grows and keyspace.name in (*OWNERS, DYNAMODB)
 
     def _placement(
         self, replication: Replication | int, present: Keyspace | None = None

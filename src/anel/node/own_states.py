@@ -26,6 +26,7 @@ class Feature(IntEnum):
     INDEXES = 5  # A schema with indexes, and reads that use them.
     GROUPS = 6  # Raft groups, also in a ring that has agreed by rounds so far.
     RESTORE_KEYS = 7  # Programs that restore Redis keys with their elements.
+    DYNAMODB = 8  # Programs on DynamoDB's items, and its indexes.
 
 
 def nodes_without(

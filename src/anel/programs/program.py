@@ -27,6 +27,7 @@ class Language(IntEnum):
     RESTORE = 5  # Rows of a backup, where there are none.
     FILES = 6  # Names of files; since `Feature.FILES`.
     RESTORE_KEYS = 7  # Redis keys of a backup; since `Feature.RESTORE_KEYS`.
+    DYNAMODB = 8  # Items of DynamoDB tables; since `Feature.DYNAMODB`.
     TRANSACTION = 16  # The steps of a transaction over several partitions.
     EXTERNAL = 255  # Reserved for a door that is registered from outside this package.
 

@@ -8,6 +8,10 @@ from importlib import import_module
 from anel.runtime.disk import SyncThread
 
 
+def is_loaded(modules: Sequence[str]) -> bool:
+    return all(module in sys.modules for module in modules)
+
+
 async def load(loop: asyncio.AbstractEventLoop, modules: Sequence[str]) -> None:
     """Import modules in a thread; return when they are there.
 

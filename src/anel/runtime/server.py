@@ -38,7 +38,7 @@ from anel.runtime.host.door_host import DoorHost
 from anel.runtime.host.languages import teach
 from anel.runtime.identity import Identity, begin_life, next_life, outlive
 from anel.runtime.leaving import Departure, leave
-from anel.runtime.loading import load
+from anel.runtime.loading import is_loaded, load
 from anel.runtime.lua.processes import LuaProcesses
 from anel.runtime.machine import THIS_MACHINE, Machine
 from anel.runtime.net.certificates import Certificates, Guard, NodeGuard
@@ -129,6 +129,8 @@ class NodeServer:
         self.listeners: dict[str, Listener] = {}
         self._bound: dict[str, socket.socket] = {}
         self._opening: asyncio.Task[None] | None = None
+        self._unused_ports: dict[str, int] = {}  # Descriptors of doors that open on first use.
+        self._late_openings: list[asyncio.Task[None]] = []
         self._logins: Logins | None = None
         self._encryption = EncryptionKeys()
         self._quota: ClientQuota | None = None
@@ -506,7 +508,10 @@ class NodeServer:
             )
             self._orders = await orders.serve(self._loop, self._data)
         for name in list(self._bound):
-            await self._open_door(name)
+            if DOORS[name].is_optional and not is_loaded(DOORS[name].modules):
+                self._open_on_first_use(name)
+            else:
+                await self._open_door(name)
         assert self._readiness is not None
         self._readiness.opened()
         self._is_serving.set()
@@ -514,6 +519,21 @@ class NodeServer:
             f"{name}={address_text(address)}" for name, address in self.addresses.items()
         )
         log.info("node ready seconds=%.3f %s", self._uptime_s, ports)
+
+    def _open_on_first_use(self, name: str) -> None:
+        """Import and open a door when a client connects; the client waits in the backlog."""
+
+        def on_connect() -> None:
+            self._loop.remove_reader(self._unused_ports.pop(name))
+            if not self._is_draining:
+                self._late_openings.append(
+                    task := self._loop.create_task(self._open_door(name))
+                )
+                task.add_done_callback(self._ended)
+
+        self._bound[name].listen()
+        self._unused_ports[name] = self._bound[name].fileno()
+        self._loop.add_reader(self._unused_ports[name], on_connect)
 
     async def _open_door(self, name: str) -> None:
         door, taken = DOORS[name], self._bound[name]
@@ -592,6 +612,10 @@ class NodeServer:
         if self._opening is not None:
             self._opening.cancel()
             self._opening = None
+        while self._unused_ports:
+            self._loop.remove_reader(self._unused_ports.popitem()[1])
+        while self._late_openings:
+            self._late_openings.pop().cancel()
         for door in self.listeners.values():
             door.abort()
         self.listeners.clear()

@@ -27,7 +27,7 @@ from anel.cli.local.up_options import (
     UpOptions,
 )
 from anel.errors import ConfigurationError
-from anel.registry import base_ports
+from anel.registry import base_ports, required_ports
 
 FORMAT = 1  # On disk since format 1: never renumber.
 REPLICATION_DEFAULT_MAX = 3
@@ -370,9 +370,12 @@ def place(folder: DataFolder, ring: dict[str, Any], offset: int, options: UpOpti
 
 
 def give_addresses(ring: dict[str, Any], node: dict[str, Any]) -> None:
-    """Give a node its addresses for this run."""
+    """Give a node its addresses for this run; a closed door has none."""
+    offsets = ring.get("door_offsets") or dict.fromkeys(required_ports(), ring["port_offset"])
     for door in base_ports():
-        node[door] = f"{HOST}:{port_of(door, node['node'], ring['port_offset'])}"
+        node.pop(door, None)
+        if door in offsets:
+            node[door] = f"{HOST}:{port_of(door, node['node'], offsets[door])}"
 
 
 def write_settings(folder: DataFolder, ring: dict[str, Any]) -> None:
@@ -406,7 +409,8 @@ tokens = {member["tokens"]}
             for member in ring["nodes"]
         )
     )
-    listen = "\n".join(f'{door} = "{node[door]}"' for door in base_ports())
+    doors = [door for door in base_ports() if door in node or door in required_ports()]
+    listen = "\n".join(f'{door} = "{node.get(door, "off")}"' for door in doors)
     return f"""\
 # Node {node["node"]}, rewritten by each `anel up`: changes made here are lost.
 # Variables set for all nodes: ANEL_LIMITS_..., ANEL_RESP_..., ANEL_PURGE_INTERVAL_S,

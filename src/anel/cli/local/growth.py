@@ -15,10 +15,10 @@ from anel.cli.local.data_folder import (
     capacity_of,
     give_addresses,
 )
-from anel.cli.local.ports import holder, is_free
+from anel.cli.local.ports import HOST, any_free_port, holder, is_free
 from anel.cli.local.up_options import NODES_MAX
 from anel.errors import ConfigurationError, UnknownFormat
-from anel.registry import base_ports
+from anel.registry import base_ports, required_ports
 
 
 def add_node(
@@ -64,10 +64,13 @@ def add_node(
     if replaces is not None:
         node["replaces"] = replaces["node_id"]
     give_addresses(ring, node)
-    for door in base_ports():
+    for door in [door for door in base_ports() if door in node]:
         port = int(node[door].rpartition(":")[2])
-        if not is_free(port):
+        if is_free(port):
+            continue
+        if door in required_ports():
             raise PortTaken(f"port {port} of node {number} is taken by {holder(port)}; stop it")
+        node[door] = f"{HOST}:{any_free_port()}"  # `anel status` shows it.
     ring["nodes"].append(node)
     ring["left"] = [each for each in ring.get("left", []) if each != number]
     _has_changed(ring)

@@ -14,7 +14,7 @@ from typing import Any
 from anel.cli.local.data_folder import DataFolder
 from anel.cli.local.ports import command_of, is_free, port_of
 from anel.cli.local.telling import Say
-from anel.registry import base_ports
+from anel.registry import required_ports
 
 PATIENCE_SECONDS = 3.0
 STOP_SECONDS_MAX = 60.0  # As `anel up` waits for its own.
@@ -27,7 +27,9 @@ def clear(ring: dict[str, Any], folder: DataFolder, say: Say) -> None:
     if not left:
         return
     ports = [
-        port_of(door, node, ring["port_offset"]) for node, _ in left for door in base_ports()
+        port_of(door, node, ring["port_offset"])
+        for node, _ in left
+        for door in required_ports()
     ]
     names = ", ".join(f"node {node} (process {pid})" for node, pid in left)
     say(f"waiting for nodes of an earlier run that are still stopping: {names}")

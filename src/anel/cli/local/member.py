@@ -70,9 +70,14 @@ class Member:
         return f"node {self.number}"
 
     @property
+    def door(self) -> str:
+        """The door at which the node is asked whether it serves."""
+        return "resp" if "resp" in self.facts else "http"
+
+    @property
     def address(self) -> tuple[str, int]:
-        """Where the node's Redis door is."""
-        host, _, port = self.facts["resp"].rpartition(":")
+        """Where that door is."""
+        host, _, port = self.facts[self.door].rpartition(":")
         return host, int(port)
 
     def _command(self, what: str) -> str:
@@ -90,7 +95,7 @@ class Member:
         self.state, self.ready_after = SERVING, now - self.started_at
         self._answer(
             "start",
-            f"{self.name} serves at {self.facts['resp']}, ready after {self.ready_after:.2f} s",
+            f"{self.name} serves at {self.facts[self.door]}, ready after {self.ready_after:.2f} s",
         )
 
     def has_ended(self, how: str, last_words: str = "") -> str:

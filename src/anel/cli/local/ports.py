@@ -1,20 +1,23 @@
 """The ports of a ring on one machine: which they are, whether they are free, who holds one.
 
 Node k has, for each door of `anel.registry` and for internode, the port that stands there, plus k,
-plus the ring's offset: Redis at 6379 + k + offset.
+plus the ring's offset: Redis at 6379 + k + offset. An optional door never moves the others: where
+its ports are taken, it gets an offset of its own.
 """
 
 import os
 import socket
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from anel.cli.failures import PortTaken
 from anel.cli.local.up_options import OFFSET_MAX
-from anel.registry import base_ports
+from anel.errors import ConfigurationError
+from anel.registry import DOORS, base_ports, data_doors, required_ports
 
 HOST = "127.0.0.1"
 OFFSET_STEP = 100
+_OWN_OFFSETS_MAX = 10  # That an optional door tries; further up are the ports of other doors.
 
 _claimed: list[socket.socket] = []
 
@@ -25,8 +28,8 @@ def port_of(door: str, node: int, offset: int) -> int:
 
 
 def all_ports(nodes: int, offset: int) -> Iterator[int]:
-    """List every port of a ring."""
-    for door in base_ports():
+    """List the ports that a ring cannot do without."""
+    for door in required_ports():
         for node in range(nodes):
             yield port_of(door, node, offset)
 
@@ -98,6 +101,53 @@ def choose_offset(nodes: int, wanted: int | None) -> tuple[int, str]:
     raise PortTaken(f"port {taken} is taken by {who}, and no other offset is free; stop it")
 
 
+def chosen_doors(protocols: str | None) -> list[str]:
+    """Return the names of the data doors that `--protocols` lists; without it, of all.
+
+    Raises:
+        ConfigurationError: It lists an unknown protocol.
+    """
+    known = {door.label.lower(): door.name for door in data_doors()}
+    wanted = list(known) if protocols is None else protocols.lower().split(",")
+    if unknown := [name for name in wanted if name not in known]:
+        raise ConfigurationError(
+            f"--protocols: unknown protocol {unknown[0]!r}; choose from {', '.join(known)}"
+        )
+    return [name for protocol, name in known.items() if protocol in wanted]
+
+
+def door_offsets(
+    doors: list[str], nodes: int, offset: int, say: Callable[[str], None]
+) -> dict[str, int]:
+    """Return the offset of each listener that is to be open, given the chosen data doors."""
+    closed = [door.name for door in data_doors() if door.name not in doors]
+    offsets = {}
+    for name in base_ports():
+        if name in closed:
+            continue
+        own = offset if name in required_ports() else _own_offset(name, nodes, offset, say)
+        if own is not None:
+            offsets[name] = own
+    return offsets
+
+
+def _own_offset(door: str, nodes: int, offset: int, say: Callable[[str], None]) -> int | None:
+    """Claim the first offset, from the ring's on, at which an optional door's ports are free."""
+    obstacle = ""
+    for own in range(offset, offset + _OWN_OFFSETS_MAX * OFFSET_STEP, OFFSET_STEP):
+        ports = [port_of(door, node, own) for node in range(nodes)]
+        taken = next((port for port in ports if not is_free(port)), None)
+        if taken is None and _claim_name(f"{door}-offset-{own}"):
+            if obstacle:
+                say(f"{obstacle}: the {DOORS[door].label} ports start at {ports[0]} instead")
+            return own
+        if not obstacle:
+            who = "another `anel up`" if taken is None else holder(taken)
+            obstacle = f"port {taken or ports[0]} is taken by {who}"
+    say(f"{obstacle}, and so are the next choices: the {DOORS[door].label} ports stay closed")
+    return None
+
+
 def first_taken(nodes: int, offset: int) -> int | None:
     """Try every port of a ring; give the first that cannot be listened on."""
     for port in all_ports(nodes, offset):
@@ -119,6 +169,12 @@ def is_free(port: int) -> bool:
         except OSError:
             return False
     return True
+
+
+def any_free_port() -> int:
+    with socket.socket() as trial:
+        trial.bind((HOST, 0))
+        return int(trial.getsockname()[1])
 
 
 def holder(port: int) -> str:

@@ -1,25 +1,31 @@
-"""Asks a node's Redis door PING until it answers, be it by asking for a login: then it is ready."""
+"""Asks a node whether it is ready until it says so: by PING, or by HTTP if it has no Redis door."""
 
 import contextlib
 import socket
 from collections.abc import Callable
 from selectors import EVENT_READ, BaseSelector
 
-PING = b"*1\r\n$4\r\nPING\r\n"
+QUESTIONS = {"resp": b"*1\r\n$4\r\nPING\r\n", "http": b"GET /healthz HTTP/1.0\r\n\r\n"}
 CONNECT_SECONDS_MAX = 0.1  # On loopback a connection is made or refused at once.
 # Who asks for a login or for TLS serves.
-READY = (b"+PONG\r\n", b"-NOAUTH ", b"-ERR Protocol error: P4")
+READY = (b"+PONG\r\n", b"-NOAUTH ", b"HTTP/1.1 200 ")
+NEEDS_TLS = b"P4: "
 
 
 class Probe:
     """Watches one address from inside a selector loop."""
 
     def __init__(
-        self, selector: BaseSelector, address: tuple[str, int], ready: Callable[[], None]
+        self,
+        selector: BaseSelector,
+        address: tuple[str, int],
+        ready: Callable[[], None],
+        door: str = "resp",
     ) -> None:
         self._selector = selector
         self._address = address
         self._ready = ready
+        self._question = QUESTIONS[door]
         self._socket: socket.socket | None = None
 
     def attempt(self) -> None:
@@ -31,7 +37,7 @@ class Probe:
         try:
             knock.connect(self._address)
             knock.setblocking(False)
-            knock.send(PING)
+            knock.send(self._question)
         except OSError:
             knock.close()
             return
@@ -50,7 +56,7 @@ class Probe:
             return  # The node was found dead after its answer had come.
         answer = b""
         with contextlib.suppress(OSError):
-            answer = self._socket.recv(256)
+            answer = self._socket.recv(1024)
         self.close()
-        if answer.startswith(READY):
+        if answer.startswith(READY) or NEEDS_TLS in answer:
             self._ready()

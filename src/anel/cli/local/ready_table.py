@@ -7,13 +7,18 @@ import anel
 from anel.cli.local.data_folder import DataFolder
 from anel.cli.local.member import SERVING
 from anel.cli.local.supervisor import Supervisor
-from anel.cli.screen import door_titles, facts_text, table_text
+from anel.cli.screen import facts_text, table_text
 from anel.registry import base_ports, data_doors
 
 ACKNOWLEDGED = {
     "group": "acknowledged after fsync",
     "periodic": "acknowledged before fsync, which runs about once a second",
     "none": "acknowledged before fsync, which is left to the operating system",
+}
+_CONNECT = {  # By door; the fields are its host and port.
+    "resp": "redis-cli -p {1}    or in Python: redis.Redis(port={1})",
+    "cql": "cqlsh {0} {1}    or cassandra.cluster.Cluster(port={1})",
+    "aws": "export AWS_ENDPOINT_URL=http://{0}:{1}    for boto3 and `aws dynamodb`",
 }
 
 
@@ -23,17 +28,18 @@ def ready_text(folder: DataFolder, ring: dict[str, Any], supervisor: Supervisor)
     up = sum(member.state == SERVING for member in members)
     count = f"{len(members)} node{'s' * (len(members) > 1)}"
     how_many = f"{count} up" if up == len(members) else f"{up} of {count} up"
+    doors = [door for door in data_doors() if door.name in members[0].facts]
     rows = [
         (
             str(member.number),
-            *(member.facts[door.name] for door in data_doors()),
+            *(member.facts[door.name] for door in doors),
             f"http://{member.facts['http']}/",
             "-" if member.ready_after is None else f"{member.ready_after:.2f} s",
             "stopped" if member.engine.pid is None else str(member.engine.pid),
         )
         for member in members
     ]
-    head = ("node", *door_titles(), "status page", "ready", "process")
+    head = ("node", *(door.label.lower() for door in doors), "status page", "ready", "process")
     first = next((m.facts for m in members if m.state == SERVING), members[0].facts)
     table = table_text(head, rows, right=(0, len(head) - 2, len(head) - 1))
     return (
@@ -45,13 +51,10 @@ def ready_text(folder: DataFolder, ring: dict[str, Any], supervisor: Supervisor)
 def _hints(
     folder: DataFolder, ring: dict[str, Any], first: dict[str, Any]
 ) -> list[tuple[str, str]]:
-    port = first["resp"].rpartition(":")[2]
-    host, _, cql_port = first["cql"].rpartition(":")
     where = folder.option
-    connect = (
-        f"redis-cli -p {port}    or in Python: redis.Redis(port={port})",
-        f"cqlsh {host} {cql_port}    or cassandra.cluster.Cluster(port={cql_port})",
-    )
+    connect = [
+        hint.format(*first[door].split(":")) for door, hint in _CONNECT.items() if door in first
+    ]
     return [
         ("connect", "\n".join(connect)),
         ("look", f"anel status{where}    or open http://{first['http']}/"),
@@ -71,7 +74,7 @@ def ready_json(folder: DataFolder, ring: dict[str, Any], supervisor: Supervisor)
             "state": member.state,
             "pid": member.engine.pid,
             "ready_seconds": member.ready_after,
-            **{door: member.facts[door] for door in base_ports()},
+            **{door: member.facts[door] for door in base_ports() if door in member.facts},
         }
         for member in supervisor.members
     ]

@@ -8,7 +8,7 @@ from anel.cli.local import leftovers
 from anel.cli.local.data_folder import DataFolder, make_ring, place
 from anel.cli.local.member import SERVING, Engine, Member
 from anel.cli.local.node_process import NodeProcess
-from anel.cli.local.ports import choose_offset, claim_ring, release
+from anel.cli.local.ports import choose_offset, chosen_doors, claim_ring, door_offsets, release
 from anel.cli.local.ready_table import ready_json, ready_text
 from anel.cli.local.supervisor import Supervisor
 from anel.cli.local.telling import Say, Show
@@ -33,6 +33,7 @@ def start_ring(
     """
     if options.faults and options.in_process:
         raise ConfigurationError("--faults cannot be combined with --in-process")
+    doors = chosen_doors(options.protocols)
     folder = DataFolder(options.data)
     folder.lock()
     try:
@@ -41,6 +42,9 @@ def start_ring(
         leftovers.clear(ring, folder, say)
         places = 1 + max(node["node"] for node in ring["nodes"])
         offset, moved = choose_offset(places, options.port_offset)
+        if moved:
+            say(moved)
+        ring["door_offsets"] = door_offsets(doors, places, offset, say)
         place(folder, ring, offset, options)
         shared = _in_process(folder) if options.in_process else None
         hire = partial(_member, folder, engines, shared)
@@ -55,8 +59,6 @@ def start_ring(
         release()
         folder.unlock()
         raise
-    if moved:
-        say(moved)
 
     def started() -> None:
         text = ready_json if options.json else ready_text

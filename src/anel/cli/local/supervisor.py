@@ -149,7 +149,7 @@ class Supervisor:
         number = member.number
         self._slow_told.discard(number)
         self.probes[number] = Probe(
-            self._selector, member.address, lambda: self._is_ready(member)
+            self._selector, member.address, lambda: self._is_ready(member), member.door
         )
 
     def _watch_no_more(self, member: Member) -> None:
@@ -163,7 +163,7 @@ class Supervisor:
         member.facts["has_served"] = True
         self._note()
         if self.ready_after is not None:
-            self._say(f"{member.name} serves at {member.facts['resp']}")
+            self._say(f"{member.name} serves at {member.facts[member.door]}")
 
     def _probe(self) -> None:
         for probe in list(self.probes.values()):

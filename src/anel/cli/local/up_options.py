@@ -34,6 +34,7 @@ class UpOptions:
         "node_ids",
         "nodes",
         "port_offset",
+        "protocols",
         "racks",
         "redis_database_0",
         "replication",
@@ -54,6 +55,7 @@ class UpOptions:
         self.racks: int | None = None
         self.replication: int | None = None
         self.port_offset: int | None = None
+        self.protocols: str | None = None
         self.faults = False
         self.in_process = False
         self.detach = False
@@ -80,6 +82,7 @@ _VALUES = {
     "--racks": "racks",
     "--replication": "replication",
     "--port-offset": "port_offset",
+    "--protocols": "protocols",
 }
 _CHOICES = {
     "agreement": AGREEMENTS,

@@ -4,11 +4,14 @@ from collections.abc import Callable
 from typing import Protocol
 
 from anel.data.consistency import ConsistencyLevel
+from anel.data.dynamodb_rows import is_dynamodb_table
 from anel.data.schema.table_shape import TableShape, shape_of
 from anel.doors.cql.backend import CqlBackend, RowSource
+from anel.doors.cql.dynamodb_data import without_bookkeeping
 from anel.doors.cql.functions.context import Context
 from anel.doors.cql.prepared import StatementCache
-from anel.doors.cql.redis_data import RedisRows, is_redis_data
+from anel.doors.cql.redis_data import is_redis_data, shown
+from anel.doors.cql.row_view import RowView
 from anel.doors.cql.serial_rows import SerialRows
 from anel.doors.cql.tracing import Traces
 from anel.errors import AnelError, InvalidRequest
@@ -72,7 +75,9 @@ class Catalog:
         self.clients: dict[Client, None] = {}
         strong = backend.programs
         self._serial_rows = None if strong is None else SerialRows(backend, strong)
-        self._redis_rows = RedisRows(self._serial_rows or backend, backend.now_ms)
+        serial = self._serial_rows or backend
+        self._redis_rows = RowView(serial, lambda raw: shown(raw, backend.now_ms()))
+        self._dynamodb_rows = RowView(serial, without_bookkeeping)
         self._shapes: dict[bytes, TableShape] = {}
 
     def forget_shapes(self) -> None:
@@ -109,6 +114,8 @@ class Catalog:
         """
         if is_redis_data(shape.table):
             return self._redis_rows
+        if is_dynamodb_table(shape.table):
+            return self._dynamodb_rows
         of_system = self.system.source(shape)
         if of_system is not None or self._serial_rows is None:
             return of_system or self.backend

@@ -11,86 +11,22 @@ need no rule.
 Source: `anel.doors.resp.layout`; CORRECTNESS 14.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
-from anel.coordinator.fault import guarded
 from anel.data import row
 from anel.data.clustering import decode_bytes
-from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import PREFIX_HEAD_SIZE, ROW
 from anel.data.redis_rows import KEY_EXPIRY, TYPE, tag_of
 from anel.data.row import Entry, Kind
 from anel.data.row_expiry import EXPIRY, LATER_EXPIRY
 from anel.data.schema.schema import REDIS_TABLE_ID
-from anel.derived.index_search import Lookup
-from anel.doors.cql.backend import RowSource
-from anel.doors.kit.backend import Page, Table
-from anel.errors import AnelError, InvalidRequest
+from anel.doors.kit.backend import Table
+from anel.errors import InvalidRequest
 
 _STRING = b"\0"  # The type of all keys that there are yet.
 _ENDS = {Kind.CELL: Kind.EXPIRING, Kind.LIVENESS: Kind.EXPIRING_LIVENESS}
 _LIVENESS = (Kind.LIVENESS, Kind.EXPIRING_LIVENESS)
 TTL_KEPT_MAX = (1 << 32) - 1  # Four bytes in a row; EXPIREAT may name any year.
-
-
-class RedisRows:
-    """Serves the reads of `redis.data`; see `RowSource`.
-
-    Args:
-        source: The ring.
-        now_ms: The wall clock, milliseconds.
-    """
-
-    def __init__(self, source: RowSource, now_ms: Callable[[], int]) -> None:
-        self._source = source
-        self._now_ms = now_ms
-
-    def read_row(
-        self,
-        table: Table,
-        key: bytes,
-        level: ConsistencyLevel,
-        done: Callable[[bytes | AnelError], None],
-    ) -> None:
-        """Read one row."""
-
-        def take(raw: bytes | AnelError) -> None:
-            done(raw if isinstance(raw, AnelError) else shown(raw, self._now_ms()))
-
-        self._source.read_row(table, key, level, guarded(take, done))
-
-    def read_page(
-        self,
-        table: Table,
-        start: bytes,
-        end: bytes,
-        level: ConsistencyLevel,
-        done: Callable[[Page | AnelError], None],
-        *,
-        records_max: int,
-        backward: bool = False,
-        lookup: Lookup | None = None,
-    ) -> None:
-        """Read a page of rows."""
-        del lookup  # It has no indexes.
-
-        def take(page: Page | AnelError) -> None:
-            if isinstance(page, AnelError):
-                done(page)
-                return
-            now_ms = self._now_ms()
-            rows = [(key, shown(raw, now_ms)) for key, raw in page.rows]
-            done(Page(rows, page.resume))
-
-        self._source.read_page(
-            table,
-            start,
-            end,
-            level,
-            guarded(take, done),
-            records_max=records_max,
-            backward=backward,
-        )
 
 
 def shown(raw: bytes, now_ms: int) -> bytes:

@@ -10,10 +10,10 @@ from anel.doors.http.entrance import LOGIN, LOGOUT, Entrance
 from anel.doors.http.failure import failure
 from anel.doors.http.files import endpoint as files
 from anel.doors.http.files.tracker import ANNOUNCE, SCRAPE
-from anel.doors.http.origin import Gate
 from anel.doors.http.rights import refusal_of
 from anel.doors.kit.http import Request, Respond, Response
 from anel.doors.kit.http_session import HttpDoor, HttpRefusal
+from anel.doors.kit.origin import Gate
 from anel.errors import InvalidRequest, LoginFailed, NotReady, RemoteProtocolError
 from anel.limits import (
     BUCKET_VALUE_BYTES_MAX,

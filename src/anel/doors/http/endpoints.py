@@ -14,9 +14,9 @@ from anel.doors.http.failure import failure
 from anel.doors.http.files import endpoint as files
 from anel.doors.http.files.tracker import ANNOUNCE, SCRAPE, SEEDS, Tracker
 from anel.doors.http.metrics import render
-from anel.doors.http.origin import refusal_of_origin
 from anel.doors.http.restore import restore
 from anel.doors.kit.http import JSON, Request, Respond, Response
+from anel.doors.kit.origin import refusal_of_origin
 from anel.errors import InvalidRequest, NotReady, RequestFailed, RequestRefused
 
 GETS = {

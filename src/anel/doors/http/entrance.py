@@ -17,8 +17,8 @@ from typing import TypeAlias
 from urllib.parse import parse_qs
 
 from anel.doors.http.failure import failure
-from anel.doors.http.origin import refusal_of_origin
 from anel.doors.kit.http import Request, Respond, Response
+from anel.doors.kit.origin import refusal_of_origin
 from anel.errors import InvalidRequest, LoginFailed
 from anel.security.logins import Logins
 from anel.security.passes import LIFE_S

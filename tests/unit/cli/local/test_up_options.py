@@ -25,6 +25,7 @@ def test_every_option_is_read_in_both_forms() -> None:
     assert options is not None
     assert as_dict(options) == {
         "nodes": 5,
+        "protocols": None,
         "bits": 5,
         "node_ids": "1,4,9,11,14",
         "capacity": "1,2",

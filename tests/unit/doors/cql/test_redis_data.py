@@ -13,7 +13,8 @@ from anel.data.mutation import ROW, prefix_of
 from anel.data.row import Entry, Kind
 from anel.data.schema.schema import REDIS, REDIS_TABLE_ID, redis_keyspace
 from anel.data.token import murmur3_token
-from anel.doors.cql.redis_data import RedisRows, check_write, is_redis_data, shown
+from anel.doors.cql.redis_data import check_write, is_redis_data, shown
+from anel.doors.cql.row_view import RowView
 from anel.doors.kit.backend import Page, Table
 from anel.doors.resp.layout import (
     deletion_row,
@@ -187,7 +188,7 @@ class Ring:
 
 def answers(answer: bytes | AnelError) -> tuple[bytes | AnelError, Page | AnelError]:
     """Read a row and a page."""
-    rows = RedisRows(Ring(answer), lambda: NOW_MS)
+    rows = RowView(Ring(answer), lambda raw: shown(raw, NOW_MS))
     row_answers: list[bytes | AnelError] = []
     pages: list[Page | AnelError] = []
     assert TABLE is not None

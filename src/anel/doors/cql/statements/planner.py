@@ -2,6 +2,7 @@
 
 from anel.doors.cql.call import Plan
 from anel.doors.cql.catalog import Catalog
+from anel.doors.cql.dynamodb_data import refuse_changes
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.ddl.definitions import Definition, plan_definition
 from anel.doors.cql.statements.ddl.roles import RolePlan
@@ -23,6 +24,7 @@ def plan(statement: syntax.Statement, catalog: Catalog, keyspace: str | None) ->
     Raises:
         RequestRefused: A name, a type or a combination makes no sense, or is not built.
     """
+    refuse_changes(statement, catalog.backend.schema, keyspace)
     if isinstance(statement, Definition):
         return plan_definition(statement, catalog, keyspace)
     if isinstance(statement, syntax.OfRoles):

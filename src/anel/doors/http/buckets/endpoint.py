@@ -24,8 +24,8 @@ from anel.doors.http.buckets.buckets import Buckets, Content, Found, Place
 from anel.doors.http.buckets.context import NOTHING, Context, pack, unpack
 from anel.doors.http.failure import failure
 from anel.doors.http.media_type import media_type_of
-from anel.doors.http.origin import refusal_of_origin
 from anel.doors.kit.http import Request, Respond, Response
+from anel.doors.kit.origin import refusal_of_origin
 from anel.errors import AnelError, InvalidRequest, NotSupported
 
 ROOT = "/kv/"

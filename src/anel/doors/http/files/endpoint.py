@@ -32,8 +32,8 @@ from anel.doors.http.files.store import FileStore
 from anel.doors.http.files.tracker import ANNOUNCE, Tracker
 from anel.doors.http.files.upload import Upload
 from anel.doors.http.media_type import media_type_of
-from anel.doors.http.origin import refusal_of_origin
 from anel.doors.kit.http import Request, Respond, Response
+from anel.doors.kit.origin import refusal_of_origin
 from anel.errors import AnelError, InvalidRequest
 from anel.files.paths import TORRENT, check_path
 from anel.files.rows import TORRENT_NUMBER, File, file_cells

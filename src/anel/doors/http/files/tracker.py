@@ -24,9 +24,9 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, STATIC
 from anel.doors.http.failure import failure
 from anel.doors.http.files.store import FileStore
-from anel.doors.http.origin import refusal_of_origin
 from anel.doors.kit.backend import Page
 from anel.doors.kit.http import Request, Respond, Response
+from anel.doors.kit.origin import refusal_of_origin
 from anel.errors import AnelError, InvalidRequest
 from anel.files.bencode import Value, encode
 from anel.files.rows import PEERS, File, cells_of, list_range, prefix_of, written_for

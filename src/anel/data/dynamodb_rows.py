@@ -1,0 +1,53 @@
+"""How DynamoDB's items are stored; shared by the AWS door and CQL's read-only view.
+
+A DynamoDB table is a serial table of the keyspace `dynamodb`, with one row for each item::
+
+    pk, sk    the key attributes, as text, decimal or blob
+    item      the whole item as canonical DynamoDB JSON
+    size      its size in bytes as AWS counts it
+
+An item is one cell, not one for each attribute: programs replace it whole, and a plain GetItem
+copies its bytes into the response. Cells whose names start with NUL are bookkeeping and may outlive
+the item, so a row holds an item exactly when its `item` cell is live.
+"""
+
+from typing import NamedTuple
+
+from anel.data import row
+from anel.data.schema.keyspace import Table
+
+KEYSPACE = "dynamodb"
+SETTINGS_OPTION = "dynamodb"  # The table option that holds what CreateTable said, as JSON.
+ITEM, SIZE = b"item", b"size"
+
+_SHAPE = row.shape_of(row.encode([row.cell(ITEM, b"", 0), row.cell(SIZE, b"", 0)]))
+
+
+class StoredItem(NamedTuple):
+    json: bytes
+    size_bytes: int
+
+
+def is_dynamodb_table(table: Table) -> bool:
+    return table.keyspace == KEYSPACE and SETTINGS_OPTION in table.options
+
+
+def read_item(raw: bytes) -> StoredItem | None:
+    """Return the item in a raw row, or None if it holds none."""
+    if not raw:
+        return None
+    if row.shape_of(raw) == _SHAPE:  # Nearly always, and much cheaper than decoding.
+        json, size = row.plain_values(raw)
+    else:
+        cells = row.live(row.decode(raw), now_ms=0).cells  # An item's cells never expire.
+        if (ITEM, b"") not in cells:
+            return None
+        json, size = cells[ITEM, b""].value, cells[SIZE, b""].value
+    return StoredItem(json, int.from_bytes(size, "big"))
+
+
+def write_item(item: StoredItem | None, timestamp: int) -> bytes:
+    """Return the row that stores an item, or deletes it, and leaves other cells alone."""
+    if item is None:
+        return row.encode(row.tombstone(name, timestamp, timestamp) for name in (ITEM, SIZE))
+    return row.simple_row(_SHAPE, timestamp, (item.json, item.size_bytes.to_bytes(4, "big")))

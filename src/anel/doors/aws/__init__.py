@@ -1,0 +1,1 @@
+"""The AWS port: one HTTP endpoint for all AWS services that the ring offers."""

@@ -1,0 +1,107 @@
+"""Answers the requests of the AWS port: who is asking, which service, and in which protocol."""
+
+import re
+from collections.abc import Callable, Mapping
+from functools import partial
+
+from anel.coordinator.fault import fault
+from anel.doors.aws.errors import AwsError, from_ring_error, shown
+from anel.doors.aws.protocols import Exchange, JsonExchange, exchange_for
+from anel.doors.aws.service import Caller, Service
+from anel.doors.aws.shapes import Json
+from anel.doors.kit.backend import Backend
+from anel.doors.kit.http import Request, Respond, Response
+from anel.doors.kit.http_session import HttpDoor
+from anel.doors.kit.origin import Gate, refusal_of_origin
+from anel.errors import LoginFailed, NotReady
+from anel.flow import Flow, Signal
+from anel.limits import AWS_BODY_BYTES_MAX
+from anel.security.roles import Principal
+
+_REGION = re.compile(r"Credential=[^/]*+/[0-9]*+/([a-z0-9-]{1,64})/")
+_DEFAULT_REGION = "us-east-1"
+
+
+class AwsDoor(HttpDoor):
+    """What all connections of the AWS port share.
+
+    Args:
+        services: By the name of their API: the first part of `X-Amz-Target`, or a form's `Version`.
+        gate: Knows the host names of this node.
+        draw: Returns random bytes, for request ids.
+    """
+
+    def __init__(
+        self,
+        backend: Backend,
+        services: Mapping[str, Service],
+        gate: Gate,
+        draw: Callable[[int], bytes],
+    ) -> None:
+        super().__init__(lambda: backend.now_ms() * 1_000)
+        self.services = services
+        self._backend = backend
+        self._gate = gate
+        self._draw = draw
+
+    def begin_body(self, path: str) -> int:
+        return AWS_BODY_BYTES_MAX
+
+    def refusal(self, status: int, reason: str) -> Response:
+        codes = {413: "RequestEntityTooLarge", 503: "ServiceUnavailable"}
+        error = AwsError(codes.get(status, "MalformedHttpRequestException"), reason, status)
+        return JsonExchange(self._request_id()).failure(error)
+
+    def answer(self, request: Request, respond: Respond, *, is_secure: bool) -> None:
+        Flow(self._backend, partial(self._answer, request, respond))
+
+    async def _answer(self, request: Request, respond: Respond) -> None:
+        exchange = exchange_for(request, self._request_id())
+        try:
+            response = exchange.success(await self._run(request, exchange))
+        except AwsError as error:
+            response = exchange.failure(error)
+        except Exception as error:  # noqa: BLE001 - Whatever it is, it fails this request alone.
+            response = exchange.failure(from_ring_error(fault(error)))
+        respond(response)
+
+    async def _run(self, request: Request, exchange: Exchange) -> Json:
+        caller = await self._identify(request)
+        if not self._backend.ready:
+            raise NotReady("the node is stopping; use another node")
+        parameters = exchange.read(request)
+        service = self.services.get(exchange.api)
+        if service is None or request.method != "POST":
+            raise AwsError(
+                "UnknownOperationException",
+                f"{request.method} of the API '{shown(exchange.api)}' is not supported by Anel; "
+                f"this port takes POST requests for {', '.join(self.services)}",
+            )
+        exchange.namespace = service.namespace
+        return await service.handle(exchange.operation, parameters, caller)
+
+    async def _identify(self, request: Request) -> Caller:
+        headers = request.headers
+        if refusal := self._gate.refusal_of_host(headers) or refusal_of_origin(headers):
+            raise AwsError("AccessDeniedException", refusal, status=403)
+        # Required even without passwords: a web page's form cannot send it (CORRECTNESS 24).
+        if "authorization" not in headers:
+            raise AwsError(
+                "MissingAuthenticationTokenException", "Request is missing Authentication Token"
+            )
+        principal = self._backend.logins.at_first or await self._signer(request)
+        region = _REGION.search(headers["authorization"])
+        return Caller(
+            principal, region[1] if region else _DEFAULT_REGION, headers.get("host", "")
+        )
+
+    async def _signer(self, request: Request) -> Principal:
+        checked: Signal[Principal | LoginFailed] = Signal()
+        self._backend.logins.check_signature(request, checked.fire)
+        outcome = await checked
+        if isinstance(outcome, LoginFailed):
+            raise AwsError("UnrecognizedClientException", outcome.text)
+        return outcome
+
+    def _request_id(self) -> str:
+        return self._draw(16).hex()

@@ -1,0 +1,1 @@
+"""DynamoDB: tables of items, kept in serial tables of the keyspace `dynamodb`."""

@@ -1,0 +1,141 @@
+"""Finds DynamoDB's tables in the ring's schema, and changes them there."""
+
+import re
+from collections.abc import Callable, Sequence
+from typing import TypeAlias
+
+from anel.data.dynamodb_rows import KEYSPACE, is_dynamodb_table
+from anel.data.schema.keyspace import Table
+from anel.data.schema.schema import Schema, Stamp
+from anel.doors.aws.dynamodb.indexes import IndexSettings
+from anel.doors.aws.dynamodb.table import (
+    ItemTable,
+    TableSettings,
+    stored_index_name,
+    stored_name,
+)
+from anel.doors.aws.errors import AwsError, shown
+from anel.doors.aws.ring import Ring
+from anel.errors import AlreadyExists
+from anel.limits import TABLES_MAX
+
+Alteration: TypeAlias = Callable[[ItemTable], tuple[TableSettings, Sequence[IndexSettings]]]
+"""Returns a table's new settings and all indexes that it is to have, or raises an `AwsError`."""
+
+TABLE_ARN = re.compile(r"arn:[^:]++:dynamodb:[^:]*+:[^:]*+:table/([^/]++)")
+
+
+def table_name(name_or_arn: str) -> str:
+    arn = TABLE_ARN.fullmatch(name_or_arn)
+    return arn[1] if arn else name_or_arn
+
+
+def not_found(name: str = "") -> AwsError:
+    """Operations on tables name the missing table in their error; those on items do not."""
+    detail = name and f": Table: {shown(name)} not found"
+    return AwsError("ResourceNotFoundException", f"Requested resource not found{detail}")
+
+
+class Catalog:
+    """Reads are local; changes go through the ring's log and reach all live nodes first."""
+
+    def __init__(self, ring: Ring) -> None:
+        self._ring = ring
+        self._schema = ring.backend.schema
+        self._decoded: dict[bytes, ItemTable] = {}
+
+    def find(self, name: str) -> ItemTable | None:
+        return self._match(name, self._schema.table(KEYSPACE, stored_name(name)))
+
+    def tables(self) -> list[ItemTable]:
+        keyspace = self._schema.keyspace(KEYSPACE)
+        stored = () if keyspace is None else keyspace.tables
+        return [self._decode(table) for table in stored if is_dynamodb_table(table)]
+
+    async def create(
+        self, settings: TableSettings, indexes: Sequence[IndexSettings]
+    ) -> ItemTable:
+        """Create a table with all its indexes, in one change."""
+        name = settings.name
+
+        def change(schema: Schema, stamp: Stamp) -> Schema:
+            schema = schema.create_table(
+                KEYSPACE, stored_name(name), settings.definition(), stamp
+            )
+            return _with_indexes(schema, stamp, name, indexes)
+
+        if self._schema.keyspace(KEYSPACE) is None:
+            self._schema.found_tables(KEYSPACE, {})
+        try:
+            await self._ring.change_schema(f"create DynamoDB table {name}", change)
+        except AlreadyExists:
+            raise AwsError("ResourceInUseException", f"Table already exists: {name}") from None
+        return self._require(name)
+
+    async def alter(self, name: str, alteration: Alteration) -> ItemTable:
+        """Change a table atomically; `alteration` runs again if another change comes first."""
+
+        def change(schema: Schema, stamp: Stamp, table: ItemTable) -> Schema:
+            settings, indexes = alteration(table)
+            for known in table.indexes.values():
+                if known not in indexes:
+                    schema = schema.drop_index(KEYSPACE, table.stored_indexes[known.name].name)
+            added = [index for index in indexes if index not in table.indexes.values()]
+            schema = _with_indexes(schema, stamp, name, added)
+            return schema.set_options(KEYSPACE, table.stored.name, settings.options(), stamp)
+
+        await self._change("alter", name, change)
+        return self._require(name)
+
+    async def drop(self, name: str, check: Callable[[ItemTable], None]) -> None:
+        """Drop a table, unless `check` raises an `AwsError` for its latest state."""
+
+        def change(schema: Schema, _: Stamp, table: ItemTable) -> Schema:
+            check(table)
+            return schema.drop_table(KEYSPACE, table.stored.name)
+
+        await self._change("drop", name, change)
+
+    async def _change(
+        self, verb: str, name: str, change: Callable[[Schema, Stamp, ItemTable], Schema]
+    ) -> None:
+        def attempt(schema: Schema, stamp: Stamp) -> Schema:
+            keyspace = schema.keyspace(KEYSPACE, self._schema.keyspace(KEYSPACE))
+            stored = None if keyspace is None else keyspace.table(stored_name(name))
+            table = self._match(name, stored)
+            if table is None:
+                raise not_found(name)
+            return change(schema, stamp, table)
+
+        await self._ring.change_schema(f"{verb} DynamoDB table {name}", attempt)
+
+    def _require(self, name: str) -> ItemTable:
+        table = self.find(name)
+        if table is None:  # Another client has dropped it already.
+            raise not_found(name)
+        return table
+
+    def _match(self, name: str, stored: Table | None) -> ItemTable | None:
+        if stored is None or not is_dynamodb_table(stored):
+            return None
+        table = self._decode(stored)
+        return table if table.name == name else None
+
+    def _decode(self, stored: Table) -> ItemTable:
+        table = self._decoded.get(stored.id)
+        if table is None or table.stored is not stored:
+            if len(self._decoded) > 2 * TABLES_MAX:  # Most of them have been dropped.
+                self._decoded.clear()
+            table = self._decoded[stored.id] = ItemTable(stored)
+        return table
+
+
+def _with_indexes(
+    schema: Schema, stamp: Stamp, table: str, indexes: Sequence[IndexSettings]
+) -> Schema:
+    for index in indexes:
+        name = stored_index_name(table, index.name)
+        schema = schema.create_index(
+            KEYSPACE, stored_name(table), name, index.definition(), stamp
+        )
+    return schema

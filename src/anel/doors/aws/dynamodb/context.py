@@ -1,0 +1,48 @@
+"""What an operation is, and what it works with while it runs."""
+
+from collections.abc import Awaitable, Callable
+from typing import NamedTuple
+
+from anel.data.dynamodb_rows import KEYSPACE
+from anel.doors.aws.dynamodb.catalog import Catalog, not_found, table_name
+from anel.doors.aws.dynamodb.statistics import Statistics
+from anel.doors.aws.dynamodb.table import ItemTable, stored_name
+from anel.doors.aws.ring import Ring
+from anel.doors.aws.service import Caller
+from anel.doors.aws.shapes import Json, Structure
+from anel.security.permissions import Permission, table_path
+
+
+class Context(NamedTuple):
+    """The node's shared parts, and the caller of one request."""
+
+    ring: Ring
+    catalog: Catalog
+    statistics: Statistics
+    caller: Caller
+
+    def table(self, name_or_arn: str, *permissions: Permission) -> ItemTable:
+        """Return the table for an operation on items, if the caller has the permissions."""
+        return self._find(table_name(name_or_arn), permissions, is_named=False)
+
+    def managed_table(self, name_or_arn: str, *permissions: Permission) -> ItemTable:
+        """Return the table for an operation on the table itself; only the error differs."""
+        return self._find(table_name(name_or_arn), permissions, is_named=True)
+
+    def _find(
+        self, name: str, permissions: tuple[Permission, ...], *, is_named: bool
+    ) -> ItemTable:
+        table = self.catalog.find(name)
+        resource = table_path(KEYSPACE, table.stored.name if table else stored_name(name))
+        for permission in permissions:
+            self.caller.require(permission, resource)
+        if table is None:
+            raise not_found(name if is_named else "")
+        return table
+
+
+class Operation(NamedTuple):
+    """An operation of the API; `run` gets only requests that fit `shape`."""
+
+    shape: Structure
+    run: Callable[[Context, Json], Awaitable[Json]]

@@ -1,0 +1,1 @@
+"""DynamoDB's operations; each module lists its own in `OPERATIONS`."""

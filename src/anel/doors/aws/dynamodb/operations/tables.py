@@ -1,0 +1,279 @@
+"""CreateTable, DescribeTable, UpdateTable, DeleteTable and ListTables.
+
+Each change is one entry of the ring's log and is complete when it is answered, so a table is ACTIVE
+at once: the SDKs' waiters would otherwise sleep for 20 seconds.
+"""
+
+from functools import partial
+
+from msgspec.structs import replace
+
+from anel.data.dynamodb_rows import KEYSPACE
+from anel.doors.aws.dynamodb.catalog import table_name
+from anel.doors.aws.dynamodb.context import Context, Operation
+from anel.doors.aws.dynamodb.indexes import IndexSettings
+from anel.doors.aws.dynamodb.operations import definitions, members
+from anel.doors.aws.dynamodb.operations.description import describe
+from anel.doors.aws.dynamodb.statistics import Census
+from anel.doors.aws.dynamodb.table import ItemTable, TableSettings
+from anel.doors.aws.errors import (
+    AwsError,
+    InvalidParameterError,
+    NotBuiltError,
+    ValidationError,
+)
+from anel.doors.aws.shapes import (
+    Boolean,
+    Document,
+    Integer,
+    Json,
+    ListOf,
+    OneOf,
+    Shape,
+    Structure,
+    Text,
+)
+from anel.security.permissions import Permission, keyspace_path
+
+_TABLES_PER_PAGE = 100
+_PROVISIONED = "ProvisionedThroughput"
+_NOT_BUILT: dict[str, Shape] = {
+    "ResourcePolicy": Text(),
+    "GlobalTableSourceArn": Text(),
+    "GlobalTableWitnessUpdates": ListOf(Document()),
+    "ReplicaUpdates": ListOf(Document()),
+    "VectorIndexes": ListOf(Document()),
+    "VectorIndexUpdates": ListOf(Document()),
+}
+
+
+async def create_table(context: Context, request: Json) -> Json:
+    _check_built(request)
+    billing_mode = request.get("BillingMode", "PROVISIONED")
+    _check_billing(billing_mode, request, is_provisioned=False)
+    types = definitions.attribute_types(request)
+    if len(request["KeySchema"]) > len(types):
+        raise ValidationError("Invalid KeySchema: Some index key attribute have no definition")
+    key = definitions.key_schema(request["KeySchema"], types)
+    local_documents = _index_list(request, "LocalSecondaryIndexes")
+    indexes = [definitions.local_index(each, types, key) for each in local_documents]
+    global_documents = _index_list(request, "GlobalSecondaryIndexes")
+    indexes += [
+        definitions.global_index(each, types, billing_mode) for each in global_documents
+    ]
+    definitions.check_indexes(indexes)
+    definitions.check_all_used(types, [key, *(index.key for index in indexes)])
+    settings = TableSettings(
+        name=table_name(request["TableName"]),
+        key=key,
+        created_ms=context.ring.backend.now_ms(),
+        billing_mode=billing_mode,
+        throughput=definitions.throughput(request),
+        index_throughput={d["IndexName"]: definitions.throughput(d) for d in global_documents},
+        table_class=request.get("TableClass", ""),
+        is_protected=request.get("DeletionProtectionEnabled", False),
+        tags=definitions.with_tags({}, request.get("Tags", [])),
+    )
+    context.caller.require(Permission.CREATE, keyspace_path(KEYSPACE))
+    table = await context.catalog.create(settings, indexes)
+    return {"TableDescription": describe(table, context.caller, Census())}
+
+
+async def describe_table(context: Context, request: Json) -> Json:
+    return {"Table": await _current(context, context.managed_table(request["TableName"]))}
+
+
+async def update_table(context: Context, request: Json) -> Json:
+    _check_built(request)
+    if not any(value != [] for name, value in request.items() if name not in _NO_CHANGE):
+        raise ValidationError(
+            "At least one of ProvisionedThroughput, BillingMode, UpdateStreamEnabled, "
+            "GlobalSecondaryIndexUpdates or SSESpecification or ReplicaUpdates is required"
+        )
+    _check_index_updates(request.get("GlobalSecondaryIndexUpdates", []))
+    name = context.managed_table(request["TableName"], Permission.ALTER).name
+    table = await context.catalog.alter(name, partial(_updated, request))
+    return {"TableDescription": await _current(context, table)}
+
+
+async def delete_table(context: Context, request: Json) -> Json:
+    table = context.managed_table(request["TableName"], Permission.DROP)
+    await context.catalog.drop(table.name, _check_unprotected)
+    return {"TableDescription": describe(table, context.caller, Census(), status="DELETING")}
+
+
+async def list_tables(context: Context, request: Json) -> Json:
+    start = request.get("ExclusiveStartTableName", "")
+    names = sorted(table.name for table in context.catalog.tables() if table.name > start)
+    page = names[: request.get("Limit", _TABLES_PER_PAGE)]
+    last = {"LastEvaluatedTableName": page[-1]} if len(page) < len(names) else {}
+    return {"TableNames": page, **last}
+
+
+async def _current(context: Context, table: ItemTable) -> Json:
+    census = await context.statistics.census(table)
+    is_built = partial(context.ring.backend.is_built, table.stored)
+    building = [name for name, index in table.stored_indexes.items() if not is_built(index)]
+    return describe(table, context.caller, census, building=building)
+
+
+def _check_built(request: Json) -> None:
+    for name in _NOT_BUILT:
+        if request.get(name):
+            raise NotBuiltError(name)
+    if request.get("SSESpecification", {}).get("Enabled"):
+        raise NotBuiltError("Encryption with a KMS key (SSESpecification)")
+    if request.get("StreamSpecification", {}).get("StreamEnabled"):
+        raise NotBuiltError("StreamSpecification")
+
+
+def _check_billing(billing_mode: str, request: Json, *, is_provisioned: bool) -> None:
+    """Check the request's throughput; `is_provisioned` says that the table has one already."""
+    if billing_mode == "PAY_PER_REQUEST" and _PROVISIONED in request:
+        raise InvalidParameterError(
+            "Neither ReadCapacityUnits nor WriteCapacityUnits can be specified when BillingMode "
+            "is PAY_PER_REQUEST"
+        )
+    if billing_mode == "PROVISIONED" and not (is_provisioned or _PROVISIONED in request):
+        raise InvalidParameterError(
+            "ReadCapacityUnits and WriteCapacityUnits must both be specified when BillingMode "
+            "is PROVISIONED"
+        )
+
+
+def _index_list(request: Json, member: str) -> list[Json]:
+    if request.get(member) == []:
+        raise InvalidParameterError(f"List of {member} is empty")
+    return list(request.get(member, ()))
+
+
+def _check_unprotected(table: ItemTable) -> None:
+    if table.settings.is_protected:
+        raise ValidationError(
+            "Resource cannot be deleted as it is currently protected against deletion. Disable "
+            "deletion protection first."
+        )
+
+
+def _check_index_updates(updates: list[Json]) -> None:
+    names: dict[str, Json] = {}
+    for update in updates:
+        if not update:
+            raise InvalidParameterError(
+                "One of GlobalSecondaryIndexUpdate.Update, GlobalSecondaryIndexUpdate.Create, "
+                "GlobalSecondaryIndexUpdate.Delete must not be null"
+            )
+        for action in update.values():
+            if names.setdefault(action["IndexName"], action) is not action:
+                raise InvalidParameterError(
+                    "Only one global secondary index update per index is allowed "
+                    f"simultaneously. Index: {action['IndexName']}"
+                )
+    if sum(("Create" in update) + ("Delete" in update) for update in updates) > 1:
+        raise AwsError(
+            "LimitExceededException",
+            "Subscriber limit exceeded: Only 1 online index can be created or deleted "
+            "simultaneously per table",
+        )
+
+
+def _updated(request: Json, table: ItemTable) -> tuple[TableSettings, list[IndexSettings]]:
+    """Apply an UpdateTable request to the table's latest state."""
+    old = table.settings
+    billing_mode = request.get("BillingMode", old.billing_mode)
+    _check_billing(billing_mode, request, is_provisioned=_PROVISIONED in old.throughput)
+    indexes = dict(table.indexes)
+    index_throughput = dict(old.index_throughput)
+    for update in request.get("GlobalSecondaryIndexUpdates", []):
+        for kind, action in update.items():
+            name = action["IndexName"]
+            if kind == "Create":
+                indexes[name] = _new_index(request, action, table, billing_mode)
+            elif name not in index_throughput:
+                raise AwsError(
+                    "ResourceNotFoundException",
+                    f"Requested resource not found: Index: {name} not found",
+                )
+            if kind == "Delete":
+                del indexes[name], index_throughput[name]
+            else:
+                known = index_throughput.get(name, {})
+                index_throughput[name] = known | definitions.throughput(action)
+    definitions.check_indexes(list(indexes.values()))
+
+    def billed(throughput: Json) -> Json:
+        unused = _PROVISIONED if billing_mode == "PAY_PER_REQUEST" else "OnDemandThroughput"
+        return {name: member for name, member in throughput.items() if name != unused}
+
+    settings = replace(
+        old,
+        billing_mode=billing_mode,
+        throughput=billed(old.throughput | definitions.throughput(request)),
+        index_throughput={name: billed(each) for name, each in index_throughput.items()},
+        table_class=request.get("TableClass", old.table_class),
+        is_protected=request.get("DeletionProtectionEnabled", old.is_protected),
+    )
+    return settings, list(indexes.values())
+
+
+def _new_index(
+    request: Json, action: Json, table: ItemTable, billing_mode: str
+) -> IndexSettings:
+    if action["IndexName"] in table.indexes:
+        raise ValidationError("Attempting to create an index which already exists")
+    types = definitions.attribute_types(request)
+    for name, attribute in table.key_attributes.items():
+        if types.get(name, attribute.type) != attribute.type:
+            raise InvalidParameterError(
+                f"Cannot change the type of the key attribute {name} from {attribute.type} to "
+                f"{types[name]}"
+            )
+    return definitions.global_index(action, types, billing_mode)
+
+
+_NO_CHANGE = ("TableName", "AttributeDefinitions")
+_SETTINGS: dict[str, Shape] = {
+    "AttributeDefinitions": definitions.ATTRIBUTES,
+    "TableName": members.TABLE,
+    "BillingMode": OneOf("PROVISIONED", "PAY_PER_REQUEST"),
+    **definitions.THROUGHPUT_MEMBERS,
+    "TableClass": OneOf("STANDARD", "STANDARD_INFREQUENT_ACCESS"),
+    "DeletionProtectionEnabled": Boolean(),
+    "SSESpecification": Structure({"Enabled": Boolean()}),
+    "StreamSpecification": Structure({"StreamEnabled": Boolean()}, required=("StreamEnabled",)),
+    **_NOT_BUILT,
+}
+_CREATE = Structure(
+    {
+        **_SETTINGS,
+        "KeySchema": definitions.KEY,
+        "LocalSecondaryIndexes": ListOf(definitions.LOCAL_INDEX),
+        "GlobalSecondaryIndexes": ListOf(definitions.GLOBAL_INDEX),
+        "Tags": members.TAGS,
+    },
+    required=("AttributeDefinitions", "TableName", "KeySchema"),
+)
+_INDEX_UPDATE = Structure(
+    {
+        "Create": definitions.GLOBAL_INDEX,
+        "Update": Structure(
+            {"IndexName": members.NAME, **definitions.THROUGHPUT_MEMBERS},
+            required=("IndexName",),
+        ),
+        "Delete": Structure({"IndexName": members.NAME}, required=("IndexName",)),
+    }
+)
+_UPDATE = Structure(
+    {**_SETTINGS, "GlobalSecondaryIndexUpdates": ListOf(_INDEX_UPDATE)}, required=("TableName",)
+)
+_LIST = Structure(
+    {"Limit": Integer(1, _TABLES_PER_PAGE), "ExclusiveStartTableName": members.NAME}
+)
+
+OPERATIONS = {
+    "CreateTable": Operation(_CREATE, create_table),
+    "DescribeTable": Operation(members.TABLE_ONLY, describe_table),
+    "UpdateTable": Operation(_UPDATE, update_table),
+    "DeleteTable": Operation(members.TABLE_ONLY, delete_table),
+    "ListTables": Operation(_LIST, list_tables),
+}

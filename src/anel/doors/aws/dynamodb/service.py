@@ -1,0 +1,56 @@
+"""The DynamoDB API: finds a request's operation, checks its shape, and runs it."""
+
+from anel.data.dynamodb_rows import KEYSPACE
+from anel.doors.aws.dynamodb.catalog import Catalog
+from anel.doors.aws.dynamodb.context import Context, Operation
+from anel.doors.aws.dynamodb.operations import batches, items, queries, table_details, tables
+from anel.doors.aws.dynamodb.statistics import Statistics
+from anel.doors.aws.errors import AwsError, ValidationError, shown
+from anel.doors.aws.ring import Ring
+from anel.doors.aws.service import Caller
+from anel.doors.aws.shapes import Json
+
+OPERATIONS: dict[str, Operation] = {
+    **tables.OPERATIONS,
+    **table_details.OPERATIONS,
+    **items.OPERATIONS,
+    **batches.OPERATIONS,
+    **queries.OPERATIONS,
+}
+
+
+class DynamoDb:
+    namespace = "com.amazonaws.dynamodb.v20120810"
+
+    def __init__(self, ring: Ring) -> None:
+        self._ring = ring
+        self.catalog = Catalog(ring)
+        self._statistics = Statistics(ring)
+
+    async def handle(self, operation: str, request: Json, caller: Caller) -> Json:
+        known = OPERATIONS.get(operation)
+        if known is None:
+            raise AwsError(
+                "UnknownOperationException",
+                f"The DynamoDB operation '{shown(operation)}' is not supported by Anel",
+            )
+        self._check_ring(operation)
+        known.shape.validate(request)
+        return await known.run(
+            Context(self._ring, self.catalog, self._statistics, caller), request
+        )
+
+    def _check_ring(self, operation: str) -> None:
+        backend = self._ring.backend
+        if not backend.uses_raft:
+            raise ValidationError(
+                "DynamoDB needs a ring that agrees by Raft groups, and this one uses Paxos "
+                "rounds; switch it with `anel ring --use-groups`"
+            )
+        # Once tables exist they stay usable while a node is down and its release is unknown.
+        is_new_use = operation == "CreateTable" or backend.schema.keyspace(KEYSPACE) is None
+        if is_new_use and not backend.all_nodes_support("DYNAMODB"):
+            raise ValidationError(
+                "DynamoDB is not available until all nodes run a release that has it; "
+                "`anel status` shows each node's release"
+            )

@@ -1,0 +1,120 @@
+"""A DynamoDB table: its settings, and how they map to a table of the ring's schema."""
+
+import re
+from hashlib import blake2b
+
+import msgspec
+
+from anel.data.dynamodb_rows import ITEM, SETTINGS_OPTION, SIZE
+from anel.data.mutation import ROW
+from anel.data.schema.keyspace import Table
+from anel.data.schema.schema_state import Column, OptionValue, TableDefinition
+from anel.data.token import murmur3_token, prefix_of
+from anel.doors.aws.dynamodb.indexes import INDEX_CLASS, IndexSettings, settings_of
+from anel.doors.aws.dynamodb.keys import CQL_TYPES, KeyAttribute, KeySchema, sort_keys
+from anel.doors.aws.dynamodb.values import Item
+from anel.doors.aws.shapes import Json
+from anel.limits import KEYSPACE_NAME_MAX
+
+_NOT_IN_CQL_NAMES = re.compile(r"\W", re.ASCII)
+
+
+class TableSettings(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What CreateTable and later operations said. Stored as JSON: never rename a field.
+
+    Attributes:
+        throughput: The members ProvisionedThroughput, OnDemandThroughput and WarmThroughput as
+            they were given. They are reported back, and limit nothing.
+        index_throughput: The same for each global index, by name.
+    """
+
+    name: str
+    key: KeySchema
+    created_ms: int
+    billing_mode: str = "PROVISIONED"
+    throughput: Json = {}
+    index_throughput: dict[str, Json] = {}
+    table_class: str = ""
+    is_protected: bool = False
+    tags: dict[str, str] = {}
+
+    def options(self) -> dict[str, OptionValue]:
+        return {SETTINGS_OPTION: msgspec.json.encode(self).decode()}
+
+    def definition(self) -> TableDefinition:
+        columns = (
+            *(Column("pk", CQL_TYPES[each.type], "partition") for each in self.key.partition),
+            *(Column("sk", CQL_TYPES[each.type], "clustering") for each in self.key.sort),
+            Column(ITEM.decode(), "text"),
+            Column(SIZE.decode(), "int"),
+        )
+        return TableDefinition(columns, serial=True, options=self.options())
+
+
+class ItemTable:
+    """One state of a DynamoDB table; after any change to the table there is a new object.
+
+    Attributes:
+        stored: The table of the ring that holds the items.
+        indexes: The settings of its secondary indexes, by name.
+        stored_indexes: The ring's indexes behind them, by the same names.
+    """
+
+    def __init__(self, stored: Table) -> None:
+        self.stored = stored
+        text = str(stored.options[SETTINGS_OPTION])
+        self.settings = msgspec.json.decode(text, type=TableSettings)
+        self.name = self.settings.name
+        self.key = self.settings.key
+        pairs = [(settings_of(i), i) for i in stored.indexes if i.class_name == INDEX_CLASS]
+        pairs.sort(key=lambda pair: pair[0].name)
+        self.indexes = {settings.name: settings for settings, _ in pairs}
+        self.stored_indexes = {settings.name: index for settings, index in pairs}
+
+    @property
+    def key_attributes(self) -> dict[str, KeyAttribute]:
+        """The attributes of the primary key and of all index keys, by name."""
+        keys = (self.key, *(index.key for index in self.indexes.values()))
+        return {attribute.name: attribute for key in keys for attribute in key.attributes}
+
+    def prefix(self, key: Item) -> bytes:
+        """Return the store prefix of an item's partition."""
+        (attribute,) = self.key.partition
+        partition_key = attribute.cql_bytes(key[attribute.name])
+        return prefix_of(self.stored.id, murmur3_token(partition_key), partition_key)
+
+    def suffix(self, key: Item) -> bytes:
+        """Return the part of an item's store key that follows the prefix."""
+        return ROW + sort_keys(self.key.sort, key)
+
+    def check_item(self, item: Item) -> None:
+        """Refuse an item whose attributes do not fit the keys of the table and its indexes."""
+        self.key.check_item(item)
+        for index in self.indexes.values():
+            index.key.check_index_keys(index.name, item)
+
+    def projected_names(self, index: IndexSettings) -> list[str] | None:
+        """Return the attributes that an index shows, or None if it shows all."""
+        if index.projection == "ALL":
+            return None
+        keys = (*self.key.attributes, *index.key.attributes)
+        return [*(attribute.name for attribute in keys), *index.included]
+
+    def project(self, index: IndexSettings, item: Item) -> Item:
+        """Return an item as an index shows it."""
+        names = self.projected_names(index)
+        return item if names is None else {name: item[name] for name in names if name in item}
+
+
+def stored_name(name: str) -> str:
+    """Return the name in the ring's schema: the same, or with a hash if CQL cannot have it."""
+    plain = _NOT_IN_CQL_NAMES.sub("_", name)
+    if plain == name and len(name) <= KEYSPACE_NAME_MAX:
+        return name
+    digest = blake2b(name.encode(), digest_size=8).hexdigest()
+    return f"{plain[: KEYSPACE_NAME_MAX - len(digest) - 1]}_{digest}"
+
+
+def stored_index_name(table_name: str, index_name: str) -> str:
+    """Return an index's name in the ring's schema, where it must be unique in the keyspace."""
+    return stored_name(f"{table_name}/{index_name}")

@@ -1,0 +1,176 @@
+"""Attribute values and items, kept in DynamoDB's own JSON form: `{"N": "1.5"}`.
+
+Whatever a client sends is made canonical first: numbers and base64 have one spelling, and sets are
+sorted. After that, equal values compare equal with `==`, and equal items encode to equal bytes.
+
+Source: Amazon DynamoDB Developer Guide, "Supported data types" and "Item sizes and formats".
+"""
+
+from base64 import b64decode, b64encode
+from collections.abc import Callable, Iterable
+from decimal import Decimal
+from typing import Any, TypeAlias
+
+import msgspec
+
+from anel.doors.aws.dynamodb import numbers
+from anel.doors.aws.errors import (
+    InvalidParameterError,
+    SerializationError,
+    ValidationError,
+    shown,
+)
+from anel.doors.aws.shapes import Json, expect
+from anel.limits import DYNAMODB_NESTING_MAX
+
+Value: TypeAlias = dict[str, Any]
+"""One entry: the name of a type, and the content."""
+Item: TypeAlias = dict[str, Value]
+
+SCALAR_TYPES = ("S", "N", "B")  # Those that have an order and can be keys.
+SET_TYPES = ("SS", "NS", "BS")
+TYPES = (*SCALAR_TYPES, *SET_TYPES, "BOOL", "NULL", "L", "M")
+
+encode_item: Callable[[Item], bytes] = msgspec.json.Encoder(order="sorted").encode
+decode_item: Callable[[bytes], Item] = msgspec.json.Decoder().decode
+
+# Code points sort as their UTF-8 bytes do, which is DynamoDB's order of strings.
+_SORT_KEYS: dict[str, Callable[[str], Any]] = {"S": str, "N": Decimal, "B": b64decode}
+_EMPTY_SETS = {
+    "SS": "An string set  may not be empty",  # AWS's grammar and spacing.
+    "NS": "An number set  may not be empty",
+    "BS": "Binary sets should not be empty",
+}
+
+
+def type_of(value: Value) -> str:
+    return next(iter(value))
+
+
+def comparable(value: Value) -> Any:
+    """Return a Python object that sorts as a scalar does among those of its type."""
+    ((kind, content),) = value.items()
+    return _SORT_KEYS[kind](content)
+
+
+def make_set(kind: str, members: Iterable[str]) -> Value:
+    """Return the canonical set of type `kind` with these canonical members."""
+    return {kind: sorted(dict.fromkeys(members), key=_SORT_KEYS[kind[0]])}
+
+
+# Reading what clients send.
+
+
+def parse_item(document: Json, depth: int = 1) -> Item:
+    """Validate an item, a key or the content of a map, and return it in canonical form."""
+    if "" in document:
+        raise InvalidParameterError("Empty attribute name")
+    return {name: parse_value(value, depth) for name, value in document.items()}
+
+
+def parse_value(document: Any, depth: int = 1) -> Value:
+    """Validate an attribute value and return it in canonical form.
+
+    Raises:
+        ValidationError: DynamoDB cannot store it.
+        SerializationError: A part of it has the wrong JSON type.
+    """
+    kind, content = _only_member({} if document is None else document)
+    check_depth(depth)
+    if kind in SCALAR_TYPES:
+        return {kind: _parse_scalar(kind, content)}
+    if kind in SET_TYPES:
+        return _parse_set(kind, content)
+    if kind == "M":
+        expect(content, dict, "Map")
+        return {kind: parse_item(content, depth + 1)}
+    if kind == "L":
+        expect(content, list, "List")
+        return {kind: [parse_value(element, depth + 1) for element in content]}
+    expect(content, bool, "Boolean")
+    if kind == "NULL" and not content:
+        raise InvalidParameterError("Null attribute value types must have the value of true")
+    return {kind: content}
+
+
+def check_depth(depth: int) -> None:
+    if depth > DYNAMODB_NESTING_MAX:
+        raise ValidationError("Nesting Levels have exceeded supported limits")
+
+
+def _only_member(document: Any) -> tuple[str, Any]:
+    expect(document, dict, "AttributeValue")
+    members = [each for each in document.items() if each[0] in TYPES and each[1] is not None]
+    if len(members) != 1:
+        problem = "has more than one datatypes set" if members else "is empty"
+        raise ValidationError(
+            f"Supplied AttributeValue {problem}, must contain exactly one of the supported "
+            "datatypes"
+        )
+    kind, content = members[0]
+    return kind, content
+
+
+def _parse_scalar(kind: str, content: str) -> str:
+    expect(content, str, "String")
+    if kind == "S":
+        return content
+    if kind == "N":
+        return numbers.canonical(content)
+    if len(content) % 4:
+        raise SerializationError(
+            f"Base64 encoded length is expected a multiple of 4 bytes but found: {len(content)}"
+        )
+    try:
+        return b64encode(b64decode(content, validate=True)).decode()
+    except ValueError:
+        raise SerializationError("Invalid Base64 character detected") from None
+
+
+def _parse_set(kind: str, content: Any) -> Value:
+    expect(content, list, "List")
+    if not content:
+        raise InvalidParameterError(_EMPTY_SETS[kind])
+    value = make_set(kind, [_parse_scalar(kind[0], member) for member in content])
+    if len(value[kind]) == len(content):
+        return value
+    if kind == "NS":
+        raise ValidationError("Input collection contains duplicates")
+    of_type = "of type BS" if kind == "BS" else ""
+    raise InvalidParameterError(
+        f"Input collection {shown(content)}{of_type} contains duplicates."
+    )
+
+
+# Sizes, as AWS counts them for limits, pages and consumed capacity.
+
+
+def item_size(item: Item) -> int:
+    return sum([len(name.encode()) + value_size(value) for name, value in item.items()])
+
+
+def value_size(value: Value) -> int:
+    ((kind, content),) = value.items()
+    if kind in SCALAR_TYPES:
+        return _scalar_size(kind, content)
+    if kind in SET_TYPES:
+        return sum([_scalar_size(kind[0], member) for member in content])
+    if kind == "M":
+        return 3 + len(content) + item_size(content)
+    if kind == "L":
+        return 3 + len(content) + sum(map(value_size, content))
+    return 1
+
+
+def depth_of(value: Value) -> int:
+    """Return how many levels a value has; a scalar has one."""
+    children = value["M"].values() if "M" in value else value.get("L", ())
+    return 1 + max(map(depth_of, children), default=0)
+
+
+def _scalar_size(kind: str, content: str) -> int:
+    if kind == "S":
+        return len(content.encode())
+    if kind == "N":
+        return numbers.size_of(content)
+    return len(content.rstrip("=")) * 3 // 4

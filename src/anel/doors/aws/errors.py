@@ -1,0 +1,69 @@
+"""Errors in AWS's form: the code that SDKs raise and retry by, and a message."""
+
+from typing import Any
+
+from anel.errors import AnelError, NotAuthorised, Overloaded, RequestRefused, UnknownTable
+
+_SHOWN_CHARS_MAX = 1_024  # Of a client's own text in a message.
+
+
+class AwsError(Exception):
+    """A request is refused, or has failed.
+
+    Attributes:
+        fields: Further members of the error's JSON document.
+    """
+
+    def __init__(self, code: str, message: str, status: int = 400, **fields: Any) -> None:
+        super().__init__(message)
+        self.code = code
+        self.message = message
+        self.status = status
+        self.fields = fields
+
+
+class ValidationError(AwsError):
+    """The request breaks a rule of the service; nothing was changed."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__("ValidationException", message)
+
+
+class InvalidParameterError(ValidationError):
+    """A validation error with the opening that AWS gives to many of them."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(f"One or more parameter values were invalid: {message}")
+
+
+class NotBuiltError(ValidationError):
+    """The request uses something that AWS offers and Anel does not."""
+
+    def __init__(self, what: str) -> None:
+        super().__init__(f"{what} is not supported by Anel")
+
+
+class SerializationError(AwsError):
+    """The body is not JSON, or a member has the wrong JSON type."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__("SerializationException", message)
+
+
+def from_ring_error(error: AnelError) -> AwsError:
+    """Translate an error of the ring. SDKs retry throttling and every status of 500 and up."""
+    if isinstance(error, Overloaded):
+        return AwsError("ThrottlingException", str(error))
+    if isinstance(error, UnknownTable):
+        return AwsError("ResourceNotFoundException", "Requested resource not found")
+    if isinstance(error, NotAuthorised):
+        return AwsError("AccessDeniedException", error.text)
+    if isinstance(error, RequestRefused):
+        return ValidationError(error.text)
+    return AwsError("InternalServerError", str(error), status=500)
+
+
+def shown(value: object) -> str:
+    """Write a client's value as AWS's messages do, shortened if it is long."""
+    text = f"[{', '.join(map(str, value))}]" if isinstance(value, list | tuple) else str(value)
+    return text if len(text) <= _SHOWN_CHARS_MAX else f"{text[:_SHOWN_CHARS_MAX]}..."

@@ -1,0 +1,39 @@
+"""Opens the AWS door, and lists the services behind it."""
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Protocol
+
+from anel.doors.aws.door import AwsDoor
+from anel.doors.aws.dynamodb.service import DynamoDb
+from anel.doors.aws.ring import Ring
+from anel.doors.aws.service import Service
+from anel.doors.aws.sts import Sts
+from anel.doors.kit.door import Host, OpenDoor
+from anel.doors.kit.http_session import HttpSession
+from anel.doors.kit.origin import Gate
+from anel.limits import AWS_CONNECTIONS_MAX, AWS_IDLE_S_MAX
+
+
+class AwsHost(Host, Protocol):
+    @property
+    def names(self) -> Sequence[str]:
+        """The node's host names."""
+
+
+def open_door(host: AwsHost) -> OpenDoor:
+    ring = Ring(host.backend)
+    services: dict[str, Service] = {
+        "DynamoDB_20120810": DynamoDb(ring),
+        "2011-06-15": Sts(),
+    }
+    door = AwsDoor(host.backend, services, Gate(host.names), host.draw)
+    full = door.refusal(503, "this node has too many connections")
+    return OpenDoor(
+        session=partial(HttpSession, door),
+        connections_max=AWS_CONNECTIONS_MAX,
+        refusal=door.encode(full, keep_alive=False, with_body=True),
+        idle_s_max=AWS_IDLE_S_MAX,
+        serves_half_closed=True,
+        shared=door,
+    )

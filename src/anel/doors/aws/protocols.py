@@ -1,0 +1,139 @@
+"""AWS's two ways to put an operation into HTTP: JSON, and forms that are answered in XML.
+
+Source: Smithy's specifications of the protocols `awsJson1_0` and `awsQuery`.
+"""
+
+from typing import Any, Protocol
+from urllib.parse import parse_qsl
+from xml.etree.ElementTree import Element, SubElement, tostring
+from zlib import crc32
+
+import msgspec
+
+from anel.doors.aws.errors import AwsError, SerializationError
+from anel.doors.aws.shapes import Json
+from anel.doors.kit.http import Request, Response
+from anel.limits import AWS_FORM_FIELDS_MAX
+from anel.printable import printable
+
+_CORAL = "com.amazon.coral"  # AWS's framework, which reports these errors for every service.
+_NAMESPACES = {
+    "ValidationException": f"{_CORAL}.validate",
+    "ThrottlingException": f"{_CORAL}.availability",
+    "AccessDeniedException": f"{_CORAL}.service",
+    "MissingAuthenticationTokenException": f"{_CORAL}.service",
+    "SerializationException": f"{_CORAL}.service",
+    "UnknownOperationException": f"{_CORAL}.service",
+    "UnrecognizedClientException": f"{_CORAL}.service",
+}
+
+
+class Exchange(Protocol):
+    """One request and its response, in one protocol.
+
+    Attributes:
+        api, operation: What is called; known after `read`.
+        namespace: That of the service, once the door has found it.
+    """
+
+    api: str
+    operation: str
+    namespace: str
+
+    def read(self, request: Request) -> Json:
+        """Return the operation's parameters."""
+
+    def success(self, result: Json) -> Response: ...
+
+    def failure(self, error: AwsError) -> Response: ...
+
+
+def exchange_for(request: Request, request_id: str) -> Exchange:
+    is_form = request.headers.get("content-type", "").startswith("application/x-www-form")
+    if is_form and "x-amz-target" not in request.headers:
+        return QueryExchange(request_id)
+    return JsonExchange(request_id)
+
+
+class JsonExchange:
+    """The header `X-Amz-Target: DynamoDB_20120810.GetItem` names the API and the operation."""
+
+    def __init__(self, request_id: str) -> None:
+        self._request_id = request_id
+        self.api = self.operation = ""
+        self.namespace = f"{_CORAL}.service"
+
+    def read(self, request: Request) -> Json:
+        self.api, _, self.operation = request.headers.get("x-amz-target", "").partition(".")
+        try:
+            return msgspec.json.decode(request.body or b"{}", type=dict)
+        except (msgspec.DecodeError, UnicodeError) as error:
+            raise SerializationError(f"The body is not a JSON object: {error}") from None
+        except RecursionError:
+            raise SerializationError("The body is nested too deeply") from None
+
+    def success(self, result: Json) -> Response:
+        return self._response(200, result)
+
+    def failure(self, error: AwsError) -> Response:
+        name = f"{_NAMESPACES.get(error.code, self.namespace)}#{error.code}"
+        document = {"__type": name, "message": error.message, **error.fields}
+        return self._response(error.status, document)
+
+    def _response(self, status: int, document: Json) -> Response:
+        body = msgspec.json.encode(document)
+        headers = (("x-amzn-RequestId", self._request_id), ("x-amz-crc32", str(crc32(body))))
+        return Response(body, "application/x-amz-json-1.0", status, headers)
+
+
+class QueryExchange:
+    """The form's fields `Version` and `Action` name the API and the operation."""
+
+    def __init__(self, request_id: str) -> None:
+        self._request_id = request_id
+        self.api = self.operation = self.namespace = ""
+
+    def read(self, request: Request) -> Json:
+        try:
+            text = request.body.decode()
+            fields = parse_qsl(
+                text,
+                keep_blank_values=True,
+                errors="strict",
+                max_num_fields=AWS_FORM_FIELDS_MAX,
+            )
+        except ValueError as error:
+            raise AwsError("MalformedQueryString", f"Invalid form: {error}") from None
+        form = dict(fields)
+        self.api, self.operation = form.pop("Version", ""), form.pop("Action", "")
+        return form
+
+    def success(self, result: Json) -> Response:
+        document = {
+            f"{self.operation}Result": result,
+            "ResponseMetadata": {"RequestId": self._request_id},
+        }
+        return self._response(200, f"{self.operation}Response", document)
+
+    def failure(self, error: AwsError) -> Response:
+        details = {
+            "Type": "Sender" if error.status < 500 else "Receiver",
+            "Code": error.code,
+            "Message": printable(error.message),  # XML has no control characters.
+        }
+        document = {"Error": details, "RequestId": self._request_id}
+        return self._response(error.status, "ErrorResponse", document)
+
+    def _response(self, status: int, name: str, document: Json) -> Response:
+        root = Element(name, {"xmlns": self.namespace} if self.namespace else {})
+        _fill(root, document)
+        body = tostring(root, encoding="unicode").encode()
+        return Response(body, "text/xml", status, (("x-amzn-RequestId", self._request_id),))
+
+
+def _fill(element: Element, content: Any) -> None:
+    if isinstance(content, dict):
+        for name, member in content.items():
+            _fill(SubElement(element, name), member)
+    else:
+        element.text = str(content)

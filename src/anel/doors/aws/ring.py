@@ -1,0 +1,87 @@
+"""The node's backend as flows use it: calls to await, which raise the ring's errors."""
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import TypeVar
+
+from anel.data.consistency import ConsistencyLevel
+from anel.data.schema.keyspace import Index
+from anel.data.schema.schema import Schema, Stamp
+from anel.derived.sorted_index import SortedPage, SortedRange
+from anel.doors.kit.backend import Backend, Page, Table
+from anel.doors.kit.schema_port import Change
+from anel.errors import AnelError, InvalidRequest
+from anel.flow import Signal
+from anel.programs.program import Program
+
+T = TypeVar("T")
+
+_SERIAL, _QUORUM = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
+
+
+class Ring:
+    """Shared by all services of the AWS port."""
+
+    def __init__(self, backend: Backend) -> None:
+        self.backend = backend
+
+    async def run(self, table: Table, program: Program) -> bytes:
+        """Run a program and return its answer."""
+        return _checked(await self._start(table, program))
+
+    async def run_all(
+        self, programs: Iterable[tuple[Table, Program]]
+    ) -> list[bytes | AnelError]:
+        """Run programs concurrently; each has an answer or an error of its own."""
+        started = [self._start(table, program) for table, program in programs]
+        return [await signal for signal in started]
+
+    async def read_page(
+        self, table: Table, start: bytes, end: bytes, *, backward: bool, rows_max: int
+    ) -> Page:
+        """Read rows in key order; the page reflects every write acknowledged before the call."""
+        read = partial(self.backend.read_page, records_max=rows_max, backward=backward)
+        return await call(partial(read, table, start, end, _QUORUM))
+
+    async def read_sorted(self, table: Table, index: Index, wanted: SortedRange) -> SortedPage:
+        return await call(partial(self.backend.read_sorted, table, index, wanted))
+
+    async def change_schema(self, what: str, change: Change) -> None:
+        """Commit a change through the ring's log, or raise whatever `change` raised."""
+        failures: list[Exception] = []
+
+        def attempt(schema: Schema, stamp: Stamp) -> Schema:
+            try:
+                return change(schema, stamp)
+            except Exception as error:
+                failures.append(error)
+                raise InvalidRequest(f"cannot {what}") from error
+
+        try:
+            await call(partial(self.backend.schema.change, what, attempt))
+        except InvalidRequest as refusal:
+            raise (failures[-1] if failures else refusal) from None
+
+    async def let_others_run(self) -> None:
+        """Go back to the event loop between two slices of a long job (CORRECTNESS 23)."""
+        resumed: Signal[None] = Signal()
+        self.backend.post(partial(resumed.fire, None))
+        await resumed
+
+    def _start(self, table: Table, program: Program) -> Signal[bytes | AnelError]:
+        done: Signal[bytes | AnelError] = Signal()
+        self.backend.programs.run(table, program, _SERIAL, _QUORUM, done.fire)
+        return done
+
+
+async def call(start: Callable[[Callable[[T | AnelError], None]], None]) -> T:
+    """Await a call of the backend whose only remaining argument is its `done` callback."""
+    done: Signal[T | AnelError] = Signal()
+    start(done.fire)
+    return _checked(await done)
+
+
+def _checked(result: T | AnelError) -> T:
+    if isinstance(result, AnelError):
+        raise result
+    return result

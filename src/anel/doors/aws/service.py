@@ -1,0 +1,54 @@
+"""What the AWS door expects of a service such as DynamoDB or STS."""
+
+from typing import NamedTuple, Protocol
+
+from anel.doors.aws.errors import AwsError
+from anel.doors.aws.shapes import Json
+from anel.security.permissions import Permission, shown
+from anel.security.roles import Principal
+
+ACCOUNT = "000000000000"  # A ring is one account, with the number that local tools expect.
+
+
+class Caller(NamedTuple):
+    """Who sent a request, and where to.
+
+    Attributes:
+        region: From the signature. It appears in ARNs, but all regions show the same data.
+        host: The Host header.
+    """
+
+    principal: Principal
+    region: str
+    host: str
+
+    @property
+    def user_arn(self) -> str:
+        return f"arn:aws:iam::{ACCOUNT}:user/{self.principal.name}"
+
+    def arn(self, service: str, resource: str) -> str:
+        return f"arn:aws:{service}:{self.region}:{ACCOUNT}:{resource}"
+
+    def require(self, permission: Permission, resource: str) -> None:
+        """Refuse the request unless the caller's role has a permission on a resource."""
+        if not self.principal.may(permission, resource):
+            raise AwsError(
+                "AccessDeniedException",
+                f"User: {self.user_arn} is not authorized to perform: {permission} on "
+                f"resource: {shown(resource)}",
+            )
+
+
+class Service(Protocol):
+    """One API behind the AWS port."""
+
+    @property
+    def namespace(self) -> str:
+        """Qualifies error codes in the JSON protocol; the XML namespace in the query protocol."""
+
+    async def handle(self, operation: str, request: Json, caller: Caller) -> Json:
+        """Run an operation as a step of a flow (`anel.flow`), and return its response.
+
+        Raises:
+            AwsError, AnelError: What the client is to be told.
+        """

@@ -1,0 +1,177 @@
+"""Shapes of requests: the types and constraints of their members, as in AWS's service models.
+
+AWS checks a request against its shape before anything else. A wrong JSON type ends the check at
+once; violated constraints are collected and reported together.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any, Protocol, TypeAlias
+
+from anel.doors.aws.errors import SerializationError, ValidationError, shown
+
+Json: TypeAlias = dict[str, Any]
+
+_VIOLATIONS_MAX = 10  # AWS reports no more.
+_LONG_MAX = (1 << 63) - 1
+
+
+class Violations(list[str]):
+    """The constraints that one request violates."""
+
+    def add(self, value: object, where: str, constraint: str) -> None:
+        if len(self) < _VIOLATIONS_MAX:
+            text = "null" if value is None else f"'{shown(value)}'"
+            self.append(
+                f"Value {text} at '{shown(where)}' failed to satisfy constraint: "
+                f"Member must {constraint}"
+            )
+
+    def check_length(self, value: Any, where: str, least: int, most: int | None) -> None:
+        if len(value) < least:
+            self.add(value, where, f"have length greater than or equal to {least}")
+        if most is not None and len(value) > most:
+            self.add(value, where, f"have length less than or equal to {most}")
+
+
+class Shape(Protocol):
+    """What one member of a request may be."""
+
+    def check(self, value: Any, where: str, violations: Violations) -> None:
+        """Add the constraints that `value` violates.
+
+        Raises:
+            SerializationError: It has the wrong JSON type.
+        """
+
+
+def expect(value: object, kind: type, name: str) -> None:
+    """Refuse a JSON value that is not of type `kind`, which AWS's messages call `name`."""
+    if type(value) is kind:
+        return
+    if isinstance(value, dict):
+        raise SerializationError("Start of structure or map found where not expected")
+    if isinstance(value, list):
+        raise SerializationError("Start of list found where not expected")
+    if kind in (dict, list):
+        raise SerializationError("Unexpected field type")
+    tokens = {str: "STRING", int: "NUMBER", float: "DECIMAL", type(None): "NULL"}
+    token = tokens.get(type(value)) or str(value).upper()
+    raise SerializationError(f"{token}_VALUE cannot be converted to {name}")
+
+
+class Boolean:
+    def check(self, value: Any, where: str, violations: Violations) -> None:
+        expect(value, bool, "Boolean")
+
+
+class Integer:
+    def __init__(self, least: int = -_LONG_MAX, most: int = _LONG_MAX) -> None:
+        self._least = least
+        self._most = most
+
+    def check(self, value: Any, where: str, violations: Violations) -> None:
+        expect(value, int, "Integer")
+        if value < self._least:
+            violations.add(value, where, f"have value greater than or equal to {self._least}")
+        if value > self._most:
+            violations.add(value, where, f"have value less than or equal to {self._most}")
+
+
+class Text:
+    def __init__(self, least: int = 0, most: int | None = None, pattern: str = "") -> None:
+        self._least = least
+        self._most = most
+        self._pattern = re.compile(pattern) if pattern else None
+
+    def check(self, value: Any, where: str, violations: Violations) -> None:
+        expect(value, str, "String")
+        if self._pattern is not None and not self._pattern.fullmatch(value):
+            pattern = self._pattern.pattern
+            violations.add(value, where, f"satisfy regular expression pattern: {pattern}")
+        violations.check_length(value, where, self._least, self._most)
+
+
+class OneOf:
+    """An enumeration; `choices` are in the order in which AWS's message lists them."""
+
+    def __init__(self, *choices: str) -> None:
+        self._choices = choices
+
+    def check(self, value: Any, where: str, violations: Violations) -> None:
+        expect(value, str, "String")
+        if value not in self._choices:
+            violations.add(value, where, f"satisfy enum value set: {shown(self._choices)}")
+
+
+class Document:
+    """A JSON object whose contents the operation checks itself."""
+
+    def check(self, value: Any, where: str, violations: Violations) -> None:
+        expect(value, dict, "Map")
+
+
+class ListOf:
+    def __init__(self, member: Shape, least: int = 0, most: int | None = None) -> None:
+        self._member = member
+        self._least = least
+        self._most = most
+
+    def check(self, value: Any, where: str, violations: Violations) -> None:
+        expect(value, list, "List")
+        violations.check_length(value, where, self._least, self._most)
+        for number, member in enumerate(value, 1):
+            self._member.check(member, f"{where}.{number}.member", violations)
+
+
+class MapOf:
+    def __init__(
+        self, key: Shape, member: Shape, least: int = 0, most: int | None = None
+    ) -> None:
+        self._key = key
+        self._member = member
+        self._least = least
+        self._most = most
+
+    def check(self, value: Any, where: str, violations: Violations) -> None:
+        expect(value, dict, "Map")
+        violations.check_length(value, where, self._least, self._most)
+        for key, member in value.items():
+            self._key.check(key, where, violations)
+            self._member.check(member, f"{where}.{key}.member", violations)
+
+
+class Structure:
+    """Named members. Those that are null or unknown are removed, since AWS ignores them."""
+
+    def __init__(self, members: Mapping[str, Shape], required: Sequence[str] = ()) -> None:
+        self._members = {
+            name: (shape, name[0].lower() + name[1:], name in required)
+            for name, shape in members.items()
+        }
+
+    def check(self, value: Any, where: str, violations: Violations) -> None:
+        expect(value, dict, "Structure")
+        for name in [n for n in value if value[n] is None or n not in self._members]:
+            del value[name]
+        prefix = where and f"{where}."
+        for name, (shape, label, is_required) in self._members.items():
+            if name in value:
+                shape.check(value[name], prefix + label, violations)
+            elif is_required:
+                violations.add(None, prefix + label, "not be null")
+
+    def validate(self, request: Json) -> None:
+        """Check a whole request.
+
+        Raises:
+            SerializationError: A member has the wrong JSON type.
+            ValidationError: Constraints are violated.
+        """
+        violations = Violations()
+        self.check(request, "", violations)
+        if violations:
+            errors = "error" if len(violations) == 1 else "errors"
+            raise ValidationError(
+                f"{len(violations)} validation {errors} detected: {'; '.join(violations)}"
+            )

@@ -1,0 +1,63 @@
+"""DynamoDB's tables as CQL sees them: readable, but never changed from here.
+
+A write or a schema change through CQL would bypass the AWS door's checks and bookkeeping.
+"""
+
+from collections.abc import Iterator
+
+from anel.data import row
+from anel.data.dynamodb_rows import KEYSPACE, is_dynamodb_table
+from anel.data.schema.keyspace import Keyspace, Table
+from anel.doors.cql.grammar import syntax
+from anel.doors.kit.schema_port import SchemaPort
+from anel.errors import InvalidRequest
+
+_CHANGES_A_TABLE = (
+    syntax.Insert,
+    syntax.Update,
+    syntax.Delete,
+    syntax.Truncate,
+    syntax.AlterTable,
+    syntax.DropTable,
+    syntax.CreateIndex,
+)
+
+
+def without_bookkeeping(raw: bytes) -> bytes:
+    """Remove the door's own cells, which would keep the row of a deleted item alive."""
+    if not raw:
+        return raw
+    kept = [entry for entry in row.decode(raw) if not entry.name.startswith(b"\0")]
+    return row.encode(kept) if kept else b""
+
+
+def refuse_changes(statement: syntax.Statement, schema: SchemaPort, used: str | None) -> None:
+    """Refuse a statement that would change a DynamoDB table; `used` is the default keyspace."""
+    keyspace = schema.keyspace(KEYSPACE)
+    for table in () if keyspace is None else _changed_tables(statement, keyspace, used):
+        if is_dynamodb_table(table):
+            raise InvalidRequest(
+                f"{KEYSPACE}.{table.name} is a DynamoDB table, which CQL can only read; change "
+                "it through the AWS port"
+            )
+
+
+def _changed_tables(
+    statement: syntax.Statement, keyspace: Keyspace, used: str | None
+) -> Iterator[Table]:
+    """Yield the tables of `keyspace` that a statement would change."""
+    if isinstance(statement, syntax.Batch):
+        for part in statement.statements:
+            yield from _changed_tables(part, keyspace, used)
+    elif isinstance(statement, syntax.DropKeyspace):
+        if statement.name == keyspace.name:
+            yield from keyspace.tables
+    elif isinstance(statement, syntax.DropIndex):
+        if (statement.name.keyspace or used) == keyspace.name:
+            for table in keyspace.tables:
+                if any(index.name == statement.name.name for index in table.indexes):
+                    yield table
+    elif isinstance(statement, _CHANGES_A_TABLE):
+        is_here = (statement.table.keyspace or used) == keyspace.name
+        if is_here and (named := keyspace.table(statement.table.name)):
+            yield named

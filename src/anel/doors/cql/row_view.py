@@ -1,0 +1,64 @@
+"""Reads a table that another door writes, with each row as CQL is to see it."""
+
+from collections.abc import Callable
+
+from anel.coordinator.fault import guarded
+from anel.data.consistency import ConsistencyLevel
+from anel.derived.index_search import Lookup
+from anel.doors.cql.backend import RowSource
+from anel.doors.kit.backend import Page, Table
+from anel.errors import AnelError
+
+
+class RowView:
+    """A `RowSource` that passes every raw row of `source` through `show`."""
+
+    def __init__(self, source: RowSource, show: Callable[[bytes], bytes]) -> None:
+        self._source = source
+        self._show = show
+
+    def read_row(
+        self,
+        table: Table,
+        key: bytes,
+        level: ConsistencyLevel,
+        done: Callable[[bytes | AnelError], None],
+    ) -> None:
+        """Read one row."""
+
+        def take(raw: bytes | AnelError) -> None:
+            done(raw if isinstance(raw, AnelError) else self._show(raw))
+
+        self._source.read_row(table, key, level, guarded(take, done))
+
+    def read_page(
+        self,
+        table: Table,
+        start: bytes,
+        end: bytes,
+        level: ConsistencyLevel,
+        done: Callable[[Page | AnelError], None],
+        *,
+        records_max: int,
+        backward: bool = False,
+        lookup: Lookup | None = None,
+    ) -> None:
+        """Read a page of rows."""
+        del lookup  # These tables have no indexes that CQL can use.
+
+        def take(page: Page | AnelError) -> None:
+            if isinstance(page, AnelError):
+                done(page)
+                return
+            rows = [(key, shown) for key, raw in page.rows if (shown := self._show(raw))]
+            done(Page(rows, page.resume))
+
+        self._source.read_page(
+            table,
+            start,
+            end,
+            level,
+            guarded(take, done),
+            records_max=records_max,
+            backward=backward,
+        )
