@@ -131,7 +131,7 @@ class WholeRing:
             machine = self.ring.machines[index]
             wishes = self.ring.living()[-1].node
             assert wishes is not None
-            wishes.ring_wishes.leave(machine.settings.node, lambda _: None)
+            wishes.change_requests.leave(machine.settings.node, lambda _: None)
 
     def read(self, key: bytes, level: ConsistencyLevel = QUORUM) -> bytes | None:
         """Read a value through the first living node."""

@@ -11,7 +11,7 @@ from anel.metadata.log_gossip import LogReport
 
 
 class SharedLog:
-    """One node's hold on it, in the place of `RingLog` and `LogSpread`."""
+    """One node's hold on it, in the place of `RingLog` and `LogGossip`."""
 
     def __init__(
         self, env: Env, node: NodeId, entries: list[bytes], apply: Callable[[bytes], None]

@@ -47,7 +47,7 @@ def test_three_of_five_are_replaced_and_every_row_with_a_living_copy_is_there() 
     ]
     assert 0 < len(kept) < len(town.keys)
     lost = lose(town, *LOST)
-    town.ask(lambda done: town.node(0).log_anew.begin(lost, done))
+    town.ask(lambda done: town.node(0).log_recovery.begin(lost, done))
     heirs = [town.ring.add(replaces=number) for number in LOST]
     assert town.world.run(WAIT_MS, lambda: waits(town))
     town.ask(town.node(1).ring_changes.accept_loss)
@@ -61,7 +61,7 @@ def test_three_of_five_are_replaced_and_every_row_with_a_living_copy_is_there() 
 def test_a_node_with_the_only_copy_of_rows_is_removed_once_they_are_given_up() -> None:
     town = WholeRing(4, replication=1)
     (lost,) = lose(town, 3)
-    town.ask(lambda done: town.node(0).ring_wishes.remove(lost, done))
+    town.ask(lambda done: town.node(0).change_requests.remove(lost, done))
     assert town.world.run(WAIT_MS, lambda: waits(town))
     town.ask(town.node(0).ring_changes.accept_loss)
     town.becomes(0, 1, 2)
@@ -90,7 +90,7 @@ def test_counters_count_on_with_one_that_was_given_up_and_came_back() -> None:
     assert count() == 1
     town.world.run(20_000)  # By then the acceptors keep no more than that it was chosen.
     lost = lose(town, 3, 4)
-    town.ask(lambda done: town.node(0).ring_wishes.remove(lost[1], done))
+    town.ask(lambda done: town.node(0).change_requests.remove(lost[1], done))
     town.ask(town.node(0).ring_changes.accept_loss)
     assert town.world.run(WAIT_MS, lambda: town.node(0).ring.view.change is None)
     assert {m.index for m in town.ring.replicas(partition.tag)} > {3}
@@ -134,7 +134,7 @@ def test_a_lost_disk_is_refilled_without_the_dead_ones_that_were_given_up() -> N
     (lost,) = lose(town, 3)
     town.ring.lose_disk(0)
     town.world.run(3_000)
-    town.ask(lambda done: town.node(1).ring_wishes.remove(lost, done))
+    town.ask(lambda done: town.node(1).change_requests.remove(lost, done))
     assert town.world.run(WAIT_MS, lambda: waits(town))
     town.ask(town.node(1).ring_changes.accept_loss)
     town.becomes(0, 1, 2)

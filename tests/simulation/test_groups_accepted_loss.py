@@ -48,7 +48,7 @@ def test_three_of_five_are_replaced_and_counters_with_a_living_copy_count_on() -
     town.world.run(1_000)
     kept = [any(m.index < 2 for m in town.ring.replicas(each.tag)) for each in COUNTERS]
     lost = lose(town, 2, 3, 4)
-    town.ask(lambda done: town.node(0).log_anew.begin(lost, done))
+    town.ask(lambda done: town.node(0).log_recovery.begin(lost, done))
     heirs = [town.ring.add(replaces=number) for number in (2, 3, 4)]
     assert town.world.run(WAIT_MS, lambda: waits(town))
     town.ask(town.node(1).ring_changes.accept_loss)
@@ -75,7 +75,7 @@ def test_two_of_three_lose_their_disks_and_counters_count_on() -> None:
     assert town.count() == [1] * len(COUNTERS)
     town.world.run(1_000)
     lost = lose(town, 1, 2)
-    town.ask(lambda done: town.node(0).log_anew.begin(lost, done))
+    town.ask(lambda done: town.node(0).log_recovery.begin(lost, done))
     for number in (1, 2):
         town.ring.lose_disk(number)
     town.world.run(5_000)
@@ -92,8 +92,8 @@ def test_who_was_given_up_and_returns_follows_what_was_decided_without_it() -> N
     assert town.count() == [1] * len(COUNTERS)
     town.world.run(1_000)
     lost = lose(town, 1, 2)
-    town.ask(lambda done: town.node(0).log_anew.begin(lost, done))
-    town.ask(lambda done: town.node(0).ring_wishes.remove(lost[1], done))
+    town.ask(lambda done: town.node(0).log_recovery.begin(lost, done))
+    town.ask(lambda done: town.node(0).change_requests.remove(lost[1], done))
     assert town.world.run(WAIT_MS, lambda: waits(town))
     town.ask(town.node(0).ring_changes.accept_loss)
     assert town.world.run(WAIT_MS, lambda: town.node(0).ring.view.change is None)

@@ -10,7 +10,7 @@ import pytest
 from anel.data.log_entry import Position
 from anel.env import NodeId
 from anel.errors import AnelError, InvalidRequest, LogUnavailable, NotReady
-from anel.metadata.log_recovery import LEAP, LogAnew
+from anel.metadata.log_recovery import LEAP, LogRecovery
 from anel.node.node import Node
 from anel.simulation.ring import Parts
 from anel.simulation.world import CALM, Weather
@@ -60,7 +60,7 @@ class LogRing(WholeRing):
 
     def start_log(self, number: int, *without: int) -> list[AnelError | None]:
         lost: list[NodeId] = [self.ids[each] for each in without]
-        return self.begin(lambda done: self.node(number).log_anew.begin(lost, done))
+        return self.begin(lambda done: self.node(number).log_recovery.begin(lost, done))
 
     def begun(self, number: int, *without: int) -> AnelError | None:
         outcomes = self.start_log(number, *without)
@@ -157,7 +157,7 @@ def test_the_ring_changes_again_and_an_old_voter_brings_what_it_alone_knew() -> 
     assert town.world.run(WAIT_MS, town.agrees)
     assert town.node(away).schema.keyspace("unheard") is not None
     taken: list[AnelError | None] = []
-    town.node(away).ring_wishes.remove(town.ids[lost], taken.append)
+    town.node(away).change_requests.remove(town.ids[lost], taken.append)
     assert town.world.run(WAIT_MS, lambda: bool(taken))
     assert taken == [None]
     assert town.world.run(
@@ -201,7 +201,7 @@ def test_of_two_nodes_that_are_asked_at_once_one_begins(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     assert not any(both_begin(seed) for seed in range(14))
-    monkeypatch.setattr(LogAnew, "_may_begin", lambda *_: True)
+    monkeypatch.setattr(LogRecovery, "_may_begin", lambda *_: True)
     assert any(both_begin(seed) for seed in range(14)), "the planted bug was not noticed"
 
 

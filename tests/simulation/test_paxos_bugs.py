@@ -19,7 +19,7 @@ from anel.paxos import batch, forward
 from anel.paxos.acceptor import Acceptor
 from anel.paxos.acceptor_state import AcceptorState
 from anel.paxos.ballot import NO_BALLOT
-from anel.paxos.forward import Repeats
+from anel.paxos.forward import DuplicateFilter
 from anel.paxos.messages import Report
 from anel.paxos.proposal import Lead, Proposal
 from anel.paxos.proposer import Proposer
@@ -128,7 +128,7 @@ def next_round_begun_before_the_last_is_chosen(patch: Patch) -> None:
 
 
 def message_that_comes_twice_run_twice(patch: Patch) -> None:
-    patch.setattr(Repeats, "is_first", lambda self, peer, request: True)
+    patch.setattr(DuplicateFilter, "is_first", lambda self, peer, request: True)
 
 
 def read_of_replicas_that_disagree(patch: Patch) -> None:

@@ -14,7 +14,7 @@ from anel.data.consistency import ConsistencyLevel
 from anel.doors.resp.layout import expiring_row
 from anel.env import NodeId
 from anel.internode.messages import Origin, Status, pack_move
-from anel.node.purge_barrier import Clearance
+from anel.node.purge_barrier import PurgeBarrier
 from anel.repair import anti_entropy, leaves
 from anel.repair.batch_log import pack_batch
 from anel.repair.purge_bounds import PurgeBounds
@@ -251,11 +251,11 @@ def test_a_purge_waits_for_a_write_that_only_a_hint_keeps() -> None:
 
 
 def test_that_write_would_be_lost_if_it_did_not(monkeypatch: Patch) -> None:
-    async def wait(_: Clearance, __: int) -> None:
+    async def wait(_: PurgeBarrier, __: int) -> None:
         pass
 
-    monkeypatch.setattr(Clearance, "wait", wait)
-    monkeypatch.setattr(Clearance, "wait_for_kept", wait)
+    monkeypatch.setattr(PurgeBarrier, "wait", wait)
+    monkeypatch.setattr(PurgeBarrier, "wait_for_kept", wait)
     assert play_hint_for_any(Case()) == [b"old"] * 3
 
 
@@ -279,10 +279,10 @@ def test_a_purge_waits_for_a_batch_that_is_still_to_be_written() -> None:
 
 
 def test_that_batch_would_be_refused_if_it_did_not(monkeypatch: Patch) -> None:
-    async def written(_: Clearance) -> None:
+    async def written(_: PurgeBarrier) -> None:
         pass
 
-    monkeypatch.setattr(Clearance, "_written", written)
+    monkeypatch.setattr(PurgeBarrier, "_written", written)
     assert play_left_batch(Case()) == [b"old"] * 3
 
 

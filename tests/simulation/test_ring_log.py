@@ -17,9 +17,9 @@ from anel.errors import AnelError, RequestRefused, Unavailable
 from anel.internode.messages import Status
 from anel.metadata import log_program
 from anel.metadata.log import RingLog
-from anel.metadata.log_gossip import LogReport, LogSpread
-from anel.metadata.log_program import Asked, Head, Verdict
-from anel.metadata.log_store import LogBook
+from anel.metadata.log_gossip import LogGossip, LogReport
+from anel.metadata.log_program import Head, LogRequest, Verdict
+from anel.metadata.log_store import LogStore
 from anel.simulation.storms.log_storm import LogStorm, play_log
 from tests.kit.ring import WholeRing
 
@@ -79,14 +79,14 @@ def applied_before_it_is_decided(patch: Patch) -> None:
 
 def an_entry_is_skipped(patch: Patch) -> None:
     patch.setattr(RingLog, "_is_next", lambda _, index, position: index > position.index)
-    real = LogSpread.hear
+    real = LogGossip.hear
 
-    def hear(self: LogSpread, told: LogReport) -> None:
+    def hear(self: LogGossip, told: LogReport) -> None:
         if len(told.entries) > 1 and not told.is_whole:
             told = replace(told, entries=told.entries[1:], first=told.first + 1)
         real(self, told)
 
-    patch.setattr(LogSpread, "hear", hear)
+    patch.setattr(LogGossip, "hear", hear)
 
 
 def an_entry_leaves_no_trace(patch: Patch) -> None:
@@ -104,7 +104,7 @@ def an_entry_leaves_no_trace(patch: Patch) -> None:
 
 
 def decided_on_a_stale_state(patch: Patch) -> None:
-    def judge(asked: Asked, head: Head) -> Verdict:
+    def judge(asked: LogRequest, head: Head) -> Verdict:
         return Verdict.DONE if asked.snapshot or head.last - head.base < 9 else Verdict.FULL
 
     patch.setattr(log_program, "_judge", judge)
@@ -133,9 +133,9 @@ def acknowledged_when_it_was_sent(patch: Patch) -> None:
 
 
 def position_lost_at_a_restart(patch: Patch) -> None:
-    real = LogBook.load
+    real = LogStore.load
 
-    def load(self: LogBook, draw: bytes) -> None:
+    def load(self: LogStore, draw: bytes) -> None:
         real(self, draw)
         if self.position is not None and self.position.index > 2:
             known = self.position
@@ -143,7 +143,7 @@ def position_lost_at_a_restart(patch: Patch) -> None:
                 known.index + 1, known.digest, known.at, known.configurations
             )
 
-    patch.setattr(LogBook, "load", load)
+    patch.setattr(LogStore, "load", load)
 
 
 class Plant(NamedTuple):

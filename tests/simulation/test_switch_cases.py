@@ -17,7 +17,7 @@ from anel.node.node import Node
 from anel.raft.ranges.ownership import Group
 from anel.ring.ring import META, Ring
 from anel.ring.ring_view import Location, RingView
-from anel.rounds.migration import FromRounds
+from anel.rounds.migration import RoundsMigration
 from anel.simulation.checkers.linearizability import check
 from anel.simulation.checkers.sequential import Action, Add, Get, Outcome
 from anel.simulation.ring import Machine, Parts, SimulatedRing, view_of
@@ -165,25 +165,25 @@ def a_node_joins_meanwhile(seed: int) -> bool:
 
 
 def accepted_values_are_ignored(patch: Patch) -> None:
-    patch.setattr(FromRounds, "_maybe_chosen", lambda *_: [])
+    patch.setattr(RoundsMigration, "_maybe_chosen", lambda *_: [])
 
 
 def rows_stay_where_they_are(patch: Patch) -> None:
     async def take_rows(*_: Any) -> bool:
         return True
 
-    patch.setattr(FromRounds, "_take_rows", take_rows)
+    patch.setattr(RoundsMigration, "_take_rows", take_rows)
 
 
 def the_leader_asks_nobody(patch: Patch) -> None:
-    learn = FromRounds._learn
+    learn = RoundsMigration._learn
 
-    async def alone(self: FromRounds, group: Group, *given: Any) -> Any:
+    async def alone(self: RoundsMigration, group: Group, *given: Any) -> Any:
         return await learn(
             self, Group(group.id, group.members[:1], group.incarnations[:1]), *given
         )
 
-    patch.setattr(FromRounds, "_learn", alone)
+    patch.setattr(RoundsMigration, "_learn", alone)
 
 
 def the_switch_is_not_written(patch: Patch) -> None:

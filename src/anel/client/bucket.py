@@ -49,7 +49,7 @@ class Request(NamedTuple):
     body: bytes = b""
 
 
-class Answer(NamedTuple):
+class HttpResponse(NamedTuple):
     """One HTTP response."""
 
     status: int
@@ -76,7 +76,7 @@ class UnansweredError(ConnectionError):
     """A node took a request, and gave no whole answer: it may be done."""
 
 
-Ask: TypeAlias = Callable[[Request], Answer]
+Ask: TypeAlias = Callable[[Request], HttpResponse]
 
 
 class Bucket:
@@ -134,14 +134,14 @@ class Bucket:
 
     def _do(
         self, method: str, key: str, seen: Found | None = None, body: bytes = b""
-    ) -> Answer:
+    ) -> HttpResponse:
         headers = {"If-Match": seen.context} if seen is not None and seen.context else {}
         return self._ask(Request(method, self._root + quote(key, safe=""), headers, body))
 
 
 def ask_at(
     address: Address, request: Request, timeout_s: float, tls: "SSLContext | None" = None
-) -> Answer:
+) -> HttpResponse:
     """Make a request at one node.
 
     Raises:
@@ -158,7 +158,7 @@ def ask_at(
     try:
         connection.request(request.method, request.path, request.body, request.headers)
         response = connection.getresponse()
-        answer = Answer(response.status, response.getheader("ETag", ""), response.read())
+        answer = HttpResponse(response.status, response.getheader("ETag", ""), response.read())
     except (OSError, HTTPException) as reason:
         raise UnansweredError(f"no whole answer: {reason!r}") from reason
     finally:
@@ -170,7 +170,7 @@ def ask_at(
     raise _error_of(answer)
 
 
-def _error_of(answer: Answer) -> AnelError:
+def _error_of(answer: HttpResponse) -> AnelError:
     try:
         failure = msgspec.json.decode(answer.body, type=_Failure)
     except msgspec.DecodeError:

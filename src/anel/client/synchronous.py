@@ -15,7 +15,7 @@ from anel.errors import AnelError, NotSupported, RemoteProtocolError
 if TYPE_CHECKING:  # HTTP and TLS are loaded by who uses them.
     from ssl import SSLContext
 
-    from anel.client.bucket import Answer, Bucket, Request
+    from anel.client.bucket import Bucket, HttpResponse, Request
 
 TIMEOUT_MS_DEFAULT = (
     10_000  # Longer than the ring itself waits, so that its answer comes first.
@@ -143,7 +143,7 @@ class Client:
                 return value
         raise asked.over()
 
-    def _ask_http(self, request: "Request") -> "Answer":
+    def _ask_http(self, request: "Request") -> "HttpResponse":
         """Make a request at one node after the other: done twice, it is done once."""
         from anel.client.bucket import UnansweredError, ask_at
 

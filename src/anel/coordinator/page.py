@@ -14,7 +14,6 @@ pages there is none. Source: CORRECTNESS 10 and 11.
 from collections.abc import Callable
 from typing import NamedTuple, TypeAlias
 
-from anel.coordinator.gathering import Gathering
 from anel.coordinator.merged_page import (
     Merged,
     MergedPage,
@@ -23,6 +22,7 @@ from anel.coordinator.merged_page import (
     mutations_of,
     overlaid_rows,
 )
+from anel.coordinator.read_executor import ReadExecutor
 from anel.coordinator.services import Failure, Services
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import KEY_TOKEN, TOKEN_BIAS
@@ -118,7 +118,7 @@ class OwnPage:
         self._done(MergedPage(records, resume))
 
 
-class PageOperation(Gathering):
+class PageOperation(ReadExecutor):
     """One page, from R replicas."""
 
     __slots__ = ("_done", "_end_key", "_extent", "_merged", "_replies", "_start_key")

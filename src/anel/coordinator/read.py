@@ -11,9 +11,9 @@ read again as a page of one, with the tombstones over it (`PageOperation`).
 from collections.abc import Callable
 from typing import TypeAlias
 
-from anel.coordinator.gathering import Gathering
 from anel.coordinator.merged_page import MergedPage
 from anel.coordinator.page import Extent, PageOperation
+from anel.coordinator.read_executor import ReadExecutor
 from anel.coordinator.services import Failure, Services
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import merge_record, one_row, prefix_of_key, token_of_key
@@ -65,7 +65,7 @@ class OwnRead:
         operation.go_on_after(status)
 
 
-class ReadOperation(Gathering):
+class ReadOperation(ReadExecutor):
     """One row, from R replicas.
 
     Args:

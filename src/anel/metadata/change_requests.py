@@ -66,7 +66,7 @@ class Draft:
 
 
 @dataclass(slots=True)
-class _Wish:
+class _Request:
     apply: Callable[[Draft], None]
     waiting: list[Done]  # Whoever asks again waits beside those who asked before.
 
@@ -75,7 +75,7 @@ class _Wish:
             done(outcome)
 
 
-class RingWishes:
+class RingChangeRequests:
     """The wishes of one node.
 
     Args:
@@ -100,7 +100,7 @@ class RingWishes:
         self._membership = membership
         self._log = log
         self._keyspaces = keyspaces
-        self._wishes: dict[str, _Wish] = {}
+        self._requests: dict[str, _Request] = {}
         self._is_gathering = False
 
     def join(self, newcomer: Newcomer, done: Done) -> None:
@@ -124,7 +124,7 @@ class RingWishes:
             present = {member.node: member for member in draft.members}
             draft.members = tuple(present.get(member.node, member) for member in members)
 
-        self._wish(f"join {newcomer.node.hex()}", apply, done)
+        self._enqueue(f"join {newcomer.node.hex()}", apply, done)
 
     def leave(self, node: bytes, done: Done) -> None:
         """Have a living node hand over all it holds; it leaves by itself then."""
@@ -136,7 +136,7 @@ class RingWishes:
             draft.members = left(draft.members, node)
             draft.what.append(f"node {short(NodeId(node))} leaves")
 
-        self._wish(f"leave {node.hex()}", apply, done)
+        self._enqueue(f"leave {node.hex()}", apply, done)
 
     def remove(self, node: bytes, done: Done) -> None:
         """Take a dead node out for good; what it held is copied from the others."""
@@ -153,7 +153,7 @@ class RingWishes:
             draft.members = removed(draft.members, node)
             draft.what.append(f"node {short(NodeId(node))} is removed")
 
-        self._wish(f"remove {node.hex()}", apply, done)
+        self._enqueue(f"remove {node.hex()}", apply, done)
 
     def _let_copies_be_made(self) -> None:
         """Refuse for now while the ring is changing because of a dead member."""
@@ -180,37 +180,37 @@ class RingWishes:
             draft.placed = tuple(sorted([*others, placed], key=lambda each: each.keyspace))
             draft.what.append(f"keyspace {name} is placed anew")
 
-        self._wish(f"place {name}", apply, done)
+        self._enqueue(f"place {name}", apply, done)
 
-    def _wish(self, name: str, apply: Callable[[Draft], None], done: Done) -> None:
+    def _enqueue(self, name: str, apply: Callable[[Draft], None], done: Done) -> None:
         if not self._ring.is_formed:
             done(NotReady("this node has no ring yet"))
-        elif len(self._wishes) >= NODES_MAX:
+        elif len(self._requests) >= NODES_MAX:
             done(Overloaded(f"{NODES_MAX} changes of the ring wait on this node already"))
         else:
-            former = self._wishes.get(name)
-            self._wishes[name] = _Wish(apply, [done])
+            former = self._requests.get(name)
+            self._requests[name] = _Request(apply, [done])
             if former is not None:
                 self._ask_again(name, former)
             self._gather()
 
-    def _ask_again(self, name: str, former: _Wish) -> None:
+    def _ask_again(self, name: str, former: _Request) -> None:
         """Keep a wish for the next change; one of its name that came later speaks for both."""
-        wish = self._wishes.setdefault(name, former)
-        if wish is not former:
-            waiting = former.waiting + wish.waiting
-            wish.waiting = waiting[-ASKERS_MAX:]
+        request = self._requests.setdefault(name, former)
+        if request is not former:
+            waiting = former.waiting + request.waiting
+            request.waiting = waiting[-ASKERS_MAX:]
             for done in waiting[:-ASKERS_MAX]:
                 done(Overloaded("too many identical requests: check `anel status`"))
 
     def _gather(self) -> None:
-        if self._wishes and not self._is_gathering:
+        if self._requests and not self._is_gathering:
             self._is_gathering = True
             self._env.set_timer(GATHER_MS, self._propose)
 
     def _propose(self) -> None:
         """Have the log decide all that is wished for by now."""
-        taken, self._wishes = self._wishes, {}
+        taken, self._requests = self._requests, {}
         outcomes: Outcomes = {}
         made: Change | None = None
 
@@ -225,25 +225,25 @@ class RingWishes:
 
         def done(outcome: RequestRefused | RequestFailed | None) -> None:
             self._is_gathering = False
-            for name, wish in taken.items():
-                wish.done(outcomes.get(name, outcome))
+            for name, request in taken.items():
+                request.done(outcomes.get(name, outcome))
             self._gather()
 
         self._log.propose(EntryKind.RING, make, done)
 
     def _change(
-        self, view: RingView, wishes: dict[str, _Wish], outcomes: Outcomes
+        self, view: RingView, requests: dict[str, _Request], outcomes: Outcomes
     ) -> Change | None:
         if view.is_switching:
             busy = NotReady("the ring is switching to Raft groups")
-            outcomes.update(dict.fromkeys(wishes, busy))
+            outcomes.update(dict.fromkeys(requests, busy))
             return None
         present = view if view.change is None else view.change
         draft = Draft(present.members, self._placed_now(present.placed), [])
-        for name, wish in wishes.items():
+        for name, request in requests.items():
             before = len(draft.what)
             try:
-                wish.apply(draft)
+                request.apply(draft)
             except (RequestRefused, NotReady) as refusal:
                 outcomes[name] = refusal
             else:

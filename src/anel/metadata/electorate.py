@@ -2,7 +2,7 @@
 
 from anel.env import NodeId
 from anel.membership.membership import Membership
-from anel.metadata.log_store import LogBook
+from anel.metadata.log_store import LogStore
 from anel.ring.ring import Ring
 
 
@@ -15,10 +15,10 @@ class Electorate:
         book: What the node keeps of the log.
     """
 
-    def __init__(self, ring: Ring, membership: Membership, book: LogBook) -> None:
+    def __init__(self, ring: Ring, membership: Membership, store: LogStore) -> None:
         self._ring = ring
         self._membership = membership
-        self._book = book
+        self._store = store
 
     def can_vote(self, node: NodeId) -> bool:
         """Return whether a voter lives, with the store that the last configuration names."""
@@ -26,7 +26,7 @@ class Electorate:
 
     def has_lost_store(self, node: NodeId) -> bool:
         """Return whether a voter lives with another store than the last configuration names."""
-        position = self._book.position
+        position = self._store.position
         if position is None:
             return True
         named = position.configuration.store_of(node)
@@ -34,7 +34,7 @@ class Electorate:
 
     def lost_for_good(self) -> list[NodeId]:
         """List the voters that lost their stores, if the others are no majority without them."""
-        position = self._book.position
+        position = self._store.position
         if position is None:
             return []
         configuration = position.configuration
@@ -43,7 +43,7 @@ class Electorate:
 
     def stores(self) -> dict[NodeId, bytes]:
         """Return the stores of the living members, as they tell of them."""
-        stores = {self._ring.self_id: self._book.incarnation}
+        stores = {self._ring.self_id: self._store.incarnation}
         for node in self._membership.live_peers():
             endpoint = self._membership.endpoint(node)
             told = None if endpoint is None else endpoint.states.get("log_store")

@@ -11,7 +11,7 @@
     hear       what another node tells: entries that follow, or the state after a later one
 
 Any node proposes, one entry at a time; that the maker runs again on what came in between is how
-two changes that exclude each other are told apart. Spreading is `log_spread`'s matter, and who
+two changes that exclude each other are told apart. Spreading is `log_gossip`'s matter, and who
 votes `log_voters`'s.
 
 Source: CORRECTNESS 20; decision 0017; Lamport, "Paxos Made Simple" (2001), section 3.
@@ -62,7 +62,7 @@ from anel.limits import (
 from anel.metadata import log_program
 from anel.metadata.electorate import Electorate
 from anel.metadata.log_program import Verdict
-from anel.metadata.log_store import INCARNATION_SIZE, LogBook
+from anel.metadata.log_store import INCARNATION_SIZE, LogStore
 from anel.paxos.proposers import Proposers
 from anel.paxos.round import Scope
 from anel.programs.program import Program
@@ -140,7 +140,7 @@ class RingLog:
     def __init__(
         self,
         env: Env,
-        book: LogBook,
+        store: LogStore,
         ring: Ring,
         proposers: Proposers,
         *,
@@ -156,7 +156,7 @@ class RingLog:
         self._current: _Proposal | None = None
         self._jumps = 0
         self._when_read: list[Callable[[bool], None]] = []
-        self.book = book
+        self.store = store
         self.voters = voters
         self._is_silent = is_silent
         self.appliers: dict[int, Applier] = {}
@@ -167,7 +167,7 @@ class RingLog:
     @property
     def position(self) -> Position | None:
         """Up to where this node knows the log; None before it knows of any."""
-        return self.book.position
+        return self.store.position
 
     def load(self) -> None:
         """Read what is on disk.
@@ -176,7 +176,7 @@ class RingLog:
             UnknownFormat: A newer release wrote it.
             CorruptData: It cannot be read.
         """
-        self.book.load(self._env.random.randbytes(INCARNATION_SIZE))
+        self.store.load(self._env.random.randbytes(INCARNATION_SIZE))
 
     # ------------------------------------------------------------------ for the rounds
 
@@ -196,7 +196,7 @@ class RingLog:
         made = self._configuration(prefix)
         if made is None:
             return Status.FAILED
-        is_voter = made.store_of(self._ring.self_id) == self.book.incarnation
+        is_voter = made.store_of(self._ring.self_id) == self.store.incarnation
         may_vote = is_voter and not self._is_silent(made.number)
         return Status.OK if may_vote else Status.RECOVERING
 
@@ -405,7 +405,7 @@ class RingLog:
             return False
         if self._ring.has_left:
             return False
-        self.book.keep(index, data, after)
+        self.store.keep(index, data, after)
         self.decided += 1
         current = self._current
         if current is not None and current.entry == entry:
@@ -424,7 +424,7 @@ class RingLog:
 
     def begin(self, position: Position) -> None:
         """Take up the log where it begins, or where another node stands."""
-        self.book.move(position)
+        self.store.move(position)
         self._tell()
 
     def snapshot(self, *, without: int | None = None) -> Snapshot:

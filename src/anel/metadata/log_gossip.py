@@ -68,7 +68,7 @@ class LogReport(msgspec.Struct, frozen=True, array_like=True):
     first: int = 0
 
 
-class LogSpread:
+class LogGossip:
     """Spreading, on one node.
 
     Args:
@@ -111,7 +111,7 @@ class LogSpread:
         if log.position is None:
             return LogReport(self._ring.epoch)
         index = max(0, log.position.index - LOG_PUSHED_MAX)
-        entries = log.book.entries_after(index, LOG_PUSHED_MAX) or []
+        entries = log.store.entries_after(index, LOG_PUSHED_MAX) or []
         # Who takes the place takes the ring's view, too: the next one follows from it.
         snapshot = encode_snapshot(log.snapshot(without=EntryKind.SCHEMA))
         first = log.position.index + 1 - len(entries)
@@ -143,7 +143,7 @@ class LogSpread:
         if log.position is None:
             return LogReport(epoch)
         if after != NOWHERE:
-            entries = log.book.entries_after(after, LOG_READ_MAX)
+            entries = log.store.entries_after(after, LOG_READ_MAX)
             if entries is not None:
                 place = encode_snapshot(Snapshot(log.position))
                 return LogReport(epoch, place, False, entries, after + 1)
@@ -160,7 +160,7 @@ class LogSpread:
         position = self._log.position
         if position is not None:
             self._membership.update(
-                log=position.index, log_store=self._log.book.incarnation.hex()
+                log=position.index, log_store=self._log.store.incarnation.hex()
             )
 
     # ------------------------------------------------------------------ pulling

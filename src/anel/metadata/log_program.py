@@ -70,7 +70,7 @@ class Head(msgspec.Struct, frozen=True, array_like=True):
     is_sealed: bool = False
 
 
-class Asked(msgspec.Struct, frozen=True, array_like=True):
+class LogRequest(msgspec.Struct, frozen=True, array_like=True):
     """A program's payload.
 
     Attributes:
@@ -91,7 +91,7 @@ class Asked(msgspec.Struct, frozen=True, array_like=True):
     is_snapshot: bool = False
 
 
-class Answer(msgspec.Struct, frozen=True, array_like=True):
+class LogResult(msgspec.Struct, frozen=True, array_like=True):
     """A program's answer.
 
     Attributes:
@@ -108,8 +108,8 @@ class Answer(msgspec.Struct, frozen=True, array_like=True):
 
 
 _encoder = msgspec.msgpack.Encoder()
-_asked_decoder = msgspec.msgpack.Decoder(Asked)
-_answer_decoder = msgspec.msgpack.Decoder(Answer)
+_request_decoder = msgspec.msgpack.Decoder(LogRequest)
+_answer_decoder = msgspec.msgpack.Decoder(LogResult)
 _head_decoder = msgspec.msgpack.Decoder(Head)
 
 
@@ -121,37 +121,39 @@ def slot_of(index: int) -> bytes:
 def append(position: Position, entry: bytes, snapshot: bytes = b"") -> Program:
     """Make the program that appends an entry to the log as this node knows it."""
     made = position.configuration
-    asked = Asked(made.start, made.digest, position.index, position.digest, entry, snapshot)
+    request = LogRequest(
+        made.start, made.digest, position.index, position.digest, entry, snapshot
+    )
     # A proposer must know the rows that it writes: so it reads for one entry of eight only.
     first = (position.index + 1) // _GROUP * _GROUP
     suffixes = [HEAD, *(slot_of(index) for index in range(first, first + _GROUP))]
     if snapshot:
         suffixes.append(SNAPSHOT)
-    return _program(made, asked, suffixes)
+    return _program(made, request, suffixes)
 
 
 def read_entries(made: Configuration, after: int, count: int) -> Program:
     """Make the program that reads up to `count` entries after one."""
     suffixes = [slot_of(index) for index in range(after + 1, after + 1 + count)]
     return _program(
-        made, Asked(made.start, made.digest, after), [HEAD, *suffixes], writes=False
+        made, LogRequest(made.start, made.digest, after), [HEAD, *suffixes], writes=False
     )
 
 
 def read_snapshot(made: Configuration) -> Program:
     """Make the program that reads the snapshot."""
-    asked = Asked(made.start, made.digest, 0, is_snapshot=True)
-    return _program(made, asked, [HEAD, SNAPSHOT], writes=False)
+    request = LogRequest(made.start, made.digest, 0, is_snapshot=True)
+    return _program(made, request, [HEAD, SNAPSHOT], writes=False)
 
 
 def _program(
-    made: Configuration, asked: Asked, suffixes: Iterable[bytes], *, writes: bool = True
+    made: Configuration, request: LogRequest, suffixes: Iterable[bytes], *, writes: bool = True
 ) -> Program:
-    payload = _encoder.encode(asked)
+    payload = _encoder.encode(request)
     return Program(Language.LOG, made.prefix, tuple(suffixes), payload, writes)
 
 
-def answer_of(data: bytes) -> Answer:
+def answer_of(data: bytes) -> LogResult:
     """Read a program's answer.
 
     Raises:
@@ -179,27 +181,27 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
         CorruptData: The payload or a row cannot be read.
     """
     try:
-        asked = _asked_decoder.decode(payload)
+        request = _request_decoder.decode(payload)
     except msgspec.DecodeError as error:
         raise CorruptData(f"a program of the ring's log cannot be read: {error}") from error
-    head = head_in(rows[HEAD]) or Head(asked.start, asked.digest, asked.start)
-    if asked.is_snapshot:
-        return _told(Answer(Verdict.DONE, head, [], _value(rows[SNAPSHOT])))
-    if not asked.entry:
-        return _told(Answer(Verdict.DONE, head, _entries(asked, rows, head)))
-    verdict = _judge(asked, head)
+    head = head_in(rows[HEAD]) or Head(request.start, request.digest, request.start)
+    if request.is_snapshot:
+        return _told(LogResult(Verdict.DONE, head, [], _value(rows[SNAPSHOT])))
+    if not request.entry:
+        return _told(LogResult(Verdict.DONE, head, _entries(request, rows, head)))
+    verdict = _judge(request, head)
     if verdict is not Verdict.DONE:
-        return _told(Answer(verdict, head))
-    return _append(asked, head, moment.timestamp)
+        return _told(LogResult(verdict, head))
+    return _append(request, head, moment.timestamp)
 
 
-def _entries(asked: Asked, rows: Mapping[bytes, bytes], head: Head) -> list[bytes]:
+def _entries(request: LogRequest, rows: Mapping[bytes, bytes], head: Head) -> list[bytes]:
     """List the entries after `known` of those in the rows; older ones may be overwritten."""
     found = []
-    count = min(head.last - asked.known, len(rows) - 1)
-    if head.last - asked.known > LOG_SLOTS:
+    count = min(head.last - request.known, len(rows) - 1)
+    if head.last - request.known > LOG_SLOTS:
         return []
-    for index in range(asked.known + 1, asked.known + 1 + count):
+    for index in range(request.known + 1, request.known + 1 + count):
         entry = _value(rows[slot_of(index)])
         if not entry:
             return []  # From before this configuration.
@@ -207,41 +209,41 @@ def _entries(asked: Asked, rows: Mapping[bytes, bytes], head: Head) -> list[byte
     return found
 
 
-def _judge(asked: Asked, head: Head) -> Verdict:
-    if not knows_all(asked, head):
+def _judge(request: LogRequest, head: Head) -> Verdict:
+    if not knows_all(request, head):
         return Verdict.BEHIND
-    if asked.known > head.last or asked.known_digest != head.digest:
+    if request.known > head.last or request.known_digest != head.digest:
         return Verdict.DIFFERENT
     if head.is_sealed:
         return Verdict.SEALED
     is_long = head.last - head.base >= LOG_SLOTS // 2 or head.size > LOG_WINDOW_BYTES_MAX
-    return Verdict.FULL if is_long and not asked.snapshot else Verdict.DONE
+    return Verdict.FULL if is_long and not request.snapshot else Verdict.DONE
 
 
-def knows_all(asked: Asked, head: Head) -> bool:
+def knows_all(request: LogRequest, head: Head) -> bool:
     """Return whether the proposer knew all entries that are decided."""
-    return asked.known >= head.last
+    return request.known >= head.last
 
 
-def _append(asked: Asked, head: Head, timestamp: int) -> Outcome:
+def _append(request: LogRequest, head: Head, timestamp: int) -> Outcome:
     last = head.last + 1
     after = Head(
         last,
-        chained(head.digest, asked.entry),
-        head.last if asked.snapshot else head.base,
-        len(asked.entry) + (0 if asked.snapshot else head.size),
-        decode_entry(asked.entry).kind == EntryKind.CONFIGURATION,
+        chained(head.digest, request.entry),
+        head.last if request.snapshot else head.base,
+        len(request.entry) + (0 if request.snapshot else head.size),
+        decode_entry(request.entry).kind == EntryKind.CONFIGURATION,
     )
-    changes = [(HEAD, _encoder.encode(after)), (slot_of(last), asked.entry)]
-    if asked.snapshot:
-        changes.append((SNAPSHOT, asked.snapshot))
+    changes = [(HEAD, _encoder.encode(after)), (slot_of(last), request.entry)]
+    if request.snapshot:
+        changes.append((SNAPSHOT, request.snapshot))
     records = tuple(
         (suffix, row.encode([row.cell(_COLUMN, value, timestamp)])) for suffix, value in changes
     )
-    return _told(Answer(Verdict.DONE, after), records)
+    return _told(LogResult(Verdict.DONE, after), records)
 
 
-def _told(answer: Answer, records: tuple[tuple[bytes, bytes], ...] = ()) -> Outcome:
+def _told(answer: LogResult, records: tuple[tuple[bytes, bytes], ...] = ()) -> Outcome:
     return Outcome(_encoder.encode(answer), records)
 
 

@@ -38,7 +38,7 @@ from anel.internode.poll import Poll, Replies, body
 from anel.internode.requests import Requests
 from anel.membership.membership import Membership
 from anel.metadata.log import RingLog
-from anel.metadata.log_gossip import NOWHERE, LogSpread
+from anel.metadata.log_gossip import NOWHERE, LogGossip
 from anel.metadata.log_voters import anew_voters
 from anel.ring.ring import Ring
 from anel.ring.ring_view import encode
@@ -112,7 +112,7 @@ class Silence:
         return number < self._below and self._env.now_ns() < self._until_ns
 
 
-class LogAnew:
+class LogRecovery:
     """One node's part in it.
 
     Args:
@@ -136,7 +136,7 @@ class LogAnew:
         ring: Ring,
         membership: Membership,
         log: RingLog,
-        spread: LogSpread,
+        gossip: LogGossip,
         silence: Silence,
         now: Callable[[], int],
     ) -> None:
@@ -146,7 +146,7 @@ class LogAnew:
         self._ring = ring
         self._membership = membership
         self._log = log
-        self._spread = spread
+        self._gossip = gossip
         self._now = now
         self._flow: Flow | None = None
         self._silence = silence
@@ -170,7 +170,7 @@ class LogAnew:
         number = 0 if position is None else position.configuration.number
         is_silent = self._silence.promise(ballot, number)
         index = NOWHERE if position is None else position.index
-        store = self._log.book.incarnation
+        store = self._log.store.incarnation
         return AnewReply(is_silent, index, self._ring.epoch, store)
 
     # ------------------------------------------------------------------ beginning
@@ -210,7 +210,7 @@ class LogAnew:
             ]
             if ahead:
                 for node in ahead:
-                    self._spread.heard(node, replies[node].index)
+                    self._gossip.heard(node, replies[node].index)
                     self._ring.heard(node, replies[node].epoch)
                 await pause(self._env, LEARN_MS)
                 continue
@@ -295,7 +295,7 @@ class LogAnew:
         names = _names(after.configuration.nodes)
         _log.warning("a new ring log starts at entry %d; voters: %s", after.index, names)
         await synced(self._store)
-        self._spread.tell_all()
+        self._gossip.tell_all()
         await self._until_known(after.index, [node for node in replies if node != self_id])
         return None
 

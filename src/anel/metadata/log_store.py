@@ -29,7 +29,7 @@ INCARNATION = b"ring-log-store"
 INCARNATION_SIZE = 8
 
 
-class LogBook:
+class LogStore:
     """One node's copy.
 
     Attributes:

@@ -20,7 +20,7 @@ from anel.env import Callback, NodeId, short
 from anel.errors import CorruptData, InvalidRequest, RequestFailed, RequestRefused
 from anel.limits import ROLES_BYTES_MAX
 from anel.metadata.log import RingLog
-from anel.metadata.log_gossip import LogSpread
+from anel.metadata.log_gossip import LogGossip
 from anel.security.role import Role
 from anel.security.roles import Done, Make, Roles
 from anel.storage.store import Store
@@ -46,14 +46,14 @@ class RoleBook(Roles):
         self,
         store: Store,
         log: RingLog,
-        spread: LogSpread,
+        gossip: LogGossip,
         *,
         lacking: Callable[[], list[NodeId]],
     ) -> None:
         super().__init__()
         self._store = store
         self._log = log
-        self._spread = spread
+        self._gossip = gossip
         self._lacking = lacking
         self._encoded = b""  # Empty until there has been an entry.
 
@@ -100,7 +100,7 @@ class RoleBook(Roles):
 
         def decided(outcome: RequestRefused | RequestFailed | None) -> None:
             if outcome is None:
-                self._spread.tell_all()
+                self._gossip.tell_all()
                 self._store.when_durable(lambda: done(None), forced=True)
             else:
                 done(outcome)

@@ -25,21 +25,21 @@ from anel.internode.messages import MessageType
 from anel.internode.requests import Requests
 from anel.membership.membership import Membership
 from anel.metadata import log_program
-from anel.metadata.change_requests import RingWishes
+from anel.metadata.change_requests import RingChangeRequests
 from anel.metadata.electorate import Electorate
 from anel.metadata.log import RingLog
-from anel.metadata.log_gossip import LogSpread
-from anel.metadata.log_recovery import LogAnew, Silence
-from anel.metadata.log_store import LogBook
+from anel.metadata.log_gossip import LogGossip
+from anel.metadata.log_recovery import LogRecovery, Silence
+from anel.metadata.log_store import LogStore
 from anel.metadata.ring_changes import RingChanges
 from anel.metadata.roles import RoleBook
 from anel.metadata.schema import SchemaBook
-from anel.node.belonging import Belonging
 from anel.node.chord_port import ChordPort
 from anel.node.door_calls import DoorCalls
 from anel.node.durable_clock import durable_clock
+from anel.node.membership_check import MembershipCheck
 from anel.node.own_states import Feature, nodes_without
-from anel.node.purge_barrier import Clearance
+from anel.node.purge_barrier import PurgeBarrier
 from anel.node.settings import NodeSettings
 from anel.node.shared_traces import SharedTraces
 from anel.paxos.acceptor import Acceptor
@@ -150,7 +150,7 @@ class NodeParts:
                 ring=self.ring,
                 schema=self.schema,
                 log=self.log,
-                log_spread=self.log_spread,
+                log_gossip=self.log_gossip,
                 runner=self.programs,
                 proposers=self.proposers,
                 lagging=self.lagging,
@@ -282,7 +282,7 @@ class NodeParts:
         self.purging = Purging(
             repair,
             self.anti_entropy,
-            Clearance(env, self.batches, self.hints, self.acceptor, self.groups.is_logged),
+            PurgeBarrier(env, self.batches, self.hints, self.acceptor, self.groups.is_logged),
             self._told_of_purge,
             is_held=self._is_moving,
             interval_s=settings.purge_interval_s,
@@ -319,18 +319,18 @@ class NodeParts:
             learn_schema=self.schema.learn_from,
             learn_fence=self.purging.learn_from,
         )
-        self.belonging = Belonging(env, self.ring)
-        book, silence = LogBook(store), Silence(env)
+        self.membership_check = MembershipCheck(env, self.ring)
+        log_store, silence = LogStore(store), Silence(env)
         self.log = RingLog(
             env,
-            book,
+            log_store,
             self.ring,
             self.proposers,
-            voters=Electorate(self.ring, self.membership, book),
+            voters=Electorate(self.ring, self.membership, log_store),
             is_silent=silence.covers,
             now=self.clock.now,
         )
-        self.log_spread = LogSpread(
+        self.log_gossip = LogGossip(
             env,
             self.requests,
             self.ring,
@@ -339,23 +339,23 @@ class NodeParts:
             unfinished=self._unfinished_log,
         )
         self.roles = RoleBook(
-            store, self.log, self.log_spread, lacking=partial(self._without, Feature.ROLES)
+            store, self.log, self.log_gossip, lacking=partial(self._without, Feature.ROLES)
         )
-        self.log_anew = LogAnew(
+        self.log_recovery = LogRecovery(
             env=env,
             store=store,
             requests=self.requests,
             ring=self.ring,
             membership=self.membership,
             log=self.log,
-            spread=self.log_spread,
+            gossip=self.log_gossip,
             silence=silence,
             now=self.clock.now,
         )
         states = AcceptorMove(self._repair, self.acceptor, self.clock)
         self.transfer = RangeTransfer(self._repair, states, self.groups.brings_rows)
         self.leftovers = Leftovers(self._repair, states, self.groups.claims)
-        self.ring_wishes = RingWishes(
+        self.change_requests = RingChangeRequests(
             env, self.ring, self.membership, self.log, keyspaces=self.schema.placed
         )
         self.ring_changes = RingChanges(
@@ -372,7 +372,7 @@ class NodeParts:
 
     def _introduce(self) -> None:
         """Have parts hear of others that were made after them; the log is decided by programs."""
-        self.schema.connect(self.log, self.log_spread, self.ring_wishes.place)
+        self.schema.connect(self.log, self.log_gossip, self.change_requests.place)
         self.schema.listeners.append(self.indexes.follow_schema)
         self.membership.when_up.append(self.hint_replay.node_up)
         self.membership.when_up.append(self.schema.came_back)
@@ -381,8 +381,8 @@ class NodeParts:
         self.log.appliers[EntryKind.RING] = self.ring_changes
         self.log.appliers[EntryKind.ROLES] = self.roles
         self.log.appliers[EntryKind.GROUPS] = self.group_keyspaces
-        self.group_keyspaces.connect(self.log, self.log_spread.tell_all)
-        self.log.listeners.append(self.log_spread.log_changed)
+        self.group_keyspaces.connect(self.log, self.log_gossip.tell_all)
+        self.log.listeners.append(self.log_gossip.log_changed)
 
     def _list_handlers(self) -> dict[int, Callable[[NodeId, bytes], None]]:
         return {
@@ -403,11 +403,11 @@ class NodeParts:
             MessageType.SCHEMA_PUSH: self.schema.on_schema_push,
             MessageType.SCHEMA_PULL: self.schema.on_schema_pull,
             MessageType.SCHEMA_AGREED: self.schema.on_schema_agreed,
-            MessageType.LOG_PULL: self.log_spread.on_log_pull,
-            MessageType.LOG_TELL: self.log_spread.on_log_tell,
-            MessageType.LOG_ANEW: self.log_anew.on_log_anew,
+            MessageType.LOG_PULL: self.log_gossip.on_log_pull,
+            MessageType.LOG_TELL: self.log_gossip.on_log_tell,
+            MessageType.LOG_ANEW: self.log_recovery.on_log_anew,
             MessageType.RING_PULL: self.ring.on_ring_pull,
-            MessageType.RING_JOIN: self.ring_wishes.on_ring_join,
+            MessageType.RING_JOIN: self.change_requests.on_ring_join,
             MessageType.RING_PROGRESS: self.ring_changes.on_ring_progress,
             MessageType.LEAVES: self.anti_entropy.on_leaves,
             MessageType.DIFFERENCE: partial(answer_difference, self._repair),

@@ -24,7 +24,7 @@ _PAUSE_MS = 200
 _NOBODY = NodeId(bytes(16))
 
 
-class Clearance:
+class PurgeBarrier:
     """One node's.
 
     Args:

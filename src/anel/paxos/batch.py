@@ -49,39 +49,39 @@ class Batch:
         suffixes: The rows that its programs read or write, as far as known.
     """
 
-    asked: Sequence[ProgramRequest]
+    requests: Sequence[ProgramRequest]
     attempts: "dict[Ballot, Evaluated]" = field(default_factory=dict)
     tries: int = 0
     late: int = 0
     suffixes: dict[bytes, None] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        for asked in self.asked:
-            self.suffixes.update(dict.fromkeys(asked.program.suffixes))
+        for request in self.requests:
+            self.suffixes.update(dict.fromkeys(request.program.suffixes))
 
     @property
     def level(self) -> ConsistencyLevel:
         """SERIAL or LOCAL_SERIAL."""
-        return self.asked[0].level
+        return self.requests[0].level
 
     @property
     def commit_level(self) -> ConsistencyLevel:
         """Of a plain table: where changes must be before they are answered."""
-        return self.asked[0].commit_level
+        return self.requests[0].commit_level
 
     @property
     def hears_all(self) -> bool:
         """Its round should hear all acceptors, as long as all answer."""
         return not self.late and any(
-            asked.program.language is Language.NOTHING
-            and asked.program.payload == ALL_ACCEPTORS
-            for asked in self.asked
+            request.program.language is Language.NOTHING
+            and request.program.payload == ALL_ACCEPTORS
+            for request in self.requests
         )
 
     @property
     def deadline_ns(self) -> int:
         """When nobody waits for it any more."""
-        return max(asked.deadline_ns for asked in self.asked)
+        return max(request.deadline_ns for request in self.requests)
 
     def pause_ms(self, lost_ms: int, env: Env) -> int:
         """Draw how long to wait before it is tried again.
@@ -156,9 +156,9 @@ def evaluate(
     changed: list[bool] = []
     written: dict[bytes, bytes] = {}
     missing: list[bytes] = []
-    last = len(batch.asked) - 1
-    for index, asked in enumerate(batch.asked):
-        program = asked.program
+    last = len(batch.requests) - 1
+    for index, request in enumerate(batch.requests):
+        program = request.program
         skew_ms = 0
         if program.writes:
             oldest = view.oldest(program.suffixes)
@@ -222,18 +222,18 @@ def _check_size(outcome: Outcome, view: PartitionView) -> None:
                 )
 
 
-def too_late(asked: ProgramRequest, required: int) -> AnelError:
+def too_late(request: ProgramRequest, required: int) -> AnelError:
     """Say that nothing was done in time."""
-    if not asked.program.writes:
-        return ReadTimeout(asked.level, required, 0)
+    if not request.program.writes:
+        return ReadTimeout(request.level, required, 0)
     return Overloaded(
         "no quorum of promises in time (too few replicas respond, or too much contention on "
         "this partition): nothing was done, retry after a pause"
     )
 
 
-def given_up(batch: Batch, asked: ProgramRequest, required: int) -> AnelError:
+def given_up(batch: Batch, request: ProgramRequest, required: int) -> AnelError:
     """Say that a program's batch ended without being chosen, as far as is known."""
-    if batch.attempts and asked.program.writes:
+    if batch.attempts and request.program.writes:
         return OutcomeUnknown(batch.level, required, 0)
-    return too_late(asked, required)
+    return too_late(request, required)

@@ -11,7 +11,7 @@ from anel.errors import UnknownTable
 from anel.limits import PAXOS_TURNS_MAX
 from anel.paxos.acceptor import Acceptor
 from anel.paxos.round import Scope
-from anel.paxos.round_limiter import Turns
+from anel.paxos.round_limiter import RoundLimiter
 from anel.programs.port import ProgramRequest
 from anel.programs.program import Evaluator, Language
 
@@ -53,7 +53,7 @@ class PaxosContext:
     scope_of: Callable[[bytes, ConsistencyLevel], Scope | None]
     run_by_groups: Callable[[ProgramRequest], bool]
     counters: PaxosCounters = field(default_factory=PaxosCounters)
-    turns: Turns = field(default_factory=lambda: Turns(PAXOS_TURNS_MAX))
+    limiter: RoundLimiter = field(default_factory=lambda: RoundLimiter(PAXOS_TURNS_MAX))
 
     def is_plain(self, table: bytes) -> bool:
         """Return whether ordinary writes change a table as well."""

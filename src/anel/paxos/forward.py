@@ -23,7 +23,7 @@ class Passing(Protocol):
 
     counters: PaxosCounters
 
-    def pass_on(self, asked: ProgramRequest) -> None:
+    def pass_on(self, request: ProgramRequest) -> None:
         """Give a program to the proposer of its partition, wherever it is."""
 
     def scope(self, prefix: bytes, level: ConsistencyLevel) -> Scope | None:
@@ -43,37 +43,37 @@ class Forward:
     """A program on its way to the proposer and back."""
 
     __slots__ = (
-        "_asked",
         "_is_over",
         "_node",
         "_proposers",
         "_request",
+        "_request_id",
         "_services",
         "_silences",
     )
 
-    def __init__(self, proposers: Passing, services: Services, asked: ProgramRequest) -> None:
+    def __init__(self, proposers: Passing, services: Services, request: ProgramRequest) -> None:
         self._proposers = proposers
         self._services = services
-        self._asked = asked
+        self._request = request
         self._is_over = False
         self._node = services.self_id
-        self._request = 0
+        self._request_id = 0
         self._silences = 0
 
     def sent_to(self, node: NodeId, epoch: int) -> bool:
         """Send it; False when no link is there, and nothing was sent."""
         services = self._services
-        asked = self._asked
-        program = asked.program
+        request = self._request
+        program = request.program
         self._node = node
-        self._request = services.requests.start(self, services.write_timeout_ms)
+        self._request_id = services.requests.start(self, services.write_timeout_ms)
         run = Run(
-            self._request,
+            self._request_id,
             epoch,
             program.prefix[:16],
-            asked.level,
-            asked.commit_level,
+            request.level,
+            request.commit_level,
             program.language,
             program.writes,
             program.prefix,
@@ -81,7 +81,7 @@ class Forward:
             program.payload,
         )
         if not services.env.send(node, pack_run(run)):
-            services.requests.finish(self._request)
+            services.requests.finish(self._request_id)
             return False
         self._watch()
         return True
@@ -99,9 +99,9 @@ class Forward:
         status, answer = unpack_ran(message)
         self._end()
         if status is Status.OK:
-            self._asked.done(answer)
+            self._request.done(answer)
         elif status is Status.FAILED:
-            self._asked.done(unpack_failure(answer))
+            self._request.done(unpack_failure(answer))
         else:  # Nothing was done there: the ring views differ, or it is being refilled.
             if status is Status.WRONG_EPOCH:
                 self._services.ring.pull(peer)
@@ -132,34 +132,34 @@ class Forward:
             self._watch()
             return
         self._proposers.note_silent(self._node)
-        if not self._asked.program.writes:  # It may run twice: the next replica is asked.
+        if not self._request.program.writes:  # It may run twice: the next replica is asked.
             self._end()
             self._again()
 
     def _lost(self) -> None:
-        asked = self._asked
-        if not asked.program.writes:
+        request = self._request
+        if not request.program.writes:
             self._again()
             return
         self._proposers.counters.unknown += 1
-        scope = self._proposers.scope(asked.program.prefix, asked.level)
-        asked.done(OutcomeUnknown(asked.level, 1 if scope is None else scope.required, 0))
+        scope = self._proposers.scope(request.program.prefix, request.level)
+        request.done(OutcomeUnknown(request.level, 1 if scope is None else scope.required, 0))
 
     def _again(self) -> None:
-        asked = self._asked
-        if self._services.env.now_ns() < asked.deadline_ns:
-            self._proposers.pass_on(asked)
-        elif asked.program.writes:
-            asked.done(Overloaded("no proposer accepted the request: nothing was done"))
+        request = self._request
+        if self._services.env.now_ns() < request.deadline_ns:
+            self._proposers.pass_on(request)
+        elif request.program.writes:
+            request.done(Overloaded("no proposer accepted the request: nothing was done"))
         else:
-            asked.done(ReadTimeout(asked.level, 1, 0))
+            request.done(ReadTimeout(request.level, 1, 0))
 
     def _end(self) -> None:
         self._is_over = True
-        self._services.requests.finish(self._request)
+        self._services.requests.finish(self._request_id)
 
 
-class Repeats:
+class DuplicateFilter:
     """The ids of what came of late.
 
     Args:

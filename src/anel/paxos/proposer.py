@@ -56,7 +56,7 @@ from anel.paxos.messages import (
 )
 from anel.paxos.partition_view import PartitionView
 from anel.paxos.proposal import Chosen, Lead, Proposal, ledger_of, tell, unfinished, value_at
-from anel.paxos.round import Question, Round, Scope
+from anel.paxos.round import Round, Rpc, Scope
 from anel.paxos.value import (
     Change,
     Ledger,
@@ -96,14 +96,14 @@ class Proposer:
         """Nothing is under way or waits: it may be forgotten."""
         return not self._is_busy and not self._queue
 
-    def add(self, asked: ProgramRequest) -> None:
+    def add(self, request: ProgramRequest) -> None:
         """Take a program on."""
         if len(self._queue) >= PAXOS_QUEUE_MAX:
-            asked.done(
+            request.done(
                 Overloaded("too many conditional requests are queued for this partition")
             )
             return
-        self._queue.append(asked)
+        self._queue.append(request)
         self._go()
 
     # ------------------------------------------------------------------ batches
@@ -112,18 +112,18 @@ class Proposer:
         if self._is_busy or not self._queue:
             return
         self._is_busy = True
-        self._context.turns.take(self._begin)
+        self._context.limiter.take(self._begin)
 
     def _begin(self) -> None:
         """Make the next batch of what waits, and begin its round."""
         queue = self._queue
         now_ns = self._services.env.now_ns()
         while queue and queue[0].deadline_ns <= now_ns:
-            asked = queue.popleft()
-            asked.done(too_late(asked, self._required(asked.level)))
+            request = queue.popleft()
+            request.done(too_late(request, self._required(request.level)))
         if not queue:
             self._is_busy = False
-            self._context.turns.give_back()
+            self._context.limiter.give_back()
             return
         chosen = [queue.popleft()]
         size, rows = 0, len(chosen[0].program.suffixes)
@@ -143,7 +143,7 @@ class Proposer:
         scope = self._context.scope_of(self._prefix, batch.level)
         if scope is None:
             gone = UnknownTable("the table is gone")
-            self._finish(batch, [gone] * len(batch.asked))
+            self._finish(batch, [gone] * len(batch.requests))
         elif self._context.acceptor.is_over(self._prefix[:16]):
             self._hand_over(batch)
         elif self.lead is not None and self.lead.scope == scope and not batch.hears_all:
@@ -157,9 +157,9 @@ class Proposer:
             self._give_up(batch)
             return
         self._is_busy = False
-        self._context.turns.give_back()
-        for asked in batch.asked:
-            self._context.run_by_groups(asked)
+        self._context.limiter.give_back()
+        for request in batch.requests:
+            self._context.run_by_groups(request)
         self._go()
 
     def _answer(self, batch: Batch, evaluated: Evaluated) -> None:
@@ -171,17 +171,17 @@ class Proposer:
     ) -> None:
         if changed is not None:
             counters = self._context.counters
-            for asked, has_changed in zip(batch.asked, changed, strict=True):
+            for request, has_changed in zip(batch.requests, changed, strict=True):
                 counters.applied += has_changed
-                counters.not_applied += asked.program.writes and not has_changed
+                counters.not_applied += request.program.writes and not has_changed
         if self._uncommitted is not None and not self._queue:
             self._context.counters.commits += 1  # Before the answer: who reads at ONE finds it.
             tell(self._context, self._prefix, self._uncommitted)
             self._uncommitted = None
         self._is_busy = False
-        self._context.turns.give_back()
-        for asked, answer in zip(batch.asked, answers, strict=True):
-            asked.done(answer)
+        self._context.limiter.give_back()
+        for request, answer in zip(batch.requests, answers, strict=True):
+            request.done(answer)
         self._go()
 
     def _retry(self, batch: Batch, *, is_late: bool = False) -> None:
@@ -199,17 +199,17 @@ class Proposer:
         """A quorum did not report: again, but not with more rows than a report may carry."""
         if status != Status.TOO_LARGE or batch.attempts:
             self._retry(batch)
-        elif len(batch.asked) > 1:  # Each may do by itself.
-            self._queue.extendleft(reversed(batch.asked[1:]))
-            self._step(Batch(batch.asked[:1]))
+        elif len(batch.requests) > 1:  # Each may do by itself.
+            self._queue.extendleft(reversed(batch.requests[1:]))
+            self._step(Batch(batch.requests[:1]))
         else:
             self._finish(batch, [too_large()])
 
     def _pause(self, batch: Batch, pause_ms: int) -> None:
         """Begin the batch anew after a while; others have its turn meanwhile."""
         again = partial(self._step, batch)
-        self._services.env.set_timer(pause_ms, lambda: self._context.turns.take(again))
-        self._context.turns.give_back()
+        self._services.env.set_timer(pause_ms, lambda: self._context.limiter.take(again))
+        self._context.limiter.give_back()
 
     def _wait(self, batch: Batch, until_ms: int) -> None:
         if self._services.env.now_ns() >= batch.deadline_ns:
@@ -224,7 +224,9 @@ class Proposer:
         self._retry(batch, is_late=True)
 
     def _give_up(self, batch: Batch) -> None:
-        failures = [given_up(batch, each, self._required(batch.level)) for each in batch.asked]
+        failures = [
+            given_up(batch, each, self._required(batch.level)) for each in batch.requests
+        ]
         self._context.counters.unknown += sum(isinstance(x, OutcomeUnknown) for x in failures)
         self._finish(batch, failures)
 
@@ -267,7 +269,7 @@ class Proposer:
                 polled.end()
                 self._refused(batch, report.status)
 
-        question = Question(
+        rpc = Rpc(
             lambda request: pack_ask(MessageType.PAXOS_PREPARE, request, ask),
             partial(self._context.acceptor.prepare, ask),
             unpack_report,
@@ -275,7 +277,7 @@ class Proposer:
         )
         polled = Round(
             self._services,
-            question,
+            rpc,
             take=take,
             late=partial(self._late, batch),
             lateness=batch.late,
@@ -423,7 +425,7 @@ class Proposer:
                 self._refused(batch, report.status)
 
         ask = Ask(scope.epoch, NO_BALLOT, self._prefix, missing)
-        question = Question(
+        rpc = Rpc(
             lambda request: pack_ask(MessageType.PAXOS_READ, request, ask),
             partial(self._context.acceptor.read, ask),
             unpack_report,
@@ -431,7 +433,7 @@ class Proposer:
         )
         polled = Round(
             self._services,
-            question,
+            rpc,
             take=take,
             late=partial(self._late, batch),
             lateness=batch.late,
@@ -485,7 +487,7 @@ class Proposer:
                 polled.end()
                 self._retry(batch)
 
-        question = Question(
+        rpc = Rpc(
             lambda request: pack_accept(request, accept),
             partial(self._context.acceptor.accept, accept, changes=proposal.value),
             unpack_verdict,
@@ -493,7 +495,7 @@ class Proposer:
         )
         polled = Round(
             self._services,
-            question,
+            rpc,
             take=take,
             late=partial(self._late, batch),
             lateness=batch.late,

@@ -30,7 +30,7 @@ from anel.internode.messages import Status
 from anel.limits import PAXOS_PROPOSERS_MAX, PROGRAM_RUNNING_MAX
 from anel.paxos.acceptor import Acceptor
 from anel.paxos.context import PaxosContext
-from anel.paxos.forward import Forward, Repeats
+from anel.paxos.forward import DuplicateFilter, Forward
 from anel.paxos.messages import pack_ran, unpack_run
 from anel.paxos.proposer import Proposer
 from anel.paxos.round import Scope
@@ -98,7 +98,7 @@ class Proposers:
         self._proposers: OrderedDict[bytes, Proposer] = OrderedDict()
         self._silent_until_ns: dict[NodeId, int] = {}
         self._heard_ns: dict[NodeId, int] = {}
-        self._repeats = Repeats(services.env)
+        self._repeats = DuplicateFilter(services.env)
         self._is_leaving = False
 
     def run_log_program(self, program: Program, done: Ran) -> None:
@@ -144,12 +144,12 @@ class Proposers:
             commit_level = ConsistencyLevel.QUORUM  # One for all, so that they go together.
         timeout_ms = services.write_timeout_ms if program.writes else services.read_timeout_ms
         deadline_ns = services.env.now_ns() + timeout_ms * _NS
-        asked = ProgramRequest(program, level, commit_level, ended, deadline_ns)
+        request = ProgramRequest(program, level, commit_level, ended, deadline_ns)
         if program.writes:
-            self.pass_on(asked)
+            self.pass_on(request)
         else:
             self.counters.serial_reads += 1
-            self.read(self.context, asked, self.pass_on).start()
+            self.read(self.context, request, self.pass_on).start()
 
     def scope(self, prefix: bytes, level: ConsistencyLevel) -> Scope | None:
         """Return a partition's acceptors and quorum, or None if the partition is unknown."""
@@ -189,60 +189,60 @@ class Proposers:
             return self.tables.plain_proposer(prefix)
         return self.proposer(self.context, prefix)
 
-    def _run_by_groups(self, asked: ProgramRequest) -> bool:
+    def _run_by_groups(self, request: ProgramRequest) -> bool:
         """Run a program by its group, where the ring agrees by groups by now."""
-        table = self._services.schema.table_by_id(asked.program.prefix[:16])
-        return self.groups is not None and table is not None and self.groups.run(table, asked)
+        table = self._services.schema.table_by_id(request.program.prefix[:16])
+        return self.groups is not None and table is not None and self.groups.run(table, request)
 
-    def pass_on(self, asked: ProgramRequest) -> None:
+    def pass_on(self, request: ProgramRequest) -> None:
         """Give a program to the proposer of its partition, wherever it is."""
-        self._services.locate_partition(asked.program.prefix, partial(self._pass_on, asked))
+        self._services.locate_partition(request.program.prefix, partial(self._pass_on, request))
 
-    def _pass_on(self, asked: ProgramRequest) -> None:
-        if self._run_by_groups(asked):
+    def _pass_on(self, request: ProgramRequest) -> None:
+        if self._run_by_groups(request):
             return
         services = self._services
         self_id = services.self_id
-        scope = self.scope(asked.program.prefix, asked.level)
+        scope = self.scope(request.program.prefix, request.level)
         if scope is None:
-            asked.done(UnknownTable("the table is gone"))
+            request.done(UnknownTable("the table is gone"))
             return
         able = services.able(scope.acceptors, while_refilled=scope.while_refilled)
         if not scope.is_met_by(able):
             recovering = services.recovering_of(scope.acceptors)
-            asked.done(
-                Unavailable(asked.level, scope.required, len(able), recovering=recovering)
+            request.done(
+                Unavailable(request.level, scope.required, len(able), recovering=recovering)
             )
             return
         is_single_copy = len(scope.acceptors) == 1  # Who has the only copy is asked, or nobody.
         for node in able:
             if node == self_id:
-                self.propose(asked)
+                self.propose(request)
                 return
             if (is_single_copy or not self.passes_over(node)) and Forward(
-                self, services, asked
+                self, services, request
             ).sent_to(node, scope.epoch):
                 self.counters.forwarded += 1
                 return
         if is_single_copy or services.replica.is_recovering:
-            asked.done(Unavailable(asked.level, scope.required, 0))
+            request.done(Unavailable(request.level, scope.required, 0))
         else:
-            self.propose(asked)
+            self.propose(request)
 
-    def propose(self, asked: ProgramRequest) -> None:
+    def propose(self, request: ProgramRequest) -> None:
         """Give a program to this node's own proposer of its partition, if it needs one."""
-        if self.run_without_round(asked) or self._run_by_groups(asked):
+        if self.run_without_round(request) or self._run_by_groups(request):
             return
-        prefix = asked.program.prefix
+        prefix = request.program.prefix
         proposers = self._proposers
         proposer = proposers.get(prefix)
         if proposer is None:
             if len(proposers) >= PAXOS_PROPOSERS_MAX and not self._forget_idle():
-                asked.done(Overloaded("too many partitions are being written to"))
+                request.done(Overloaded("too many partitions are being written to"))
                 return
             proposer = proposers[prefix] = self.new_proposer(prefix)
         proposers.move_to_end(prefix)
-        proposer.add(asked)
+        proposer.add(request)
 
     def _forget_idle(self) -> bool:
         """Forget the proposer that was idle longest; False when all are at work."""

@@ -51,7 +51,7 @@ class Scope(NamedTuple):
         return not self.is_met_by([node for node in self.acceptors if node not in nodes])
 
 
-class Question(NamedTuple, Generic[T]):
+class Rpc(NamedTuple, Generic[T]):
     """What to ask, and how answers are read.
 
     Attributes:
@@ -73,8 +73,8 @@ class Round(Generic[T]):
     __slots__ = (
         "_late",
         "_message",
-        "_question",
         "_request",
+        "_rpc",
         "_services",
         "_take",
         "_timeout_ms",
@@ -85,14 +85,14 @@ class Round(Generic[T]):
     def __init__(
         self,
         services: Services,
-        question: Question[T],
+        rpc: Rpc[T],
         *,
         take: Callable[[NodeId, T], None],
         late: Callable[[], None],
         lateness: int = 0,
     ) -> None:
         self._services = services
-        self._question = question
+        self._rpc = rpc
         self._take = take
         self._late = late
         self._waiting: list[NodeId] = []
@@ -104,7 +104,7 @@ class Round(Generic[T]):
     def ask(self, acceptors: Sequence[NodeId]) -> None:
         """Ask them: the others first, for this node's answer may wait for its disk."""
         self._request = self._services.requests.start(self, self._timeout_ms)
-        self._message = self._question.message(self._request)
+        self._message = self._rpc.message(self._request)
         self.ask_also(acceptors)
 
     def ask_also(self, acceptors: Sequence[NodeId]) -> None:
@@ -118,7 +118,7 @@ class Round(Generic[T]):
             if node != self_id and not services.env.send(node, message)
         ]
         if self_id in acceptors:
-            self._question.here(self._take_here)
+            self._rpc.here(self._take_here)
         for node in unreached:
             self.on_link_down(node)
 
@@ -132,11 +132,11 @@ class Round(Generic[T]):
 
     def on_reply(self, peer: NodeId, message: bytes) -> None:
         """Take an acceptor's answer."""
-        self._answered(peer, self._question.unpack(message))
+        self._answered(peer, self._rpc.unpack(message))
 
     def on_link_down(self, peer: NodeId) -> None:
         """Count one whose answer will not come."""
-        self._answered(peer, self._question.lost)
+        self._answered(peer, self._rpc.lost)
 
     def on_deadline(self) -> None:
         """Too few answered in time."""

@@ -11,7 +11,7 @@ from collections import deque
 from anel.env import Callback
 
 
-class Turns:
+class RoundLimiter:
     """Turns of one node, in order of asking.
 
     Args:

@@ -24,7 +24,7 @@ from anel.paxos.batch import Batch, Instant, evaluate
 from anel.paxos.context import PaxosContext
 from anel.paxos.messages import Ask, Report, pack_ask, unpack_report
 from anel.paxos.partition_view import PartitionView
-from anel.paxos.round import Question, Round, Scope
+from anel.paxos.round import Round, Rpc, Scope
 from anel.paxos.value import records_of, unpack_value
 from anel.programs.partition_rows import too_large
 from anel.programs.port import ProgramRequest
@@ -47,21 +47,21 @@ class SerialRead:
     def __init__(
         self,
         context: PaxosContext,
-        asked: ProgramRequest,
+        request: ProgramRequest,
         fall_back: Callable[[ProgramRequest], None],
     ) -> None:
         self._context = context
         self._services = context.services
-        self._asked = asked
+        self._request = request
         self._fall_back = fall_back
         self._tries = 0
 
     def start(self) -> None:
         """Ask as many acceptors as may be enough."""
-        program = self._asked.program
-        scope = self._context.scope_of(program.prefix, self._asked.level)
+        program = self._request.program
+        scope = self._context.scope_of(program.prefix, self._request.level)
         if scope is None:
-            self._fall_back(self._asked)
+            self._fall_back(self._request)
             return
         self._tries += 1
         reports: dict[NodeId, Report] = {}
@@ -70,9 +70,9 @@ class SerialRead:
 
         def ask_others() -> None:
             if others and not polled.is_over:
-                asked = others.copy()
+                rest = others.copy()
                 others.clear()
-                polled.ask_also(asked)
+                polled.ask_also(rest)
 
         def take(peer: NodeId, report: Report) -> None:
             left.remove(peer)
@@ -88,18 +88,18 @@ class SerialRead:
             if not left and not polled.is_over:
                 polled.end()
                 if report.status == Status.TOO_LARGE:
-                    self._asked.done(too_large())
+                    self._request.done(too_large())
                 else:
                     self._again()
 
         ask = Ask(scope.epoch, NO_BALLOT, program.prefix, program.suffixes)
-        question = Question(
+        rpc = Rpc(
             lambda request: pack_ask(MessageType.PAXOS_READ, request, ask),
             partial(self._context.acceptor.read, ask),
             unpack_report,
             _LOST,
         )
-        polled = Round(self._services, question, take=take, late=self._give_over)
+        polled = Round(self._services, rpc, take=take, late=self._give_over)
         polled.ask(first)
         if others:
             self._services.late.add(ask_others)
@@ -121,25 +121,25 @@ class SerialRead:
         return list(agreed.values()) if scope.is_met_by(agreed) else []
 
     def _answer(self, scope: Scope, reports: Sequence[Report]) -> None:
-        asked = self._asked
-        if self._context.is_plain(asked.program.prefix[:16]) and not _is_held(reports):
+        request = self._request
+        if self._context.is_plain(request.program.prefix[:16]) and not _is_held(reports):
             self._context.counters.reads_through_proposer += 1
-            self._fall_back(asked)
+            self._fall_back(request)
             return
         view = PartitionView()
-        view.learn(asked.program.suffixes, [report.records for report in reports])
+        view.learn(request.program.suffixes, [report.records for report in reports])
         for report in reports:
             if report.accepted > report.committed and report.accepted_value is not None:
                 value = unpack_value(report.accepted_value)
                 view.merge(records_of(value, scope.truncated_at).items())
         now_ms = self._services.env.wall_us() // 1000
         instant = Instant(time_of(reports[0].top), now_ms, 0)
-        evaluated = evaluate(Batch([asked]), view, self._context.evaluators, instant)
-        asked.done(evaluated.answers[0])
+        evaluated = evaluate(Batch([request]), view, self._context.evaluators, instant)
+        request.done(evaluated.answers[0])
 
     def _again(self) -> None:
         env = self._services.env
-        if self._tries < TRIES and env.now_ns() < self._asked.deadline_ns:
+        if self._tries < TRIES and env.now_ns() < self._request.deadline_ns:
             env.set_timer(1 + env.random.randrange(_PAUSE_MS), self.start)
         else:
             self._give_over()
@@ -148,8 +148,8 @@ class SerialRead:
         services = self._services
         self._context.counters.reads_through_proposer += 1
         deadline_ns = services.env.now_ns() + services.write_timeout_ms * _NS
-        asked = self._asked
-        self._fall_back(asked._replace(deadline_ns=min(asked.deadline_ns, deadline_ns)))
+        request = self._request
+        self._fall_back(request._replace(deadline_ns=min(request.deadline_ns, deadline_ns)))
 
 
 def _is_held(reports: Sequence[Report]) -> bool:

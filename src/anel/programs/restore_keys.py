@@ -51,7 +51,7 @@ class Obstacle(IntEnum):
     PART_IS_GONE = 2  # The part before is not staged here.
 
 
-class Answer(msgspec.Struct, array_like=True):
+class RestoredKeys(msgspec.Struct, array_like=True):
     """How many rows were written, were there already, or gave way to the ring's key."""
 
     written: int = 0
@@ -71,7 +71,7 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     except msgspec.DecodeError as error:
         raise CorruptData(f"the keys to restore cannot be read: {error}") from error
     life = (given.life + row.BIAS).to_bytes(8, "big")
-    answer = Answer()
+    answer = RestoredKeys()
     records: list[Record] = []
     for (suffix, head), *elements in _by_key(given.rows):
         if (elements or life_of(head)) and not isinstance(rows, Rows):
@@ -97,7 +97,7 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
 
 
 def _hindered(obstacle: Obstacle) -> Outcome:
-    return Outcome(msgspec.msgpack.encode(Answer(obstacle=obstacle)))
+    return Outcome(msgspec.msgpack.encode(RestoredKeys(obstacle=obstacle)))
 
 
 def _by_key(rows: Sequence[Record]) -> Iterator[list[Record]]:

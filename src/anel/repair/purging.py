@@ -107,7 +107,7 @@ def unpack_kept(kept: bytes) -> Kept:
     return Kept(PurgeProgress(instant, phase, epoch, mark), fence, purged)
 
 
-class Clearance(Protocol):
+class PurgeBarrierPort(Protocol):
     """What this node keeps for others (`anel.node.purge_barrier`)."""
 
     async def wait(self, instant: int) -> None:
@@ -157,7 +157,7 @@ class Purging:
         self,
         services: RepairServices,
         anti_entropy: AntiEntropy,
-        clearance: Clearance,
+        clearance: PurgeBarrierPort,
         heard: States,
         *,
         is_held: Callable[[], bool],

@@ -102,7 +102,7 @@ class GroupsPort(Protocol):
         """Note that this node has all rows of an opening."""
 
 
-class FromRounds:
+class RoundsMigration:
     """One node's part in the switch.
 
     Args:

@@ -32,7 +32,7 @@ from anel.paxos.messages import (
     unpack_report,
     unpack_verdict,
 )
-from anel.paxos.round import Question, Round, Scope
+from anel.paxos.round import Round, Rpc, Scope
 from anel.programs.port import ProgramRequest
 from anel.programs.program import ALL_ACCEPTORS, Language, Program
 
@@ -105,13 +105,13 @@ class PartitionFinish:
                 self._again()
 
         ask = Ask(scope.epoch, NO_BALLOT, self._prefix)
-        question = Question(
+        rpc = Rpc(
             lambda request: pack_ask(MessageType.PAXOS_READ, request, ask),
             partial(self._context.acceptor.read, ask),
             unpack_report,
             _LOST,
         )
-        polled = Round(self._context.services, question, take=take, late=self._again)
+        polled = Round(self._context.services, rpc, take=take, late=self._again)
         polled.ask(scope.acceptors)
 
     def _is_agreed(self, scope: Scope, reports: Mapping[NodeId, Report]) -> bool:
@@ -143,13 +143,13 @@ class PartitionFinish:
                 polled.end()
                 self._again()
 
-        question = Question(
+        rpc = Rpc(
             lambda request: pack_commit(request, ask),
             partial(self._context.acceptor.commit, ask),
             unpack_verdict,
             _LOST_VERDICT,
         )
-        polled = Round(self._context.services, question, take=take, late=self._again)
+        polled = Round(self._context.services, rpc, take=take, late=self._again)
         polled.ask(scope.acceptors)
 
     def _again(self) -> None:

@@ -15,7 +15,7 @@ from collections.abc import Callable
 
 from anel.env import NodeId
 from anel.metadata.log import RingLog
-from anel.metadata.log_gossip import LogSpread
+from anel.metadata.log_gossip import LogGossip
 from anel.metadata.schema import SchemaBook
 from anel.paxos.lagging import Lagging
 from anel.paxos.proposers import Proposers
@@ -25,7 +25,7 @@ from anel.raft.ranges.keyspaces import Keyspaces
 from anel.repair.services import RepairServices
 from anel.ring.ring import Ring
 from anel.rounds.engine import RoundsEngine
-from anel.rounds.migration import FromRounds
+from anel.rounds.migration import RoundsMigration
 from anel.rounds.pruning import Pruning
 from anel.rounds.switch import AgreementSwitch
 
@@ -50,7 +50,7 @@ class RoundsParts:
         ring: Ring,
         schema: SchemaBook,
         log: RingLog,
-        log_spread: LogSpread,
+        log_gossip: LogGossip,
         runner: ProgramRunner,
         proposers: Proposers,
         lagging: Lagging,
@@ -73,11 +73,11 @@ class RoundsParts:
             log,
             groups,
             group_keyspaces,
-            tell_all=log_spread.tell_all,
+            tell_all=log_gossip.tell_all,
             keyspaces=schema.keyspaces,
             lacking=lacking_groups,
         )
-        self.migration = FromRounds(repair, proposers.acceptor, groups)
+        self.migration = RoundsMigration(repair, proposers.acceptor, groups)
 
     def stop(self) -> None:
         self.migration.stop()

@@ -75,26 +75,26 @@ class Unreplicated:
         self._epoch = 0
         self._own_since = 0
 
-    def run(self, asked: ProgramRequest, again: Callable[[ProgramRequest], None]) -> bool:
+    def run(self, request: ProgramRequest, again: Callable[[ProgramRequest], None]) -> bool:
         """Run a program; False: it needs rounds, and nothing was done.
 
         Args:
             asked: The program.
             again: Takes it once the clock may be used.
         """
-        prefix = asked.program.prefix
+        prefix = request.program.prefix
         table = self._context.services.schema.table_by_id(prefix[:16])
         if table is None or not self._is_free(table, prefix):
             return False
-        if asked.program.writes and prefix in self._preparing.waiting:
-            self._preparing.wait(prefix, partial(again, asked))
+        if request.program.writes and prefix in self._preparing.waiting:
+            self._preparing.wait(prefix, partial(again, request))
             return True
         clock = self._clock
         stamp = clock.now()
         if stamp > clock.ceiling_us:
-            clock.when_covered(partial(again, asked))
+            clock.when_covered(partial(again, request))
             return True
-        batch = Batch([asked])
+        batch = Batch([request])
         try:
             evaluated = self._evaluate(table, batch, stamp)
             if evaluated is None:
@@ -103,44 +103,44 @@ class Unreplicated:
             return False  # A round meets it again, and says so.
         except UnreadyError as unready:
             self._context.services.in_flight += 1
-            self._preparing.begin(prefix, unready, partial(self._prepared, asked, again))
+            self._preparing.begin(prefix, unready, partial(self._prepared, request, again))
             return True
         if evaluated.unsure_until_ms:
             env = self._context.services.env
             env.set_timer(
-                until_expired_ms(evaluated.unsure_until_ms, env), partial(again, asked)
+                until_expired_ms(evaluated.unsure_until_ms, env), partial(again, request)
             )
             return True
-        if asked.program.writes:
+        if request.program.writes:
             counters = self._context.counters
             counters.applied += evaluated.changed[0]
             counters.not_applied += not evaluated.changed[0]
         self._context.services.in_flight += 1
-        answer = partial(self._answer, asked, evaluated.answers[0])
+        answer = partial(self._answer, request, evaluated.answers[0])
         written = [suffix for suffix, _ in evaluated.records]
         self._acceptor.when_held(prefix, (*batch.suffixes, *written), answer)
         return True
 
     def _prepared(
         self,
-        asked: ProgramRequest,
+        request: ProgramRequest,
         again: Callable[[ProgramRequest], None],
         payload: bytes | AnelError | None,
     ) -> None:
         self._context.services.in_flight -= 1
         if isinstance(payload, AnelError):
-            asked.done(payload)
+            request.done(payload)
         elif payload is not None:
-            again(asked._replace(program=asked.program._replace(payload=payload)))
+            again(request._replace(program=request.program._replace(payload=payload)))
 
-    def _answer(self, asked: ProgramRequest, answer: bytes | AnelError) -> None:
+    def _answer(self, request: ProgramRequest, answer: bytes | AnelError) -> None:
         self._context.services.in_flight -= 1
-        asked.done(answer)
+        request.done(answer)
 
     def _evaluate(self, table: Table, batch: Batch, now_us: int) -> Evaluated | None:
         """Evaluate a program and merge what it changes; None: its rows are not to be found."""
         context = self._context
-        prefix = batch.asked[0].program.prefix
+        prefix = batch.requests[0].program.prefix
         for _ in range(_READINGS_MAX):
             view = PartitionView()
             view.learn(

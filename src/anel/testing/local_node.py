@@ -132,7 +132,7 @@ class LocalNode:
 
     async def _leave(self) -> None:
         outcome: asyncio.Future[AnelError | None] = self._thread.loop.create_future()
-        self.server.node.ring_wishes.leave(self.id, outcome.set_result)
+        self.server.node.change_requests.leave(self.id, outcome.set_result)
         refusal = await outcome
         if refusal is not None:
             raise refusal

@@ -22,7 +22,7 @@ from anel.internode.messages import Status
 from anel.limits import LOG_SLOTS
 from anel.metadata import log as ring_log
 from anel.metadata.log import RingLog
-from anel.metadata.log_store import LogBook
+from anel.metadata.log_store import LogStore
 from anel.metadata.schema import SchemaBook
 from anel.metadata.schema_changes import Done
 from anel.paxos.acceptor import SystemPartitions
@@ -134,7 +134,7 @@ def test_drops_and_creations_at_once_follow_each_other(town: SchemaRing) -> None
     town.change(0, table("cart"))
     asks = [(number % 3, (drop, table)[number % 2]("cart")) for number in range(12)]
     outcomes = town.all_at_once(*asks)
-    entries = town.node(2).log.book.last(LOG_SLOTS)
+    entries = town.node(2).log.store.last(LOG_SLOTS)
     done = sum(outcome is None for outcome in outcomes)
     assert len(entries) == 2 + done
     words = [entry.summary.split()[0] for _, entry in reversed(entries)][1:]
@@ -148,7 +148,7 @@ def test_stamps_grow_with_the_log_though_clocks_differ(town: SchemaRing) -> None
     town.ring.skew(1, -400_000)
     for number in range(6):
         assert town.change(number % 2, table(f"t{number}")) is None
-    stamps = [entry.stamp.at for _, entry in town.node(2).log.book.last(10)]
+    stamps = [entry.stamp.at for _, entry in town.node(2).log.store.last(10)]
     assert stamps == sorted(stamps, reverse=True)
     assert len(set(stamps)) == len(stamps)
 
@@ -195,7 +195,7 @@ def test_a_node_that_was_away_takes_the_entries_that_it_missed(town: SchemaRing)
         town.change(number % 2, table(f"t{number}"))
     town.ring.start(2)
     assert town.world.run(10_000, town.is_one)
-    assert len(town.node(2).log.book.recent) == 6
+    assert len(town.node(2).log.store.recent) == 6
 
 
 def test_a_node_that_missed_more_than_is_kept_takes_the_state(town: SchemaRing) -> None:
@@ -204,7 +204,7 @@ def test_a_node_that_missed_more_than_is_kept_takes_the_state(town: SchemaRing) 
         assert not isinstance(town.change(0, table(f"t{number}")), LogUnavailable)
     town.ring.start(2)
     assert town.world.run(10_000, town.is_one)
-    assert len(town.node(2).log.book.recent) <= 4
+    assert len(town.node(2).log.store.recent) <= 4
     assert town.change(2, table("more")) is None
 
 
@@ -265,7 +265,7 @@ def test_entries_are_applied_in_order_only(town: SchemaRing) -> None:
     log = town.node(0).log
     position = log.position
     assert position is not None
-    data = log.book.recent[position.index]
+    data = log.store.recent[position.index]
     assert not log.apply(position.index, data)
     assert not log.apply(position.index + 2, data)
     assert log.position == position
@@ -286,7 +286,7 @@ def test_a_node_that_does_not_know_the_log_yet_takes_no_change() -> None:
     node = SchemaRing(1).node(0)
     log = RingLog(
         node.env,
-        LogBook(node.store),
+        LogStore(node.store),
         node.ring,
         node.programs,
         voters=node.log.voters,

@@ -88,7 +88,7 @@ def test_what_makes_no_sense_in_the_order_of_things_is_asked_for() -> None:
     town = SchemaRing(3)
     for name in ("a", "b", "c", "d", "e", "f"):
         town.change(0, keyspace(name))
-    report = town.node(0).log_spread.report()
+    report = town.node(0).log_gossip.report()
     assert report.first == 3
     assert len(report.entries) == 4
     fresh = LogReport(1, report.snapshot, True, report.entries, report.first)
@@ -111,7 +111,7 @@ def test_a_voter_that_lost_its_disk_votes_again_by_another_configuration() -> No
     lost = town.node(2)
     store = made.store_of(lost.settings.node)
     assert store
-    assert store == lost.log.book.incarnation
+    assert store == lost.log.store.incarnation
     assert town.is_one()
     town.ring.crash(0)  # Now it is needed.
     outcome = town.change(1, table("cart"), within_ms=30_000)
@@ -199,7 +199,7 @@ def test_who_takes_up_a_place_in_the_log_has_the_ring_of_that_place() -> None:
     assert town.world.run(2_000, lambda: told_by.ring.epoch == following.epoch)
     assert lacking.ring.epoch < following.epoch
     # As one tells it who has come so lately that it has no entries.
-    lacking.log_spread.hear(msgspec.structs.replace(told_by.log_spread.report(), entries=[]))
+    lacking.log_gossip.hear(msgspec.structs.replace(told_by.log_gossip.report(), entries=[]))
     assert lacking.log.position == told_by.log.position
     assert lacking.ring.epoch == following.epoch
 
@@ -213,5 +213,5 @@ def test_who_is_out_of_the_ring_goes_no_further_in_its_log() -> None:
     assert leaving.ring.has_left
     position = town.node(0).log.position
     assert position is not None
-    report = leaving.log_spread.report()
+    report = leaving.log_gossip.report()
     assert decode_snapshot(report.snapshot).position.index < position.index

@@ -18,7 +18,7 @@ from anel.data.schema.schema_state import Stamp
 from anel.env import NodeId
 from anel.limits import LOG_SLOTS
 from anel.metadata import log_program
-from anel.metadata.log_program import Answer, Verdict, answer_of, evaluate, head_in
+from anel.metadata.log_program import LogResult, Verdict, answer_of, evaluate, head_in
 from anel.programs.program import Language, Moment, Program
 
 NODE = NodeId(bytes(16))
@@ -36,7 +36,7 @@ class Partition:
         self.rows: dict[bytes, bytes] = {}
         self.now = 0
 
-    def run(self, program: Program) -> Answer:
+    def run(self, program: Program) -> LogResult:
         assert program.language is Language.LOG
         self.now += 1
         rows = {suffix: self.rows.get(suffix, b"") for suffix in program.suffixes}
@@ -47,7 +47,7 @@ class Partition:
             self.rows[suffix] = merge_record(suffix, self.rows.get(suffix, b""), value)
         return answer_of(outcome.answer)
 
-    def append(self, position: Position, name: str) -> tuple[Answer, Position]:
+    def append(self, position: Position, name: str) -> tuple[LogResult, Position]:
         """Append an entry, with a snapshot when one is asked for."""
         data = entry(name)
         answer = self.run(log_program.append(position, data))

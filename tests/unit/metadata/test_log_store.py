@@ -12,7 +12,7 @@ from anel.data.schema.schema_state import Stamp
 from anel.env import NodeId
 from anel.limits import LOG_SLOTS
 from anel.metadata import log_store as log_book
-from anel.metadata.log_store import LogBook
+from anel.metadata.log_store import LogStore
 from anel.paxos.acceptor import LOST
 from anel.storage.memory import MemoryStore
 
@@ -29,8 +29,8 @@ def store() -> MemoryStore:
     return MemoryStore(lambda: 0)
 
 
-def filled(kept: MemoryStore, count: int) -> LogBook:
-    book = LogBook(kept)
+def filled(kept: MemoryStore, count: int) -> LogStore:
+    book = LogStore(kept)
     book.load(b"12345678")
     book.move(beginning([Voter(NODE)]))
     for number in range(1, count + 1):
@@ -43,7 +43,7 @@ def filled(kept: MemoryStore, count: int) -> LogBook:
 def test_all_is_there_again_after_a_restart() -> None:
     kept = store()
     before = filled(kept, LOG_SLOTS + 5)
-    again = LogBook(kept)
+    again = LogStore(kept)
     again.load(b"")
     assert (again.position, again.recent) == (before.position, before.recent)
     assert list(again.recent) == list(range(6, LOG_SLOTS + 6))
@@ -65,7 +65,7 @@ def test_a_position_that_was_jumped_to_leaves_no_entries_of_before() -> None:
     far = book.position.after(data, decode_entry(data)).after(data, decode_entry(data))
     book.move(far)
     assert book.entries_after(3, 9) is None
-    again = LogBook(kept)
+    again = LogStore(kept)
     again.load(b"")
     assert again.position == far
     assert again.recent == {}
@@ -79,13 +79,13 @@ def test_entries_kept_are_bounded_in_bytes(monkeypatch: object) -> None:
 
 
 def test_only_a_store_that_was_lost_gets_an_incarnation() -> None:
-    whole = LogBook(store())
+    whole = LogStore(store())
     whole.load(b"12345678")
     assert whole.incarnation == b""
     kept = store()
     kept.put_meta(LOST, b"")
-    lost = LogBook(kept)
+    lost = LogStore(kept)
     lost.load(b"12345678")
-    again = LogBook(kept)
+    again = LogStore(kept)
     again.load(b"87654321")
     assert (lost.incarnation, again.incarnation) == (b"12345678", b"12345678")

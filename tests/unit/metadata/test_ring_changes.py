@@ -66,7 +66,7 @@ def test_a_member_leaves_and_copies_move_while_another_joins(
     town = held.town
     leaver = town.ring.machines[2].settings.node
     for _ in range(2):  # Asked again it is the same.
-        town.ask(lambda done: town.node(1).ring_wishes.leave(leaver, done))
+        town.ask(lambda done: town.node(1).change_requests.leave(leaver, done))
         epoch = held.view().epoch
     town.ask(lambda done: town.node(1).schema.alter_keyspace("redis", 2, done=done))
     assert town.world.run(10_000, lambda: held.view().epoch == epoch + 1)
@@ -85,7 +85,7 @@ def test_nobody_puts_off_that_a_dead_member_is_replaced(
     assert town.world.run(20_000, lambda: town.node(0).ring.view.change is not None)
     newcomer = town.ring.add()
     answers: list[AnelError | None] = []
-    town.node(1).ring_wishes.leave(leaver, answers.append)
+    town.node(1).change_requests.leave(leaver, answers.append)
     town.world.run(5_000)
     assert isinstance(answers[0], NotReady)
     assert not town.node(0).ring.view.concerns(town.ring.machines[newcomer].settings.node)

@@ -4,12 +4,12 @@ import pytest
 
 from anel.limits import PAXOS_TURNS_MAX
 from anel.paxos import proposers
-from anel.paxos.round_limiter import Turns
+from anel.paxos.round_limiter import RoundLimiter
 from tests.unit.paxos.toy import cluster, run
 
 
 def test_who_asks_when_all_turns_are_taken_waits_in_order() -> None:
-    turns = Turns(2)
+    turns = RoundLimiter(2)
     begun: list[int] = []
     for number in range(5):
         turns.take(lambda number=number: begun.append(number))  # type: ignore[misc]
@@ -22,7 +22,7 @@ def test_who_asks_when_all_turns_are_taken_waits_in_order() -> None:
 
 
 def test_turns_that_end_at_once_do_not_nest() -> None:
-    turns = Turns(1)
+    turns = RoundLimiter(1)
     ended: list[int] = []
 
     def begin() -> None:
@@ -56,5 +56,5 @@ def test_first_writes_to_many_partitions_take_turns_and_share_syncs(
     assert max(syncs) < 30  # And not two for each partition.
     for node in made.nodes:
         assert node.proposers.counters.retries == 0
-        assert node.proposers.context.turns.taken == 0
-    assert sum(node.proposers.context.turns.waited for node in made.nodes) > 0
+        assert node.proposers.context.limiter.taken == 0
+    assert sum(node.proposers.context.limiter.waited for node in made.nodes) > 0

@@ -287,7 +287,7 @@ def test_a_sealed_range_opens_once_the_loss_of_most_new_members_is_accepted(
     for index in (3, 4):
         town.stop(index)
     town.until(lambda: not any(map(node.membership.is_alive, town.ids[3:])))
-    node.ring_wishes.leave(town.ids[3], lambda _: None)
+    node.change_requests.leave(town.ids[3], lambda _: None)
     town.until(lambda: node.ring.view.change)
     node.ring_changes.accept_loss(lambda _: None)
     town.until(lambda: len(node.ring.view.accepted_losses) == 2)

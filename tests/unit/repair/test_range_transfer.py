@@ -34,7 +34,7 @@ def test_a_dead_one_is_taken_out() -> None:
     town.ring.crash(1)
     town.world.run(5_000)
     dead = town.ring.machines[1].settings.node
-    town.ask(lambda done: town.node(0).ring_wishes.remove(dead, done))
+    town.ask(lambda done: town.node(0).change_requests.remove(dead, done))
     town.becomes(0, 2, 3)
     assert town.has_all()
 
@@ -85,7 +85,7 @@ def test_a_disk_that_is_lost_in_the_middle_keeps_no_change_waiting() -> None:
     """Its refill waited for the change to end, and the change for the refill."""
     town = WholeRing(4)
     leaving = town.ring.machines[3].settings.node
-    town.node(0).ring_wishes.leave(leaving, lambda _: None)
+    town.node(0).change_requests.leave(leaving, lambda _: None)
     assert town.world.run(10_000, lambda: town.node(0).ring.view.change is not None)
     town.ring.lose_disk(0)
     town.becomes(0, 1, 2)

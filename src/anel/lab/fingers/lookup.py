@@ -35,7 +35,7 @@ RETRY_MS = 20  # Time for one ring view to be pulled.
 NEARER_MAX = 3  # Nodes told of on each side of the token: one of them lives.
 
 
-class Question(msgspec.Struct, frozen=True, array_like=True):
+class FindRequest(msgspec.Struct, frozen=True, array_like=True):
     """ROUTE_FIND: who holds this token?
 
     Attributes:
@@ -56,7 +56,7 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
         return MovingReplication(self.copies.factors, self.copies.strategy, self.target)
 
 
-class Answer(msgspec.Struct, frozen=True, array_like=True):
+class FindReply(msgspec.Struct, frozen=True, array_like=True):
     """The answer to ROUTE_FIND: the range, or nodes nearer to it, the nearest first."""
 
     found: FoundRange | None
@@ -82,12 +82,12 @@ class Found(NamedTuple):
     way: tuple[Hop, ...]
 
 
-def question_of(token: int, placement: Placement) -> Question:
+def question_of(token: int, placement: Placement) -> FindRequest:
     """Ask for a token, however copies are placed."""
     if isinstance(placement, MovingReplication):
         present = Replication(placement.factors, placement.strategy)
-        return Question(token, present, placement.target)
-    return Question(token, placement)
+        return FindRequest(token, present, placement.target)
+    return FindRequest(token, placement)
 
 
 def nearest(
@@ -132,7 +132,7 @@ class Lookup:
         neighbourhood: Neighbourhood,
         *,
         is_alive: Callable[[NodeId], bool],
-        question: Question,
+        question: FindRequest,
         done: Callable[[Found], None],
     ) -> None:
         self._env = env
@@ -171,12 +171,12 @@ class Lookup:
             self._requests,
             [node],
             (MessageType.ROUTE_FIND, self._question),
-            read=body(Answer),
+            read=body(FindReply),
             timeout_ms=HOP_TIMEOUT_MS,
             done=lambda replies: self._told(node, began_ns, replies),
         )
 
-    def _told(self, node: NodeId, began_ns: int, replies: Replies[Answer]) -> None:
+    def _told(self, node: NodeId, began_ns: int, replies: Replies[FindReply]) -> None:
         self._way[node] = (self._env.now_ns() - began_ns) // 1_000
         if node not in replies:
             self._hop()

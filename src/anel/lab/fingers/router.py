@@ -21,7 +21,7 @@ from anel.env import Callback, Env, NodeId
 from anel.internode.messages import REPLY, MessageType, body_of, pack_control, request_of
 from anel.internode.requests import Requests
 from anel.lab.fingers.known_ranges import KnownRanges
-from anel.lab.fingers.lookup import Answer, Found, Lookup, Question, nearest, question_of
+from anel.lab.fingers.lookup import FindReply, FindRequest, Found, Lookup, nearest, question_of
 from anel.lab.fingers.neighbourhood import Neighbourhood, Placement
 from anel.limits import KNOWN_RANGES_MAX, LOOKUPS_AT_ONCE, REQUESTS_IN_FLIGHT_MAX
 
@@ -171,7 +171,7 @@ class Router:
 
     def on_route_find(self, peer: NodeId, message: bytes) -> None:
         """Serve ROUTE_FIND."""
-        question = body_of(message, Question)
+        question = body_of(message, FindRequest)
         neighbourhood = self._neighbourhood
         found = neighbourhood.own_range(question.token, question.placement)
         nearer = (
@@ -180,4 +180,4 @@ class Router:
             else ()
         )
         kind = MessageType.ROUTE_FIND | REPLY
-        self._env.send(peer, pack_control(kind, request_of(message), Answer(found, nearer)))
+        self._env.send(peer, pack_control(kind, request_of(message), FindReply(found, nearer)))

@@ -10,7 +10,7 @@
 
 The consistency level is ignored. This is the protocol of a plain DHT with r copies, kept so
 that its stale read (the first copy fails before it has replicated) and its conflict can be
-shown and measured; `WriteOperation` does without them. The read's half: `Gathering`, with R = 1
+shown and measured; `WriteOperation` does without them. The read's half: `ReadExecutor`, with R = 1
 and the ring's order.
 
 Source: the replication of Chord-based stores (DHash, CFS, SOSP 2001, section 4).

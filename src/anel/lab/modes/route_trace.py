@@ -29,7 +29,7 @@ STEP_TIMEOUT_MS = 500
 GONE = "the node there has no such vnode any more"
 
 
-class Question(msgspec.Struct, array_like=True):
+class StepRequest(msgspec.Struct, array_like=True):
     """What does the receiver's position do with a key?"""
 
     position: int
@@ -116,7 +116,7 @@ class RouteTracer:
 
     def on_route_step(self, peer: NodeId, message: bytes) -> None:
         """Tell a peer what a position of this node does with a key."""
-        asked = body_of(message, Question)
+        asked = body_of(message, StepRequest)
         try:
             reply = self.step(asked)
         except ConfigurationError:  # The asking node's ring has other vnodes than this one's.
@@ -125,7 +125,7 @@ class RouteTracer:
         body = [] if reply is None else [reply]
         self._env.send(peer, pack_control(kind, request_of(message), body))
 
-    def step(self, asked: Question) -> Reply | None:
+    def step(self, asked: StepRequest) -> Reply | None:
         """Work out one step; None when this node has no such vnode (any more)."""
         positions = self._view(asked.bits)
         if positions.node_at(asked.position) != self._node:
@@ -134,7 +134,7 @@ class RouteTracer:
         return Reply(hop.entry, hop.position, hop.node, hop.is_owner)
 
     def ask(
-        self, visit: Hop, question: Question, done: Callable[[Reply | str, int], None]
+        self, visit: Hop, question: StepRequest, done: Callable[[Reply | str, int], None]
     ) -> None:
         """Ask a node, itself too; `done` takes its answer or why there is none, and the us."""
         began = self._env.now_ns()
@@ -188,8 +188,8 @@ class _Walk:
         hop = Hop(visit.entry, visit.position, visit.node, is_owner=False)
         self._tracer.ask(hop, self._question(visit.position), self._told)
 
-    def _question(self, position: int) -> Question:
-        return Question(position, self._key, self._positions.bits)
+    def _question(self, position: int) -> StepRequest:
+        return StepRequest(position, self._key, self._positions.bits)
 
     def _told(self, reply: Reply | str, took_us: int) -> None:
         self._visits[-1] = self._visits[-1]._replace(took_us=took_us)

@@ -49,7 +49,7 @@ class Ask(msgspec.Struct, frozen=True, array_like=True, tag="ask"):
     peers: list[Peer]
 
 
-class Answer(msgspec.Struct, frozen=True, array_like=True, tag="answer"):
+class PeerList(msgspec.Struct, frozen=True, array_like=True, tag="answer"):
     """These."""
 
     sender: Peer
@@ -70,7 +70,7 @@ class Shuffled(msgspec.Struct, frozen=True, array_like=True, tag="shuffled"):
     peers: list[Peer]
 
 
-Message: TypeAlias = Ask | Answer | Shuffle | Shuffled
+Message: TypeAlias = Ask | PeerList | Shuffle | Shuffled
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(Message)

@@ -23,7 +23,7 @@ class Ask(msgspec.Struct, tag=1, array_like=True):
     """Who are your neighbours?"""
 
 
-class Answer(msgspec.Struct, tag=2, array_like=True):
+class NeighbourList(msgspec.Struct, tag=2, array_like=True):
     """These are."""
 
     neighbours: list[bytes]
@@ -57,7 +57,7 @@ class Drop(msgspec.Struct, tag=7, array_like=True):
     """We are neighbours no more."""
 
 
-Message: TypeAlias = Ask | Answer | Ping | Pong | Link | Linked | Drop
+Message: TypeAlias = Ask | NeighbourList | Ping | Pong | Link | Linked | Drop
 encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(Message).decode
 
@@ -102,8 +102,8 @@ class ChoosyNode:
         """Take one message."""
         said: Message = _decode(message)
         if isinstance(said, Ask):
-            self._tell(peer, Answer(list(self.links)))
-        elif isinstance(said, Answer):
+            self._tell(peer, NeighbourList(list(self.links)))
+        elif isinstance(said, NeighbourList):
             self._measure([NodeId(node) for node in said.neighbours])
         elif isinstance(said, Ping):
             self._tell(peer, Pong(said.sent_ns))

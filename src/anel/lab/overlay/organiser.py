@@ -29,10 +29,10 @@ import msgspec
 from anel.env import Env, NodeId
 from anel.lab.overlay.discovery import Asking, Discovery
 from anel.lab.overlay.messages import (
-    Answer,
     Ask,
     Message,
     Peer,
+    PeerList,
     Shuffle,
     Shuffled,
     decode,
@@ -144,7 +144,7 @@ class Organiser:
                 self._answer(sender)
                 if self._manner.discovery.is_introduced:
                     self._offer([sender, *peers])
-            case Answer(_, peers):
+            case PeerList(_, peers):
                 self._offer([sender, *peers])
             case Shuffle(_, peers):
                 self._shuffled(sender, peers)
@@ -224,7 +224,7 @@ class Organiser:
             self._shape, self._kept, self.sampled(), asker.position
         )
         self._hear([asker])
-        self._send(asker.position, Answer(self._me, self._peers(told, asker.position)))
+        self._send(asker.position, PeerList(self._me, self._peers(told, asker.position)))
 
     def _offer(self, peers: Sequence[Peer]) -> None:
         self._kept.offer(self._hear(peers))

@@ -15,11 +15,11 @@ from enum import Enum
 from anel.env import Address, Env, NodeId
 from anel.lab.overlay.search import Searcher
 from anel.lab.overlay.unstructured_messages import (
-    Answer,
     Ask,
     Link,
     Linked,
     Message,
+    NeighboursReply,
     Store,
     Stored,
     decode,
@@ -135,8 +135,8 @@ class UnstructuredNode:
 
     def _take(self, peer: NodeId, said: Message) -> None:
         if isinstance(said, Ask):
-            self.tell(peer, Answer(list(self.links)))
-        elif isinstance(said, Answer):
+            self.tell(peer, NeighboursReply(list(self.links)))
+        elif isinstance(said, NeighboursReply):
             self._answered(peer, [NodeId(node) for node in said.neighbours])
         elif isinstance(said, Link):
             self.links[peer] = None

@@ -18,7 +18,7 @@ class Ask(msgspec.Struct, tag=1, array_like=True):
     """A node wants to know the receiver's neighbours."""
 
 
-class Answer(msgspec.Struct, tag=2, array_like=True):
+class NeighboursReply(msgspec.Struct, tag=2, array_like=True):
     """The sender's neighbours."""
 
     neighbours: list[bytes]
@@ -122,7 +122,7 @@ class Missing(msgspec.Struct, tag=14, array_like=True):
 
 Message: TypeAlias = (
     Ask
-    | Answer
+    | NeighboursReply
     | Link
     | Linked
     | Store

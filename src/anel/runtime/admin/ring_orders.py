@@ -38,7 +38,9 @@ def change_ring(node: Node, do: RingWish, whom: str, done: Answer) -> None:
             "remove it (anel remove)"
         )
     answer = _Once(done)
-    (node.ring_wishes.leave if do == "leave" else node.ring_wishes.remove)(known, answer)
+    (node.change_requests.leave if do == "leave" else node.change_requests.remove)(
+        known, answer
+    )
     late = NotReady(
         "the ring's log is slow to respond; the request is recorded, check again soon"
     )
@@ -58,7 +60,7 @@ def begin_log_anew(node: Node, without: Sequence[str], done: Answer) -> None:
             f"node {strange[:32]!r} is not in the ring; `anel status` lists all"
         )
     answer = _Once(done)
-    node.log_anew.begin([members[name] for name in without], answer)
+    node.log_recovery.begin([members[name] for name in without], answer)
     late = NotReady(
         "the nodes are slow to respond; check the state of the ring's log with `anel status`"
     )

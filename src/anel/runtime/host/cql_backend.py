@@ -84,7 +84,7 @@ class CqlNode(DoorBackend):
 
     def log_entries(self) -> list[LogEntryFacts]:
         """List the last entries of the ring's log that this node has applied."""
-        book = self._node.log.book
+        book = self._node.log.store
         return [
             LogEntryFacts(
                 index,

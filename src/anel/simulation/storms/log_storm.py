@@ -77,7 +77,7 @@ class Record:
         digest = self.digests.setdefault(position.index, position.digest)
         if digest != position.digest:
             self.complaints.append(f"nodes differ at entry {position.index} of the log")
-        for index, entry in node.log.book.last(1):
+        for index, entry in node.log.store.last(1):
             if index != position.index:
                 continue
             known = self.entries.setdefault(index, entry)

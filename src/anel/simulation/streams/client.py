@@ -13,7 +13,7 @@ from anel.simulation.checkers.history import History, Read, Write
 from anel.simulation.streams.connection import Endpoint
 from anel.simulation.streams.loop import MS
 from anel.simulation.streams.network import Network
-from anel.simulation.streams.speech import Answer, CqlSpeech, Heard, Speech
+from anel.simulation.streams.speech import ClientReply, CqlSpeech, Heard, Speech
 
 PATIENCE_MS = (
     12_000  # Longer than any request may take; a link that is half open never answers.
@@ -160,7 +160,7 @@ class StreamClient(asyncio.Protocol):
         self._history.timeouts += len(self._asked)
         self._asked.clear()
 
-    def _hear(self, answer: Answer) -> None:
+    def _hear(self, answer: ClientReply) -> None:
         asked = self._asked.pop(answer.question, None)
         self.heard += 1
         wanted = Heard.DONE if isinstance(asked, Write) else Heard.VALUE

@@ -39,7 +39,7 @@ class Heard(Enum):
     NONSENSE = auto()  # No server should say this.
 
 
-class Answer(NamedTuple):
+class ClientReply(NamedTuple):
     """The answer to one question."""
 
     question: int
@@ -65,7 +65,7 @@ class Speech(Protocol):
     def read(self, question: int, key: bytes) -> bytes:
         """Ask for a value."""
 
-    def receive(self, data: bytes) -> tuple[list[Answer], bytes]:
+    def receive(self, data: bytes) -> tuple[list[ClientReply], bytes]:
         """Hear bytes; give the answers in them, and what to say now."""
 
 
@@ -89,7 +89,7 @@ class RespSpeech:
         """GET."""
         return self._ask(question, b"GET", key)
 
-    def receive(self, data: bytes) -> tuple[list[Answer], bytes]:
+    def receive(self, data: bytes) -> tuple[list[ClientReply], bytes]:
         """Read whole replies off the front."""
         self._heard += data
         return list(self._replies()), b""
@@ -100,7 +100,7 @@ class RespSpeech:
             b"$%d\r\n%b\r\n" % (len(word), word) for word in words
         )
 
-    def _replies(self) -> Iterator[Answer]:
+    def _replies(self) -> Iterator[ClientReply]:
         heard = self._heard
         while (end := heard.find(b"\r\n")) >= 0:
             line = bytes(heard[:end])
@@ -112,7 +112,7 @@ class RespSpeech:
             del heard[:whole]
             question = self._asked.popleft() if self._asked else -1
             heard_as = _heard_in(line)
-            yield Answer(question, heard_as, value if heard_as is Heard.VALUE else line)
+            yield ClientReply(question, heard_as, value if heard_as is Heard.VALUE else line)
 
 
 def _heard_in(line: bytes) -> Heard:
@@ -160,7 +160,7 @@ class CqlSpeech:
             return self._execute(question, _STREAMS + 2, key)
         return self.statement(question, _SELECT.replace("?", f"'{key.decode()}'"))
 
-    def receive(self, data: bytes) -> tuple[list[Answer], bytes]:
+    def receive(self, data: bytes) -> tuple[list[ClientReply], bytes]:
         """Read whole frames off the front."""
         heard, answers, said = self._heard, [], b""
         heard += data
@@ -171,7 +171,7 @@ class CqlSpeech:
             body = bytes(heard[HEADER_SIZE : HEADER_SIZE + size])
             del heard[: HEADER_SIZE + size]
             if version != wire.RESPONSE | _VERSION:
-                answers.append(Answer(-1, Heard.NONSENSE, b"version %d" % version))
+                answers.append(ClientReply(-1, Heard.NONSENSE, b"version %d" % version))
             elif stream >= _STREAMS:
                 said += self._greeted(stream, opcode, body)
             else:
@@ -197,32 +197,36 @@ class CqlSpeech:
         return b""
 
 
-def _answer(stream: int, opcode: int, body: bytes) -> Answer:
+def _answer(stream: int, opcode: int, body: bytes) -> ClientReply:
     if opcode == wire.ERROR:
         code = I32.unpack_from(body)[0]
         if code in _NOTHING_DONE:
-            return Answer(stream, Heard.REFUSED, body)
-        return Answer(stream, Heard.UNKNOWN if code in _MAY_BE_DONE else Heard.NONSENSE, body)
+            return ClientReply(stream, Heard.REFUSED, body)
+        return ClientReply(
+            stream, Heard.UNKNOWN if code in _MAY_BE_DONE else Heard.NONSENSE, body
+        )
     if opcode != wire.RESULT:
-        return Answer(stream, Heard.NONSENSE, body)
+        return ClientReply(stream, Heard.NONSENSE, body)
     source = Reader(body)
     if source.int() != wire.KIND_ROWS:
-        return Answer(stream, Heard.DONE)
+        return ClientReply(stream, Heard.DONE)
     return _value(stream, source)
 
 
-def _value(stream: int, source: Reader) -> Answer:
+def _value(stream: int, source: Reader) -> ClientReply:
     flags, columns = source.int(), source.int()
     table = (source.string(), source.string()) if flags & 1 else ("", "")
     column = (source.string(), source.short())
     if (flags, columns, table, column) != (1, 1, ("streams", "kv"), ("v", _TEXT)):
-        return Answer(stream, Heard.NONSENSE, repr((flags, columns, table, column)).encode())
+        return ClientReply(
+            stream, Heard.NONSENSE, repr((flags, columns, table, column)).encode()
+        )
     rows = source.int()
     if rows == 0:
-        return Answer(stream, Heard.VALUE)
+        return ClientReply(stream, Heard.VALUE)
     size = source.int()
     value = None if size < 0 else source.take(size)
-    return Answer(stream, Heard.VALUE if rows == 1 else Heard.NONSENSE, value)
+    return ClientReply(stream, Heard.VALUE if rows == 1 else Heard.NONSENSE, value)
 
 
 def _request(stream: int, opcode: int, body: bytes) -> bytes:

@@ -196,7 +196,9 @@ class Changing:
             return  # It is on its way out.
         ask: Callable[[bytes, Callable[[AnelError | None], None]], None]
         ask = (
-            through.ring_wishes.leave if wish.kind is Kind.LEAVE else through.ring_wishes.remove
+            through.change_requests.leave
+            if wish.kind is Kind.LEAVE
+            else through.change_requests.remove
         )
         ask(wish.machine.settings.node, _heard)
 

@@ -5,7 +5,7 @@ import pytest
 
 from anel.data.replication import MovingReplication, by_datacenter, simple
 from anel.env import NodeId
-from anel.lab.fingers.lookup import NEARER_MAX, Question, nearest, question_of
+from anel.lab.fingers.lookup import NEARER_MAX, FindRequest, nearest, question_of
 from anel.lab.fingers.neighbourhood import Contact, Placement
 
 CONTACTS = [Contact(10 * number, NodeId(b"%d" % number)) for number in range(8)]
@@ -40,6 +40,6 @@ def test_dead_ones_are_left_out_and_nobody_is_named_twice() -> None:
 )
 def test_a_placement_is_the_same_at_the_other_end(placement: Placement) -> None:
     sent = msgspec.msgpack.encode(question_of(-5, placement))
-    read = msgspec.msgpack.decode(sent, type=Question)
+    read = msgspec.msgpack.decode(sent, type=FindRequest)
     assert read.token == -5
     assert read.placement == placement

@@ -8,7 +8,7 @@ import pytest
 from anel.env import NodeId
 from anel.errors import ConfigurationError, NotReady, RequestFailed
 from anel.internode.messages import MessageType, pack_control
-from anel.lab.modes.route_trace import Question, Trace
+from anel.lab.modes.route_trace import StepRequest, Trace
 from anel.lab.scenarios.figure_ring import FigureRing, node_of_identifier, token_of_identifier
 
 FIGURE = json.loads((Path("tests/golden") / "chord_m5.json").read_text())
@@ -65,8 +65,8 @@ def test_a_node_that_does_not_answer_is_named() -> None:
 
 
 def test_a_vnode_that_is_not_there_is_told_so(ring: FigureRing) -> None:
-    assert ring.node(9).chord.tracer.step(Question(10, 3, 5)) is None
-    assert ring.node(9).chord.tracer.step(Question(9, 3, 5)) is not None
+    assert ring.node(9).chord.tracer.step(StepRequest(10, 3, 5)) is None
+    assert ring.node(9).chord.tracer.step(StepRequest(9, 3, 5)) is not None
 
 
 def test_identifiers_too_short_for_the_ring_are_refused(ring: FigureRing) -> None:
@@ -78,7 +78,7 @@ def test_identifiers_too_short_for_the_ring_are_refused(ring: FigureRing) -> Non
 def test_a_peer_that_asks_with_bits_that_do_not_fit_does_no_harm(
     ring: FigureRing, bits: int
 ) -> None:
-    question = pack_control(MessageType.ROUTE_STEP, 1, Question(1, 1, bits))
+    question = pack_control(MessageType.ROUTE_STEP, 1, StepRequest(1, 1, bits))
     ring.node(1).receive(NodeId(node_of_identifier(9)), question)
 
 

@@ -4,10 +4,10 @@ import pytest
 
 from anel.errors import RemoteProtocolError
 from anel.lab.overlay.messages import (
-    Answer,
     Ask,
     Message,
     Peer,
+    PeerList,
     Shuffle,
     Shuffled,
     decode,
@@ -19,7 +19,7 @@ ONE = Peer(7, b"n" * 16, "::1", 7100, 250)
 TWO = Peer(1 << 20, b"m" * 16, "bare", 3)
 
 
-@pytest.mark.parametrize("kind", [Ask, Answer, Shuffle, Shuffled])
+@pytest.mark.parametrize("kind", [Ask, PeerList, Shuffle, Shuffled])
 def test_a_message_is_read_as_it_was_written(kind: type[Message]) -> None:
     message = kind(ONE, [TWO, ONE])
     assert decode(encode(message)) == message

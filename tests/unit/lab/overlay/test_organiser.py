@@ -8,10 +8,10 @@ import pytest
 from anel.env import Address, NodeId
 from anel.errors import RemoteProtocolError
 from anel.lab.overlay.messages import (
-    Answer,
     Ask,
     Message,
     Peer,
+    PeerList,
     Shuffle,
     Shuffled,
     decode,
@@ -125,7 +125,7 @@ def test_as_printed_who_asks_stays_unknown() -> None:
 def test_better_ones_are_connected_to_and_the_worse_disconnected() -> None:
     env, organiser = node(QUIET, peer(60), peer(40))
     env.wait(PERIOD_MS)
-    tell(organiser, Answer(peer(60), [peer(52), peer(51)]))
+    tell(organiser, PeerList(peer(60), [peer(52), peer(51)]))
     env.wait(PERIOD_MS)
     assert organiser.neighbours() == [51, 40]
     assert env.linked == [peer(40).name, peer(51).name]
@@ -135,7 +135,7 @@ def test_the_age_of_news_travels_on_and_grows() -> None:
     env, organiser = node(QUIET, peer(60, age_ms=300))
     env.wait(200)
     tell(organiser, Ask(peer(40), []))
-    answers = [message for message in env.said() if isinstance(message, Answer)]
+    answers = [message for message in env.said() if isinstance(message, PeerList)]
     assert [each.age_ms for each in answers[0].peers] == [500]
 
 
@@ -153,13 +153,13 @@ def test_an_answer_keeps_a_neighbour_young() -> None:
     env, organiser = node(QUIET, peer(60))
     for _ in range(40):
         env.wait(PERIOD_MS)
-        tell(organiser, Answer(peer(60), []))
+        tell(organiser, PeerList(peer(60), []))
     assert organiser.neighbours() == [60]
 
 
 def test_old_news_are_not_believed() -> None:
     _, organiser = node(QUIET)
-    tell(organiser, Answer(peer(60), [peer(55, age_ms=QUIET.age_ms_max + 1)]))
+    tell(organiser, PeerList(peer(60), [peer(55, age_ms=QUIET.age_ms_max + 1)]))
     assert organiser.neighbours() == [60]
 
 
@@ -168,10 +168,10 @@ def test_after_a_broken_link_only_newer_news_bring_a_node_back() -> None:
     env.wait(5 * PERIOD_MS)
     organiser.lost(peer(55).name)
     assert organiser.neighbours() == []
-    tell(organiser, Answer(peer(60), [peer(55, age_ms=10)]))
+    tell(organiser, PeerList(peer(60), [peer(55, age_ms=10)]))
     assert organiser.neighbours() == [60]
     env.wait(50)
-    tell(organiser, Answer(peer(60), [peer(55, age_ms=10, name=b"x")]))
+    tell(organiser, PeerList(peer(60), [peer(55, age_ms=10, name=b"x")]))
     assert organiser.neighbours() == [55]
     found = organiser.peer(55)
     assert found is not None
@@ -209,7 +209,7 @@ def test_a_node_on_ones_own_position_is_ignored_and_rubbish_refused() -> None:
 def test_news_of_nobody_who_is_kept_do_not_pile_up() -> None:
     env, organiser = node(Manner(rule=PerDirection), peer(60))
     for each in range(99):
-        tell(organiser, Answer(peer(60), [peer(each)] if each != 50 else []))
+        tell(organiser, PeerList(peer(60), [peer(each)] if each != 50 else []))
     env.wait(2 * PERIOD_MS)
     known = [each for each in range(100) if organiser.peer(each) is not None]
     assert [each for each in known if each != 60] == [49, 51]

@@ -209,7 +209,7 @@ def an_old_take_comes_late(_: Patch) -> list[str]:
     town.drops = lambda *_: False
     node = town.ring.machines[0].node
     assert node is not None
-    node.ring_wishes.leave(town.ring.machines[3].settings.node, lambda _: None)
+    node.change_requests.leave(town.ring.machines[3].settings.node, lambda _: None)
     town.load(500)
     town.settle()
     for _ in range(2):  # The first has a leader chosen.
@@ -232,7 +232,7 @@ def wishes_change_at_any_moment(_: Patch) -> list[str]:
         if node.ring.view.change is not None:
             node.ring_changes.give_up(lambda _: None)
         else:
-            node.ring_wishes.place(REDIS, simple(2 + ms // 100 % 2), lambda _: None)
+            node.change_requests.place(REDIS, simple(2 + ms // 100 % 2), lambda _: None)
     town.settle()
     return town.wrong()
 
@@ -548,7 +548,7 @@ def test_a_node_leaves_though_its_groups_lose_their_majority(starts_anew: bool) 
     town.drops = drops
     leaver, node = town.ring.machines[3].settings.node, town.ring.machines[2].node
     assert node is not None
-    node.ring_wishes.leave(leaver, lambda _: None)
+    node.change_requests.leave(leaver, lambda _: None)
     town.load(500)
     town.settle()
     town.world.run(200)

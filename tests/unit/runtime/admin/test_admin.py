@@ -119,7 +119,7 @@ def test_a_log_that_lost_its_majority_is_named_with_its_remedy():
         assert "anel ring --begin-log-anew" in status.next_step
         assert "anel ring --begin-log-anew" in readiness[index].lacks()
 
-    ring.ask(lambda done: ring.node(2).log_anew.begin([], done))
+    ring.ask(lambda done: ring.node(2).log_recovery.begin([], done))
     assert ring.world.run(WAIT_MS, lambda: not any(each.lacks() for each in readiness))
     ring.world.run(10_000)
     assert ring.add(1, through=2) == [Result.ANSWER]

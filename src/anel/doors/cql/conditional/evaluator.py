@@ -15,11 +15,16 @@ from collections.abc import Mapping
 
 from anel.data.mutation import STATIC
 from anel.doors.cql.conditional.judging import Judge
-from anel.doors.cql.conditional.payload import Answer, Status, decode_payload, encode_answer
+from anel.doors.cql.conditional.payload import (
+    ProgramResult,
+    Status,
+    decode_payload,
+    encode_answer,
+)
 from anel.doors.cql.conditional.row_steps import PartitionWriter, Refused
 from anel.programs.program import Moment, Outcome
 
-_APPLIED = encode_answer(Answer(Status.APPLIED))
+_APPLIED = encode_answer(ProgramResult(Status.APPLIED))
 
 
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
@@ -32,16 +37,16 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     asked = decode_payload(payload)
     if asked.is_read:
         found = tuple(sorted(rows.items()))
-        return Outcome(encode_answer(Answer(Status.APPLIED, rows=found)))
+        return Outcome(encode_answer(ProgramResult(Status.APPLIED, rows=found)))
     if asked.now_ms is not None:
         moment = moment._replace(now_ms=asked.now_ms, skew_ms=0)
     judge = Judge(asked, rows, moment)
     if not all(judge.holds(check) for check in asked.checks):
         suffixes = sorted({check.suffix for check in asked.checks} | (rows.keys() & {STATIC}))
         told = tuple((suffix, judge.told(suffix)) for suffix in suffixes)
-        return Outcome(encode_answer(Answer(Status.NOT_APPLIED, rows=told)))
+        return Outcome(encode_answer(ProgramResult(Status.NOT_APPLIED, rows=told)))
     try:
         records = PartitionWriter(asked, judge, moment.timestamp, moment.now_ms).records()
     except Refused as refused:
-        return Outcome(encode_answer(Answer(Status.REFUSED, refused.text)))
+        return Outcome(encode_answer(ProgramResult(Status.REFUSED, refused.text)))
     return Outcome(_APPLIED, records)

@@ -226,7 +226,7 @@ class Status(IntEnum):
     REFUSED = 2
 
 
-class Answer(msgspec.Struct, frozen=True, array_like=True):
+class ProgramResult(msgspec.Struct, frozen=True, array_like=True):
     """What came of a program.
 
     Attributes:
@@ -243,7 +243,7 @@ class Answer(msgspec.Struct, frozen=True, array_like=True):
 
 _encoder = msgspec.msgpack.Encoder(order="deterministic")
 _payload_decoder = msgspec.msgpack.Decoder(Payload)
-_answer_decoder = msgspec.msgpack.Decoder(Answer)
+_answer_decoder = msgspec.msgpack.Decoder(ProgramResult)
 _HEAD = bytes((FORMAT,))
 
 READ = _HEAD + _encoder.encode(Payload(is_read=True))
@@ -264,12 +264,12 @@ def decode_payload(data: bytes) -> Payload:
     return _decoded(_payload_decoder, data)
 
 
-def encode_answer(answer: Answer) -> bytes:
+def encode_answer(answer: ProgramResult) -> bytes:
     """Write an answer."""
     return _HEAD + _encoder.encode(answer)
 
 
-def decode_answer(data: bytes) -> Answer:
+def decode_answer(data: bytes) -> ProgramResult:
     """Read an answer.
 
     Raises:

@@ -7,12 +7,12 @@ from anel.data.mutation import ROW, STATIC, merge_record
 from anel.data.row import Entry
 from anel.doors.cql.conditional.evaluator import evaluate
 from anel.doors.cql.conditional.payload import (
-    Answer,
     Check,
     Comparison,
     ConditionColumn,
     Operator,
     Payload,
+    ProgramResult,
     Status,
     Wanted,
     decode_answer,
@@ -44,7 +44,7 @@ class Partition:
         self.records: dict[bytes, bytes] = {}
         self.timestamp = AT
 
-    def run(self, payload: Payload, *, skew_ms: int = 0, now_ms: int = NOW_MS) -> Answer:
+    def run(self, payload: Payload, *, skew_ms: int = 0, now_ms: int = NOW_MS) -> ProgramResult:
         """Run a program on the rows that it names."""
         suffixes = {check.suffix for check in payload.checks} | {
             each.suffix for each in payload.writes

@@ -6,7 +6,6 @@ from anel.data.mutation import ROW
 from anel.data.schema.schema_state import Fields
 from anel.doors.cql.conditional.payload import (
     READ,
-    Answer,
     AnyStep,
     Append,
     Check,
@@ -18,6 +17,7 @@ from anel.doors.cql.conditional.payload import (
     Mark,
     Payload,
     Prepend,
+    ProgramResult,
     Put,
     PutAt,
     Remove,
@@ -66,7 +66,7 @@ def test_a_program_is_read_as_it_was_written() -> None:
 
 
 def test_an_answer_is_read_as_it_was_written() -> None:
-    answer = Answer(Status.NOT_APPLIED, "why", ((ROW, b"raw"),))
+    answer = ProgramResult(Status.NOT_APPLIED, "why", ((ROW, b"raw"),))
     assert decode_answer(encode_answer(answer)) == answer
 
 

@@ -25,10 +25,10 @@ from anel.data.types.scalars import BOOLEAN
 from anel.doors.cql.call import Call, ColumnSpec, Rows
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.conditional.payload import (
-    Answer,
     Check,
     Comparison,
     ConditionColumn,
+    ProgramResult,
     Status,
     Wanted,
 )
@@ -45,7 +45,7 @@ _TRUE, _FALSE = b"\1", b"\0"
 _NEVER_MS = 0  # What the answer holds lives: nothing in it expires any more.
 
 
-class Asked(NamedTuple):
+class ConditionalProgram(NamedTuple):
     """A conditional request under way.
 
     Attributes:
@@ -59,7 +59,7 @@ class Asked(NamedTuple):
     columns: tuple[ShapeColumn, ...]
 
 
-def asked_of(run: ProgramRun, parts: Sequence[Part], *, is_batch: bool) -> Asked:
+def asked_of(run: ProgramRun, parts: Sequence[Part], *, is_batch: bool) -> ConditionalProgram:
     """Make the program of statements, at least one of them conditional.
 
     Raises:
@@ -95,7 +95,7 @@ def asked_of(run: ProgramRun, parts: Sequence[Part], *, is_batch: bool) -> Asked
     program = draft.program(payload)
     if not (draft.writes or draft.deletions):
         program = program._replace(writes=False)
-    return Asked(shape, program, checks.told(shape, is_batch=is_batch))
+    return ConditionalProgram(shape, program, checks.told(shape, is_batch=is_batch))
 
 
 class _Checks:
@@ -204,7 +204,7 @@ def _user_types(
 # -------------------------------------------------------------------------------- answering
 
 
-def told(asked: Asked, answer: Answer) -> Rows:
+def told(asked: ConditionalProgram, answer: ProgramResult) -> Rows:
     """Return the rows that say what came of a conditional request.
 
     Raises:
@@ -228,7 +228,7 @@ def told(asked: Asked, answer: Answer) -> Rows:
     return Rows(columns, len(found), content)
 
 
-def _rows(asked: Asked, answer: Answer) -> list[list[bytes | None]]:
+def _rows(asked: ConditionalProgram, answer: ProgramResult) -> list[list[bytes | None]]:
     reader = RowReader(asked.shape, asked.columns)
     start = reader.partition(asked.program.prefix[PREFIX_HEAD_SIZE:])
     cells: Cells = [()] * len(asked.columns)

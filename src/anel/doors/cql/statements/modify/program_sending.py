@@ -14,8 +14,8 @@ from anel.data.schema.keyspace import Table
 from anel.data.schema.table_shape import TableShape
 from anel.doors.cql.call import VOID, Call
 from anel.doors.cql.catalog import SERIAL_LEVELS
-from anel.doors.cql.conditional.payload import Answer, Status, decode_answer
-from anel.doors.cql.statements.modify.applied import Asked, asked_of, told
+from anel.doors.cql.conditional.payload import ProgramResult, Status, decode_answer
+from anel.doors.cql.statements.modify.applied import ConditionalProgram, asked_of, told
 from anel.doors.cql.statements.modify.program_run import ProgramRun
 from anel.doors.cql.statements.modify.write_execution import SINGLE, Batching, WriteExecution
 from anel.doors.kit.fanout import Done, Fanout
@@ -96,7 +96,7 @@ class SerialWriteExecution(WriteExecution):
 
     def _take(self, answer: bytes | AnelError) -> None:
         found = answer if isinstance(answer, AnelError) else decode_answer(answer)
-        if isinstance(found, Answer) and found.status is not Status.APPLIED:
+        if isinstance(found, ProgramResult) and found.status is not Status.APPLIED:
             found = InvalidRequest(found.text)
         if isinstance(found, _NOTHING_DONE):
             self._refusal = self._refusal or found
@@ -148,7 +148,7 @@ class ConditionalWriteExecution(WriteExecution):
 
     __slots__ = ("_asked", "_programs")
 
-    _asked: Asked
+    _asked: ConditionalProgram
 
     def __init__(self, run: ProgramRun, batching: Batching = SINGLE) -> None:
         super().__init__(run, batching)

@@ -17,7 +17,7 @@ FIRST_PAUSE_MS = 20  # An answer may meet a link that is not up yet. Doubled eac
 PAUSE_MS_MAX = 2_000
 
 
-class Belonging:
+class MembershipCheck:
     """The questions of one node.
 
     Args:

@@ -37,7 +37,7 @@ from anel.internode.messages import REPLY, MessageType, Status, request_of
 _MUTATE_REPLY = MessageType.MUTATE | REPLY
 
 
-class Gathering(ABC):
+class ReadExecutor(ABC):
     """One read that gathers answers from R replicas."""
 
     __slots__ = (

@@ -1,4 +1,4 @@
-"""Under test: anel.node.belonging: a node asks at its start whether it is still in its ring."""
+"""Under test: anel.node.membership_check: a node asks at its start whether it is still in its ring."""
 
 from functools import partial
 
@@ -11,7 +11,7 @@ def test_a_node_that_was_removed_while_it_was_away_hears_of_it_as_it_starts() ->
     removed = town.node(3).settings.node
     town.ring.crash(3)
     assert town.world.run(WAIT_MS, lambda: not town.node(0).membership.is_alive(removed))
-    town.ask(partial(town.node(0).ring_wishes.remove, removed))
+    town.ask(partial(town.node(0).change_requests.remove, removed))
     town.becomes(0, 1, 2)
     town.ring.start(3)
     ring = town.node(3).ring
