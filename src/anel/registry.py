@@ -87,7 +87,7 @@ class Door(NamedTuple):
 
 
 # For learning: imported when a setting or a keyspace asks for it.
-CHORD = "anel.lab.modes.on_node:ChordOnNode"  # The port is `anel.node.chord_port`.
+CHORD = "anel.lab.modes.on_node:ChordOnNode"  # The port is `anel.node.parts`.
 FIRST_COPY = (
     "anel.lab.modes.first_copy:FirstCopyWrite"  # As `anel.coordinator.write.WriteOperation`.
 )

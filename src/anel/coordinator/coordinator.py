@@ -19,7 +19,6 @@ from anel.coordinator.batch import (
     when_located,
 )
 from anel.coordinator.index_page import IndexPage, IndexScan
-from anel.coordinator.later import Later
 from anel.coordinator.merged_page import MergedPage
 from anel.coordinator.page import Extent, OwnPage, PageDone, PageOperation
 from anel.coordinator.ports import RingPort, SchemaPort
@@ -33,6 +32,7 @@ from anel.coordinator.services import (
     BeforePage,
     Counters,
     Failure,
+    Later,
     Services,
 )
 from anel.coordinator.truncate import TruncateOperation

@@ -26,8 +26,7 @@ from anel.data.schema.schema import Keyspace, Table
 from anel.data.token import TOKEN_MAX
 from anel.derived.index_search import Lookup
 from anel.errors import AnelError
-from anel.internode.index_messages import pack_read_index
-from anel.internode.messages import Status
+from anel.internode.messages import Status, pack_read_index
 from anel.storage.store import Record
 from anel.storage.summary import after
 

@@ -26,8 +26,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 
 from anel.coordinator.read_repair import ReadRepair
-from anel.coordinator.refusals import refusal_text
-from anel.coordinator.services import Services
+from anel.coordinator.services import Services, refusal_text
 from anel.data.consistency import ConsistencyLevel, Joint, Quorum
 from anel.data.schema.schema import Keyspace, Table
 from anel.env import NodeId

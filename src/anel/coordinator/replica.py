@@ -12,13 +12,13 @@ coordinator without any bytes in between. Per CORRECTNESS:
 It never talks to other replicas, and never looks at what a row means.
 """
 
+from collections import deque
 from collections.abc import Callable
 from functools import partial
 from typing import TypeAlias
 
 from anel.coordinator.fence import Fences
 from anel.coordinator.ports import RingPort, SchemaPort
-from anel.coordinator.scan_turns import ScanTurns
 from anel.data.mutation import (
     KEY_TABLE,
     MUTATION_TABLE,
@@ -32,7 +32,6 @@ from anel.derived.index_search import IndexSearch, Lookup, find
 from anel.derived.indexes import Indexes
 from anel.env import Callback, Env, NodeId
 from anel.errors import CorruptData, DiskFailed, InvalidRequest, Overloaded
-from anel.internode.index_messages import unpack_read_index
 from anel.internode.messages import (
     MOVE,
     MUTATE,
@@ -44,6 +43,7 @@ from anel.internode.messages import (
     pack_read_page_reply,
     pack_read_row_reply,
     request_of,
+    unpack_read_index,
     unpack_read_page,
 )
 from anel.limits import (
@@ -80,6 +80,42 @@ _REFUSED = {
     DiskFailed: Status.DISK_FAILED,
     Overloaded: Status.OVERLOADED,
 }
+
+
+class ScanTurns:
+    """Reads of pages, in the order in which they were asked for.
+
+    Args:
+        env: The node's world.
+    """
+
+    def __init__(self, env: Env) -> None:
+        self._env = env
+        self._waiting: deque[Callback] = deque()
+        self._spent_ns = 0  # Since the last turn began.
+        self._is_posted = False
+
+    def run(self, read: Callback) -> None:
+        """Read at once if this turn has time left, else when it is this read's turn."""
+        if self._waiting or self._spent_ns >= SLICE_NS_MAX:
+            self._waiting.append(read)
+        else:
+            self._run(read)
+
+    def _run(self, read: Callback) -> None:
+        now_ns = self._env.now_ns
+        begun_ns = now_ns()
+        read()
+        self._spent_ns += now_ns() - begun_ns
+        if self._spent_ns >= SLICE_NS_MAX and not self._is_posted:
+            self._is_posted = True
+            self._env.post(self._next_turn)
+
+    def _next_turn(self) -> None:
+        self._is_posted = False
+        self._spent_ns = 0
+        while self._waiting and self._spent_ns < SLICE_NS_MAX:
+            self._run(self._waiting.popleft())
 
 
 class Replica:

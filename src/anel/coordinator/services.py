@@ -1,13 +1,12 @@
 """What all operations of one coordinator share: its ports, its bounds, its counters."""
 
+from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
-from anel.coordinator.later import Later
-from anel.coordinator.ports import RingPort, SchemaPort
+from anel.coordinator.ports import RingMap, RingPort, SchemaPort
 from anel.coordinator.quorums import Quorums
-from anel.coordinator.refusals import failures_of
 from anel.coordinator.replica import Replica
 from anel.coordinator.request_counts import RequestCounts
 from anel.data.consistency import ConsistencyLevel, Joint, Quorum
@@ -37,6 +36,55 @@ BeforePage: TypeAlias = Callable[
     bool,
 ]
 """Finishes pending proposals in a page's range, then calls back with the replicas to read."""
+_REFUSALS = {
+    Status.UNKNOWN_TABLE: "the table is not known there (yet)",
+    Status.OVERLOADED: "overloaded, try again after a pause",
+    Status.TOO_LARGE: "the row would exceed 16 MiB, write less into one row",
+    Status.DAMAGED: "the stored data is damaged, see anel status",
+    Status.DISK_FAILED: "the disk refuses writes, see anel status and free some space",
+    Status.TOO_MANY_TOMBSTONES: "too many tombstones in this partition",
+    Status.TOO_OLD: "newer deletions were purged in the meantime, write again",
+    Status.NOT_INDEXED: "the index is still being built, try again after a pause",
+    Status.RECOVERING: "recovering after store damage, see anel status",
+}
+
+_REASONS = {Status.TOO_MANY_TOMBSTONES: 1, Status.UNKNOWN_TABLE: 4, Status.NOT_INDEXED: 6}
+
+
+class Later:
+    """Run callbacks a fixed delay after they are given.
+
+    Args:
+        env: The node's world.
+        delay_ms: How long each waits; a callback may come up to as much later again.
+    """
+
+    def __init__(self, env: Env, delay_ms: int) -> None:
+        self._env = env
+        self._delay_ms = delay_ms
+        self._waiting: deque[tuple[int, Callback]] = deque()
+        self._is_timed = False
+
+    def __len__(self) -> int:
+        """Count the callbacks that wait."""
+        return len(self._waiting)
+
+    def add(self, callback: Callback) -> None:
+        """Run a callback later; one whose operation has ended must do nothing."""
+        self._waiting.append((self._env.now_ns() + self._delay_ms * 1_000_000, callback))
+        if not self._is_timed:
+            self._is_timed = True
+            self._env.set_timer(self._delay_ms, self._run)
+
+    def _run(self) -> None:
+        now = self._env.now_ns()
+        waiting = self._waiting
+        while waiting and waiting[0][0] <= now:
+            waiting.popleft()[1]()
+        self._is_timed = bool(waiting)
+        if waiting:
+            delay_ms = max(1, -(-(waiting[0][0] - now) // 1_000_000))
+            self._env.set_timer(delay_ms, self._run)
 
 
 @dataclass(slots=True)
@@ -171,3 +219,19 @@ class Services:
             else self.liveness.is_alive(node) and self.liveness.is_recovering(node)
             for node in replicas
         )
+
+
+def refusal_text(refusals: Sequence[Status]) -> str:
+    """Say how many replicas refused and why, for WriteFailed and ReadFailed."""
+    reasons = sorted({_REFUSALS.get(status, status.name) for status in refusals})
+    return f"{len(refusals)} replicas refused: " + "; ".join(reasons)
+
+
+def failures_of(
+    refusals: Sequence[tuple[NodeId, Status]], token_map: RingMap
+) -> list[ReplicaFailure]:
+    """List the replicas that refused, by address, with the native protocol's reasons."""
+    return [
+        ReplicaFailure(token_map.host_of.get(node, ""), _REASONS.get(status, 0))
+        for node, status in refusals
+    ]

@@ -22,8 +22,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TypeAlias
 
-from anel.coordinator.refusals import refusal_text
-from anel.coordinator.services import Failure, Services
+from anel.coordinator.services import Failure, Services, refusal_text
 from anel.data.consistency import ConsistencyLevel, Joint, Quorum
 from anel.data.mutation import restamp, token_of
 from anel.data.schema.schema import Keyspace

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 REPLY = 0x80
+_HEAD = Struct(">BQ8sHH")
 
 
 class MessageType(IntEnum):
@@ -26,7 +27,7 @@ class MessageType(IntEnum):
     READ_ROW = 0x02
     READ_PAGE = 0x03
     BATCH_STORE = 0x04
-    READ_INDEX = 0x06  # In `anel.internode.index_messages`; answered as READ_PAGE.
+    READ_INDEX = 0x06  # In `anel.internode.messages`; answered as READ_PAGE.
     READ_SORTED = 0x07  # In `anel.programs.sorted_reads`.
     BATCH_REMOVE = 0x05  # Has no answer: a batch that stays is written once more, for nothing.
     PING = 0x10
@@ -276,3 +277,24 @@ def unpack_read_page_reply(message: bytes) -> tuple[Status, bool, list[tuple[byt
         records.append((message[at:value_at], message[value_at : value_at + value_size]))
         at = value_at + value_size
     return Status(status), bool(more), records
+
+
+def pack_read_index(
+    request: int, index: bytes, values: tuple[bytes, bytes], page: PageRequest
+) -> bytes:
+    """Build READ_INDEX, which is answered like READ_PAGE.
+
+    Layout: type(1) request(8) index(8) value_size(2) end_size(2) value end, then a READ_PAGE.
+    """
+    value, end = values
+    head = _HEAD.pack(MessageType.READ_INDEX, request, index, len(value), len(end))
+    return b"".join((head, value, end, pack_read_page(request, page)))
+
+
+def unpack_read_index(message: bytes) -> tuple[bytes, tuple[bytes, bytes], PageRequest]:
+    """Read READ_INDEX: index, values and page, as they were packed."""
+    _, _, index, value_size, end_size = _HEAD.unpack_from(message)
+    end_at = _HEAD.size + value_size
+    page_at = end_at + end_size
+    values = message[_HEAD.size : end_at], message[end_at:page_at]
+    return index, values, unpack_read_page(message[page_at:])

@@ -31,8 +31,8 @@ from anel.limits import NODES_MAX
 from anel.membership.membership import Membership
 from anel.metadata.log import RingLog
 from anel.ring.change_messages import Join, Joined, Verdict
-from anel.ring.growing import grown
 from anel.ring.next_members import Members, Newcomer, find, joined, left, removed
+from anel.ring.placement import grown
 from anel.ring.ring import Ring
 from anel.ring.ring_view import (
     Change,

@@ -60,9 +60,9 @@ from anel.limits import (
     LOG_READ_MAX,
 )
 from anel.metadata import log_program
-from anel.metadata.electorate import Electorate
 from anel.metadata.log_program import Verdict
 from anel.metadata.log_store import INCARNATION_SIZE, LogStore
+from anel.metadata.log_voters import Electorate
 from anel.paxos.proposers import Proposers
 from anel.paxos.round import Scope
 from anel.programs.program import Program

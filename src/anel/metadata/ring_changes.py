@@ -35,7 +35,7 @@ from anel.metadata.change_requests import Done, Placements
 from anel.metadata.log import RingLog
 from anel.repair.range_transfer import RangeTransfer
 from anel.ring.change_messages import AskProgress, Progress
-from anel.ring.giving_up import given_up_for
+from anel.ring.next_members import given_up_for
 from anel.ring.ring import Ring
 from anel.ring.ring_view import RingView, decode, encode
 from anel.ring.sources import is_covered, is_fenced, move_of, sources_of

@@ -26,17 +26,17 @@ from typing import Protocol
 import msgspec
 
 from anel.data.log_entry import EntryKind
-from anel.data.schema.own_tables import with_own_tables
 from anel.data.schema.schema import (
     RANK_CHOSEN,
     Schema,
     Stamp,
     decode,
+    difference,
     digest_of,
     encode,
     redis_schema,
+    with_own_tables,
 )
-from anel.data.schema.schema_delta import difference
 from anel.data.schema.schema_state import TableDefinition
 from anel.env import Callback, Env, NodeId, short
 from anel.errors import (
@@ -53,8 +53,7 @@ from anel.limits import SCHEMA_BYTES_MAX
 from anel.metadata.log import Decided, Make
 from anel.metadata.log_gossip import LogReport
 from anel.metadata.schema_changes import Change, Done, Place, SchemaChanges
-from anel.ring.growing import REDIS_COPIES
-from anel.ring.placement import spread
+from anel.ring.placement import REDIS_COPIES, spread
 from anel.ring.ring import Ring
 from anel.ring.ring_view import RingView
 from anel.storage.store import Store

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable
 from typing import TypeAlias
 
-from anel.env import Env, NodeId
+from anel.env import Callback, Env, NodeId
 from anel.internode.messages import REPLY, MessageType, body_of, pack_control, request_of
 from anel.internode.poll import Poll, body
 from anel.internode.requests import Requests
@@ -16,6 +16,7 @@ TIMEOUT_MS = 500
 _NOBODY_WAITS = 0
 
 Answerer: TypeAlias = Callable[[NodeId, bytes], bytes]
+TRACE_TIMEOUT_MS = 1_000  # A living node keeps a trace at once; drivers wait for 2 s in all.
 
 
 class DoorCalls:
@@ -77,3 +78,36 @@ class DoorCalls:
         peers = self._membership.live_peers()
         older = nodes_without(Feature.DOOR_CALLS, peers, self._membership)
         return [peer for peer in peers if peer not in older] if older else peers
+
+
+class SharedTraces:
+    """What a node's doors hand to the others', and get from them.
+
+    Attributes:
+        when_came: Called with each trace that another node's door shared.
+    """
+
+    def __init__(self, env: Env, requests: Requests, membership: Membership) -> None:
+        self._env = env
+        self._requests = requests
+        self._membership = membership
+        self.when_came: list[Callable[[bytes], None]] = []
+
+    def share(self, trace: bytes, done: Callback) -> None:
+        """Send a door's trace to the other living nodes; `done` runs once they have it."""
+        Poll(
+            self._env,
+            self._requests,
+            self._membership.live_peers(),
+            (MessageType.TRACE, trace),
+            read=body(type(None)),
+            timeout_ms=TRACE_TIMEOUT_MS,
+            done=lambda _: done(),
+        )
+
+    def on_trace(self, peer: NodeId, message: bytes) -> None:
+        """Serve TRACE."""
+        for callback in self.when_came:
+            callback(body_of(message, bytes))
+        reply = pack_control(MessageType.TRACE | REPLY, request_of(message), None)
+        self._env.send(peer, reply)

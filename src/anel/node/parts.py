@@ -11,37 +11,37 @@ A part gets what it calls from its constructor; a lambda there names a part that
 Each part says in its own file what it is for; what the node does with them, `anel.node.node`.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import cached_property, partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Protocol
 
 from anel.coordinator.batch_replay import BatchReplay
 from anel.coordinator.coordinator import Coordinator
+from anel.coordinator.ports import RingPort
 from anel.coordinator.replica import Replica
 from anel.data.log_entry import LOG_TABLE_ID, EntryKind
+from anel.data.timestamp import HybridClock
 from anel.derived.indexes import Indexes
 from anel.env import Env, NodeId
+from anel.errors import DiskFailed
 from anel.internode.messages import MessageType
 from anel.internode.requests import Requests
 from anel.membership.membership import Membership
 from anel.metadata import log_program
 from anel.metadata.change_requests import RingChangeRequests
-from anel.metadata.electorate import Electorate
 from anel.metadata.log import RingLog
 from anel.metadata.log_gossip import LogGossip
 from anel.metadata.log_recovery import LogRecovery, Silence
 from anel.metadata.log_store import LogStore
+from anel.metadata.log_voters import Electorate
 from anel.metadata.ring_changes import RingChanges
 from anel.metadata.roles import RoleBook
 from anel.metadata.schema import SchemaBook
-from anel.node.chord_port import ChordPort
-from anel.node.door_calls import DoorCalls
-from anel.node.durable_clock import durable_clock
+from anel.node.door_calls import DoorCalls, SharedTraces
 from anel.node.membership_check import MembershipCheck
 from anel.node.own_states import Feature, nodes_without
 from anel.node.purge_barrier import PurgeBarrier
 from anel.node.settings import NodeSettings
-from anel.node.shared_traces import SharedTraces
 from anel.paxos.acceptor import Acceptor
 from anel.paxos.acceptor_move import AcceptorMove
 from anel.paxos.acceptor_refill import AcceptorRefill
@@ -77,6 +77,30 @@ from anel.storage.store import Store
 
 if TYPE_CHECKING:
     from anel.rounds.parts import RoundsParts
+CEILING_META = b"clock"
+
+
+class ChordPort(Protocol):
+    """Chord on one node."""
+
+    @property
+    def router(self) -> RingPort:
+        """Finds the replicas of a key hop by hop, as `routing = "chord"` wants it."""
+
+    def on_route_find(self, peer: NodeId, message: bytes) -> None:
+        """Serve ROUTE_FIND: every node answers the look-ups of others, however it routes."""
+
+    def on_route_step(self, peer: NodeId, message: bytes) -> None:
+        """Serve ROUTE_STEP: a step of a route that somebody looks at."""
+
+    def measures(self) -> Iterator[tuple[str, str, float]]:
+        """Yield what look-ups count, as (name, label's value, value)."""
+
+    def lookups_report(self) -> Any:
+        """Report what look-ups cost (`anel.doors.http.backend.LookupsReport`)."""
+
+    def trace(self, report: Any, bits: int, done: Callable[[Any], None]) -> None:
+        """Add the way to a report's token (`anel.doors.http.backend.AdminBackend.trace`)."""
 
 
 class NodeParts:
@@ -465,3 +489,21 @@ class NodeParts:
         head = log_program.head_in(self.store.get(prefix + log_program.HEAD) or b"")
         is_open = state.accepted > state.committed
         return state.accepted if is_open else b"", 0 if head is None else head.last
+
+
+def durable_clock(env: Env, store: Store) -> HybridClock:
+    """Make the clock; its first reading asks for its first ceiling."""
+
+    def raise_ceiling(ceiling_us: int) -> None:
+        try:
+            store.put_meta(CEILING_META, ceiling_us.to_bytes(8, "big"))
+        except DiskFailed:
+            # Without it no timestamp may leave. The sync fails too, and ends the node; whoever
+            # asked for the time is not to meet the disk.
+            store.when_durable(lambda: raise_ceiling(ceiling_us), forced=True)
+            return
+        store.when_durable(lambda: clock.ceiling_is_durable(ceiling_us), forced=True)
+
+    kept = store.get_meta(CEILING_META)
+    clock = HybridClock(env.wall_us, int.from_bytes(kept or b"", "big"), raise_ceiling)
+    return clock

@@ -62,7 +62,7 @@ from anel.raft.ranges.placement import (
 )
 from anel.raft.snapshot import SnapshotReceiver
 from anel.repair.debt import Lack
-from anel.ring.growing import REDIS_COPIES
+from anel.ring.placement import REDIS_COPIES
 from anel.ring.ring import Ring
 from anel.ring.ring_view import RingView
 from anel.storage.store import Store

@@ -13,7 +13,7 @@ A vnode whose next one on the ring has the same owner is no bound between two ow
 its token is dropped, so that a ring that grows and shrinks does not fill up with tokens.
 """
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import NamedTuple, TypeAlias
 
 import msgspec
@@ -23,7 +23,8 @@ from anel.env import Address, NodeId, short
 from anel.errors import ConfigurationError, InvalidRequest
 from anel.limits import NODES_MAX, VNODES_PER_NODE
 from anel.ring.allocation import peers_of, tokens_for_joiner
-from anel.ring.ring_view import Location, Member
+from anel.ring.placement import grown
+from anel.ring.ring_view import Location, Member, RingView, in_order, places_of
 
 Members: TypeAlias = tuple[Member, ...]
 
@@ -210,4 +211,35 @@ def _without(members: Members, leaver: Member) -> Members:
         msgspec.structs.replace(member, tokens=tuple(kept[member.node]))
         for member in members
         if member is not leaver
+    )
+
+
+def given_up_for(dead: Collection[NodeId], view: RingView) -> RingView:
+    """Return the next epoch's view.
+
+    If only newcomers are dead, the change goes on without them, so that the others can still
+    join. If a member is dead, the ring returns to its state before the change.
+
+    Args:
+        dead: Nodes that were to take rows.
+        view: The present one, in which a change is under way.
+    """
+    change = view.change
+    assert change is not None
+    members = change.members
+    for node in dead:
+        if view.member(node) is not None:
+            return view.given_up(dead)
+        try:
+            members = undone(members, view.members, node)
+        except InvalidRequest:
+            return view.given_up(dead)
+    members = in_order(members)
+    is_placed_anew = any(not each.grows and each not in view.placed for each in change.placed)
+    if members == view.members and not is_placed_anew:
+        return view.given_up(dead)
+    what = f"{change.what}; without {', '.join(map(short, dead))}, which died"
+    placed = grown(change.placed, places_of(members))
+    return view.begun(
+        msgspec.structs.replace(change, what=what, members=members, placed=placed)
     )

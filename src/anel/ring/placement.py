@@ -14,7 +14,12 @@ Source: decision 0024.
 from collections import Counter
 from collections.abc import Sequence
 
+import msgspec
+
 from anel.data.replication import Replication, by_datacenter, simple
+from anel.ring.ring_view import Location, Placed
+
+REDIS_COPIES = 3  # Unless a setting or an ALTER says how many.
 
 
 def spread(copies: int, places: Sequence[tuple[str, str]]) -> Replication:
@@ -49,3 +54,22 @@ def kept(present: Replication, copies: int, places: Sequence[tuple[str, str]]) -
         nodes[datacenter] >= count for datacenter, count in present.factors
     )
     return present if present.total == copies and has_room else spread(copies, places)
+
+
+def grown(placed: Sequence[Placed], places: Sequence[Location]) -> tuple[Placed, ...]:
+    """Give keyspaces that grow with the ring as many copies as it can hold.
+
+    While there are more and more of them they go to other racks; once they are all there they
+    stay, whoever joins.
+
+    Args:
+        placed: All that the ring places; the others stay as they are.
+        places: Where the nodes stand that hold rows.
+    """
+    copies = min(REDIS_COPIES, len(places))
+    return tuple(
+        msgspec.structs.replace(each, replication=kept(each.replication, copies, places))
+        if each.grows
+        else each
+        for each in placed
+    )

@@ -9,7 +9,7 @@ list, and `sides` tells them apart: requests need enough of both (CORRECTNESS 21
 """
 
 from bisect import bisect_left
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TypeAlias, TypeVar
 
 from anel.data.replication import Replication, target_of
@@ -23,7 +23,6 @@ from anel.ring.preference_list import (
     wants_of,
 )
 from anel.ring.ring_view import Location, Member, RingView
-from anel.ring.spans import span_ends
 from anel.ring.token_range import Sides, TokenRange
 
 T = TypeVar("T")
@@ -201,3 +200,27 @@ class _Vnodes:
 def _closed(lists: list[T]) -> list[T]:
     """Add what comes past the greatest token: the same as at the smallest."""
     return [*lists, lists[0]]
+
+
+def span_ends(ranges: Iterable[TokenRange], *, is_ordered: bool) -> list[int]:
+    """Return the last token of each span.
+
+    Adjacent vnode ranges with the same replicas form one span, which one page may cross. With
+    three nodes and three copies that is the whole ring. In first-copy mode the order of the
+    replicas must match too.
+
+    Args:
+        ranges: All of token space, in order.
+        is_ordered: Replicas in another order are another set.
+    """
+    ends: list[int] = []
+    before: tuple[tuple[NodeId, ...], ...] = ()
+    for part in ranges:
+        sides = part.sides or (part.replicas,)
+        held = tuple(sides if is_ordered else (tuple(sorted(side)) for side in sides))
+        if held == before:
+            ends[-1] = part.end
+        else:
+            ends.append(part.end)
+        before = held
+    return ends

@@ -9,8 +9,7 @@ from anel.config import NodeConfig
 from anel.data.schema.schema import REDIS
 from anel.env import Address
 from anel.node.settings import NodeSettings
-from anel.ring.growing import REDIS_COPIES
-from anel.ring.placement import spread
+from anel.ring.placement import REDIS_COPIES, spread
 from anel.ring.ring_view import (
     RING_ID_SIZE,
     Location,

@@ -12,10 +12,10 @@ from random import Random
 from typing import Literal, TypeAlias
 
 from anel.config import NodeConfig
-from anel.runtime.disk import SyncThread
 from anel.runtime.env import RuntimeEnv
 from anel.runtime.identity import STORE, Identity, note_store
 from anel.runtime.machine import Machine
+from anel.runtime.threads import SyncThread
 from anel.storage.log_buffer import LogBuffer
 from anel.storage.memory import MemoryStore
 from anel.storage.records import RecordStore

@@ -38,7 +38,6 @@ from anel.runtime.host.door_host import DoorHost
 from anel.runtime.host.languages import teach
 from anel.runtime.identity import Identity, begin_life, next_life, outlive
 from anel.runtime.leaving import Departure, leave
-from anel.runtime.loading import is_loaded, load
 from anel.runtime.lua.processes import LuaProcesses
 from anel.runtime.machine import THIS_MACHINE, Machine
 from anel.runtime.net.certificates import Certificates, Guard, NodeGuard
@@ -49,7 +48,7 @@ from anel.runtime.net.sockets import address_of
 from anel.runtime.net.transport import Transport
 from anel.runtime.open_files import clients_max
 from anel.runtime.own_store import OwnStore, StoreKind
-from anel.runtime.password_threads import PasswordThreads
+from anel.runtime.threads import PasswordThreads, is_loaded, load
 from anel.runtime.upkeep import Upkeep
 from anel.security.encryption import EncryptionKeys
 from anel.security.logins import Logins

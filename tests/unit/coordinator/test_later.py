@@ -1,6 +1,6 @@
 """Later: many callbacks, one timer, in order, none early."""
 
-from anel.coordinator.later import Later
+from anel.coordinator.services import Later
 from tests.unit.coordinator.cluster import Cluster
 
 

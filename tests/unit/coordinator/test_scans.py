@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from anel.coordinator.coordinator import end_of
 from anel.coordinator.merged_page import MergedPage
-from anel.coordinator.scan_turns import ScanTurns
+from anel.coordinator.replica import ScanTurns
 from anel.data.consistency import ConsistencyLevel
 from anel.limits import SCAN_PAGES_MAX, SLICE_NS_MAX
 from tests.unit.coordinator.cluster import TABLE, Cluster

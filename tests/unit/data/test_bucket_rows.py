@@ -20,8 +20,7 @@ from anel.data.bucket_rows import (
     written,
 )
 from anel.data.replication import simple
-from anel.data.schema.own_tables import with_own_tables
-from anel.data.schema.schema import BUCKETS, BUCKETS_TABLE, Schema
+from anel.data.schema.schema import BUCKETS, BUCKETS_TABLE, Schema, with_own_tables
 from anel.errors import InvalidRequest
 from anel.limits import VECTOR_NODES_MAX
 

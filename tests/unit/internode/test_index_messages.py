@@ -1,7 +1,6 @@
 """READ_INDEX says all that a replica has to know."""
 
-from anel.internode.index_messages import pack_read_index, unpack_read_index
-from anel.internode.messages import PageRequest, request_of
+from anel.internode.messages import PageRequest, pack_read_index, request_of, unpack_read_index
 
 
 def test_what_is_packed_is_unpacked() -> None:

@@ -7,9 +7,9 @@ import pytest
 from anel.data.consistency import ConsistencyLevel
 from anel.env import NodeId
 from anel.errors import DiskFailed
+from anel.node.door_calls import TRACE_TIMEOUT_MS
 from anel.node.node import Node
 from anel.node.settings import NodeSettings
-from anel.node.shared_traces import TIMEOUT_MS
 from anel.simulation.ring import SimulatedRing
 from anel.simulation.workloads.clients import Clients
 from anel.simulation.world import MS, SimEnv, World
@@ -211,7 +211,9 @@ def test_a_trace_is_shared_once_all_living_nodes_have_it() -> None:
     assert (had, kept) == ([2], [b"trace"] * 2)
     world.cut(nodes[0].settings.node, nodes[2].settings.node)
     nodes[0].traces.share(b"next", lambda: had.append(len(kept)))
-    assert world.run(TIMEOUT_MS + 10, lambda: len(had) == 2), "a cut link is not waited for"
+    assert world.run(TRACE_TIMEOUT_MS + 10, lambda: len(had) == 2), (
+        "a cut link is not waited for"
+    )
     assert had == [2, 3]
     assert [node.malformed for node in nodes] == [0, 0, 0]
 

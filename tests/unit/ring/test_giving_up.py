@@ -1,10 +1,9 @@
-"""Under test: anel.ring.giving_up: who fails on the way in harms as few others as can be."""
+"""Under test: anel.ring.next_members: who fails on the way in harms as few others as can be."""
 
 import msgspec
 
 from anel.data.replication import simple
-from anel.ring.giving_up import given_up_for
-from anel.ring.next_members import Members, joined, left
+from anel.ring.next_members import Members, given_up_for, joined, left
 from anel.ring.ring_view import Change, Placed, RingView, in_order
 from tests.kit.nodes import newcomer, node_id, view_of
 

@@ -1,7 +1,7 @@
-"""Under test: anel.ring.growing: the ring's own keyspace has three copies once it can."""
+"""Under test: anel.ring.placement: the ring's own keyspace has three copies once it can."""
 
 from anel.data.replication import simple
-from anel.ring.growing import grown
+from anel.ring.placement import grown
 from anel.ring.ring_view import Location, Placed
 
 

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from anel.runtime.loading import load
+from anel.runtime.threads import load
 
 SLOW = "from turns_for_load import turned; DONE = turned.wait(10)"
 

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from anel.config import InitialMember, Limits, NodeConfig
 from anel.doors.http.metrics import METRICS
 from anel.errors import ConfigurationError, UnknownFormat
-from anel.node.durable_clock import CEILING_META
+from anel.node.parts import CEILING_META
 from anel.ring.allocation import initial_tokens
 from anel.runtime.admin import readiness
 from anel.runtime.loop import new_event_loop

@@ -550,3 +550,75 @@ def decode(data: bytes) -> Schema:
         CorruptData: The bytes are not a schema.
     """
     return Schema(decode_states(data))
+
+
+def with_own_tables(
+    schema: Schema,
+    keyspace: str,
+    tables: Mapping[str, TableDefinition],
+    replication: Replication,
+    rank: int,
+) -> Schema:
+    """Return a schema that has these tables; every node makes the same.
+
+    Args:
+        schema: The present one.
+        keyspace: Where they are.
+        tables: By name.
+        replication: Where copies go until an ALTER, or until the ring grows.
+        rank: How binding that is, as for `anel.data.schema.schema.redis_schema`.
+    """
+    always = Stamp(0, b"")
+    state = schema.states.get(keyspace, KeyspaceState())
+    if state.creation is None:
+        definition = KeyspaceDefinition(replication)
+        state = msgspec.structs.replace(
+            state, creation=(always, definition), replication=(Stamp(rank, b""), replication)
+        )
+    made = dict(state.tables)
+    for name, definition_of_table in tables.items():
+        known = made.get(name, TableState())
+        if known.creation is None:
+            known = msgspec.structs.replace(known, creation=(always, definition_of_table))
+        made[name] = known
+    state = msgspec.structs.replace(state, tables=made)
+    return Schema({**schema.states, keyspace: state})
+
+
+def difference(before: Schema, after: Schema) -> Schema:
+    """Return what `before` must merge with to become `after`, a change of it.
+
+    A log entry carries this delta, so its size is that of the change. It is only ever merged,
+    so a node may apply it repeatedly, or after newer states (CORRECTNESS 13).
+    """
+    changed = {}
+    for name, state in after.states.items():
+        known = before.states.get(name, KeyspaceState())
+        if state is not known and state != known:
+            changed[name] = keyspace_difference(known, state)
+    return Schema(changed)
+
+
+def keyspace_difference(before: KeyspaceState, after: KeyspaceState) -> KeyspaceState:
+    if before.drops != after.drops:
+        # Ids of tables dropped before are known to whoever merges it, and follow for the rest.
+        return msgspec.structs.replace(after, dropped=())
+    return KeyspaceState(
+        drops=after.drops,
+        creation=None if before.creation == after.creation else after.creation,
+        replication=None if before.replication == after.replication else after.replication,
+        first_copy=None if before.first_copy == after.first_copy else after.first_copy,
+        tables={
+            name: table
+            for name, table in after.tables.items()
+            if before.tables.get(name) != table
+        },
+        durable_writes=(
+            None if before.durable_writes == after.durable_writes else after.durable_writes
+        ),
+        types={
+            name: type_
+            for name, type_ in after.types.items()
+            if before.types.get(name) != type_
+        },
+    )

@@ -18,8 +18,7 @@ Source: the replication of Chord-based stores (DHash, CFS, SOSP 2001, section 4)
 
 from functools import partial
 
-from anel.coordinator.refusals import refusal_text
-from anel.coordinator.services import Services
+from anel.coordinator.services import Services, refusal_text
 from anel.coordinator.write import Written, reissued
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import token_of

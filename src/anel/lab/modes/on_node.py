@@ -1,4 +1,4 @@
-"""Chord on a running node (`anel.node.chord_port`): routes, answers others' look-ups, tells ways.
+"""Chord on a running node (`anel.node.parts`): routes, answers others' look-ups, tells ways.
 
 A node imports this by its name in `anel.registry` when it is first needed: because its requests are
 routed by Chord, another node's are, or somebody wants to see a route.

@@ -18,6 +18,7 @@ import ssl
 from collections import deque
 from collections.abc import Callable
 from random import Random
+from typing import Protocol
 
 from anel.env import Address, NodeId, address_text, short
 from anel.errors import PeerRefused
@@ -25,11 +26,10 @@ from anel.internode.frame import encode_frame, split_messages
 from anel.internode.handshake import Hello, Refusal, check_hello, is_own
 from anel.internode.messages import REPLY, MessageType
 from anel.limits import FRAME_TARGET_BYTES, NODES_MAX, PEER_QUEUE_BYTES_MAX
-from anel.runtime.complaints import Complaints
+from anel.runtime.log_lines import Complaints
 from anel.runtime.net.certificates import NODE_NAME, NodeGuard
 from anel.runtime.net.link import Accepted, Dialled
 from anel.runtime.net.tls_link import Entrance, reason_of
-from anel.runtime.port import NodePort
 from anel.storage.log_buffer import LogBuffer
 
 _log = logging.getLogger("anel.transport")
@@ -42,6 +42,34 @@ ACCEPTED_PER_PEER_MAX = 4  # A peer whose link broke may dial before the old end
 KNOCK = bytes((MessageType.PING | REPLY,)) + bytes(8)  # An answer that nobody waits for.
 _ROWS = (MessageType.READ_ROW | REPLY, MessageType.READ_PAGE | REPLY)
 STRANGERS_MAX = NODES_MAX  # Peers that dialled us and that the node has not learnt.
+
+
+class ClockPort(Protocol):
+    """The part of `anel.data.timestamp.HybridClock` that links need."""
+
+    @property
+    def last_us(self) -> int:
+        """The greatest timestamp given out or merged so far."""
+
+    def merge(self, peer_us: int) -> bool:
+        """Take in a peer's clock; False means it is too far ahead to be believed."""
+
+
+class NodePort(Protocol):
+    """A node, seen from its links. Everything is called on the node's one thread."""
+
+    @property
+    def clock(self) -> ClockPort:
+        """The hybrid clock that every frame carries."""
+
+    def receive(self, peer: NodeId, message: bytes) -> None:
+        """Take one message from a peer."""
+
+    def link_up(self, peer: NodeId, address: Address) -> None:
+        """A peer can be sent to from now on; it says that it listens at this address."""
+
+    def link_down(self, peer: NodeId) -> None:
+        """A peer cannot be sent to any more; messages under way may be lost."""
 
 
 class _Peer:

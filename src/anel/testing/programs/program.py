@@ -1,8 +1,10 @@
 """One process of a program, with all that it starts: begun, killed, paused, begun again."""
 
 import contextlib
+import http.client
 import os
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -16,6 +18,8 @@ TAIL_BYTES = 16_384
 # The shell waits until the watcher knows its group: no moment is left in which both could die
 # and leave the program running.
 GATE = 'read -r _ && exec "$@" </dev/null'
+HOST = "127.0.0.1"
+ASK_S = 2.0
 
 
 class Watcher:
@@ -165,3 +169,16 @@ class Program:
             if self._process is not None:
                 with contextlib.suppress(ProcessLookupError):
                     os.killpg(self._process.pid, number)
+
+
+def is_answering(port: int, path: str) -> bool:
+    """Return whether a path answers 2xx or, without one, whether the port accepts."""
+    try:
+        if not path:
+            socket.create_connection((HOST, port), ASK_S).close()
+            return True
+        with contextlib.closing(http.client.HTTPConnection(HOST, port, timeout=ASK_S)) as link:
+            link.request("GET", path)
+            return 200 <= link.getresponse().status < 300
+    except (OSError, http.client.HTTPException):
+        return False

@@ -12,8 +12,7 @@ from anel.registry import DOORS
 from anel.runtime.net import local_socket
 from anel.runtime.net.fault_socket import tell_faults
 from anel.runtime.net.faults import NO_FAULTS, Faults
-from anel.testing.programs.health import is_answering
-from anel.testing.programs.program import Program
+from anel.testing.programs.program import Program, is_answering
 
 COMMAND = "from anel.cli.main import main; main()"
 OFFSETS = (10, 230)  # Of 100 ports; above them connections have theirs.

@@ -11,9 +11,8 @@ from typing import Protocol, Self
 from anel.errors import NotReady
 from anel.testing.free_ports import FreePorts
 from anel.testing.loop_thread import LoopThread
-from anel.testing.programs.health import is_answering
 from anel.testing.programs.plan import RING, Plan, Service, arguments, environment, variables
-from anel.testing.programs.program import Program, Watcher
+from anel.testing.programs.program import Program, Watcher, is_answering
 from anel.testing.programs.proxy import HOST, Front, Route
 from anel.testing.programs.ring import Ring
 

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from anel.data.replication import simple
-from anel.data.schema import schema_delta
+from anel.data.schema import schema as schema_module
 from anel.data.schema.keyspace import UserType
 from anel.data.schema.schema import (
     Column,
@@ -14,10 +14,10 @@ from anel.data.schema.schema import (
     Schema,
     Stamp,
     TableDefinition,
+    difference,
     encode,
     redis_schema,
 )
-from anel.data.schema.schema_delta import difference
 from anel.env import NodeId
 from anel.errors import RequestRefused
 
@@ -104,13 +104,13 @@ def test_a_difference_has_the_size_of_the_change() -> None:
 def test_a_difference_that_forgets_what_was_dropped_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    real = schema_delta.keyspace_difference
+    real = schema_module.keyspace_difference
 
     def forgetful(before: object, after: object) -> object:
         changed = real(before, after)  # type: ignore[arg-type]
         return type(changed)(creation=changed.creation, tables=changed.tables)
 
-    monkeypatch.setattr(schema_delta, "keyspace_difference", forgetful)
+    monkeypatch.setattr(schema_module, "keyspace_difference", forgetful)
     assert any(
         before.merge(difference(before, after)) != before.merge(after)
         for seed in range(5)

@@ -1,16 +1,31 @@
 """From a statement's syntax tree to a plan, by the kind of statement."""
 
-from anel.doors.cql.call import Plan
+from anel.doors.cql.call import VOID, Plan
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.dynamodb_data import refuse_changes
 from anel.doors.cql.grammar import syntax
+from anel.doors.cql.grammar.syntax import Unbuilt
 from anel.doors.cql.statements.ddl.definitions import Definition, plan_definition
 from anel.doors.cql.statements.ddl.roles import RolePlan
+from anel.doors.cql.statements.ddl.schema_plan import SchemaPlan
 from anel.doors.cql.statements.modify.batch import plan_batch, plan_modification
 from anel.doors.cql.statements.modify.insert import plan_insert
 from anel.doors.cql.statements.select.select import plan_select
-from anel.doors.cql.statements.unbuilt import plan_unbuilt
 from anel.doors.cql.system.describe import plan_describe
+from anel.errors import InvalidRequest, NotSupported
+
+_INSTEAD = {
+    "materialized views": "write a table for each query, together in one batch",
+    "user-defined functions": "compute in the application",
+    "user-defined aggregates": "aggregate in the application",
+    "triggers": "act in the application that writes",
+}
+_ONE = {
+    "materialized views": "Materialized view",
+    "user-defined functions": "Function",
+    "user-defined aggregates": "Aggregate",
+    "triggers": "Trigger",
+}
 
 
 def plan(statement: syntax.Statement, catalog: Catalog, keyspace: str | None) -> Plan:
@@ -44,3 +59,24 @@ def plan(statement: syntax.Statement, catalog: Catalog, keyspace: str | None) ->
             return plan_unbuilt(statement, keyspace)
         case _:
             raise NotImplementedError(type(statement).__name__)
+
+
+def plan_unbuilt(statement: Unbuilt, keyspace: str | None) -> SchemaPlan:
+    """Plan the DROP of something that cannot exist.
+
+    The error names the feature and an alternative. DROP finds nothing, so IF EXISTS succeeds.
+
+    Raises:
+        NotSupported: It is no DROP.
+        InvalidRequest: It is one without IF EXISTS.
+    """
+    what = statement.what
+    if statement.dropped is None or what not in _ONE:
+        instead = f": {_INSTEAD[what]}" if what in _INSTEAD else ""
+        raise NotSupported(f"{what} are not supported yet (docs/reference/cql.md){instead}")
+    if not statement.if_exists:
+        name = statement.dropped
+        if "." not in name.partition("(")[0] and keyspace and what != "triggers":
+            name = f"{keyspace}.{name}"
+        raise InvalidRequest(f"{_ONE[what]} '{name}' doesn't exist")
+    return SchemaPlan(keyspace or "", lambda call: call.done(VOID))

@@ -14,7 +14,7 @@ Source: Cassandra's `Constants`, `Lists`, `Sets`, `Maps`, `Tuples`, `UserTypes`,
 from collections.abc import Callable, Sequence
 from typing import TypeAlias
 
-from anel.data.types.composite import TupleType, UserTypeType, VectorType
+from anel.data.types.composite import TupleType, UserTypeType, VectorType, quoted_name
 from anel.data.types.containers import ListType, MapType, SetType
 from anel.data.types.cql_type import CqlType
 from anel.data.types.scalars import BLOB, COUNTER
@@ -37,7 +37,6 @@ from anel.doors.cql.functions import (
 )
 from anel.doors.cql.functions.tokens import token_function
 from anel.doors.cql.grammar import syntax
-from anel.doors.cql.statements.term_text import text_of
 from anel.doors.cql.statements.terms import Bound, Composed, Computed, Given, Known, Markers
 from anel.doors.cql.statements.type_names import type_named
 from anel.errors import InvalidRequest
@@ -532,3 +531,51 @@ def bind_term(
         InvalidRequest: The term is no value of the type, with Cassandra's texts.
     """
     return TermBinder(spec.keyspace, spec.table, catalog, markers).bind(term, spec)
+
+
+def unknown_column(name: str, keyspace: str, table: str) -> InvalidRequest:
+    """Return the error, in Cassandra's words."""
+    return InvalidRequest(
+        f"Undefined column name {quoted_name(name)} in table {keyspace}.{table}"
+    )
+
+
+def text_of(term: "syntax.Expression") -> str:
+    """Write a term as Cassandra's messages do."""
+    match term:
+        case syntax.Null():
+            return "NULL"
+        case syntax.Constant(kind, text):
+            return f"'{text}'" if kind == "string" else text
+        case syntax.Marker(_, name):
+            return "?" if name is None else f":{name}"
+        case syntax.ListLiteral(items):
+            return f"[{_joined(items)}]"
+        case syntax.SetLiteral(items):
+            return f"{{{_joined(items)}}}"
+        case syntax.MapLiteral(pairs):
+            texts = (f"{text_of(key)}: {text_of(value)}" for key, value in pairs)
+            return f"{{{', '.join(texts)}}}"
+        case syntax.UserTypeLiteral(fields):
+            texts = (f"{name}: {text_of(value)}" for name, value in fields)
+            return f"{{{', '.join(texts)}}}"
+        case syntax.TupleLiteral(items):
+            return f"({_joined(items)})"
+        case syntax.FunctionCall(name, arguments, _):
+            return f"{name}({_joined(arguments)})"
+        case syntax.TypeHint(name, inner):
+            return f"({name.name}){text_of(inner)}"
+        case syntax.Cast(of, name):
+            return f"cast({text_of(of)} as {name.name})"
+        case syntax.Arithmetic(operator, left, right):
+            return f"{text_of(left)} {operator} {text_of(right)}"
+        case syntax.Negation(of):
+            return f"-{text_of(of)}"
+        case syntax.ColumnName(name):
+            return name
+        case _:
+            return "*"
+
+
+def _joined(terms: "tuple[syntax.Expression, ...]") -> str:
+    return ", ".join(text_of(term) for term in terms)

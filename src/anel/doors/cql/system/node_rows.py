@@ -1,4 +1,4 @@
-"""The node, its peers, its clients and its traces as rows.
+"""The node, its peers, its clients, its traces and the roles (without passwords) as rows.
 
 Source: what cassandra-driver 3.30, gocql and cqlsh read of `system.local`, `system.peers`,
 `system.peers_v2` and `system_traces`; Cassandra 5.0's virtual tables.
@@ -359,3 +359,28 @@ def all_in_one(target: SystemTable, rows: Iterable[Row]) -> list[Chunk]:
     """Make one chunk of a small table's rows."""
     records: list[Record] = sorted(target.record(values) for values in rows)
     return [Chunk(target.table.id, lambda: records)]
+
+
+def role_rows(catalog: Catalog) -> Iterator[Row]:
+    """Tell which roles there are."""
+    for role in catalog.backend.logins.roles:
+        yield {
+            "role": role.name,
+            "can_login": role.can_login,
+            "is_superuser": role.is_superuser,
+            "member_of": list(role.member_of) or None,
+        }
+
+
+def member_rows(catalog: Catalog) -> Iterator[Row]:
+    """Tell which roles were granted to which."""
+    for role in catalog.backend.logins.roles:
+        for group in role.member_of:
+            yield {"role": group, "member": role.name}
+
+
+def permission_rows(catalog: Catalog) -> Iterator[Row]:
+    """Tell what was granted to which role."""
+    for role in catalog.backend.logins.roles:
+        for resource, held in role.permissions.items():
+            yield {"role": role.name, "resource": resource, "permissions": list(held)}

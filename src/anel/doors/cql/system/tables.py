@@ -7,7 +7,7 @@ from typing import Final, TypeAlias
 from anel.data.schema.keyspace import Keyspace, Table
 from anel.data.schema.table_shape import TableShape
 from anel.doors.cql.catalog import Catalog
-from anel.doors.cql.system import node_rows, role_rows, schema_rows
+from anel.doors.cql.system import node_rows, schema_rows
 from anel.doors.cql.system.schema_rows import RowsOf, SchemaChunks
 from anel.doors.cql.system.source import Chunk, SystemSource
 from anel.doors.cql.system.system_table import Row, SystemTable, system_keyspaces, system_tables
@@ -26,9 +26,9 @@ _OF_NODE: Final[dict[str, _RowsOfNode]] = {
     "system_views.clients": node_rows.client_rows,
     "system_views.gossip_info": node_rows.gossip_rows,
     "system_views.pending_hints": node_rows.pending_hint_rows,
-    "system_auth.roles": role_rows.role_rows,
-    "system_auth.role_members": role_rows.member_rows,
-    "system_auth.role_permissions": role_rows.permission_rows,
+    "system_auth.roles": node_rows.role_rows,
+    "system_auth.role_members": node_rows.member_rows,
+    "system_auth.role_permissions": node_rows.permission_rows,
     "anel_views.ring": node_rows.ring_rows,
     "anel_views.hints": node_rows.hint_rows,
     "anel_views.ring_log": node_rows.log_rows,

@@ -7,8 +7,7 @@ from anel.data.types.parse import parse_type
 from anel.doors.cql.call import UNSET, Call, ColumnSpec, Value
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.grammar.parser import parse
-from anel.doors.cql.statements.term_binder import bind_term
-from anel.doors.cql.statements.term_text import text_of
+from anel.doors.cql.statements.term_binder import bind_term, text_of
 from anel.doors.cql.statements.terms import Bound, Given, Known, Markers
 from anel.errors import InvalidRequest, RequestRefused
 from tests.unit.doors.cql.statements.writing_bench import WritingBench, int_, wire

@@ -1,7 +1,8 @@
-"""Plans of statements about keyspaces, tables and types, by the kind of statement."""
+"""Plans USE, TRUNCATE and the statements that define keyspaces, tables and types."""
 
 from typing import TypeAlias
 
+from anel.doors.cql.call import Call, SetKeyspace
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.ddl.indexes import plan_create_index, plan_drop_index
@@ -10,16 +11,16 @@ from anel.doors.cql.statements.ddl.keyspaces import (
     plan_create_keyspace,
     plan_drop_keyspace,
 )
-from anel.doors.cql.statements.ddl.schema_plan import SchemaPlan
+from anel.doors.cql.statements.ddl.schema_plan import SchemaPlan, full_name
 from anel.doors.cql.statements.ddl.table_alterations import plan_alter_table
 from anel.doors.cql.statements.ddl.tables import plan_create_table, plan_drop_table
-from anel.doors.cql.statements.ddl.truncate import plan_truncate
 from anel.doors.cql.statements.ddl.types import (
     plan_alter_type,
     plan_create_type,
     plan_drop_type,
 )
-from anel.doors.cql.statements.use import plan_use
+from anel.errors import InvalidRequest
+from anel.security.permissions import OWN_KEYSPACES
 
 Definition: TypeAlias = (
     syntax.Use
@@ -78,3 +79,33 @@ def plan_definition(
             return plan_alter_type(statement, catalog, keyspace)
         case syntax.DropType():
             return plan_drop_type(statement, catalog, keyspace)
+
+
+def plan_use(statement: syntax.Use, catalog: Catalog) -> SchemaPlan:
+    """Plan USE."""
+    name = statement.keyspace
+
+    def run(call: Call) -> None:
+        if name not in OWN_KEYSPACES and catalog.backend.schema.keyspace(name) is None:
+            raise InvalidRequest(f"Keyspace '{name}' does not exist")
+        call.done(SetKeyspace(name))
+
+    return SchemaPlan(name, run)
+
+
+def plan_truncate(
+    statement: syntax.Truncate, catalog: Catalog, keyspace: str | None
+) -> SchemaPlan:
+    """Plan TRUNCATE.
+
+    It succeeds on all nodes or fails (CORRECTNESS 12). Errors are worded as in Cassandra 5.0.
+    """
+    keyspace, name = full_name(statement.table, keyspace)
+
+    def run(call: Call) -> None:
+        shape = catalog.shape(keyspace, name)
+        if catalog.system.source(shape) is not None:
+            raise InvalidRequest(f"Truncation is not supported by table {keyspace}.{name}")
+        catalog.backend.truncate(shape.table, call.written)
+
+    return SchemaPlan(keyspace, run)

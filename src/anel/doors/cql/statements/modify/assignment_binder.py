@@ -16,11 +16,9 @@ from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.modify import assignments
 from anel.doors.cql.statements.modify.assignments import Assignment
-from anel.doors.cql.statements.term_binder import bind_term
-from anel.doors.cql.statements.term_text import text_of
+from anel.doors.cql.statements.term_binder import bind_term, text_of, unknown_column
 from anel.doors.cql.statements.terms import Bound, Markers
 from anel.doors.cql.statements.type_names import type_named
-from anel.doors.cql.statements.unknown_column import unknown_column
 from anel.errors import InvalidRequest
 
 _CONTAINERS = (ListType, MapType)

@@ -20,7 +20,7 @@ from anel.doors.cql.statements.select.row_sinks import (
     SortKey,
     first_of,
 )
-from anel.doors.cql.statements.unknown_column import unknown_column
+from anel.doors.cql.statements.term_binder import unknown_column
 from anel.errors import InvalidRequest
 
 Aggregates: TypeAlias = Sequence[tuple[Aggregate, Evaluate | None]]

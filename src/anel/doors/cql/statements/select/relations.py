@@ -21,9 +21,8 @@ from anel.doors.cql.grammar import syntax
 from anel.doors.cql.grammar.column_titles import title_of
 from anel.doors.cql.statements.ddl.table_columns import without_order
 from anel.doors.cql.statements.select.cell_values import unpack_elements
-from anel.doors.cql.statements.term_binder import bind_term
+from anel.doors.cql.statements.term_binder import bind_term, unknown_column
 from anel.doors.cql.statements.terms import Bound, Known, Markers
-from anel.doors.cql.statements.unknown_column import unknown_column
 from anel.errors import InvalidRequest
 
 Right: TypeAlias = "syntax.Term | tuple[syntax.Term, ...]"

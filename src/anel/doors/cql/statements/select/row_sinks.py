@@ -8,6 +8,9 @@ from collections.abc import Callable, Sequence
 from struct import Struct
 from typing import NamedTuple, Protocol, TypeAlias
 
+from anel.data.types.cql_type import CqlType
+from anel.data.types.json_text import key_of_name
+from anel.data.types.parse import parse_type
 from anel.doors.cql.call import Call, ColumnSpec
 from anel.doors.cql.functions import Context
 from anel.doors.cql.statements.select.row_reader import Cells, Values
@@ -16,6 +19,7 @@ from anel.limits import CQL_RESULT_BYTES_MAX
 
 _U32 = Struct(">I")
 NULL = b"\xff\xff\xff\xff"
+TITLE = "[json]"
 
 
 class RowView:
@@ -217,3 +221,25 @@ def pack_values(values: Sequence[bytes | None]) -> bytes:
     return b"".join(
         [NULL if value is None else _U32.pack(len(value)) + value for value in values]
     )
+
+
+def json_column(keyspace: str, table: str) -> ColumnSpec:
+    """Return the one column of the result."""
+    return ColumnSpec(keyspace, table, TITLE, parse_type("text"))
+
+
+def json_encoder(selected: Sequence[tuple[str, CqlType, Evaluate]]) -> Encode:
+    """Make what encodes a row, from the names, types and values of its columns.
+
+    Source: CQL 3.4.7, "SELECT JSON".
+    """
+    parts = [(f"{key_of_name(name)}: ", type_, get) for name, type_, get in selected]
+
+    def encode(view: RowView) -> bytes:
+        texts = []
+        for key, type_, evaluate in parts:
+            value = evaluate(view)
+            texts.append(key + ("null" if value is None else type_.to_json(value)))
+        return pack_values([("{" + ", ".join(texts) + "}").encode()])
+
+    return encode

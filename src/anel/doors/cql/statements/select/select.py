@@ -26,7 +26,6 @@ from anel.doors.cql.statements.select import paging
 from anel.doors.cql.statements.select.aggregation import Aggregates, GroupSink, group_columns
 from anel.doors.cql.statements.select.filters import make_filter
 from anel.doors.cql.statements.select.index_use import IndexedRows, as_compared, lookups_of
-from anel.doors.cql.statements.select.json_rows import json_column, json_encoder
 from anel.doors.cql.statements.select.key_ranges import KeyRange
 from anel.doors.cql.statements.select.ordering import Order, order_of
 from anel.doors.cql.statements.select.paging import UNBOUNDED
@@ -41,6 +40,8 @@ from anel.doors.cql.statements.select.row_sinks import (
     RowView,
     Sink,
     SortedSink,
+    json_column,
+    json_encoder,
     pack_selected,
     pack_values,
 )

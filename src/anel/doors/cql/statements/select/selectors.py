@@ -37,9 +37,8 @@ from anel.doors.cql.grammar.column_titles import title_of
 from anel.doors.cql.grammar.terms import CELL_TIMES
 from anel.doors.cql.statements.select import cell_times, elements
 from anel.doors.cql.statements.select.row_sinks import Evaluate, RowView
-from anel.doors.cql.statements.term_binder import AnyCall, TermBinder, bind_term
+from anel.doors.cql.statements.term_binder import AnyCall, TermBinder, bind_term, unknown_column
 from anel.doors.cql.statements.terms import Bound, Computed, Markers
-from anel.doors.cql.statements.unknown_column import unknown_column
 from anel.errors import InvalidRequest, NotSupported
 
 _SELECTION = "[selection]"  # What a marker in a select clause is called.

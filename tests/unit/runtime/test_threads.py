@@ -5,7 +5,7 @@ import threading
 
 import pytest
 
-from anel.runtime.disk import SyncThread
+from anel.runtime.threads import SyncThread
 from tests.unit.runtime.world import until
 
 

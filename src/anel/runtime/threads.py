@@ -1,0 +1,117 @@
+"""The threads that keep the event loop free: they wait for fsync, hash passwords and import."""
+
+import asyncio
+import contextlib
+import sys
+import threading
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from importlib import import_module
+from queue import SimpleQueue
+from typing import TypeAlias
+
+from anel.runtime.env import RuntimeEnv
+
+_Job: TypeAlias = tuple[Callable[[], None], Callable[[BaseException | None], None]]
+PASSWORD_THREADS = (
+    2  # Each takes 16 MiB and a processor for 50 ms; the node has others to serve.
+)
+
+
+class SyncThread:
+    """Run blocking work (fsyncs, compactions) one piece after another, and report on the loop.
+
+    The thread is a daemon: a disk that hangs cannot keep a dying process alive.
+    """
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+        self._jobs: SimpleQueue[_Job | None] = SimpleQueue()
+        self._thread = threading.Thread(target=self._run, name="anel-sync", daemon=True)
+        self._thread.start()
+
+    def run(
+        self, blocking: Callable[[], None], done: Callable[[BaseException | None], None]
+    ) -> None:
+        """Run `blocking` in the thread, then `done` on the loop with its exception or None."""
+        self._jobs.put((blocking, done))
+
+    def close(self, timeout_s: float = 5.0) -> bool:
+        """Finish what was asked for and end the thread; tell whether it ended in time."""
+        self._jobs.put(None)
+        self._thread.join(timeout_s)
+        return not self._thread.is_alive()
+
+    def _run(self) -> None:
+        while (job := self._jobs.get()) is not None:
+            blocking, done = job
+            error: BaseException | None = None
+            try:
+                blocking()
+            except BaseException as caught:  # noqa: BLE001 - Handed over whole: `done` judges it.
+                error = caught
+            with contextlib.suppress(
+                RuntimeError
+            ):  # The loop is closed: nobody waits any more.
+                self._loop.call_soon_threadsafe(done, error)
+
+
+class PasswordThreads:
+    """Runs so many pieces of blocking work at once; more wait.
+
+    Args:
+        env: Of the node that is told of their ends.
+    """
+
+    def __init__(self, env: RuntimeEnv) -> None:
+        self._env = env
+        self._pool = ThreadPoolExecutor(
+            PASSWORD_THREADS, "anel-password"
+        )  # They start with the work.
+
+    def run(
+        self, blocking: Callable[[], None], done: Callable[[BaseException | None], None]
+    ) -> None:
+        """Run `blocking` in a thread, then `done` on the loop with its exception or None."""
+        future = self._pool.submit(blocking)
+        future.add_done_callback(
+            lambda ended: self._env.post_from_thread(partial(done, ended.exception()))
+        )
+
+    def close(self) -> None:
+        """Let go of what has not begun."""
+        self._pool.shutdown(wait=False, cancel_futures=True)
+
+
+def is_loaded(modules: Sequence[str]) -> bool:
+    return all(module in sys.modules for module in modules)
+
+
+async def load(loop: asyncio.AbstractEventLoop, modules: Sequence[str]) -> None:
+    """Import modules in a thread; return when they are there.
+
+    Raises:
+        ImportError: One of them cannot be imported; so does whatever it raises itself.
+    """
+    missing = [module for module in modules if module not in sys.modules]
+    if not missing:
+        return
+    ended: asyncio.Future[BaseException | None] = loop.create_future()
+
+    def import_them() -> None:
+        for module in missing:
+            import_module(module)
+
+    def end(error: BaseException | None) -> None:
+        if not ended.done():  # Nobody waits any more: the node was killed meanwhile.
+            ended.set_result(error)
+
+    thread = SyncThread(loop)
+    thread.run(import_them, end)
+    try:
+        error = await ended
+    finally:
+        thread.close(0)
+    if error is not None:
+        raise error
