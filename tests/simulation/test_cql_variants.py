@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from anel.coordinator import batch_replay, replica
-from anel.coordinator.gathering import Gathering
+from anel.coordinator.read_executor import ReadExecutor
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel, Quorum
 from anel.doors.cql.statements.modify import write_execution
@@ -108,11 +108,11 @@ def rows_of_a_table_dropped_seen_in_the_next(patch: Patch) -> None:
 def answers_of_one_datacenter_for_the_other(patch: Patch) -> None:
     patch.setattr(Quorum, "tally", lambda _self, nodes, _datacenter_of: len(list(nodes)))
 
-    def shuffled(self: Gathering, able: list[NodeId], _: object) -> list[NodeId]:
+    def shuffled(self: ReadExecutor, able: list[NodeId], _: object) -> list[NodeId]:
         self._services.env.random.shuffle(able)
         return able
 
-    patch.setattr(Gathering, "_chosen", shuffled)
+    patch.setattr(ReadExecutor, "_chosen", shuffled)
 
 
 def ties_won_by_who_came_last(patch: Patch) -> None:

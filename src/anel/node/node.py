@@ -95,7 +95,7 @@ class Node(NodeParts):
         self.purging.load()
         if formed:
             self._ring_changed(self.ring.view)
-            self.belonging.start()
+            self.membership_check.start()
         else:
             self._form()
         self.store.when_durable(self._serve_when_formed, forced=True)
@@ -192,7 +192,7 @@ class Node(NodeParts):
             self._beat.cancel()
         for part in (
             self.admission,
-            self.belonging,
+            self.membership_check,
             self.indexes,
             self.hint_replay,
             self.batch_replay,
@@ -201,7 +201,7 @@ class Node(NodeParts):
             self.transfer,
             self.leftovers,
             self.ring_changes,
-            self.log_anew,
+            self.log_recovery,
             self.groups,
             self.lost_ranges,
             self.purging,
@@ -248,7 +248,7 @@ class Node(NodeParts):
         self.groups.link_up(peer)
         self.admission.link_up(peer, address)
         self.membership.link_up(peer, address)
-        self.belonging.link_up()
+        self.membership_check.link_up()
 
     def link_down(self, peer: NodeId) -> None:
         """The link to a peer broke."""
@@ -270,8 +270,8 @@ class Node(NodeParts):
     def _ring_changed(self, view: RingView) -> None:
         self.membership.ring_changed(view)
         self.membership.update(ring_epoch=view.epoch)
-        self.log_spread.begin_if_first()
-        self.log_spread.ring_changed()
+        self.log_gossip.begin_if_first()
+        self.log_gossip.ring_changed()
         self.groups.ring_changed(view, self.settings.replication)
         self._choose_engine(view)
         if self.is_ready:
@@ -290,7 +290,7 @@ class Node(NodeParts):
         if "ring_epoch" in names:
             self.ring.heard(node, int(endpoint.states.get("ring_epoch", 0)))
         if "log" in names:
-            self.log_spread.heard(node, int(endpoint.states.get("log", 0)))
+            self.log_gossip.heard(node, int(endpoint.states.get("log", 0)))
         if "schema" in names:
             self.schema.heard(node, str(endpoint.states.get("schema", "")))
 
@@ -300,10 +300,10 @@ class Node(NodeParts):
         self.debt.beat()
         if self._beats % FIGURES_BEATS == 0:
             self._tell_figures()
-            self.belonging.beat()
+            self.membership_check.beat()
         self._tell_self()
-        self.log_spread.log_changed()
-        self.log_spread.beat()
+        self.log_gossip.log_changed()
+        self.log_gossip.beat()
         self.lost_ranges.on_timer()
         if self.loaded_rounds is not None:
             self.loaded_rounds.switch.beat()

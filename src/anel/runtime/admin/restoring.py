@@ -57,7 +57,7 @@ from anel.node.node import Node
 from anel.node.own_states import Feature, nodes_without
 from anel.programs import restore as absent_rows
 from anel.programs.program import Language, Program
-from anel.programs.restore_keys import Answer, Keys, Obstacle
+from anel.programs.restore_keys import Keys, Obstacle, RestoredKeys
 from anel.security.role import Role
 from anel.security.roles import Changes
 from anel.storage.store import Record
@@ -289,7 +289,7 @@ class Restoring:
             if isinstance(raw, AnelError):
                 done(raw)
                 return
-            answers = [msgspec.msgpack.decode(each, type=Answer) for each in raw]
+            answers = [msgspec.msgpack.decode(each, type=RestoredKeys) for each in raw]
             obstacle = max(answer.obstacle for answer in answers)
             outcome = _total(answers)
             if put.has_more:
@@ -330,7 +330,7 @@ class Restoring:
             self._node.programs.run(table, program, *levels, ended)
 
 
-def _total(answers: Sequence[absent_rows.Restored | Answer]) -> Outcome:
+def _total(answers: Sequence[absent_rows.Restored | RestoredKeys]) -> Outcome:
     return Outcome(
         sum(answer.written for answer in answers),
         sum(answer.same for answer in answers),
