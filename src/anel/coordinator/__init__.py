@@ -1,1 +1,4 @@
-"""One client request, from its door to the replicas and back."""
+"""Dynamo-style quorum reads and writes, with hints, read repair and logged batches.
+
+`coordinator` is the entry point on the client's node, and `replica` serves the other end.
+"""

@@ -1,13 +1,11 @@
-"""How many requests of one kind are under way from one node; the others wait, in order.
+"""Admission control: limits the concurrent requests of one kind, and queues the rest in order.
 
-A client may send thousands at once (MSET of many keys in a pipeline), more than a ring does in
-the time that one may take. So a few have a place, the next begins when one leaves, and the time
-that a request may take is counted from its beginning; one that waited for ADMISSION_WAIT_MS is
-refused, with nothing done. A request whose replicas do not answer loses its place after
-ADMISSION_PLACE_MS, though it goes on: it costs little, and others need not wait for it.
+A client may pipeline more requests than the ring can serve within one timeout. So only a few run
+at once, and each one's timeout starts when it is admitted. A request that has queued for
+ADMISSION_WAIT_MS is refused without any effect. A request whose replicas do not reply gives up its
+slot after ADMISSION_PLACE_MS and keeps running, since waiting costs little.
 
-Conditional writes have PROGRAM_RUNNING_MAX places, pages of scans SCAN_PAGES_MAX. `paxos/turns.py`
-bounds the rounds of the partitions that a node proposes for, whoever asked.
+Programs have PROGRAM_RUNNING_MAX slots, and pages of scans have SCAN_PAGES_MAX.
 """
 
 from collections import deque
@@ -21,11 +19,11 @@ _NS = 1_000_000
 
 
 class Place:
-    """One request's place among those under way.
+    """The slot of one admitted request.
 
     Attributes:
-        is_held: Nobody else has it yet.
-        since_ns: When it was given.
+        is_held: Whether the request still occupies the slot.
+        since_ns: When the request was admitted.
     """
 
     __slots__ = ("_admission", "is_held", "since_ns")
@@ -36,39 +34,35 @@ class Place:
         self.since_ns = since_ns
 
     def leave(self) -> None:
-        """Let the next have it; again: nothing."""
+        """Free the slot. Further calls do nothing."""
         if self.is_held:
             self.is_held = False
             self._admission.left()
 
 
 Begin: TypeAlias = Callable[[Place | None], None]
-"""Begins a request in its place; None: it waited too long and is refused."""
+"""Starts a request in its slot, or refuses it if it receives None after too long a wait."""
 
 
 class Admission:
-    """The places of one node.
-
-    Args:
-        env: For the time.
-        places: How many there are.
+    """A fixed number of slots (`places`), with a first-in, first-out queue.
 
     Attributes:
-        waited: How many had to wait, since start.
+        waited: How many requests have had to queue since the node started.
     """
 
     def __init__(self, env: Env, places: int) -> None:
         self._env = env
         self._places_max = places
         self._running = 0
-        self._places: deque[Place] = deque()  # In order of time; some are left already.
+        self._places: deque[Place] = deque()  # In order of admission; some are already free.
         self._waiting: deque[tuple[int, Begin]] = deque()
         self._is_letting_in = False
         self._is_timed = False
         self.waited = 0
 
     def enter(self, begin: Begin) -> None:
-        """Begin a request, now or when there is a place."""
+        """Call `begin` now if a slot is free, and otherwise queue it."""
         if self._running < self._places_max and not self._waiting:
             begin(self._place())
             return
@@ -77,12 +71,13 @@ class Admission:
         self._watch()
 
     def left(self) -> None:
-        """A place became free."""
+        """Admit queued requests, because a slot has become free."""
         self._running -= 1
         places = self._places
         while places and not places[0].is_held:
             places.popleft()
-        if self._is_letting_in:  # A request that ended as it began; the loop below goes on.
+        # Called from within `begin`; the loop below is already running.
+        if self._is_letting_in:
             return
         self._is_letting_in = True
         try:
@@ -90,7 +85,7 @@ class Admission:
                 since_ns, begin = self._waiting.popleft()
                 waited_ns = self._env.now_ns() - since_ns
                 begin(self._place() if waited_ns < ADMISSION_WAIT_MS * _NS else None)
-        finally:  # A bug that one request meets must not keep out all others.
+        finally:  # An exception in one request must not block all later ones.
             self._is_letting_in = False
 
     def _place(self) -> Place:
@@ -100,7 +95,7 @@ class Admission:
         return place
 
     def _watch(self) -> None:
-        """While somebody waits, take the places of those that are stuck."""
+        """While requests are queued, keep a timer that reclaims the slots of stuck requests."""
         if self._is_timed or not self._waiting:
             return
         self._is_timed = True

@@ -1,17 +1,17 @@
-"""Coordinate a batch of several partitions' mutations; a logged one happens whole, or not.
+"""Coordinates a batch of mutations to several partitions. A logged batch is all or nothing.
 
 ::
 
-    some partition lacks replicas     Unavailable: nothing was done
-    logged: BATCH_STORE to two nodes  (other racks first; this one where too few others live)
-      both hold it durably            send all mutations, each like a write
-      nobody takes it                 Overloaded: nothing was done
-      silence, or a link that broke   WriteTimeout of type BATCH_LOG: it may happen yet
-    every mutation at W               answer
-    every replica holds it or has     BATCH_REMOVE: until then its holders would write it
-    a hint                            again after a while, as they do when this node dies
+    a partition has too few replicas    Unavailable: nothing was done
+    logged: BATCH_STORE to two nodes    (on other racks if possible; this node if too few are up)
+      both have it on disk              send each mutation as an ordinary write
+      all refuse it                     Overloaded: nothing was done
+      timeout or broken link            WriteTimeout of type BATCH_LOG: it may still be applied
+    every mutation has W acks           reply to the client
+    every replica has it or a hint      BATCH_REMOVE; otherwise the holders replay the batch
+                                        later, as they do if the coordinator dies
 
-An unlogged batch is its mutations, answered together. Source: Cassandra's atomic batches.
+An unlogged batch is only a set of writes with one reply. Source: Cassandra's atomic batches.
 """
 
 from collections.abc import Callable, Sequence
@@ -35,7 +35,7 @@ from anel.limits import SLICE_NS_MAX
 from anel.registry import FIRST_COPY, load
 from anel.repair.batch_log import BatchLog
 
-HOLDERS = 2  # One may die together with the coordinator.
+HOLDERS = 2  # Two, since one of them may die together with the coordinator.
 
 
 class Part(NamedTuple):
@@ -46,7 +46,7 @@ class Part(NamedTuple):
 
 
 class Slices:
-    """Starts a batch's writes, at most a millisecond of them at a time."""
+    """Starts a batch's writes, yielding to the event loop after each millisecond."""
 
     __slots__ = ("_at", "_parts", "_services", "_start")
 
@@ -59,7 +59,7 @@ class Slices:
         self._at = 0
 
     def go_on(self) -> None:
-        """Start as many as fit, the others later."""
+        """Start writes for one time slice, and schedule the rest."""
         env = self._services.env
         until_ns = env.now_ns() + SLICE_NS_MAX
         while self._at < len(self._parts):
@@ -72,16 +72,15 @@ class Slices:
 
 
 class UnloggedBatch:
-    """Mutations answered together: the first failure, or None.
+    """Combines the outcomes of a batch's writes into one: the first failure, or None.
 
-    A mutation that met too few replicas was not done, but the batch may have been, in part or
-    whole: then it is told as a WriteTimeout, for a retry is not safe.
+    `Unavailable` promises that nothing was done. If other parts of the batch may have been
+    applied, it is therefore reported as a `WriteTimeout`.
 
     Args:
-        count: How many there are.
-        done: Called once all have their outcome.
-        write_type: What a failure says was under way.
-        is_kept: The batch log writes the batch, whatever becomes of it here.
+        count: The number of writes.
+        write_type: The CQL write type to report in a failure.
+        is_kept: Whether the batch is in the batch log, and so will be applied eventually.
     """
 
     __slots__ = ("_done", "_failure", "_is_kept", "_left", "_refused", "_write_type")
@@ -102,12 +101,12 @@ class UnloggedBatch:
         self._is_kept = is_kept
 
     def take(self, failure: Failure | None) -> None:
-        """Take the outcome of one mutation."""
+        """Record the outcome of one write, and call `done` after the last."""
         self._left -= 1
         if isinstance(failure, Unavailable):
             self._refused.append(failure)
         else:
-            # Something of the batch may be there, whatever this outcome is.
+            # Whatever this outcome is, part of the batch may have been applied.
             self._is_kept = True
             if isinstance(failure, WriteTimeout | WriteFailed):
                 failure.write_type = self._write_type
@@ -126,7 +125,7 @@ class UnloggedBatch:
 
 
 class LoggedBatch:
-    """One logged batch, from the client's request until it leaves the batch log."""
+    """One logged batch, from the client's request until its removal from the batch log."""
 
     __slots__ = (
         "_asked",
@@ -171,7 +170,7 @@ class LoggedBatch:
         self._level = level
         self._done = done
         self._server_stamped = server_stamped
-        # Drawn, not counted: an id of this node's earlier life may still lie in a log.
+        # The id is random, since a batch from before a restart may still be in a log.
         self._batch = services.self_id + services.env.random.randbytes(8)
         self._candidates: list[NodeId] = []
         self._had_candidates = False
@@ -191,7 +190,7 @@ class LoggedBatch:
     # ------------------------------------------------------------------ the batch log
 
     def start(self) -> None:
-        """Have the batch kept by others, then write it."""
+        """Store the batch in the batch log of other nodes, and then write its mutations."""
         services = self._services
         self._candidates = holders_for(services)
         self._had_candidates = bool(self._candidates)
@@ -213,7 +212,7 @@ class LoggedBatch:
                 return
 
     def on_reply(self, peer: NodeId, message: bytes) -> None:
-        """Take a holder's answer."""
+        """Handle a node's reply to BATCH_STORE."""
         if peer not in self._waiting:
             return
         self._waiting.remove(peer)
@@ -226,7 +225,7 @@ class LoggedBatch:
         self._check_kept()
 
     def on_link_down(self, peer: NodeId) -> None:
-        """Ask another node; this one may keep the batch all the same."""
+        """Try another holder. The unreachable one may have stored the batch anyway."""
         if peer in self._waiting:
             self._may_be_kept = True
             self._waiting.remove(peer)
@@ -234,7 +233,7 @@ class LoggedBatch:
             self._check_kept()
 
     def on_deadline(self) -> None:
-        """Answer that it is not known whether the batch will happen."""
+        """Fail with a timeout, since it is unknown whether the batch was logged."""
         if self._ended:
             return
         self._ended = True
@@ -253,15 +252,16 @@ class LoggedBatch:
         if self._kept >= HOLDERS:
             self._write()
         elif self._kept or self._may_keep_alone():
-            # Where no second one can be reached: the loss of one disk leaves the batch whole.
+            # With no second holder in reach, this node's disk is the second copy.
             self._here.keep(self._batch, self._value, self._take_own)
         else:
             self._refuse()
 
     def _may_keep_alone(self) -> bool:
-        """Return whether this node's disk is enough: where no write needs another's either.
+        """Return whether the batch may be logged on this node alone.
 
-        Else the loss of one disk could leave half of a batch.
+        It may if no peer is up, or if no write needs more than one replica. Otherwise the loss of
+        one disk could leave the batch half applied.
         """
         services = self._services
         return not self._had_candidates or all(
@@ -330,7 +330,7 @@ class LoggedBatch:
         self._done(failure)
 
     def _on_delivery(self, delivery: Delivery) -> None:
-        # Where others keep the batch it stays until it no longer hangs on this one disk.
+        # Keep a remotely logged batch while the mutation exists only on this node's disk.
         is_safe = delivery.is_whole and not (delivery.is_here_alone and self._kept)
         self._undelivered -= 1
         self._is_delivered = self._is_delivered and is_safe
@@ -352,7 +352,7 @@ class LoggedBatch:
 
 
 def holders_for(services: Services) -> list[NodeId]:
-    """List the living nodes that may keep a batch, the best first: near, on other racks."""
+    """Return the live peers that could log a batch: same datacenter and other racks first."""
     self_id = services.self_id
     token_map = services.ring.token_map
     place_of = token_map.place_of
@@ -369,7 +369,7 @@ def holders_for(services: Services) -> list[NodeId]:
 
 
 def when_located(services: Services, parts: Sequence[Part], then: Callback) -> None:
-    """Call back once the replicas of all parts are known, in one and the same ring view."""
+    """Call back once the replicas of all parts are known under a single ring epoch."""
     ring = services.ring
     epoch = ring.epoch
     left = len(parts)
@@ -391,7 +391,7 @@ def when_located(services: Services, parts: Sequence[Part], then: Callback) -> N
 def unavailable_part(
     services: Services, parts: Sequence[Part], level: ConsistencyLevel
 ) -> Failure | None:
-    """Say which answer a batch gets that too few replicas could take; None when all could."""
+    """Return `Unavailable` if any part has too few live replicas, and otherwise None."""
     for keyspace, mutation in parts:
         wanted = ConsistencyLevel.ONE if keyspace.first_copy else level
         if wanted is ConsistencyLevel.ANY:

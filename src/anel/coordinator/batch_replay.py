@@ -1,12 +1,11 @@
-"""Writes the logged batches whose coordinators did not finish them.
+"""Replays logged batches that their coordinators did not finish.
 
-    each second: the batches kept here for longer than any coordinator needs, the oldest first
-        its tables dropped, or truncated since   that part is void
-        every part at its replicas, or hinted    the batch is forgotten
-        anything else                            it waits and is written again
+Once a second it looks for batches that are older than any coordinator's timeouts, oldest first.
+Mutations of dropped or since truncated tables are skipped. A batch is removed once every replica
+has each mutation or a hint for it; otherwise it is retried later.
 
-A batch is written with the timestamps it was issued with, so that writing it twice, or after
-newer writes, changes nothing. Source: Cassandra's `BatchlogManager`; CORRECTNESS 5.
+Mutations keep their original timestamps, so a replay is idempotent and cannot overwrite newer
+writes. Source: Cassandra's `BatchlogManager`; CORRECTNESS 5.
 """
 
 import logging
@@ -25,29 +24,24 @@ from anel.repair.services import Slices
 
 _log = logging.getLogger("anel.coordinator")
 
-PAUSE_MS = 1000  # Between looks for batches that nobody finished.
-TIMEOUTS = 2  # A coordinator waits one for the log and one for the replicas.
+PAUSE_MS = 1000  # The interval between checks for abandoned batches.
+TIMEOUTS = 2  # A coordinator may wait one write timeout for the log and one for the replicas.
 
 
 class Dropped(Protocol):
-    """Tells which tables are gone for good (`anel.repair.services.Tables`)."""
+    """Reports which tables have been dropped (`anel.repair.services.Tables`)."""
 
     def is_dropped(self, table: bytes) -> bool:
-        """Return whether a table is known to be gone; one never heard of is not."""
+        """Return whether a table is known to be dropped; False for one never heard of."""
 
 
 class BatchReplay:
-    """Finishes the batches of the batch log.
+    """Replays the abandoned batches in this node's batch log.
 
     Attributes:
-        replayed: Batches finished for coordinators that did not.
-        put_off: Batches that could not be finished yet, each time.
-        complaint: Why a batch could not be read, the last time; empty when that never happened.
-
-    Args:
-        services: The coordinator's.
-        batches: The batch log.
-        tables: Which tables were dropped.
+        replayed: How many batches it has completed.
+        put_off: How many attempts were incomplete and left for a retry.
+        complaint: The last error from reading a batch, or empty if there was none.
     """
 
     def __init__(self, services: Services, batches: BatchLog, tables: Dropped) -> None:
@@ -62,11 +56,11 @@ class BatchReplay:
         self.complaint = ""
 
     def start(self) -> None:
-        """Look for work now and then."""
+        """Schedule the next periodic check."""
         self._timer = self._env.set_timer(PAUSE_MS, self._look)
 
     def stop(self) -> None:
-        """End; batches stay."""
+        """Stop replaying. The batches stay in the log."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -94,7 +88,7 @@ class BatchReplay:
                 self._batches.put_off(batch)
 
     async def _replay(self, batch: bytes) -> bool:
-        """Write one batch; tell whether all of it is taken care of."""
+        """Write a batch, and return whether every replica has its mutations or hints for them."""
         try:
             mutations = self._batches.read(batch)
         except StorageError as error:
@@ -126,14 +120,14 @@ class BatchReplay:
         return is_whole
 
     def _keyspace_of(self, mutation: bytes) -> Keyspace | None:
-        """Return the keyspace to write a mutation to; None where there is nothing to write."""
+        """Return a mutation's keyspace, or None if its table is unknown or was truncated since."""
         table = self._services.schema.table_by_id(table_of(mutation))
         if table is None or (table.truncated_at and issued_of(mutation) <= table.truncated_at):
             return None
         return self._services.schema.keyspace(table.keyspace)
 
     def _is_void(self, mutation: bytes) -> bool:
-        """Return whether nobody wants a mutation; of a table not known yet somebody may."""
+        """Return whether an unwritable mutation can be discarded; not if its table may yet appear."""
         table = table_of(mutation)
         return self._services.schema.table_by_id(table) is not None or self._tables.is_dropped(
             table
@@ -146,7 +140,7 @@ class BatchReplay:
             self._services,
             keyspace,
             mutation,
-            # Written where it can be, and durably hinted where it cannot.
+            # Reachable replicas get the write, and the others a durable hint.
             ConsistencyLevel.ANY,
             done=_nothing,
             delivered=delivered.fire,
@@ -156,4 +150,4 @@ class BatchReplay:
 
 
 def _nothing(_: object) -> None:
-    """Hear an outcome that `delivered` tells better."""
+    """Ignore the write's outcome; the replay waits for its `Delivery` instead."""

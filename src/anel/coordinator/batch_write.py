@@ -1,7 +1,7 @@
-"""One mutation of a logged batch: a write that also tells when its replicas are taken care of.
+"""One mutation of a logged batch: a write that also reports when it has been delivered.
 
-A replica is taken care of once it holds the mutation durably or a hint for it is kept; a batch
-leaves the batch log when that is so of all replicas of all its mutations (CORRECTNESS 5).
+A mutation is delivered once each replica has stored it durably, or has a hint waiting for it. A
+batch leaves the batch log when all of its mutations are delivered (CORRECTNESS 5).
 """
 
 from collections.abc import Callable, Sequence
@@ -19,9 +19,9 @@ class Delivery(NamedTuple):
     """How far one mutation of a batch was delivered.
 
     Attributes:
-        is_whole: Every replica holds it, or a hint for it is kept.
-        has_hints: Hints were needed.
-        is_here_alone: It lies on this node's disk and nowhere else, as a row or as hints.
+        is_whole: Every replica has the mutation, or a hint is stored for it.
+        has_hints: At least one hint was stored.
+        is_here_alone: Hints were stored, and no other node has the mutation yet.
     """
 
     is_whole: bool
@@ -30,24 +30,19 @@ class Delivery(NamedTuple):
 
 
 Delivered: TypeAlias = Callable[[Delivery], None]
-"""Called once."""
+"""Called once, when no more acks or hints are outstanding."""
 
-# A recovering replica holds it durably; one where the row grew too large, or that purged what
-# is newer, never will.
+# A recovering replica has stored the mutation. TOO_LARGE and TOO_OLD are final, so a replay
+# would not help.
 _DELIVERED = tuple(map(int, (Status.OK, Status.RECOVERING, Status.TOO_LARGE, Status.TOO_OLD)))
 
 
 class BatchWrite(WriteOperation):
-    """One mutation of a logged batch.
+    """A `WriteOperation` that also tracks delivery to all replicas.
 
     Args:
-        services: The coordinator's.
-        keyspace: Of the mutation's table.
-        mutation: The mutation.
-        level: W.
-        done: Gets the outcome, as of any write.
-        delivered: Called once, then or later.
-        server_stamped: As `Coordinator.write` has it.
+        done: Receives the outcome at the consistency level, as for any write.
+        delivered: Receives the `Delivery`, at the same time or later.
     """
 
     __slots__ = ("_delivered", "_ended", "_has_hints", "_hints_owed", "_holders", "_told")
@@ -67,7 +62,8 @@ class BatchWrite(WriteOperation):
             services, keyspace, mutation, level, done=done, server_stamped=server_stamped
         )
         self._delivered = delivered
-        self._holders: dict[NodeId, bool] = {}  # Whether they hold it, or a hint for them is.
+        # True if the replica has it, False if it has a hint.
+        self._holders: dict[NodeId, bool] = {}
         self._has_hints = False
         self._hints_owed = 0
         self._ended = False
@@ -91,7 +87,7 @@ class BatchWrite(WriteOperation):
             self._report_delivery()
 
     def _new_round(self) -> None:
-        self._holders = {}  # What they hold is hidden there, or of another ring view.
+        self._holders = {}  # Earlier acks were for a shadowed timestamp or another ring view.
         super()._new_round()
 
     def _refuse_unavailable(self, replicas: tuple[NodeId, ...], able: Sequence[NodeId]) -> None:

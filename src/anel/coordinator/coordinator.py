@@ -1,9 +1,9 @@
-"""The coordinator: the node that serves one client request, through the replicas of its key.
+"""The entry point for plain reads, writes, batches, scans and truncations.
 
-Doors call it with bytes ready to store and a consistency level, and get the outcome as a value
-through a callback, which may run before the call returns (one copy, and it is here). Each
-request is a small object that takes replies (`WriteOperation`, `ReadOperation`, ...); this
-class only chooses the object, bounds how many there are, and tells the time.
+A door passes encoded rows and a consistency level, and receives the result or an error through a
+callback. The callback may run before the call returns. Each request becomes a small state machine
+(`WriteOperation`, `ReadOperation` and so on). This module only picks that class, takes the fast
+path if the local replica suffices, and limits the number of requests in flight.
 """
 
 from collections.abc import Callable, Sequence
@@ -63,26 +63,20 @@ _CLIENT, _CLIENT_STAMPED = Origin.CLIENT, Origin.CLIENT_STAMPED
 
 
 class Coordinator:
-    """This node as a coordinator.
+    """Coordinates the plain requests of this node's clients.
 
     Args:
-        env: The node's world.
-        self_id: This node.
-        requests: The node's requests under way; replies reach the operations through it.
-        ring: The present ring view.
-        schema: The present schema.
-        liveness: What membership believes.
-        hints: Where mutations wait for replicas that could not take them.
-        batches: Where logged batches wait on this node when no other can keep them.
-        replica: This node as a replica.
-        clock: Stamps mutations.
-        before_page: Finishes pending conditional writes before a page of several replicas.
-        in_flight_max: How many requests may wait for their answer before Overloaded.
-        write_timeout_ms, read_timeout_ms: How long a request waits for its replicas.
+        requests: Routes replies from peers to the operations.
+        liveness: The failure detector.
+        hints: Stores mutations for replicas that missed them.
+        batches: The local batch log, used when too few peers can log a batch.
+        replica: The local replica, which is called without a message.
+        before_page: Makes committed programs visible before a scan reads a page.
+        in_flight_max: The number of unanswered requests above which new ones get `Overloaded`.
 
     Attributes:
-        services: What its operations share; `BatchReplay` writes through them too.
-        counters: How often each thing happened.
+        services: The state that the operations share with the program runner and batch replay.
+        counters: Event counts for the metrics.
     """
 
     def __init__(
@@ -136,11 +130,11 @@ class Coordinator:
 
     @property
     def in_flight(self) -> int:
-        """Requests that have not been answered yet."""
+        """The number of requests that have not been answered yet."""
         return self.services.in_flight
 
     def now_ms(self) -> int:
-        """Return the wall clock in milliseconds since the Unix epoch: expiry is judged by it."""
+        """Return the wall clock in milliseconds since the Unix epoch, for judging expiry."""
         return self._env.wall_us() // 1000
 
     def write(
@@ -152,17 +146,15 @@ class Coordinator:
         *,
         server_stamped: bool,
     ) -> None:
-        """Apply a mutation at all replicas, answer once W of them hold it durably.
+        """Send a mutation to all replicas, and call `done` once `level` of them have it durably.
 
-        In first-copy mode the level is ignored: the first living copy's ack is enough.
+        In first-copy mode the level is ignored, and the first live replica's ack suffices.
 
         Args:
-            table: Whose partition the mutation changes.
-            mutation: As `anel.data.mutation` builds it, stamped with `now`.
-            level: W.
-            done: Called once: None when written.
-            server_stamped: Its timestamps are `now`'s and not the client's: then it is written
-                again above whatever hides it, before the answer.
+            mutation: Encoded by `anel.data.mutation`, and issued at `now()`.
+            done: Called once, with None or an error.
+            server_stamped: Whether the server chose its timestamps. If so, and a replica has a
+                later cell, the mutation is sent again with a higher timestamp before the reply.
         """
         services = self.services
         done = services.request_counts.count("writes", done)
@@ -176,7 +168,7 @@ class Coordinator:
         services.in_flight += 1
         clock = self._clock
         if clock.last_us > clock.ceiling_us:
-            # Kept until the clock's ceiling above its timestamp is durable (rule 9).
+            # Wait until the clock's durable ceiling covers the timestamp (CORRECTNESS 9).
             clock.when_covered(
                 lambda: self._write(
                     services.present(keyspace), mutation, level, done, server_stamped
@@ -198,7 +190,7 @@ class Coordinator:
             int.from_bytes(mutation[MUTATION_TOKEN], "big") - TOKEN_BIAS, keyspace.replication
         )
         if (
-            replicas == self._alone  # The only copy there should be is here: is that enough?
+            replicas == self._alone  # The fast path: this node is the only replica.
             and (keyspace.first_copy or self._required[keyspace.replication][level] == 1)
             and not self._replica.store.recovering
         ):
@@ -233,14 +225,13 @@ class Coordinator:
         server_stamped: bool,
         logged: bool,
     ) -> None:
-        """Apply mutations of several partitions, answer once each is at W replicas.
+        """Write mutations of several partitions, and call `done` once each has reached `level`.
 
         Args:
-            mutations: Each with its table; at least one, together well below a frame.
-            level: W.
-            done: Called once: None when all are written, else the first failure.
-            server_stamped: As for `write`, of all of them.
-            logged: All of them happen in the end, or none, whoever dies meanwhile.
+            mutations: (table, mutation) pairs, whose total size must be well below a frame.
+            done: Called once, with None or the first error.
+            server_stamped: As for `write`.
+            logged: Use the batch log, so that eventually all mutations are applied or none.
         """
         services = self.services
         done = services.request_counts.count("batches", done)
@@ -295,7 +286,7 @@ class Coordinator:
         taken = UnloggedBatch(len(parts), done).take if len(parts) > 1 else done
 
         def start(part: Part) -> None:
-            keyspace = services.present(part.keyspace)  # Its copies may have moved meanwhile.
+            keyspace = services.present(part.keyspace)  # Its replication may have changed.
             self._write(keyspace, part.mutation, level, taken, server_stamped)
 
         Slices(services, parts, start).go_on()
@@ -303,13 +294,13 @@ class Coordinator:
     def read_row(
         self, table: Table, key: bytes, level: ConsistencyLevel, done: RowDone
     ) -> None:
-        """Read the merged row under a store key, with the tombstones over it applied.
+        """Read one row, merged from `level` replicas, with covering tombstones applied.
+
+        In first-copy mode the level is ignored, and the first live replica answers.
 
         Args:
-            table: Whose row.
-            key: The partition's prefix and the row's suffix (`anel.data.mutation`).
-            level: R. In first-copy mode it is ignored: the first living copy answers.
-            done: Called once with the raw row, b"" when there is none.
+            key: The partition's prefix followed by the row's suffix (`anel.data.mutation`).
+            done: Called once, with the raw row (b"" if absent) or an error.
         """
         services = self.services
         done = services.request_counts.count("reads", done)
@@ -355,20 +346,16 @@ class Coordinator:
     ) -> None:
         """Read one page of rows with start <= store key < end.
 
-        A page never crosses from one replica set to another, so it may be short, or empty, with
-        more to follow: only `MergedPage.resume` tells the end. Deleted and expired rows are
-        among the rows; partition and range tombstones are applied and not shown.
+        A page never spans two replica sets, so it may be short or empty although more follows;
+        only `MergedPage.resume` marks the end. It includes deleted and expired rows. Partition and
+        range tombstones are applied to the rows and not returned.
 
         Args:
-            table: Whose rows; `start` begins with its id.
-            start: Inclusive; the table's id alone is the table's beginning.
-            end: Exclusive; `end_of` gives the table's end.
-            level: R.
-            done: Called once.
-            backward: From the greatest key down; the next page then ends at `resume`.
-            records_max: Records read at most from each replica; 0, and anything greater than
-                it, means RANGE_RECORDS_MAX.
-            lookup: Only rows that an index has, and perhaps a few that match no more.
+            start: Begins with the table's id; the id alone is the start of the table.
+            end: `end_of` returns the end of the table.
+            backward: Read in descending order. The next page then ends at `resume`.
+            records_max: The limit for each replica, capped at RANGE_RECORDS_MAX; 0 means the cap.
+            lookup: Read only the rows found in an index, of which a few may no longer match.
         """
         services = self.services
         done = services.request_counts.count("pages", done)
@@ -428,17 +415,15 @@ class Coordinator:
         on_page: TakePage,
         done: Walked,
     ) -> ScanWalk:
-        """Read an extent page after page, across all of token space if need be.
+        """Read an extent page by page, across replica sets.
 
         Args:
-            table: Whose rows.
-            level: R.
-            extent: From where to where; `whole` gives a table's.
-            on_page: Takes each page; False ends the walk.
-            done: Called once at the end.
+            extent: The range to read; `whole` returns that of a table.
+            on_page: Receives each page, and returns False to stop.
+            done: Called once at the end, with None or an error.
 
         Returns:
-            The walk, to be closed when the client goes away.
+            The scan, which the caller must close if the client disconnects.
         """
 
         def read_page(extent: Extent, done: PageDone) -> None:
@@ -455,7 +440,7 @@ class Coordinator:
         return ScanWalk(self._env, read_page, extent, on_page, done)
 
     def truncate(self, table: Table, done: Written) -> None:
-        """Remove everything issued so far from a table, at all nodes (CORRECTNESS 12)."""
+        """Delete everything written to a table so far, on all nodes (CORRECTNESS 12)."""
         services = self.services
         done = services.request_counts.count("truncates", done)
         if services.in_flight >= services.in_flight_max:
@@ -466,12 +451,12 @@ class Coordinator:
 
 
 def end_of(table: bytes) -> bytes:
-    """Return the exclusive end of a table's store keys, from its id."""
+    """Return the exclusive upper bound of the store keys of the table with this id."""
     return (int.from_bytes(table, "big") + 1).to_bytes(len(table), "big")
 
 
 def whole(table: bytes, *, backward: bool = False) -> Extent:
-    """Return the extent of a whole table, from its id."""
+    """Return the extent that covers the whole table with this id."""
     return Extent(table, end_of(table), backward, RANGE_RECORDS_MAX)
 
 

@@ -1,10 +1,10 @@
-"""A bug that a request meets fails that request alone: logged with its traceback, and answered.
+"""Confines a bug to the request that hits it: the error is logged and returned to that client.
 
-Parsers, plans and evaluators work on what clients send. Were a connection closed or a node ended
-by what they raise, clients would send the same request to the next node, and lose that one too.
+Parsers, planners and evaluators work on client input. If their exceptions closed the connection or
+ended the node, clients would retry on the next node and bring that one down too.
 
-A node ends itself only after what it cannot go on with, such as a failed fsync: the store tells
-its process of that, and raises nothing.
+A node exits only on errors that it cannot survive, such as a failed fsync. The store reports those
+to the process directly, not through an exception.
 """
 
 import logging
@@ -19,7 +19,7 @@ log = logging.getLogger("anel.request")
 
 
 def fault(error: Exception) -> AnelError:
-    """Return what a client is told of an exception; one that is no `AnelError` is a bug."""
+    """Return the error to send to a client. Anything but an `AnelError` is logged as a bug."""
     if isinstance(error, AnelError):
         return error
     log.error("a request failed with an internal error", exc_info=error)
@@ -31,9 +31,9 @@ def fault(error: Exception) -> AnelError:
 def guarded(
     step: Callable[Arguments, None], fail: Callable[[AnelError], object]
 ) -> Callable[Arguments, None]:
-    """Return a callback that runs a request's next step, and fails the request if that raises.
+    """Wrap a request's callback so that an exception in it is passed to `fail`.
 
-    What runs from the event loop or from within the coordinator has nobody else to catch it.
+    Use it for steps that the event loop or the coordinator calls, where no caller would catch it.
     """
 
     def run(*args: Arguments.args, **kwargs: Arguments.kwargs) -> None:

@@ -1,16 +1,16 @@
-"""Fences: tables on which this node holds still while a TRUNCATE chooses its instant.
+"""The replica's side of TRUNCATE: fences pause a table while the coordinator picks a time.
 
-A truncation must remove all that was issued before it and nothing issued after. A replica
-cannot tell by a row alone when it was issued, so all nodes first hold still::
+A truncation must remove all writes issued before it and none issued after. A stored row does not
+show when it was issued, so all nodes first pause the table::
 
-    FENCE       from now on mutations and reads of the table wait here; answer this node's clock
-    at          the coordinator: above the clocks of all nodes, so above everything issued
-    TRUNCATE    record `at`, remove all records, ack once durable, let go of what waits:
-                what was issued at or before `at` is dropped, later mutations are applied
-    RELEASE     the coordinator gave up: let go, nothing changed
+    FENCE       queue the table's reads and writes from now on, and reply with the local clock
+    at          the coordinator picks a time above all clocks, and so above every issued write
+    TRUNCATE    record `at`, delete all rows, ack once durable, and release the queue: writes
+                issued up to `at` are dropped, and later ones are applied
+    RELEASE     the coordinator gave up: release the queue without any change
 
-A fence falls by itself after FENCE_MS (its coordinator died); a TRUNCATE that finds its fence
-fallen is refused. Several truncations of one table may overlap: each has a fence of its own.
+A fence expires after FENCE_MS in case its coordinator died, and a TRUNCATE is then refused.
+Truncations of one table may overlap, each with its own fence.
 
 Source: CORRECTNESS 12.
 """
@@ -35,11 +35,11 @@ from anel.internode.messages import (
 from anel.limits import REQUESTS_IN_FLIGHT_MAX, WRITE_TIMEOUT_MS
 from anel.storage.store import Store
 
-FENCE_MS = 2 * WRITE_TIMEOUT_MS  # Longer than its coordinator waits for all fences to stand.
+FENCE_MS = 2 * WRITE_TIMEOUT_MS  # Longer than the coordinator waits for all nodes to fence.
 
 
 class Stage(IntEnum):
-    """The steps of a truncation. Between nodes since format 1: never renumber."""
+    """The steps of a truncation. The numbers are sent between nodes: never change them."""
 
     FENCE = 0
     TRUNCATE = 1
@@ -47,14 +47,14 @@ class Stage(IntEnum):
 
 
 class TruncateStep(msgspec.Struct, frozen=True, array_like=True):
-    """Body of TRUNCATE.
+    """The body of a TRUNCATE message.
 
     Attributes:
-        epoch: Of the sender's ring view.
-        table: Whose records.
-        fence: Names the truncation: its coordinator and a number of its own.
+        epoch: The epoch of the sender's ring view.
+        table: The table's id.
+        fence: The truncation's id: its coordinator's node id and a timestamp.
         stage: A `Stage`.
-        at: The HLC of the truncation, once chosen.
+        at: The hybrid time of the truncation; 0 until it is chosen.
     """
 
     epoch: int
@@ -65,7 +65,7 @@ class TruncateStep(msgspec.Struct, frozen=True, array_like=True):
 
 
 class TruncateReply(msgspec.Struct, frozen=True, array_like=True):
-    """Body of TRUNCATE's reply: a `Status`, and the replica's clock."""
+    """The reply to TRUNCATE: a `Status`, and the replica's hybrid clock."""
 
     status: int
     clock: int
@@ -75,7 +75,7 @@ Stepped: TypeAlias = Callable[[TruncateReply], None]
 
 
 class Fences:
-    """The fences that stand on this node, and what waits behind them."""
+    """The truncation fences on this node, and the requests that are queued behind them."""
 
     def __init__(
         self, env: Env, store: Store, ring: RingPort, schema: SchemaPort, *, clock: HybridClock
@@ -86,23 +86,23 @@ class Fences:
         self._schema = schema
         self._clock = clock
         self.standing: dict[bytes, dict[bytes, Timer]] = {}
-        self._since: dict[bytes, int] = {}  # This node's clock when a table's first fence rose.
+        self._since: dict[bytes, int] = {}  # The local clock when each table was first fenced.
         self._held: dict[bytes, list[Callback]] = {}
 
     def is_fenced(self, table: bytes) -> bool:
-        """Return whether a table must be left alone now, by repair too."""
+        """Return whether a table is paused for a truncation. Repair must skip it too."""
         return table in self.standing
 
     def is_after(self, table: bytes, stamp: int) -> bool:
-        """Return whether a write may have been issued after a truncation yet to come here.
+        """Return whether a table is fenced, and a write was issued after the fence went up.
 
-        One that was issued before the table's fence rose has to go with all others.
+        Such a write may have to survive the truncation, whereas any earlier one is removed by it.
         """
         since = self._since.get(table)
         return since is not None and stamp > since
 
     def hold(self, table: bytes, callback: Callback) -> bool:
-        """Keep a call until a fenced table is let go; False when too many wait."""
+        """Queue a callback until a table's fences are gone; return False if the queue is full."""
         held = self._held.setdefault(table, [])
         if len(held) >= REQUESTS_IN_FLIGHT_MAX:
             return False
@@ -110,7 +110,6 @@ class Fences:
         return True
 
     def on_truncate(self, peer: NodeId, message: bytes) -> None:
-        """Serve TRUNCATE."""
         request = request_of(message)
         step: TruncateStep = body_of(message, TruncateStep)
         if step.epoch > self._ring.epoch:
@@ -122,7 +121,7 @@ class Fences:
         self.take(step, reply)
 
     def take(self, step: TruncateStep, done: Stepped) -> None:
-        """Carry out one step; `done` may run before this returns."""
+        """Execute one step of a truncation. `done` may run before this returns."""
         if step.stage == Stage.RELEASE:
             self._lower(step.table, step.fence)
             self._reply(Status.OK, done)

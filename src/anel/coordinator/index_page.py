@@ -1,17 +1,18 @@
-"""Coordinate one page of the rows that an index names.
+"""Coordinates a page of a read through a secondary index.
 
 ::
 
-    ask R replicas for their rows of a value in [start, end), cut to one replica set
-      -> go up to where all of them speak, as any page
-      -> a row that R replicas gave alike is that row
-      -> any other is read again by its key: who is silent about it may hold a newer one
+    ask R replicas for the rows that their local index lists in [start, end), within one replica set
+      -> keep the keys up to the point that all replies cover, as for any page
+      -> a row that all R returned identically is final
+      -> any other row is read again by key, since a replica that omitted it may have a newer one
 
-An index on a static column finds partitions: their rows are then read as any.
+An index on a static column finds partitions, whose rows are then read normally.
 
-No row is missed: the newest cell of a merged row is on a replica that was asked, and that one's
-index names it. What the merged row does not match any more falls out at the caller, who looks at
-every row. Source: CORRECTNESS 10 and 11; CASSANDRA-8272 and CASSANDRA-19018.
+No matching row is missed: the newest cell of a merged row is on one of the R replicas, whose index
+lists it. The caller filters out merged rows that no longer match.
+
+Source: CORRECTNESS 10 and 11; CASSANDRA-8272 and CASSANDRA-19018.
 """
 
 from collections.abc import Callable, Sequence
@@ -30,11 +31,11 @@ from anel.internode.messages import Status, pack_read_index
 from anel.storage.store import Record
 from anel.storage.summary import after
 
-_AT_ONCE = 16  # Pages read side by side.
+_AT_ONCE = 16  # Pages that are read in parallel.
 
 
 class IndexPage(PageOperation):
-    """One page of an index, from R replicas."""
+    """Reads one page through an index, from R replicas of one token range."""
 
     __slots__ = ("_lookup",)
 
@@ -49,7 +50,7 @@ class IndexPage(PageOperation):
         *,
         lookup: Lookup,
     ) -> None:
-        if lookup.finds_partitions:  # The one where the page begins may be among them.
+        if lookup.finds_partitions:  # Include the partition in which the page begins.
             done = partial(self._end_found, extent, done)
             extent = extent._replace(start=prefix_of_key(extent.start), records_max=_AT_ONCE)
         super().__init__(services, keyspace, table, level, extent, done)
@@ -100,7 +101,7 @@ class IndexPage(PageOperation):
                 rows[key] = page.rows[0][1] if page.rows else b""
             self._done(MergedPage([each for each in rows.items() if each[1]], resume))
 
-        # With the tombstones over each row, and R replicas hold what is given.
+        # An ordinary read applies covering tombstones and repairs the replicas.
         extents = [Extent(key, key + b"\0", backward=False, records_max=1) for key in unsure]
         SideBySide(self._read, extents, end).start()
 
@@ -111,7 +112,7 @@ class IndexPage(PageOperation):
         PageOperation(services, keyspace, self._table, self._level, extent, done).start()
 
     def _end_found(self, extent: Extent, done: PageDone, found: MergedPage | Failure) -> None:
-        """Read the partitions whose static rows were found."""
+        """Read the rows of the partitions whose static rows matched."""
         if isinstance(found, AnelError):
             done(found)
             return
@@ -127,7 +128,7 @@ class IndexPage(PageOperation):
                 return
             resume = found.resume
             if resume is not None and len(resume) > PREFIX_HEAD_SIZE:
-                resume = after(prefix_of_key(resume))  # That partition is among these.
+                resume = after(prefix_of_key(resume))  # That partition has been read above.
                 resume = resume if resume < extent.end else None
             done(_joined(pages, resume))
 
@@ -135,10 +136,9 @@ class IndexPage(PageOperation):
 
 
 class IndexScan:
-    """The next ranges of a scan by an index, side by side.
+    """Reads one page through an index from several token ranges in parallel.
 
-    A ring of five nodes has some eighty ranges, and most hold none of the rows. Arguments as
-    `IndexPage`'s.
+    A ring of five nodes has about eighty ranges, and most contain no matching row.
     """
 
     __slots__ = ("_at", "_done", "_extent", "_extents", "_keyspace", "_read", "_services")
@@ -169,7 +169,7 @@ class IndexScan:
         self._read = read
 
     def start(self) -> None:
-        """Look where the ranges end, then read them."""
+        """Find the bounds of the next ranges, and then read them."""
         token = biased_token(self._at) - TOKEN_BIAS
         self._services.when_located(self._keyspace, token, partial(self._located, token))
 
@@ -197,7 +197,7 @@ class IndexScan:
 
 
 def _joined(pages: Sequence[MergedPage], resume: bytes | None) -> MergedPage:
-    """Return pages that follow each other as one, up to the first that is cut."""
+    """Concatenate consecutive pages, stopping after the first that is incomplete."""
     rows: list[Record] = []
     for page in pages:
         rows += page.rows
@@ -207,12 +207,10 @@ def _joined(pages: Sequence[MergedPage], resume: bytes | None) -> MergedPage:
 
 
 class SideBySide:
-    """Reads several pages, a few at a time.
+    """Reads a page for each extent, at most _AT_ONCE at a time.
 
     Args:
-        read: Reads one.
-        extents: Of each.
-        done: Called once: with the pages in order, or with the first failure.
+        done: Called once, with all pages in order or with the first error.
     """
 
     __slots__ = ("_done", "_extents", "_next", "_pages", "_read", "_under_way")
@@ -231,7 +229,6 @@ class SideBySide:
         self._under_way = 1
 
     def start(self) -> None:
-        """Read the first ones."""
         for _ in self._extents[:_AT_ONCE]:
             self._go_on()
         self._ended()

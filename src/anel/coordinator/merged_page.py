@@ -1,11 +1,11 @@
-"""Merge the pages of several replicas into one, and overlay partition and range tombstones.
+"""Merges the pages of several replicas, and applies partition and range tombstones. No I/O.
 
-A replica that hit its limit says nothing about what lies behind its last key. So the merge
-goes only up to the smallest last key among such replicas (going backward: the greatest), and
-the next page continues there: short-read protection, CORRECTNESS 11. Pure: no sending.
+A replica that hit its page limit says nothing about keys after its last one. So the merge stops at
+the smallest last key among such replicas (the greatest, going backward), and the next page resumes
+there. This is short-read protection (CORRECTNESS 11).
 
-The tombstones at the front of a partition are merged and compared like rows; the client sees
-them only as a row deletion in the rows they cover (CORRECTNESS 1).
+Tombstones are merged and compared like rows. The caller sees them only as a row deletion in each
+row that they cover (CORRECTNESS 1).
 """
 
 from collections.abc import Iterable, Sequence
@@ -21,12 +21,12 @@ from anel.storage.store import Record
 
 
 class MergedPage(NamedTuple):
-    """What a client gets of one page.
+    """One page as the caller receives it.
 
     Attributes:
-        rows: (store key, raw row) in key order (backward: descending), perhaps none although
-            more follow. Rows that are deleted or expired are among them.
-        resume: Where the next page starts (backward: its exclusive end); None at the end.
+        rows: (store key, raw row) pairs in the order of the scan, including deleted and expired
+            rows. The list may be empty although more follow.
+        resume: The start of the next page (going backward, its exclusive end), or None at the end.
     """
 
     rows: list[Record]
@@ -34,7 +34,7 @@ class MergedPage(NamedTuple):
 
 
 class PageReply(NamedTuple):
-    """One replica's page: see `Replica.read_page` for the tombstones in front."""
+    """One replica's page, which may begin with tombstones (see `Replica.read_page`)."""
 
     peer: NodeId
     more: bool
@@ -42,13 +42,13 @@ class PageReply(NamedTuple):
 
 
 class Merged(NamedTuple):
-    """Several replies as one.
+    """The result of merging several replicas' pages.
 
     Attributes:
-        records: Merged records up to the bound, in the order of the page, tombstones included.
-        bound: The last key the merge reached, when more may follow; else None.
-        lacking: For each replica whose records differ, what it lacks.
-        differing: All records on which any replica differs.
+        records: The merged rows and tombstones up to `bound`, in the order of the scan.
+        bound: The last key that the merge covers, or None if it reached the end.
+        lacking: For each stale replica, the records that it needs.
+        differing: Every record that is stale on at least one replica.
     """
 
     records: list[Record]
@@ -87,7 +87,7 @@ def merge_replies(replies: Sequence[PageReply], *, backward: bool) -> Merged:
 
 
 def _tombstones_in(merged: dict[bytes, bytes]) -> dict[bytes, list[Record]]:
-    """List the tombstones of each partition that has any, as (suffix, value)."""
+    """Return the (suffix, value) tombstones of each partition that has any, by prefix."""
     tombstones: dict[bytes, list[Record]] = {}
     for key, value in merged.items():
         head = len(prefix_of_key(key))
@@ -97,7 +97,7 @@ def _tombstones_in(merged: dict[bytes, bytes]) -> dict[bytes, list[Record]]:
 
 
 def _with_covers(records: list[Record], tombstones: dict[bytes, list[Record]]) -> list[Record]:
-    """Add the tombstones over each row: where they were purged it must not come back alone."""
+    """Add each row's covering tombstones, so that a repair cannot resurrect a purged row."""
     if not tombstones:
         return records
     whole: list[Record] = []
@@ -113,7 +113,7 @@ def _with_covers(records: list[Record], tombstones: dict[bytes, list[Record]]) -
 
 
 def bound_of(replies: Sequence[PageReply], *, backward: bool) -> bytes | None:
-    """Return the last key for which all replies speak; None where they reach the end."""
+    """Return the last key that all replies cover, or None if they all reach the end."""
     last = [reply.records[-1][0] for reply in replies if reply.more]
     if not last:
         return None
@@ -121,12 +121,12 @@ def bound_of(replies: Sequence[PageReply], *, backward: bool) -> bytes | None:
 
 
 def _is_beyond(key: bytes, bound: bytes, *, backward: bool) -> bool:
-    """Return whether not every reply speaks for a key, and the merge must leave it out."""
+    """Return whether a key lies past what all replies cover, and so must be left out."""
     if not backward:
         return key > bound
     if key >= bound:
         return False
-    # The tombstones of the partition that the page cuts came with every reply.
+    # Every reply includes the tombstones of the partition in which the page ends.
     prefix = prefix_of_key(bound)
     return not (key.startswith(prefix) and key[len(prefix)] < FIRST_ROW_KIND)
 
@@ -142,11 +142,11 @@ def _merge_values(key: bytes, values: list[bytes]) -> bytes:
 
 
 def mutations_of(records: Iterable[Record], issued: int) -> list[bytes]:
-    """Pack records into one mutation for each partition.
+    """Pack records into mutations for read repair, grouped by partition.
 
     Args:
-        records: In key order, either way; at most a page of them.
-        issued: The HLC at which the read that found them began.
+        records: At most a page of records, in ascending or descending key order.
+        issued: The hybrid time at which the read began.
     """
     mutations = []
     for prefix, group in groupby(records, key=lambda record: prefix_of_key(record[0])):
@@ -159,7 +159,7 @@ def mutations_of(records: Iterable[Record], issued: int) -> list[bytes]:
 
 
 def overlaid_rows(records: list[Record]) -> list[Record]:
-    """Return the rows among merged records, each with the deletion over it as its own."""
+    """Return only the rows, with each covering tombstone merged in as a row deletion."""
     parts: dict[bytes, _Part] = {}
     ordered: list[_Part] = []  # Backward, a page begins with its last partition's tombstones.
     prefix = b""
@@ -188,7 +188,7 @@ def overlaid_rows(records: list[Record]) -> list[Record]:
 
 
 class _Part(NamedTuple):
-    """One partition's rows and tombstones in a page; the latter as (suffix, value)."""
+    """One partition's rows in a page, and its tombstones as (suffix, value) pairs."""
 
     rows: list[Record]
     tombstones: list[Record]
@@ -207,7 +207,8 @@ def _overlaid(part: _Part) -> list[Record]:
             if deletion is None:
                 deletion = row.encode([row.row_deletion(covered, covered)])
                 deletions[covered] = deletion
-            is_whole = row.stamp_of(value) <= covered  # Merging is dear, and these are many.
+            # Skip the expensive merge if all is deleted.
+            is_whole = row.stamp_of(value) <= covered
             rows.append((key, deletion if is_whole else row.merge(value, deletion)))
         else:
             rows.append((key, value))

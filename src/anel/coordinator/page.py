@@ -1,14 +1,14 @@
-"""Coordinate one page of a range: records of one replica set, merged, repaired and overlaid.
+"""Coordinates the read of one page of a key range.
 
 ::
 
-    ask R replicas for [start, end) cut to one replica set
-      -> merge up to where all of them speak (`merge_replies`)
-      -> differing records: R replicas hold the merged ones first (`ReadRepair`)
-      -> rows with the tombstones over them, and where the next page starts
+    ask R replicas for [start, end), cut off at the boundary of their token ranges
+      -> merge the replies up to the point that all of them cover (`merge_replies`)
+      -> if records differ, repair them on R replicas first (`ReadRepair`)
+      -> return the rows with tombstones applied, and where the next page starts
 
-Rows of one partition in one page come from one snapshot of each replica; across partitions and
-pages there is none. Source: CORRECTNESS 10 and 11.
+Within a page, each replica reads a partition's rows from one snapshot. There is no snapshot across
+partitions or pages. Source: CORRECTNESS 10 and 11.
 """
 
 from collections.abc import Callable
@@ -34,13 +34,13 @@ from anel.limits import RANGE_BYTES_MAX
 from anel.storage.store import Record
 
 PageDone: TypeAlias = Callable[[MergedPage | Failure], None]
-"""Called once: the page, or why it could not be read."""
+"""Called once, with the page or an error."""
 
-_TOKEN_MAX = 2 * TOKEN_BIAS - 1  # As stored, plus 2**63.
+_TOKEN_MAX = 2 * TOKEN_BIAS - 1  # The greatest token in its unsigned, stored form.
 
 
 class Extent(NamedTuple):
-    """Which records of one table to read: start <= key < end, at most so many, which way."""
+    """A range of one table to read (start <= key < end), with a direction and a page size."""
 
     start: bytes
     end: bytes
@@ -49,9 +49,9 @@ class Extent(NamedTuple):
 
 
 class OwnPage:
-    """One page of one partition from this node's own replica, alone enough: no message.
+    """The fast path for a page of one partition when the local replica alone is enough.
 
-    Whenever that answer is not good, `PageOperation` takes over.
+    If that replica cannot serve the page, it falls back to `PageOperation`.
     """
 
     __slots__ = (
@@ -82,7 +82,6 @@ class OwnPage:
         self._had_tombstones = services.replica.has_tombstones(table.id)
 
     def start(self) -> None:
-        """Ask this node's replica."""
         extent = self._extent
         services = self._services
         request = PageRequest(
@@ -96,7 +95,7 @@ class OwnPage:
         services.replica.read_page(request, self.take)
 
     def take(self, status: Status, more: bool, records: list[Record]) -> None:
-        """Take what this node's replica answers."""
+        """Handle the local replica's reply."""
         services = self._services
         if status is not Status.OK:
             PageOperation(
@@ -112,14 +111,14 @@ class OwnPage:
                 resume = last if last > extent.start else None
             elif last + b"\0" < extent.end:
                 resume = last + b"\0"
-        # The answer may have waited for its sync, and the table been emptied meanwhile.
+        # The table may have been truncated while the reply waited for a sync.
         if self._had_tombstones or services.replica.has_tombstones(self._table.id):
             records = overlaid_rows(records)
         self._done(MergedPage(records, resume))
 
 
 class PageOperation(ReadExecutor):
-    """One page, from R replicas."""
+    """Reads one page from R replicas."""
 
     __slots__ = ("_done", "_end_key", "_extent", "_merged", "_replies", "_start_key")
 
@@ -143,7 +142,7 @@ class PageOperation(ReadExecutor):
         self._merged: Merged | None = None
 
     def _begin(self) -> None:
-        """Cut the extent to one replica set's tokens in the present ring, and ask."""
+        """Trim the extent to tokens with one replica set, and send the requests."""
         extent = self._extent
         self._start_key, self._end_key = extent.start, extent.end
         keyspace = self._keyspace
@@ -161,7 +160,7 @@ class PageOperation(ReadExecutor):
         between = (self._start_key, self._end_key)
         services = self._services
         if self._table.is_serial and not self._round:
-            # The page's time begins before pending proposals are finished.
+            # The page's timeout includes the wait for earlier programs.
             self._set_quorum(self._token())
             self._round = self._deadline = services.requests.start(
                 self, services.read_timeout_ms
@@ -170,7 +169,7 @@ class PageOperation(ReadExecutor):
             super()._begin()
 
     def _range_finished(self, outcome: tuple[NodeId, ...] | Failure) -> None:
-        """Read, now that conditional writes of before are in the rows of these replicas."""
+        """Start the read, now that these replicas have applied all earlier programs."""
         if self._ended:
             return
         if not outcome:
@@ -191,7 +190,7 @@ class PageOperation(ReadExecutor):
         end = self._extent.end
         if not end.startswith(self._table.id):
             return _TOKEN_MAX - TOKEN_BIAS  # The end of the table.
-        # Nothing but zeros behind the token: the end itself lies in the token before it.
+        # If only zeros follow the token, the exclusive end excludes that whole token.
         is_bound = not end[KEY_TOKEN.stop :].strip(b"\0")
         return max(biased_token(end) - is_bound, 0) - TOKEN_BIAS
 
@@ -224,7 +223,7 @@ class PageOperation(ReadExecutor):
 
     def _take(self, status: Status, reply: PageReply) -> None:
         if reply.peer not in self._waiting:
-            return  # A repeated answer.
+            return  # A duplicate reply.
         self._waiting.remove(reply.peer)
         if status is not Status.OK:
             self._refused(reply.peer, status)
@@ -274,5 +273,5 @@ class PageOperation(ReadExecutor):
 
 
 def biased_token(key: bytes) -> int:
-    """Read the token of a store key, however short: missing bytes count as zeros."""
+    """Return the unsigned token in a store key, padding a short key with zeros."""
     return int.from_bytes(key[KEY_TOKEN].ljust(8, b"\0"), "big")

@@ -1,6 +1,6 @@
-"""What the coordinator asks of the ring and the schema.
+"""The interfaces through which the coordinator sees the ring and the schema.
 
-Each is a small protocol, so that the coordinator is tested without the machines behind them.
+They let Chord routing replace the full token map, and let tests run without a whole node.
 """
 
 from collections.abc import Mapping
@@ -13,90 +13,91 @@ from anel.ring.token_range import Sides
 
 
 class SchemaPort(Protocol):
-    """The node's present schema."""
+    """The node's current schema."""
 
     def keyspace(self, name: str) -> Keyspace | None:
-        """Return a keyspace, None when there is none."""
+        """Return the keyspace with this name, or None if there is none."""
 
     def table_by_id(self, table: bytes) -> Table | None:
-        """Return a table, None when this node does not know it (yet, or any more)."""
+        """Return the table with this id, or None if it was dropped or is not known here yet."""
 
     def is_dropped(self, table: bytes) -> bool:
-        """Return whether a table is gone for good."""
+        """Return whether a table is known to be dropped."""
 
     def truncated(self, table: bytes, at: int) -> None:
-        """Record, durable with the next sync, that a table was truncated at an HLC."""
+        """Record the hybrid time of a table's truncation, durable with the next sync."""
 
 
 class RingMap(Protocol):
-    """One ring view: who its members are, as gossip tells everyone, and who holds what.
+    """The members of one ring view, their locations, and their token ranges.
 
-    What it says of a token holds once `RingPort.locate` has called back for it, until the ring
-    is at another epoch.
+    Its answers about a token are valid from the callback of `RingPort.locate` for that token
+    until the ring's epoch changes.
     """
 
     @property
     def nodes(self) -> tuple[NodeId, ...]:
-        """The members and those about to be, in order of node id."""
+        """The members and the joining nodes, sorted by id."""
 
     @property
     def place_of(self) -> Mapping[NodeId, tuple[str, str]]:
-        """Each one's datacenter and rack."""
+        """The datacenter and the rack of each node."""
 
     @property
     def datacenter_of(self) -> Mapping[NodeId, str]:
-        """Its datacenter alone."""
+        """The datacenter of each node."""
 
     @property
     def host_of(self) -> Mapping[NodeId, str]:
-        """Each one's address when it joined, without its port."""
+        """The host with which each node joined, without a port."""
 
     @property
     def datacenters(self) -> tuple[str, ...]:
-        """The datacenters that have members, in order of name."""
+        """The names of the datacenters that have members, sorted."""
 
     @property
     def is_moving(self) -> bool:
-        """The ring is changing: ask `sides`."""
+        """Whether a ring change is in progress, so that callers must check `sides`."""
 
     def sides(self, token: int, replication: Placement) -> Sides | None:
-        """Return the old replicas of a token from the new ones; None where nothing moves."""
+        """Return a token's old and new replicas during a ring change, or None if it stays put."""
 
     def span(
         self, token: int, replication: Placement, *, is_ordered: bool = False
     ) -> tuple[int, int]:
-        """Return the first and last token of those around a token with the same replicas."""
+        """Return the first and last token of the run around `token` that has the same replicas."""
 
 
 class RingPort(Protocol):
-    """The node's present view of the ring.
+    """The node's current view of the ring.
 
-    `anel.ring.ring.Ring` has all of it; `anel.lab.fingers.router.Router` finds it by Chord.
+    `anel.ring.ring.Ring` knows the whole token map. `anel.lab.fingers.router.Router` looks up
+    ranges on demand, through Chord.
     """
 
     @property
     def self_id(self) -> NodeId:
-        """This node."""
+        """This node's id."""
 
     @property
     def epoch(self) -> int:
-        """Grows with every change of ownership; the same at all nodes of one view."""
+        """The version of the ring view, which grows with every change of ownership."""
 
     @property
     def token_map(self) -> RingMap:
-        """The view; another object after each change."""
+        """The current view. Each change replaces this object."""
 
     def locate(self, token: int, replication: Placement, then: Callback) -> None:
-        """Call back once the replicas of a token are known, which may be at once.
+        """Call back once a token's replicas are known, which may be at once.
 
-        Where they cannot be found `then` is called all the same, and `replicas` gives none.
+        If the lookup fails, `then` is still called, and `replicas` returns an empty tuple.
         """
 
     def replicas(self, token: int, replication: Placement) -> tuple[NodeId, ...]:
-        """List the replicas of a signed token, first copy first; liveness never changes it.
+        """Return a signed token's replicas in preference order, whether they are up or down.
 
-        None where nobody holds it, or where `locate` has not found out who.
+        The result is empty if the token has no replicas, or if `locate` has not found them.
         """
 
     def pull(self, peer: NodeId) -> None:
-        """Ask a peer whose epoch differs for its view; called whichever side is behind."""
+        """Fetch the ring view of a peer whose epoch differs, whichever side is behind."""

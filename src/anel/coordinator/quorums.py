@@ -1,9 +1,8 @@
-"""What each consistency level asks for in the present ring, worked out once and looked up.
+"""Computes and caches how many replicas each consistency level requires.
 
-While the ring is changing, a range on the move is asked of both its sides (`at`).
-
-A local level of a ring with one datacenter is a plain number of replicas, so that it costs
-what the plain levels cost.
+During a ring change, a moving range needs a quorum of both its old and its new replicas (`at`).
+In a ring with one datacenter, a local level is reduced to a plain count, so it costs no more than
+the other levels.
 """
 
 from anel.coordinator.ports import RingMap, RingPort
@@ -13,13 +12,9 @@ from anel.env import NodeId
 
 
 class Required(dict[Replication, tuple[int, ...]]):
-    """How many answers each level asks for, by replication, then level: for the hot path.
+    """The required number of replies, as `required[replication][level]`, for the hot path.
 
-    Unlike a `Quorum` it stays right in every ring view.
-
-    Args:
-        ring: The ring view in which the first one is asked for.
-        self_id: This node: its datacenter is the local one, for life.
+    Unlike a `Quorum`, the number does not depend on the ring view, so it is cached forever.
     """
 
     def __init__(self, ring: RingPort, self_id: NodeId) -> None:
@@ -35,12 +30,7 @@ class Required(dict[Replication, tuple[int, ...]]):
 
 
 class Quorums:
-    """Quorums by replication and level, as this node's coordinator counts them.
-
-    Args:
-        ring: The present ring view.
-        self_id: This node: its datacenter is the local one.
-    """
+    """A cache of quorums by replication and level. Local levels mean this node's datacenter."""
 
     __slots__ = ("_of", "_ring", "_rows", "_self_id")
 
@@ -53,7 +43,7 @@ class Quorums:
     def at(
         self, token: int, replication: Replication, level: ConsistencyLevel
     ) -> Quorum | Joint:
-        """Return what a level asks of the replicas of a token, whether or not they change now."""
+        """Return the quorum for a token, which is a joint quorum if its range is moving."""
         token_map = self._ring.token_map
         sides = token_map.sides(token, replication)
         if sides is None:
@@ -67,7 +57,7 @@ class Quorums:
         )
 
     def of(self, replication: Replication, level: ConsistencyLevel) -> Quorum:
-        """Look up what a level asks for where nothing moves."""
+        """Return the quorum for ranges that are not moving."""
         if self._ring.token_map is not self._of:
             self._of = self._ring.token_map
             self._rows = {}

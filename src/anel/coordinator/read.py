@@ -1,11 +1,11 @@
-"""Coordinate the read of one row: compare raw bytes, merge and repair only when they differ.
+"""Coordinates the read of one row, with read repair if the replicas differ.
 
-R replicas answer with the row as stored. Equal bytes are the answer. Different ones are merged,
-the merged row is made durable at R replicas (`ReadRepair`), and then it is the answer, so that
-no later read of R replicas sees less (CORRECTNESS 10).
+R replicas return the row as stored. If the bytes are equal, they are the result. Otherwise the
+versions are merged, and the merged row is made durable on R replicas (`ReadRepair`) before the
+reply. So no later quorum read can return an older row (CORRECTNESS 10).
 
-A replica whose partition holds range or partition tombstones answers OVERLAID: the row is then
-read again as a page of one, with the tombstones over it (`PageOperation`).
+A replica replies OVERLAID if the partition has range or partition tombstones. The row is then read
+again as a page of one row, which applies them (`PageOperation`).
 """
 
 from collections.abc import Callable
@@ -23,16 +23,16 @@ from anel.errors import RequestFailed
 from anel.internode.messages import READ_ROW_REPLY, Status, pack_read_row
 
 RowDone: TypeAlias = Callable[[bytes | Failure], None]
-"""Called once: the merged raw row, b"" for none, or why it could not be read."""
+"""Called once, with the merged raw row (b"" if absent) or an error."""
 
 _OK = int(Status.OK)
 _OVERLAID = int(Status.OVERLAID)
 
 
 class OwnRead:
-    """One row from this node's own replica, alone enough: no message, no deadline.
+    """The fast path for one row when the local replica alone is enough; it needs no timeout.
 
-    Whenever that answer is not good (damage, tombstones to apply), `ReadOperation` takes over.
+    On damage or covering tombstones it falls back to `ReadOperation`.
     """
 
     __slots__ = ("_done", "_key", "_keyspace", "_level", "_services", "_table")
@@ -54,7 +54,7 @@ class OwnRead:
         self._done = done
 
     def take(self, status: Status, value: bytes) -> None:
-        """Take what this node's replica answers."""
+        """Handle the local replica's reply."""
         if status == _OK:
             self._services.in_flight -= 1
             self._done(value)
@@ -66,16 +66,7 @@ class OwnRead:
 
 
 class ReadOperation(ReadExecutor):
-    """One row, from R replicas.
-
-    Args:
-        services: The coordinator's.
-        keyspace: Of the table.
-        table: Whose row.
-        key: The record's whole store key.
-        level: How many replicas must answer.
-        done: Called once.
-    """
+    """Reads the row with store key `key` from R replicas."""
 
     __slots__ = ("_done", "_key", "_merged", "_values")
 
@@ -95,7 +86,7 @@ class ReadOperation(ReadExecutor):
         self._merged = b""
 
     def go_on_after(self, status: Status) -> None:
-        """Begin where this node's own replica gave no good answer (`OwnRead`)."""
+        """Take over from an `OwnRead` that the local replica refused with this status."""
         if status == _OVERLAID:
             self._ended = True
             self._read_overlaid()
@@ -130,7 +121,7 @@ class ReadOperation(ReadExecutor):
 
     def _take(self, peer: NodeId, status: int, value: bytes) -> None:
         if peer not in self._waiting:
-            return  # A repeated answer.
+            return  # A duplicate reply.
         self._waiting.remove(peer)
         if status == _OK:
             self._values.append((peer, value))
@@ -138,13 +129,13 @@ class ReadOperation(ReadExecutor):
                 self._resolve()
         elif status == _OVERLAID:
             self._close()
-            self._services.in_flight += 1  # The same request goes on.
+            self._services.in_flight += 1  # The request continues as a page read.
             self._read_overlaid()
         else:
             self._refused(peer, Status(status))
 
     def _read_overlaid(self) -> None:
-        """Read the row again, as a page, with the tombstones over it."""
+        """Read the row again as a page, which applies the covering tombstones."""
         services = self._services
         extent = Extent(self._key, self._key + b"\0", backward=False, records_max=1)
         PageOperation(

@@ -1,25 +1,25 @@
-"""Gather R answers of one kind from replicas, replacing those that fail or are late.
+"""The common part of quorum reads: collects R replies, replacing replicas that fail or are slow.
 
 ::
 
-    start          enough alive: ask R of them, this node first; else Unavailable
-    an answer      the R-th: `_resolve`
-    a failure      (link down, recovering, damaged, overloaded) ask the next candidate;
-                   none left: Unavailable or ReadFailed at once
-    late           (SPECULATE_MS) ask one more, once
-    wrong epoch    start again under the new ring view, counting no earlier answer
-    TRUNCATE       perhaps between answers that differ: start again likewise
-    the deadline   ReadTimeout
+    start          ask R live replicas, this node first; with too few alive, Unavailable
+    R-th reply     the subclass resolves the result
+    a failure      (broken link, recovering, damaged, overloaded) ask the next candidate;
+                   if none is left, fail at once with Unavailable or ReadFailed
+    slow reply     after SPECULATE_MS, ask one more replica, once
+    wrong epoch    restart under the new ring view, and discard all earlier replies
+    TRUNCATE       restart too, if it may have come between replies that differ
+    deadline       ReadTimeout
 
-Of a range on the move all replicas are asked, and R of the old ones and R of the new ones must
-answer (CORRECTNESS 21).
+For a moving range all replicas are asked, and R of the old and R of the new ones must reply
+(CORRECTNESS 21). A local level asks only this datacenter. EACH_QUORUM asks a quorum in each
+datacenter, and replaces a failed replica with another from the same one. In first-copy mode R is
+one, and replicas are tried in ring order.
 
-Under a local level only replicas of this node's datacenter are asked; under EACH_QUORUM a
-quorum of each datacenter's, and one that fails is replaced by another of its datacenter.
+`ReadOperation` (one row) and `PageOperation` (a page) are the subclasses. If replies differ, they
+repair R replicas before they return (`ReadRepair`).
 
-`ReadOperation` gathers one row, `PageOperation` a page of them; both then may have to bring R
-replicas to hold what they merged (`ReadRepair`). In first-copy mode R is one and the order is
-the ring's. Source: Dynamo, section 4.5; Cassandra's speculative retry; CORRECTNESS 10.
+Source: Dynamo, section 4.5; Cassandra's speculative retry; CORRECTNESS 10.
 """
 
 from abc import ABC, abstractmethod
@@ -37,7 +37,7 @@ _MUTATE_REPLY = MessageType.MUTATE | REPLY
 
 
 class ReadExecutor(ABC):
-    """One read that gathers answers from R replicas."""
+    """One read that collects replies from R replicas."""
 
     __slots__ = (
         "_among",
@@ -73,9 +73,9 @@ class ReadExecutor(ABC):
         self._joint: Joint | None = None
         self._epoch = 0
         self._issued = 0
-        self._among: tuple[NodeId, ...] | None = None  # Whom alone to ask.
+        self._among: tuple[NodeId, ...] | None = None  # If set, only these replicas are asked.
         self._candidates: list[NodeId] = []
-        self._spares: list[NodeId] = []  # Of EACH_QUORUM: for one of the same datacenter.
+        self._spares: list[NodeId] = []  # Replacements, by datacenter, under EACH_QUORUM.
         self._waiting: list[NodeId] = []
         self._refusals: list[tuple[NodeId, Status]] = []
         self._repair: ReadRepair | None = None
@@ -85,19 +85,19 @@ class ReadExecutor(ABC):
         self._ended = False
 
     def start(self) -> None:
-        """Ask R replicas of the present ring, or answer Unavailable."""
+        """Send the read to R replicas of the current ring view, or fail with `Unavailable`."""
         self._services.when_located(self._keyspace, self._token(), self._located)
 
     def _located(self, keyspace: Keyspace) -> None:
-        if not self._ended:  # Its time may have run out.
+        if not self._ended:  # It may have timed out during the lookup.
             self._keyspace = keyspace
             self._epoch = self._services.ring.epoch
             self._begin()
 
     def _begin(self) -> None:
         services = self._services
-        # A repair is issued when its round began: a truncation in between drops it (rule 12),
-        # one before it does not.
+        # A repair counts as issued when the read began, so that a truncation since then drops it
+        # and an earlier one does not (CORRECTNESS 12).
         self._issued = services.clock.last_us + 1
         table = services.schema.table_by_id(self._table.id)
         self._truncated_at = 0 if table is None else table.truncated_at
@@ -124,7 +124,7 @@ class ReadExecutor(ABC):
         self._ask_first()
 
     def _set_quorum(self, token: int) -> None:
-        """Take up what the level asks for in the present ring."""
+        """Compute the quorum that the consistency level requires in the current ring view."""
         services = self._services
         replication = self._keyspace.replication
         quorum: Quorum | Joint
@@ -137,25 +137,25 @@ class ReadExecutor(ABC):
         self._joint = quorum if isinstance(quorum, Joint) else None
 
     def _satisfies(self, nodes: Sequence[NodeId]) -> bool:
-        """Return whether answers of these replicas are enough of a range on the move."""
+        """Return whether these replicas form the joint quorum of a moving range."""
         assert self._joint is not None
         datacenter_of = self._services.ring.token_map.datacenter_of.get
         return self._joint.tally(nodes, datacenter_of) >= self._required
 
     def _is_enough(self) -> bool:
-        """Return whether an answer taken just now was the last one needed."""
+        """Return whether the latest reply completed the quorum."""
         if self._joint is None:
             return self._answers() == self._required
         return self._satisfies(self._answered())
 
     def _has_hope(self) -> bool:
-        """Return whether those asked can still be enough."""
+        """Return whether the replies received and still outstanding can form a quorum."""
         if self._joint is None:
             return self._answers() + len(self._waiting) >= self._required
         return self._satisfies([*self._answered(), *self._waiting])
 
     def _chosen(self, able: list[NodeId], each: dict[str, int]) -> list[NodeId]:
-        """Choose whom to ask where answers count by datacenter; others of it may stand in."""
+        """Choose replicas for a level that counts by datacenter, and keep the rest as spares."""
         datacenter_of = self._services.ring.token_map.datacenter_of
         if len(each) == 1:
             return [node for node in able if datacenter_of[node] in each]
@@ -175,35 +175,35 @@ class ReadExecutor(ABC):
 
     @abstractmethod
     def _token(self) -> int:
-        """Return the token whose replicas to ask."""
+        """Return the token whose replicas are read."""
 
     @abstractmethod
     def _message(self, request: int) -> bytes:
-        """Build the message that asks a replica."""
+        """Build the request for a remote replica."""
 
     @abstractmethod
     def _ask_here(self, this_round: int) -> None:
-        """Ask this node's own replica."""
+        """Read from the local replica."""
 
     @abstractmethod
     def _take_reply(self, peer: NodeId, message: bytes) -> None:
-        """Take a replica's answer to `_message`, of the present round."""
+        """Handle a remote replica's reply to the current attempt."""
 
     @abstractmethod
     def _answers(self) -> int:
-        """Count the answers taken in this round."""
+        """Return the number of successful replies to the current attempt."""
 
     @abstractmethod
     def _answered(self) -> list[NodeId]:
-        """List who gave them."""
+        """Return the replicas that sent those replies."""
 
     @abstractmethod
     def _forget_answers(self) -> None:
-        """Drop the answers taken: a new round begins."""
+        """Discard all replies, before a new attempt."""
 
     @abstractmethod
     def _end_with(self, failure: RequestFailed) -> None:
-        """Tell the client that the read failed."""
+        """Pass an error to the caller."""
 
     # ------------------------------------------------------------------ asking
 
@@ -216,7 +216,7 @@ class ReadExecutor(ABC):
             self._services.late.add(self._speculate)
 
     def _ask_next(self) -> bool:
-        """Ask the next candidate that can be reached; tell whether there was one."""
+        """Ask the next reachable candidate; return False if there is none and the read is open."""
         services = self._services
         while self._candidates and not self._ended:
             node = self._candidates.pop(0)
@@ -232,7 +232,7 @@ class ReadExecutor(ABC):
         return self._ended
 
     def _stand_in_for(self, lost: NodeId) -> None:
-        """Make another replica of a lost one's datacenter the next candidate."""
+        """Make a spare from the failed replica's datacenter the next candidate."""
         datacenter_of = self._services.ring.token_map.datacenter_of
         for node in self._spares:
             if datacenter_of[node] == datacenter_of[lost]:
@@ -250,11 +250,11 @@ class ReadExecutor(ABC):
             self._ask_next()
 
     def _is_torn(self) -> bool:
-        """Begin anew if the table was emptied since the read began; tell whether so.
+        """Restart the read if the table may have been truncated during it; return whether it did.
 
-        Answers that differ are then of before and after: merged they would be a state that
-        never was. While a fence stands here other nodes may have emptied it already; before
-        it stands, none has.
+        Differing replies may then stem from before and after the truncation, and merging them
+        would produce a state that never existed. While the table is fenced here, other nodes may
+        already have truncated it. Before the fence, none has.
         """
         services = self._services
         table = services.schema.table_by_id(self._table.id)
@@ -274,7 +274,7 @@ class ReadExecutor(ABC):
             services.requests.finish(self._round)
         self._round = services.requests.again(self)
         self._candidates = []
-        self._spares = []  # One that is asked again would count twice.
+        self._spares = []  # A replica asked twice would count twice.
         self._waiting = []
         self._refusals = []
         self._forget_answers()
@@ -287,10 +287,10 @@ class ReadExecutor(ABC):
 
         services.retry.add(ask_again)
 
-    # ------------------------------------------------------------------ answers
+    # ------------------------------------------------------------------ replies
 
     def on_reply(self, peer: NodeId, message: bytes) -> None:
-        """Take a reply: an answer of this round, or an ack of the repair."""
+        """Dispatch a reply to the current attempt, or an ack of the read repair."""
         if message[0] == _MUTATE_REPLY:
             if self._repair is not None:
                 self._repair.on_reply(message)
@@ -298,7 +298,7 @@ class ReadExecutor(ABC):
             self._take_reply(peer, message)
 
     def _refused(self, peer: NodeId, status: Status) -> None:
-        """Take an answer that is no answer: another replica must take its place."""
+        """Handle a refusal: restart if the epochs differ, and otherwise try another replica."""
         if status is Status.WRONG_EPOCH:
             self._restart(peer)
             return
@@ -306,7 +306,7 @@ class ReadExecutor(ABC):
         self._replace(peer)
 
     def on_link_down(self, peer: NodeId) -> None:
-        """Replace a replica whose answer will not come."""
+        """Replace a replica whose link broke."""
         if self._repair is not None:
             self._repair.on_link_down(peer)
         elif peer in self._waiting:
@@ -339,7 +339,7 @@ class ReadExecutor(ABC):
             self._end(Unavailable(self._level, self._required, able, recovering=recovering))
 
     def on_deadline(self) -> None:
-        """Answer ReadTimeout."""
+        """Fail with `ReadTimeout`."""
         if not self._ended:
             repair = self._repair
             received = self._answers() if repair is None else self._required - repair.missing
@@ -353,31 +353,30 @@ class ReadExecutor(ABC):
     def _start_repair(
         self, holders: int, lacking: Sequence[tuple[NodeId, list[bytes]]], whole: list[bytes]
     ) -> None:
-        """Bring R replicas to hold what was merged, then answer (rule 10)."""
+        """Write the merged rows to stale replicas until R have them (CORRECTNESS 10)."""
         self._services.counters.differing_reads += 1
         missing, spares = self._required - holders, self._candidates
         if self._joint is not None:
-            # All that answered hold it then: R of either side are among them.
+            # Repair every replica that replied; they include R of each side.
             missing, spares = len(lacking), []
         self._repair = ReadRepair(self._services, self, self._epoch, missing, spares, whole)
         self._repair.start(lacking)
 
     @abstractmethod
     def _end_repaired(self) -> None:
-        """Answer what was merged: R replicas hold it now."""
+        """Return the merged result, which R replicas now have."""
 
     def on_repaired(self) -> None:
-        """R replicas hold what was merged."""
         self._close()
         self._end_repaired()
 
     def on_repair_failed(self, refusals: list[tuple[NodeId, Status]]) -> None:
-        """Too few replicas are left to hold what was merged."""
+        """Fail the read, or restart it if other replicas could still form a quorum."""
         if self._joint is not None or (self._spares and not refusals):
             assert self._repair is not None
             self._repair.close()
             self._repair = None
-            self._restart(self._services.self_id)  # Others may be enough.
+            self._restart(self._services.self_id)  # Other replicas may form a quorum.
             return
         self._refusals = refusals
         self._waiting = []
@@ -385,7 +384,7 @@ class ReadExecutor(ABC):
         self._check_hope()
 
     def on_repair_at_wrong_epoch(self, peer: NodeId) -> None:
-        """Start again under the ring view to come: the answers gathered count no more."""
+        """Restart the read under the new ring view, discarding all replies."""
         assert self._repair is not None
         self._repair.close()
         self._repair = None
@@ -396,7 +395,7 @@ class ReadExecutor(ABC):
         self._end_with(failure)
 
     def _close(self) -> None:
-        """Forget every id; the client's answer follows."""
+        """Release the read's request ids and its in-flight slot, before the caller is answered."""
         self._ended = True
         services = self._services
         services.in_flight -= 1

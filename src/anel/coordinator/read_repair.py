@@ -1,8 +1,7 @@
-"""Blocking read repair: R replicas durably hold the merged rows before a read answers.
+"""Blocking read repair: R replicas store the merged rows durably before the read returns.
 
-Each mutation sent has a request id of its own, so that a repeated ack counts once. A replica
-that fails is replaced by the next candidate, which is sent everything that differed; a late one
-is joined by one more.
+Each mutation has its own request id, so a duplicate ack counts once. If a replica fails or is
+slow, the next candidate is sent all rows that differed.
 
 Source: CORRECTNESS 10; Cassandra's blocking read repair.
 """
@@ -17,28 +16,27 @@ from anel.internode.requests import Pending
 
 
 class Repaired(Pending, Protocol):
-    """The read that waits for its repair."""
+    """The read that is waiting for a repair."""
 
     def on_repaired(self) -> None:
-        """Enough replicas hold what was merged."""
+        """Called when enough replicas have the merged rows."""
 
     def on_repair_failed(self, refusals: list[tuple[NodeId, Status]]) -> None:
-        """Too few replicas are left that could hold it; `refusals` says what they answered."""
+        """Called when too few replicas are left; `refusals` lists their statuses."""
 
     def on_repair_at_wrong_epoch(self, peer: NodeId) -> None:
-        """A replica has another ring view: everything starts again."""
+        """Called when a replica has another ring view, so that the read must restart."""
 
 
 class ReadRepair:
-    """Mutations on their way to the replicas that lack what a read merged.
+    """Writes the merged rows of one read to its stale replicas.
 
     Args:
-        services: The coordinator's.
-        parent: The read; replies come through it, and its deadline ends the repair.
-        epoch: Of the ring view under which the read gathered.
-        missing: How many more replicas must come to hold what was merged: 1 or more.
-        spares: Candidates not asked yet, to replace those that fail; taken from.
-        whole: All mutations, for a replica of which nothing is known.
+        parent: The read. Acks arrive through it, and its deadline ends the repair.
+        epoch: The epoch of the ring view under which the rows were read.
+        missing: How many more replicas need the merged rows; at least 1.
+        spares: Replicas that were not read, to replace failed ones. The list is consumed.
+        whole: The mutations for a spare, whose state is unknown.
     """
 
     __slots__ = (
@@ -73,32 +71,32 @@ class ReadRepair:
         self._refusals: list[tuple[NodeId, Status]] = []
 
     def start(self, lacking: Sequence[tuple[NodeId, list[bytes]]]) -> None:
-        """Send each replica what it lacks."""
+        """Send each stale replica the mutations that it lacks."""
         for node, mutations in lacking:
-            # All are counted before any is sent: an ack may come at once.
+            # Count all before sending any, since the local replica may ack at once.
             self._owed[node] = len(mutations)
         for node, mutations in lacking:
             self._send(node, mutations)
 
     def widen(self) -> None:
-        """Send everything to one more replica, because some are late or lost."""
+        """Send all mutations to a spare replica, because another is slow or has failed."""
         if self.missing > 0 and self._spares:
             node = self._spares.pop(0)
             self._owed[node] = len(self._whole)
             self._send(node, self._whole)
 
     def on_reply(self, message: bytes) -> None:
-        """Take an ack or a refusal."""
+        """Handle an ack or a refusal."""
         _, request, status, _ = MUTATE_REPLY.unpack_from(message)
         self._take(request, Status(status))
 
     def on_link_down(self, peer: NodeId) -> None:
-        """Replace a replica whose acks will not come."""
+        """Replace a replica whose link broke."""
         if peer in self._owed:
             self._lose(peer)
 
     def close(self) -> None:
-        """Stop waiting; what was sent may still arrive, and does good."""
+        """Stop waiting for acks. Mutations already sent may still be applied, which is harmless."""
         for request in self._targets:
             self._services.requests.finish(request)
         self._targets = {}
@@ -109,7 +107,7 @@ class ReadRepair:
         services = self._services
         for mutation in mutations:
             if node not in self._owed:
-                return  # Lost meanwhile, or everything is over.
+                return  # The replica has failed, or the repair has ended.
             request = services.requests.again(self._parent)
             self._targets[request] = node
             services.counters.repairs_sent += 1

@@ -1,15 +1,15 @@
-"""One replica: takes mutations and reads into its store, acks only what is durable.
+"""The replica's side of plain reads and writes: applies them to the local store.
 
-Serves the messages MUTATE, READ_ROW, READ_PAGE and READ_INDEX, and the same calls from this node's own
-coordinator without any bytes in between. Per CORRECTNESS:
+It serves MUTATE, MOVE, READ_ROW, READ_PAGE and READ_INDEX, and the same operations as direct calls
+from the local coordinator. The numbers below are rules of CORRECTNESS:
 
-     5  every ack waits for the sync that follows it, also of a merge that changed nothing
-    10  a read of what is not durable yet answers once it is
-     6  a recovering store takes mutations and acks them with RECOVERING, which counts nowhere
-    12  mutations issued at or before the table's truncation are dropped
-     8  those of before a purge are refused
+     5  an ack waits for the next sync, even if the merge changed nothing
+    10  a read of data that is not yet durable waits for the sync too
+     6  a recovering store applies writes but acks with RECOVERING, which counts in no quorum
+    12  writes issued up to the table's last truncation are dropped
+     8  writes issued before the last purge of tombstones are refused
 
-It never talks to other replicas, and never looks at what a row means.
+It never contacts other replicas, and never interprets the contents of a row.
 """
 
 from collections import deque
@@ -57,22 +57,22 @@ from anel.repair.purge_bounds import PurgeBounds
 from anel.storage.store import Record, Search, Store
 
 Mutated: TypeAlias = Callable[[Status, int | None], None]
-"""Called with the status and the timestamp that hides part of the mutation, if any."""
+"""Receives the status, and the timestamp of a stored cell that shadows the write, if any."""
 
 RowRead: TypeAlias = Callable[[Status, bytes], None]
-"""Called with the status and the record as stored, b"" when absent."""
+"""Receives the status and the record as stored; b"" if it is absent."""
 
 PageRead: TypeAlias = Callable[[Status, bool, list[Record]], None]
-"""Called with the status, whether more may follow, and the records."""
+"""Receives the status, whether more records may follow, and the records."""
 
 _CLIENT = int(Origin.CLIENT)
 _MOVED = int(Origin.MOVED)
-# Looking up a member of an enum costs as much as the rest of a small function.
+# Looking up an enum member costs as much as the rest of a small function.
 _OK = Status.OK
 _RECOVERING = Status.RECOVERING
 
-_ROOM_MS = 50  # A network of 1 Gb/s takes 6 MiB meanwhile.
-_ROOM_TRIES_MAX = 40  # Two seconds: enough for a full queue; many have asked others by then.
+_ROOM_MS = 50  # The retry delay for a full send queue; 1 Gb/s drains 6 MiB in it.
+_ROOM_TRIES_MAX = 40  # Two seconds: a full queue has drained, or the reader has moved on.
 
 _REFUSED = {
     InvalidRequest: Status.TOO_LARGE,
@@ -83,20 +83,20 @@ _REFUSED = {
 
 
 class ScanTurns:
-    """Reads of pages, in the order in which they were asked for.
+    """Queues page reads, and yields to the event loop after about a millisecond of them.
 
-    Args:
-        env: The node's world.
+    A page of large rows takes milliseconds. Pipelined scans could otherwise read hundreds of pages
+    in one tick, and delay point reads, failure detection and fsyncs (CORRECTNESS 23).
     """
 
     def __init__(self, env: Env) -> None:
         self._env = env
         self._waiting: deque[Callback] = deque()
-        self._spent_ns = 0  # Since the last turn began.
+        self._spent_ns = 0  # Time spent on reads in the current slice.
         self._is_posted = False
 
     def run(self, read: Callback) -> None:
-        """Read at once if this turn has time left, else when it is this read's turn."""
+        """Run a read now if this tick's time slice is not used up, and otherwise queue it."""
         if self._waiting or self._spent_ns >= SLICE_NS_MAX:
             self._waiting.append(read)
         else:
@@ -119,21 +119,15 @@ class ScanTurns:
 
 
 class Replica:
-    """This node as a replica.
+    """Serves reads and writes from this node's store.
 
     Args:
-        env: The node's world.
-        store: Where the rows are.
-        ring: The ring view whose epoch every request must share.
-        schema: Which tables there are.
-        clock: The node's; a truncation asks for it.
-        indexes: Tell which indexes can be read.
+        ring: Every request must carry the epoch of this ring view.
 
     Attributes:
-        store: As given.
-        has_tombstones: Tells whether a table may hold partition or range tombstones here.
-        fences: What holds requests back while a truncation chooses its instant.
-        bounds: What is refused because purges have gone past it.
+        has_tombstones: Returns whether a table may have partition or range tombstones here.
+        fences: Pauses a table's requests during a truncation.
+        bounds: The time before which writes are refused, because tombstones have been purged.
     """
 
     def __init__(
@@ -164,17 +158,16 @@ class Replica:
 
     @property
     def is_recovering(self) -> bool:
-        """The store is being refilled after damage: it counts in no W and no R."""
+        """Whether the store is being refilled after damage, and so counts in no quorum."""
         return self.store.recovering
 
     def when_durable(self, callback: Callable[[], None]) -> None:
-        """Call back once all that this node keeps by now is on disk, hints too."""
+        """Call back once everything written so far, including hints, has been fsynced."""
         self.store.when_durable(callback, forced=True)
 
     # ------------------------------------------------------------------ from other nodes
 
     def on_mutate(self, peer: NodeId, message: bytes) -> None:
-        """Serve MUTATE."""
         _, request, epoch, origin = MUTATE.unpack_from(message)
         send = self._env.send
 
@@ -186,11 +179,11 @@ class Replica:
         self.mutate(epoch, origin, message[MUTATE.size :], reply)
 
     def on_move(self, peer: NodeId, message: bytes) -> None:
-        """Serve MOVE."""
+        """Handle MOVE: store old rows from another replica, unless they were read before a purge."""
         _, request, epoch, read_at = MOVE.unpack_from(message)
 
         def reply(status: Status, dominant: int | None) -> None:
-            del dominant  # Nobody raises timestamps of old rows.
+            del dominant  # Moved rows are never reissued with a higher timestamp.
             self._env.send(peer, pack_mutate_reply(request, status, None))
 
         if epoch > self._ring.epoch:
@@ -202,7 +195,6 @@ class Replica:
             reply(self._bounds.refusal, None)
 
     def on_read_row(self, peer: NodeId, message: bytes, tries: int = 0) -> None:
-        """Serve READ_ROW."""
         _, request, epoch = READ_ROW.unpack_from(message)
         send = self._env.send
         key = message[READ_ROW.size :]
@@ -220,15 +212,12 @@ class Replica:
         self.read_row(epoch, key, reply)
 
     def on_truncate(self, peer: NodeId, message: bytes) -> None:
-        """Serve TRUNCATE."""
         self.fences.on_truncate(peer, message)
 
     def on_read_page(self, peer: NodeId, message: bytes, tries: int = 0) -> None:
-        """Serve READ_PAGE."""
         self._serve_page(peer, message, unpack_read_page(message), None, tries)
 
     def on_read_index(self, peer: NodeId, message: bytes, tries: int = 0) -> None:
-        """Serve READ_INDEX."""
         index, values, page = unpack_read_index(message)
         self._serve_page(peer, message, page, Lookup(index, *values), tries)
 
@@ -255,13 +244,11 @@ class Replica:
         message: bytes,
         refused: tuple[int, int],
     ) -> None:
-        """Serve a read again whose large answer found no room in the peer's queue.
+        """Repeat a read later, because its large reply did not fit into the peer's send queue.
 
         Args:
-            serve: Serves it.
-            peer: Who asks.
-            message: The question.
-            refused: The answer's size, and how often it had been refused before.
+            serve: The handler to call again with `peer` and `message`.
+            refused: The size of the reply, and the number of earlier retries.
         """
         size, tries = refused
         if size > FRAME_TARGET_BYTES and tries < _ROOM_TRIES_MAX:
@@ -270,7 +257,7 @@ class Replica:
     # ------------------------------------------------------------------ from this node
 
     def takes(self, table: bytes, stamp: int) -> bool:
-        """Return whether rows issued at a stamp may be written now, without `mutate`."""
+        """Return whether rows issued at `stamp` may be written directly, bypassing `mutate`."""
         known = self._table_by_id(table)
         return (
             known is not None
@@ -280,9 +267,9 @@ class Replica:
         )
 
     def read_now(self, key: bytes) -> bytes | None:
-        """Read one record, b"" when absent, at the present epoch, if it needs no waiting.
+        """The synchronous fast path of `read_row`: return the record, or b"" if it is absent.
 
-        The short way of `read_row`, with no callback. None: `read_row` has to be asked.
+        Return None if the read must wait or may fail; the caller then uses `read_row`.
         """
         store = self.store
         table = key[KEY_TABLE]
@@ -296,12 +283,12 @@ class Replica:
         try:
             value = store.get(key)
         except CorruptData:
-            return None  # `read_row` meets it again, and says so.
+            return None  # `read_row` hits the same error and reports it.
         self.reads += 1
         return value or b""
 
     def mutate(self, epoch: int, origin: Origin, mutation: bytes, done: Mutated) -> None:
-        """Merge a mutation and ack it once durable; `done` may run before this returns."""
+        """Merge a mutation, and call `done` once it is durable, possibly before returning."""
         if epoch != self._ring.epoch:
             done(Status.WRONG_EPOCH, None)
             return
@@ -337,21 +324,21 @@ class Replica:
     def _is_past(
         self, mutation: bytes, origin: Origin, truncated_at: int, done: Mutated
     ) -> bool:
-        """Answer a mutation that a truncation or a purge has gone past; tell whether so."""
+        """If a mutation predates a truncation or a purge, reply to it and return True."""
         if mutation < self._bounds.key and origin != _MOVED:
             self._bounds.refused += 1
             done(self._bounds.refusal, None)
             return True
         if truncated_at and issued_of(mutation) <= truncated_at:
-            # Told as dominant, so that a server-stamped write concurrent with the truncation
-            # is issued again above it and is not half there.
+            # Report the truncation as a shadowing timestamp. A concurrent server-stamped write is
+            # then reissued above it, instead of surviving on only some replicas.
             self.dropped_truncated += 1
             self.store.when_durable(lambda: done(Status.OK, truncated_at))
             return True
         return False
 
     def read_row(self, epoch: int, key: bytes, done: RowRead) -> None:
-        """Read one record; `done` may run before this returns, later when it is not durable."""
+        """Read one record, and call `done` once it is durable, possibly before returning."""
         store = self.store
         table = key[KEY_TABLE]
         if epoch != self._ring.epoch or store.recovering or self._table_by_id(table) is None:
@@ -382,15 +369,13 @@ class Replica:
     def read_page(
         self, page: PageRequest, done: PageRead, lookup: Lookup | None = None
     ) -> None:
-        """Read a run of records, with the tombstones over its cut partition put in front.
+        """Read a page of records.
 
-        Those are the partition's whose rows lie before the page: of `start`, or of the last
-        record where a page going backward ends before it.
+        If the page starts inside a partition, that partition's tombstones are put in front. Going
+        backward, this applies to the partition in which the page stops.
 
         Args:
-            page: Which.
-            done: Takes them.
-            lookup: Only rows that an index has (`anel.derived.index_search.find`).
+            lookup: Read only the rows found in an index (`anel.derived.index_search.find`).
         """
         self._scans.run(partial(self._read_page, page, done, lookup))
 
@@ -444,17 +429,17 @@ class Replica:
         except CorruptData:
             done(Status.DAMAGED, False, [])
             return
-        # A row that is missing here may come back too, if what changed it is lost.
+        # Wait for all writes: if an unsynced one were lost, an omitted row could match again.
         if store.is_synced:
             done(_OK, more, records)
         else:
             self.waited_for_sync += 1
             store.when_durable(lambda: done(_OK, more, records))
 
-    # ------------------------------------------------------------------ how
+    # ------------------------------------------------------------------ helpers
 
     def _look_on(self, search: Search, status: Status, done: Mutated) -> None:
-        """Ack a tombstone once all rows under it have been looked at, in slices (rule 23)."""
+        """Search under a range tombstone for newer cells, in time slices, and then ack it."""
         store, env = self.store, self._env
 
         def go_on() -> None:
@@ -472,10 +457,10 @@ class Replica:
     def _hold_read(
         self, table: bytes, again: Callback, refuse: Callable[[Status], None]
     ) -> None:
-        """Keep a read behind a fence; a table emptied meanwhile has it begin anew everywhere.
+        """Queue a read behind a fence. If the table is truncated meanwhile, force a restart.
 
-        Other replicas may have answered before: what they held and what is left here together
-        would be a state that never was.
+        Other replicas may have replied before the truncation. Merging their rows with this one's
+        would produce a state that never existed.
         """
         found = self._table_by_id(table)
         truncated_at = 0 if found is None else found.truncated_at
@@ -491,7 +476,7 @@ class Replica:
             refuse(Status.OVERLOADED)
 
     def _refusal(self, epoch: int, key: bytes) -> Status:
-        """Say why a read is not served."""
+        """Return the status that explains why a read cannot be served."""
         if epoch != self._ring.epoch:
             return Status.WRONG_EPOCH
         if self._table_by_id(key[KEY_TABLE]) is None:
@@ -512,12 +497,12 @@ class Replica:
         )
         if not self.store.has_tombstones(page.start[KEY_TABLE]):
             return records, more
-        # A page that reaches its start speaks for the partition there, also without a row.
+        # A page that reaches `start` covers that partition, even if it has no row of it.
         cut = records[-1][0] if page.backward and more else page.start
         return [*self._tombstones_before(cut), *records], more
 
     def _tombstones_before(self, key: bytes) -> list[Record]:
-        """Read the tombstones of a key's partition that lie before the key itself."""
+        """Read the tombstones of a key's partition that sort before the key."""
         if len(key) <= PREFIX_HEAD_SIZE:
             return []
         prefix = prefix_of_key(key)

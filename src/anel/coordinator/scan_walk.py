@@ -1,7 +1,7 @@
-"""Walk a whole range page after page, through callbacks, without deep recursion.
+"""Scans a whole key range, page by page.
 
-Each page is asked for from the run queue (`env.post`), so that a long walk lets clients in
-between pages, and a walk whose pages are all answered at once does not grow the stack.
+Each page is requested from the run queue (`env.post`). So other clients run between pages, and
+pages that complete synchronously do not grow the stack.
 """
 
 from collections.abc import Callable
@@ -14,28 +14,25 @@ from anel.env import Env
 from anel.errors import AnelError
 
 TakePage: TypeAlias = Callable[[MergedPage], bool]
-"""Called with each page; True asks for the next one."""
+"""Receives each page, and returns whether the scan should continue."""
 
 Walked: TypeAlias = Callable[[Failure | None], None]
-"""Called once at the end: None when the range or the caller's wish ended, else why not."""
+"""Called once at the end, with an error, or with None if the scan completed or was stopped."""
 
 
 class ReadPage(Protocol):
-    """`Coordinator.read_page` with the table and the level already given."""
+    """`Coordinator.read_page`, bound to a table and a consistency level."""
 
     def __call__(self, extent: Extent, done: Callable[[MergedPage | Failure], None]) -> None:
-        """Read one page of an extent."""
+        """Read the first page of an extent."""
 
 
 class ScanWalk:
-    """One walk over the pages of an extent.
+    """A scan in progress, which starts as soon as it is created.
 
     Args:
-        env: The node's world.
-        read_page: Reads one page.
-        extent: The whole range; its `records_max` bounds each page.
-        on_page: Takes each page.
-        done: Called once at the end, not after `close`.
+        extent: The whole range; its `records_max` limits each page.
+        done: Called once at the end, unless the scan is closed first.
     """
 
     __slots__ = ("_done", "_env", "_extent", "_is_closed", "_on_page", "_read_page")
@@ -52,7 +49,7 @@ class ScanWalk:
         env.post(self._next)
 
     def close(self) -> None:
-        """Stop: neither a page nor the end is told any more (the client has gone)."""
+        """Cancel the scan without calling any more callbacks, as when the client has gone."""
         self._is_closed = True
 
     def _next(self) -> None:

@@ -1,4 +1,4 @@
-"""What all operations of one coordinator share: its ports, its bounds, its counters."""
+"""What all operations on a node share: dependencies, limits, counters and retry timers."""
 
 from collections import deque
 from collections.abc import Callable, Sequence
@@ -21,10 +21,10 @@ from anel.membership.membership import Membership
 from anel.repair.hint_store import HintStore
 
 Failure: TypeAlias = RequestRefused | RequestFailed
-"""Why a request was not done, given to the client's callback as a value."""
+"""The error of a failed request, which is passed to its callback instead of being raised."""
 
-SPECULATE_MS = 50  # Past it a read asks one more replica; well above a sync under load.
-RETRY_MS = 20  # Time for one ring view to be pulled before a refused request goes out again.
+SPECULATE_MS = 50  # After this a read asks one more replica; well above a sync under load.
+RETRY_MS = 20  # Long enough to pull a newer ring view before a request is resent.
 
 BeforePage: TypeAlias = Callable[
     [
@@ -35,7 +35,7 @@ BeforePage: TypeAlias = Callable[
     ],
     bool,
 ]
-"""Finishes pending proposals in a page's range, then calls back with the replicas to read."""
+"""Makes committed programs visible in a page's range (`ProgramRunner.before_page`)."""
 _REFUSALS = {
     Status.UNKNOWN_TABLE: "the table is not known there (yet)",
     Status.OVERLOADED: "overloaded, try again after a pause",
@@ -52,12 +52,7 @@ _REASONS = {Status.TOO_MANY_TOMBSTONES: 1, Status.UNKNOWN_TABLE: 4, Status.NOT_I
 
 
 class Later:
-    """Run callbacks a fixed delay after they are given.
-
-    Args:
-        env: The node's world.
-        delay_ms: How long each waits; a callback may come up to as much later again.
-    """
+    """Runs callbacks after a fixed delay, on one shared timer instead of one for each request."""
 
     def __init__(self, env: Env, delay_ms: int) -> None:
         self._env = env
@@ -66,11 +61,11 @@ class Later:
         self._is_timed = False
 
     def __len__(self) -> int:
-        """Count the callbacks that wait."""
+        """Return the number of waiting callbacks."""
         return len(self._waiting)
 
     def add(self, callback: Callback) -> None:
-        """Run a callback later; one whose operation has ended must do nothing."""
+        """Schedule a callback. It cannot be cancelled, so it must check that it is still needed."""
         self._waiting.append((self._env.now_ns() + self._delay_ms * 1_000_000, callback))
         if not self._is_timed:
             self._is_timed = True
@@ -89,7 +84,7 @@ class Later:
 
 @dataclass(slots=True)
 class Counters:
-    """How often each thing happened since start; plain integers, read by the metrics."""
+    """Event counts since the node started, for the metrics."""
 
     unavailable: int = 0
     overloaded: int = 0
@@ -102,11 +97,12 @@ class Counters:
 
 @dataclass(slots=True)
 class Services:
-    """The surroundings of a request on this node.
+    """The dependencies and shared state of the requests on one node.
 
     Attributes:
-        in_flight: Requests that have not been answered yet.
-        before_page: Finishes pending conditional writes before a page of several replicas.
+        late: Runs speculative retries after SPECULATE_MS.
+        retry: Repeats requests after RETRY_MS, when ring views differed.
+        in_flight: The number of requests that have not been answered yet.
     """
 
     env: Env
@@ -130,28 +126,28 @@ class Services:
     request_counts: RequestCounts = field(default_factory=RequestCounts)
 
     def counts(self, node: NodeId) -> bool:
-        """Return whether an answer of this node counts: it is alive and not being refilled."""
+        """Return whether a node counts towards quorums: it is alive and not recovering."""
         if node == self.self_id:
             return not self.replica.is_recovering
         return self.liveness.is_alive(node) and not self.liveness.is_recovering(node)
 
     def able(self, nodes: Sequence[NodeId], *, while_refilled: bool = False) -> list[NodeId]:
-        """List those whose answers count; if need be with those that are being refilled."""
+        """Return the nodes that count towards quorums; with `while_refilled`, all live ones."""
         if not while_refilled:
             return [node for node in nodes if self.counts(node)]
         return [node for node in nodes if node == self.self_id or self.liveness.is_alive(node)]
 
     def present(self, keyspace: Keyspace) -> Keyspace:
-        """Return a keyspace as it is now: a request that begins anew may find it moving."""
+        """Return the current version of a keyspace, whose replication may have changed."""
         return self.schema.keyspace(keyspace.name) or keyspace
 
     def when_located(
         self, keyspace: Keyspace, token: int, then: Callable[[Keyspace], None]
     ) -> None:
-        """Look up a token's replicas, and give the keyspace as it is placed by then.
+        """Look up a token's replicas, then call back with the current version of the keyspace.
 
-        Routing by Chord's fingers takes a while, and copies may be placed anew meanwhile:
-        whoever asked the former replicas alone would lose a write, or miss one.
+        A Chord lookup takes time, and the replication may change during it. The lookup is then
+        repeated, since using only the former replicas could lose or miss a write.
         """
 
         def located() -> None:
@@ -183,13 +179,10 @@ class Services:
         replicas: Sequence[NodeId],
         able: Sequence[NodeId],
     ) -> Unavailable:
-        """Say that too few replicas can answer: of the first datacenter that lacks some.
+        """Build the `Unavailable` error, for the first datacenter that is short of replicas.
 
         Args:
-            quorum: What is asked of them.
-            level: The client's choice.
-            replicas: All replicas.
-            able: Those that could answer.
+            able: Those of the `replicas` that count towards quorums.
         """
         datacenter_of = self.ring.token_map.datacenter_of
         if isinstance(quorum, Joint):
@@ -208,11 +201,11 @@ class Services:
     def failures_of(
         self, refusals: Sequence[tuple[NodeId, Status]]
     ) -> Sequence[ReplicaFailure]:
-        """Return a client which replicas refused."""
+        """Convert replicas' refusals to the failure map of a CQL error."""
         return failures_of(refusals, self.ring.token_map)
 
     def recovering_of(self, replicas: Sequence[NodeId]) -> int:
-        """Count the replicas that are up but being refilled after damage."""
+        """Return how many of the replicas are up but still recovering after damage."""
         return sum(
             self.replica.is_recovering
             if node == self.self_id
@@ -222,7 +215,7 @@ class Services:
 
 
 def refusal_text(refusals: Sequence[Status]) -> str:
-    """Say how many replicas refused and why, for WriteFailed and ReadFailed."""
+    """Describe how many replicas refused and why, for `WriteFailed` and `ReadFailed`."""
     reasons = sorted({_REFUSALS.get(status, status.name) for status in refusals})
     return f"{len(refusals)} replicas refused: " + "; ".join(reasons)
 
@@ -230,7 +223,7 @@ def refusal_text(refusals: Sequence[Status]) -> str:
 def failures_of(
     refusals: Sequence[tuple[NodeId, Status]], token_map: RingMap
 ) -> list[ReplicaFailure]:
-    """List the replicas that refused, by address, with the native protocol's reasons."""
+    """Return each refusing replica's host, with its reason code in the CQL native protocol."""
     return [
         ReplicaFailure(token_map.host_of.get(node, ""), _REASONS.get(status, 0))
         for node, status in refusals

@@ -1,14 +1,14 @@
-"""Coordinate a TRUNCATE: all nodes hold still, one instant is chosen, all remove what is older.
+"""Coordinates a TRUNCATE: fence the table on all nodes, pick a time, and delete all before it.
 
 ::
 
-    some node not alive        Unavailable: nothing was sent
-    FENCE to all               all stand -> `at` above all their clocks
-    one refuses, breaks        RELEASE to all; Unavailable or NotReady: nothing was done
-    TRUNCATE(at) to all        all acked -> done
-    one refuses, breaks, late  WriteTimeout: some nodes may have truncated; do it again
+    any node is down             Unavailable: nothing was sent
+    FENCE to all                 once all ack, pick `at` above all their clocks
+      a refusal or broken link   RELEASE to all; Unavailable or NotReady: nothing was done
+    TRUNCATE(at) to all          once all ack, done
+      a failure or timeout       WriteTimeout: some nodes may have truncated, so repeat it
 
-Source: CORRECTNESS 12; the fences are `anel.coordinator.fence`.
+Source: CORRECTNESS 12. The replica's side is `anel.coordinator.fence`.
 """
 
 from anel.coordinator.fence import Stage, TruncateReply, TruncateStep
@@ -23,7 +23,7 @@ from anel.limits import WRITE_TIMEOUT_MS
 
 
 class TruncateOperation:
-    """One truncation, at all nodes of the ring."""
+    """One truncation of a table on all nodes of the ring."""
 
     __slots__ = (
         "_at",
@@ -55,7 +55,7 @@ class TruncateOperation:
         self._ended = False
 
     def start(self) -> None:
-        """Raise the fences, or answer Unavailable."""
+        """Send FENCE to all nodes, or fail with `Unavailable` if any is down."""
         services = self._services
         is_alive = services.liveness.is_alive
         alive = sum(node == services.self_id or is_alive(node) for node in self._nodes)
@@ -89,7 +89,7 @@ class TruncateOperation:
         return TruncateStep(epoch, self._table.id, self._fence, self._stage, self._at)
 
     def on_reply(self, peer: NodeId, message: bytes) -> None:
-        """Take a node's answer to the present step."""
+        """Handle a node's reply to the current stage."""
         if request_of(message) == self._round:
             self._take(peer, body_of(message, TruncateReply))
 
@@ -119,7 +119,7 @@ class TruncateOperation:
         self._end(NotReady(f"the {what} has not reached every node yet; try again soon"))
 
     def _choose(self) -> None:
-        """Choose the instant: above the clock of every node while all hold still."""
+        """Pick a time above the clocks of all fenced nodes, and send TRUNCATE."""
         services = self._services
         services.clock.merge(self._clock)
         self._at = max(services.clock.now(), self._clock + 1)
@@ -128,12 +128,10 @@ class TruncateOperation:
         self._send_all()
 
     def on_link_down(self, peer: NodeId) -> None:
-        """Fail at once: that node will not answer."""
         if peer in self._waiting:
             self._fail(len(self._nodes) - 1)
 
     def on_deadline(self) -> None:
-        """Fail: some node has not answered."""
         self._fail(len(self._nodes) - len(self._waiting))
 
     def _fail(self, reached: int) -> None:
@@ -147,7 +145,7 @@ class TruncateOperation:
             self._end(WriteTimeout(ConsistencyLevel.ALL, len(self._nodes), acks))
 
     def _release(self) -> None:
-        """Let go of every fence; one that does not hear it falls by itself."""
+        """Send RELEASE to all nodes. A node that misses it lets its fence expire."""
         services = self._services
         self._stage = Stage.RELEASE
         step = self._step()

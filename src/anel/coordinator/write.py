@@ -1,19 +1,18 @@
-"""Coordinate one write: send it to all replicas, answer once enough of them hold it durably.
+"""Coordinates one write: sends it to all replicas, and replies once W have stored it durably.
 
 ::
 
-    start, enough alive     send to the living, keep hints for the dead, wait
-    start, too few alive    answer Unavailable; nothing was sent
-    the W-th durable ack    answer; hidden by an older write: send again above it first
-                            (REISSUES_MAX times: what hides it then was written meanwhile)
-    link down, refused      keep a hint; too few left: answer at once
-    wrong epoch             send all again under the new ring view, counting no earlier ack
-    the deadline            keep hints for the silent; unanswered: answer WriteTimeout
+    enough replicas alive   send to the live ones, store hints for the dead ones, wait
+    too few alive           Unavailable; nothing was sent
+    W-th durable ack        reply; if a stored cell shadows a server-stamped write, first resend
+                            it with a higher timestamp, at most REISSUES_MAX times
+    broken link, refusal    store a hint; if W can no longer be reached, fail at once
+    wrong epoch             resend under the new ring view, and discard all earlier acks
+    deadline                store hints for the silent replicas; WriteTimeout if not yet answered
 
-All replicas of the token map count, whoever is alive (CORRECTNESS 10); where the ring is
-changing, W of the old ones and W of the new ones (21). A repeated ack counts once; an ack of an
-earlier round counts not at all. Under ANY a durable hint counts as an ack.
-After the answer the operation waits on for the other replicas, so that the silent get a hint.
+W is computed from all replicas, up or down (CORRECTNESS 10). A moving range needs W of the old and
+W of the new replicas (CORRECTNESS 21). Duplicate acks count once. Under ANY a durable hint counts
+as an ack. After the reply the operation keeps waiting, so that silent replicas get a hint.
 
 Source: Dynamo (DeCandia et al., SOSP 2007), sections 4.5 and 4.6; CORRECTNESS 5, 9 and 10.
 """
@@ -32,7 +31,7 @@ from anel.internode.messages import MUTATE_REPLY, NO_DOMINANT, Origin, Status, p
 from anel.limits import REISSUES_MAX
 
 Written: TypeAlias = Callable[[Failure | None], None]
-"""Called once: None when the write is done, else why not."""
+"""Called once, with None on success or with an error."""
 
 _OK = int(Status.OK)
 _RECOVERING = int(Status.RECOVERING)
@@ -40,13 +39,13 @@ _WRONG_EPOCH = int(Status.WRONG_EPOCH)
 _TOO_LARGE = int(Status.TOO_LARGE)
 _TOO_OLD = int(Status.TOO_OLD)
 _ANY = ConsistencyLevel.ANY
-_ORIGINS = (Origin.CLIENT_STAMPED, Origin.CLIENT)  # By whether the server stamped it.
+_ORIGINS = (Origin.CLIENT_STAMPED, Origin.CLIENT)  # Indexed by `server_stamped`.
 
 
 class SingleCopyWrite:
-    """A write whose only replica is this node: no message, no deadline, no hint.
+    """A write whose only replica is this node, so that it needs no message, timeout or hint.
 
-    The only wait is for this node's own sync, which either ends or ends the process.
+    It waits only for the local fsync, which either succeeds or ends the process.
     """
 
     __slots__ = (
@@ -77,7 +76,7 @@ class SingleCopyWrite:
         self._reissues = 0
 
     def on_ack(self, status: Status, dominant: int | None) -> None:
-        """Take what this node's replica answers."""
+        """Handle the local replica's ack or refusal."""
         services = self._services
         if status == _OK:
             if dominant is None or not self._server_stamped or self._reissues == REISSUES_MAX:
@@ -98,7 +97,7 @@ class SingleCopyWrite:
         self._done(WriteFailed(refusal_text([status]), self._level, 1, 0, failures=failures))
 
     def _wait_for_epoch(self) -> None:
-        """Writes are locked while the ring changes: go on as a write with a deadline."""
+        """Continue as an ordinary `WriteOperation`, because the ring view has changed."""
         WriteOperation(
             self._services,
             self._keyspace,
@@ -110,7 +109,7 @@ class SingleCopyWrite:
 
 
 class WriteOperation:
-    """One write, from the client's request to the last ack worth waiting for."""
+    """One write, from the client's request until the last replica has acked or been hinted."""
 
     __slots__ = (
         "_acked",
@@ -165,10 +164,10 @@ class WriteOperation:
         self._round = 0
 
     def start(self, replicas: tuple[NodeId, ...] = ()) -> None:
-        """Send the mutation to the living replicas, or answer Unavailable.
+        """Send the mutation to the live replicas, or fail with `Unavailable`.
 
         Args:
-            replicas: All of them in the present ring, where the caller has looked them up.
+            replicas: All replicas in the current ring view, if the caller has looked them up.
         """
         if replicas:
             self._begin(replicas)
@@ -183,13 +182,13 @@ class WriteOperation:
         if count < self._required and self._level is not _ANY:
             self._refuse_unavailable(replicas, able)
             return
-        if not replicas:  # ANY, of a keyspace whose datacenters have no node.
+        if not replicas:  # Under ANY, if the keyspace's datacenters have no nodes.
             self._refuse_unavailable(replicas, able)
             return
         self._round = self._deadline = services.requests.start(self, services.write_timeout_ms)
         self._send(replicas, able)
 
-    # ------------------------------------------------------------------ rounds
+    # ------------------------------------------------------------------ attempts
 
     def _when_located(self, then: Callback) -> None:
         def located(keyspace: Keyspace) -> None:
@@ -203,7 +202,7 @@ class WriteOperation:
         return self._services.ring.replicas(token_of(self._mutation), replication)
 
     def _set_quorum(self) -> None:
-        """Take up what the level asks for in the present ring."""
+        """Compute the quorum that the consistency level requires in the current ring view."""
         services = self._services
         replication = self._keyspace.replication
         quorum: Quorum | Joint
@@ -217,16 +216,15 @@ class WriteOperation:
         self._quorum = None if is_plain else quorum
 
     def _tally(self, nodes: Sequence[NodeId]) -> int:
-        """Count how far answers of these nodes go towards the level."""
+        """Return how many acks from these nodes would count towards the consistency level."""
         assert self._quorum is not None
         return self._quorum.tally(nodes, self._services.ring.token_map.datacenter_of.get)
 
     def _send(self, replicas: tuple[NodeId, ...], able: Sequence[NodeId] = ()) -> None:
-        """Send to everyone who can be reached, hint for the others, then write here.
+        """Send to all reachable replicas, store hints for the others, and then write locally.
 
         Args:
-            replicas: All of them.
-            able: Those known to be alive, so that membership is not asked again.
+            able: Replicas already known to be alive, which saves checking them again.
         """
         services = self._services
         self_id = services.self_id
@@ -247,7 +245,7 @@ class WriteOperation:
             if self._round == self._deadline:
                 self._refuse_unavailable(replicas, ())
             else:
-                self._answer(self._failure())  # An earlier round may have been applied.
+                self._answer(self._failure())  # An earlier attempt may have been applied.
             return
         for node in unreached:
             self._hint(node)
@@ -267,7 +265,7 @@ class WriteOperation:
         services.replica.mutate(epoch, origin, self._mutation, on_ack)
 
     def _new_round(self) -> None:
-        """Take a new request id, so that no reply to an earlier one is counted."""
+        """Start a new attempt under a new request id, so that earlier acks are ignored."""
         requests = self._services.requests
         if self._round != self._deadline:
             requests.finish(self._round)
@@ -280,7 +278,7 @@ class WriteOperation:
         self._refusals = []
 
     def _restart(self, peer: NodeId) -> None:
-        """The ring views differ: wait for them to meet, then send all again."""
+        """Pull the peer's ring view after an epoch mismatch, and resend after a short delay."""
         services = self._services
         if peer != services.self_id:
             services.ring.pull(peer)
@@ -289,7 +287,7 @@ class WriteOperation:
         services.retry.add(partial(self._send_again, self._round))
 
     def _send_again(self, this_round: int) -> None:
-        """Send all again in the present ring, unless the round is over."""
+        """Resend under the current ring view, unless this attempt has been superseded."""
         self._keyspace = self._services.present(self._keyspace)
 
         def send() -> None:
@@ -301,11 +299,11 @@ class WriteOperation:
         self._when_located(send)
 
     def _reissue(self) -> None:
-        """Write again above what hides this write (CORRECTNESS 9).
+        """Resend the write with a timestamp above the cell that shadows it (CORRECTNESS 9).
 
-        W replicas have told of all that was acknowledged before this write began, so what hides
-        it the next time was written meanwhile, and may be the later one. Without an end a
-        tombstone over rows that are being written would never be answered.
+        The W acks revealed every write that was acknowledged before this one began. Anything that
+        shadows the reissue is therefore concurrent, and may win. Without REISSUES_MAX, a tombstone
+        over rows that are written continuously would never complete.
         """
         self._reissues += 1
         self._mutation = reissued(self._services, self._mutation, self._dominant)
@@ -313,10 +311,10 @@ class WriteOperation:
         self._is_paused = True
         self._send_again(self._round)
 
-    # ------------------------------------------------------------------ answers of replicas
+    # ------------------------------------------------------------------ replies of replicas
 
     def on_reply(self, peer: NodeId, message: bytes) -> None:
-        """Take a replica's ack or refusal."""
+        """Handle a replica's ack or refusal."""
         _, request, status, dominant = MUTATE_REPLY.unpack_from(message)
         if request == self._round:
             self._take(peer, status, dominant)
@@ -324,7 +322,7 @@ class WriteOperation:
     def _take(self, peer: NodeId, status: int, dominant: int) -> None:
         waiting = self._waiting
         if peer not in waiting:
-            return  # A repeated ack.
+            return  # A duplicate ack.
         if status == _OK:
             waiting.remove(peer)
             if self._quorum is None:
@@ -342,21 +340,21 @@ class WriteOperation:
 
     def _take_refusal(self, peer: NodeId, status: Status) -> None:
         self._refusals.append((peer, status))
-        # A recovering replica holds it durably; one where the row grew too large never will,
-        # nor one that has purged what came later.
+        # A recovering replica has stored the mutation. TOO_LARGE and TOO_OLD are final, so a hint
+        # would not help.
         if status not in (_RECOVERING, _TOO_LARGE, _TOO_OLD) and peer != self._services.self_id:
             self._hint(peer)
         self._give_up_if_hopeless()
 
     def on_link_down(self, peer: NodeId) -> None:
-        """Count a replica whose answer will not come as silent, at once."""
+        """Store a hint for a replica whose link broke, without waiting for the deadline."""
         if peer in self._waiting:
             self._waiting.remove(peer)
             self._hint(peer)
             self._give_up_if_hopeless()
 
     def on_deadline(self) -> None:
-        """Keep hints for the silent, and answer if that has not happened."""
+        """Store hints for the silent replicas, and fail the write if it is still unanswered."""
         self._hint_silent()
         self._finish()
         if not self._answered:
@@ -414,7 +412,7 @@ class WriteOperation:
         services.in_flight -= 1
         self._done(outcome)
         if self._waiting and len(services.requests) > services.in_flight_max:
-            # Too many wait for the silent: their hints are kept now, not at the deadline.
+            # Too many answered writes are waiting: store the hints now, not at the deadline.
             self._hint_silent()
             self._finish()
 
@@ -439,7 +437,7 @@ class WriteOperation:
             )
 
     def _hinted(self, node: NodeId, kept: bool) -> None:
-        """Hear that a hint was kept, or dropped; only a logged batch wants to know."""
+        """Called when a hint was stored or dropped. `BatchWrite` overrides it."""
 
     def _hint_silent(self) -> None:
         silent, self._waiting = self._waiting, []
@@ -455,10 +453,10 @@ class WriteOperation:
 
 
 def reissued(services: Services, mutation: bytes, dominant: int) -> bytes:
-    """Stamp a server-stamped mutation above the timestamp that hides it.
+    """Return a server-stamped mutation with a timestamp above `dominant`.
 
-    The clock itself never takes in a client's timestamp: only this mutation goes above it, and
-    it is issued now all the same, for truncations and purges go by that (CORRECTNESS 12).
+    Only this mutation jumps ahead; the clock never adopts a client's timestamp. Its issue time is
+    still the present, which is what truncations and purges compare (CORRECTNESS 12).
     """
     services.counters.reissues += 1
     issued = services.clock.now()

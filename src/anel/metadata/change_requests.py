@@ -1,15 +1,13 @@
-"""What this node was asked to change of the ring, until the ring's log has taken it.
+"""Collects requests to change the ring, and proposes them to the ring's log.
 
-::
+A request asks for a node to join, leave, replace a dead node or be removed, or for a keyspace to
+get a new replication. Requests are batched briefly, so that five nodes started together join in
+one change. The log entry is a new ring view that contains the pending change, which
+`anel.metadata.ring_changes` then drives to completion.
 
-    wish      a node joins, leaves, takes a dead one's place, is removed; a keyspace's copies go
-              elsewhere. Wishes gather for a moment, so that five newcomers are one change
-    begin     the log takes the next view, which has the change in it (`anel.metadata.ring_changes`
-              drives it to its end)
-
-What comes while the ring is changing is added to the change: a node that dies while others join
-is replaced at once. Rows that have moved by then need not move again. Only while a dead node's
-copies are made anew does nobody else join or leave: that would put off when they count.
+A request that arrives during a change is added to it, so a node that dies while others join can
+be replaced at once. Rows that have already moved do not move again. The exception is a change
+that restores a dead node's replicas: joins and leaves wait, because they would delay it.
 
 Source: CORRECTNESS 20; decision 0019.
 """
@@ -46,19 +44,20 @@ from anel.ring.ring_view import (
 )
 
 GATHER_MS = 100  # Nodes started together join together.
-ASKERS_MAX = 8  # Of one wish: a newcomer asks again and again while the ring is changing.
+ASKERS_MAX = 8  # Callbacks kept for one request, since a joining node retries until admitted.
 
 Outcomes: TypeAlias = dict[str, RequestRefused | NotReady | None]
 Done: TypeAlias = Callable[[RequestRefused | RequestFailed | None], None]
-"""Gets None once the change is decided; the rows move after it."""
+"""Receives None once the change is in the log, or an error. The rows move afterwards."""
 Placements: TypeAlias = Callable[[], Iterator[tuple[Keyspace, int, bool]]]
-"""Gives the keyspaces as they are placed now, with how often each name was dropped, and whether
-the ring chose its copies."""
+"""Yields each keyspace with its current replication, the number of times its name was dropped,
+and whether its replication factor grows with the ring.
+"""
 
 
 @dataclass(slots=True)
 class Draft:
-    """What the ring would become, wish after wish."""
+    """The target ring as the requests of one batch are applied to it, with their descriptions."""
 
     members: Members
     placed: tuple[Placed, ...]
@@ -68,7 +67,7 @@ class Draft:
 @dataclass(slots=True)
 class _Request:
     apply: Callable[[Draft], None]
-    waiting: list[Done]  # Whoever asks again waits beside those who asked before.
+    waiting: list[Done]  # The callbacks of the request and of its repetitions.
 
     def done(self, outcome: RequestRefused | RequestFailed | None) -> None:
         for done in self.waiting:
@@ -76,15 +75,7 @@ class _Request:
 
 
 class RingChangeRequests:
-    """The wishes of one node.
-
-    Args:
-        env: The node's world.
-        ring: The node's ring.
-        membership: Tells who lives.
-        log: Decides.
-        keyspaces: Where keyspaces are.
-    """
+    """The ring changes that were requested through this node and are not yet in the log."""
 
     def __init__(
         self,
@@ -104,14 +95,14 @@ class RingChangeRequests:
         self._is_gathering = False
 
     def join(self, newcomer: Newcomer, done: Done) -> None:
-        """Let a node in, or give it the place of a dead one."""
+        """Add a node to the ring, or let it replace a dead node."""
         name = short(newcomer.node)
         what = f"node {name} joins"
 
         def apply(draft: Draft) -> None:
             if any((m.node, m.address) == newcomer[:2] for m in draft.members):
-                return  # Asked again, for the answer was lost.
-            # What is refused begins no change.
+                return  # A retry after a lost reply.
+            # An invalid request raises here, before the draft is changed.
             members = joined(tuple(map(self._where_now, draft.members)), newcomer)
             if newcomer.replaces:
                 dead = find(draft.members, newcomer.replaces)
@@ -127,11 +118,11 @@ class RingChangeRequests:
         self._enqueue(f"join {newcomer.node.hex()}", apply, done)
 
     def leave(self, node: bytes, done: Done) -> None:
-        """Have a living node hand over all it holds; it leaves by itself then."""
+        """Decommission a live node. It hands over its data and then leaves the ring by itself."""
 
         def apply(draft: Draft) -> None:
             if not find(draft.members, node).tokens:
-                return  # It is about to.
+                return  # It is already leaving.
             self._let_copies_be_made()
             draft.members = left(draft.members, node)
             draft.what.append(f"node {short(NodeId(node))} leaves")
@@ -139,12 +130,12 @@ class RingChangeRequests:
         self._enqueue(f"leave {node.hex()}", apply, done)
 
     def remove(self, node: bytes, done: Done) -> None:
-        """Take a dead node out for good; what it held is copied from the others."""
+        """Remove a dead node permanently. Its data is copied from the remaining replicas."""
 
         def apply(draft: Draft) -> None:
             is_there = any(member.node == node for member in draft.members)
             if not is_there and self._ring.view.member(NodeId(node)) is not None:
-                return  # It is about to be out.
+                return  # It is already being removed.
             if self._membership.is_alive(find(draft.members, node).node):
                 raise InvalidRequest(
                     f"node {short(NodeId(node))} is alive, and only dead nodes can be "
@@ -156,7 +147,7 @@ class RingChangeRequests:
         self._enqueue(f"remove {node.hex()}", apply, done)
 
     def _let_copies_be_made(self) -> None:
-        """Refuse for now while the ring is changing because of a dead member."""
+        """Raise `NotReady` while the change in progress removes or replaces a dead member."""
         view = self._ring.view
         if view.change is None:
             return
@@ -165,7 +156,7 @@ class RingChangeRequests:
             raise NotReady(f"a dead node's rows are copied first ({view.change.what})")
 
     def place(self, name: str, replication: Replication, done: Done) -> None:
-        """Move a keyspace's copies to where another replication wants them."""
+        """Change a keyspace's replication, and move its data accordingly."""
 
         def apply(draft: Draft) -> None:
             drops = next(
@@ -195,7 +186,7 @@ class RingChangeRequests:
             self._gather()
 
     def _ask_again(self, name: str, former: _Request) -> None:
-        """Keep a wish for the next change; one of its name that came later speaks for both."""
+        """Attach the callbacks of an earlier request to the later one of the same name."""
         request = self._requests.setdefault(name, former)
         if request is not former:
             waiting = former.waiting + request.waiting
@@ -209,7 +200,7 @@ class RingChangeRequests:
             self._env.set_timer(GATHER_MS, self._propose)
 
     def _propose(self) -> None:
-        """Have the log decide all that is wished for by now."""
+        """Propose all collected requests as one log entry."""
         taken, self._requests = self._requests, {}
         outcomes: Outcomes = {}
         made: Change | None = None
@@ -248,7 +239,7 @@ class RingChangeRequests:
                 outcomes[name] = refusal
             else:
                 if len(draft.what) == before:
-                    outcomes[name] = None  # It has come true already.
+                    outcomes[name] = None  # The request is already satisfied.
         if not draft.what:
             return None
         what = draft.what
@@ -259,14 +250,14 @@ class RingChangeRequests:
         return Change("; ".join(dict.fromkeys(what)), in_order(draft.members), placed, lost)
 
     def _where_now(self, member: Member) -> Member:
-        """Return where a member listens by now: its former address may be another's."""
+        """Return a member with its current address, since another node may have its old one."""
         endpoint = self._membership.endpoint(member.node)
         if endpoint is None or endpoint.address == member.address:
             return member
         return msgspec.structs.replace(member, address=endpoint.address)
 
     def _placed_now(self, placed_so_far: Iterable[Placed]) -> tuple[Placed, ...]:
-        """List the keyspaces that the ring places: those it has moved, and those that grow."""
+        """List the keyspaces whose replication the ring view records: altered or growing ones."""
         known = {placed.keyspace: placed for placed in placed_so_far}
         found = []
         for keyspace, drops, grows in self._keyspaces():
@@ -279,7 +270,7 @@ class RingChangeRequests:
         return tuple(found)
 
     def on_ring_join(self, peer: NodeId, message: bytes) -> None:
-        """Serve RING_JOIN."""
+        """Handle RING_JOIN, a new node's request to be admitted."""
         asked = body_of(message, Join)
         request = request_of(message)
 
@@ -300,7 +291,7 @@ class RingChangeRequests:
             (each.node, each.address) == (asked.node, asked.address)
             for each in self._ring.view.everyone
         ):
-            answer(None)  # Its first request was decided, and the answer lost.
+            answer(None)  # A retry: it was admitted, but the reply was lost.
         else:
             newcomer = Newcomer(
                 NodeId(asked.node),

@@ -1,18 +1,17 @@
-"""The ring's own log on one node: proposes entries, learns what is decided, applies in order.
+"""The ring's log on one node: proposes entries, learns decided ones, and applies them in order.
 
 ::
 
-    propose    make the entry from what is known here -> append it by Paxos (`log_program`)
-                 decided         apply it; the proposer is told
-                 behind          read what is missing, apply it, make the entry anew
-                 no answer       the same again, until LOG_PROPOSE_MS; then it is unknown
-    apply      entry n only after n - 1: the kind's applier, then this node's position, both
-               durable with the next sync
-    hear       what another node tells: entries that follow, or the state after a later one
+    propose    build an entry from the local state, and append it by Paxos (`log_program`)
+                 decided     apply it and report success
+                 behind      read and apply the missing entries, then build the entry again
+                 no reply    retry until LOG_PROPOSE_MS; then the outcome is unknown
+    apply      pass entry n to the applier of its kind, only after n - 1; then store the position
+    install    take a snapshot from another node, if this one is too far behind for entries
 
-Any node proposes, one entry at a time; that the maker runs again on what came in between is how
-two changes that exclude each other are told apart. Spreading is `log_gossip`'s matter, and who
-votes `log_voters`'s.
+Any node may propose, one entry at a time. An entry is rebuilt whenever another one came first, so
+of two conflicting changes the second fails its validation. `log_gossip` spreads the log to all
+nodes, and `log_voters` chooses the voters.
 
 Source: CORRECTNESS 20; decision 0017; Lamport, "Paxos Made Simple" (2001), section 3.
 """
@@ -71,32 +70,33 @@ from anel.ring.ring import Ring
 _log = logging.getLogger("anel.log")
 _NS = 1_000_000
 _SERIAL = ConsistencyLevel.SERIAL
-PAUSE_MS = 20  # Before a proposal that got no answer is tried again, doubled each time.
+PAUSE_MS = 20  # The backoff before retrying a proposal; it doubles each time.
 PAUSE_DOUBLINGS_MAX = 4
-# A state that is empty is not told: to earlier releases it would be a kind that they do not know.
+# Snapshots omit these states while they are empty: earlier releases do not know their kinds.
 _UNTOLD_WHILE_EMPTY: dict[int, bytes] = {EntryKind.ROLES: b"", EntryKind.GROUPS: b""}
 
 Make: TypeAlias = Callable[[Stamp], tuple[str, bytes] | None]
-"""Gives an entry's summary and body from what this node knows now; None: there is nothing to
-decide. May raise RequestRefused."""
+"""Builds an entry's summary and body from the current state, or returns None if nothing needs to
+change. It raises `RequestRefused` if the change is invalid.
+"""
 Decided: TypeAlias = Callable[[RequestRefused | RequestFailed | None], None]
 
 
 class Applier(Protocol):
-    """What the entries of one kind are about."""
+    """The state machine for one kind of log entry, such as the schema or the roles."""
 
     def apply(self, body: bytes) -> None:
-        """Take in one decided entry's body; written at once, durable with the next sync.
+        """Apply a decided entry. Its writes become durable with the next sync.
 
         Raises:
-            CorruptData, UnknownFormat: It cannot be read: this node must not go on.
+            CorruptData, UnknownFormat: The entry cannot be decoded, which halts the log here.
         """
 
     def state(self) -> bytes:
-        """Return what all entries so far amount to."""
+        """Return a snapshot of the state after all entries applied so far."""
 
     def install(self, state: bytes) -> None:
-        """Take in what entries amount to that this node has missed."""
+        """Install another node's snapshot in place of the entries that this node missed."""
 
 
 @dataclass(slots=True)
@@ -105,8 +105,8 @@ class _Proposal:
     make: Make
     done: Decided
     deadline_ns: int
-    known: int = -1  # After which entry it was made.
-    jumps: int = 0  # How often this node had passed over entries then.
+    known: int = -1  # The index of the last entry when this one was built.
+    jumps: int = 0  # The number of snapshots installed by then.
     entry: LogEntry | None = None
     data: bytes = b""
     brings_snapshot: bool = False
@@ -116,25 +116,21 @@ class _Proposal:
 
 
 class RingLog:
-    """The log, as one node knows it and adds to it.
-
-    Attributes:
-        book: What is kept on disk.
-        appliers: By kind.
-        halted: Why no further entry can be applied; empty while all is well.
-        listeners: Called after each entry that was applied or state that was installed.
-        voters: Tells which of its voters can vote.
-        proposed, decided, retried, unavailable, unknown: How often each thing happened.
+    """This node's copy of the ring's log, and its proposals.
 
     Args:
-        env: The node's world.
-        book: Where the log is kept.
-        ring: This node's place. Once out of the ring it stays where it is in the log, for it does
-            not take the views that follow.
-        proposers: Runs the log's programs by Paxos.
-        voters: As above.
-        is_silent: Tells whether this node votes in no configuration up to a number just now.
+        ring: A node that has left the ring stops applying entries.
+        is_silent: Returns whether a log recovery currently bars this node from voting in the
+            configuration with the given number.
         now: The node's hybrid logical clock.
+
+    Attributes:
+        store: The position and the recent entries on disk.
+        appliers: The state machine for each `EntryKind`.
+        halted: Why no further entry can be applied; empty in normal operation.
+        listeners: Called after each applied entry and each installed snapshot.
+        voters: Reports which voters are able to vote.
+        proposed, decided, retried, unavailable, unknown: Event counts for the metrics.
     """
 
     def __init__(
@@ -166,32 +162,31 @@ class RingLog:
 
     @property
     def position(self) -> Position | None:
-        """Up to where this node knows the log; None before it knows of any."""
+        """The last applied entry and the voters there, or None if this node has no log yet."""
         return self.store.position
 
     def load(self) -> None:
-        """Read what is on disk.
+        """Load the log from disk.
 
         Raises:
             UnknownFormat: A newer release wrote it.
-            CorruptData: It cannot be read.
+            CorruptData: It cannot be decoded.
         """
         self.store.load(self._env.random.randbytes(INCARNATION_SIZE))
 
-    # ------------------------------------------------------------------ for the rounds
+    # ------------------------------------------------------------------ for the acceptor
 
     def scope(self, prefix: bytes) -> Scope | None:
-        """Return who votes on a configuration's partition; None for one not known here."""
+        """Return the voters of a configuration's partition, or None if it is unknown here."""
         made = self._configuration(prefix)
         if made is None:
             return None
         return Scope(made.number, made.nodes, made.required, 0, while_refilled=True)
 
     def refusal(self, prefix: bytes) -> Status:
-        """Tell why this node does not vote on a partition; OK when it does.
+        """Return OK if this node may vote on a configuration's partition, or else the reason.
 
-        One that has not heard of a configuration yet is not asked to vote unless it is in it;
-        with which store is known once it has heard.
+        It votes only if it knows the configuration, and is named in it with its current store.
         """
         made = self._configuration(prefix)
         if made is None:
@@ -207,14 +202,14 @@ class RingLog:
     # ------------------------------------------------------------------ proposing
 
     def propose(self, kind: EntryKind, make: Make, done: Decided) -> None:
-        """Have an entry decided.
+        """Propose an entry.
 
         Args:
-            kind: Whose applier takes it.
-            make: Called with a stamp later than all before, each time this node has learned of
-                further entries in between, until the entry stands or `make` refuses.
-            done: Called once: None when it is decided and applied here (not yet synced);
-                LogUnavailable or NotReady when nothing was done; ChangeUnknown.
+            make: Builds the entry, given a stamp later than all earlier entries. It is called
+                again whenever other entries were decided first.
+            done: Receives None once the entry is decided and applied here (but not yet synced).
+                `LogUnavailable` and `NotReady` mean that nothing was done. After
+                `ChangeUnknown` the entry may still be decided.
         """
         if self.position is None or self.halted:
             done(NotReady(self.halted or "this node does not know the ring's log yet"))
@@ -246,7 +241,8 @@ class RingLog:
             self._end(proposal, RequestFailed(self.halted))
             return
         if proposal.may_have_happened and proposal.jumps != self._jumps:
-            self._give_up(proposal, position.configuration)  # It may be among those.
+            # A snapshot may have included the entry.
+            self._give_up(proposal, position.configuration)
             return
         if proposal.known != position.index:
             refusal = self._make(proposal, position)
@@ -262,7 +258,8 @@ class RingLog:
     def _make(self, proposal: _Proposal, position: Position) -> RequestRefused | None:
         stamp = Stamp(max(self._now(), position.at + 1), self._ring.self_id)
         proposal.known, proposal.jumps, proposal.entry = position.index, self._jumps, None
-        proposal.may_have_happened = False  # Its place is another entry's: it never will.
+        # Another entry took its index, so it cannot be decided.
+        proposal.may_have_happened = False
         try:
             made = proposal.make(stamp)
         except RequestRefused as refusal:
@@ -343,7 +340,7 @@ class RingLog:
     # ------------------------------------------------------------------ learning
 
     def catch_up(self, done: Callable[[bool], None]) -> None:
-        """Read from the voters what this node lacks; `done` is told whether all was read."""
+        """Read and apply missing entries from the voters; `done` receives whether it succeeded."""
         self._when_read.append(done)
         if len(self._when_read) == 1:
             self._read()
@@ -388,9 +385,9 @@ class RingLog:
             callback(is_read)
 
     def apply(self, index: int, data: bytes) -> bool:
-        """Take in a decided entry if it is the next one; tell whether it was.
+        """Apply a decided entry if it is the next one, and return whether it was applied.
 
-        One that this node cannot read halts it: to skip it would be to differ from the others.
+        An entry that cannot be decoded halts the log here, since skipping it would diverge.
         """
         position = self.position
         if position is None or self.halted or not self._is_next(index, position):
@@ -423,12 +420,12 @@ class RingLog:
         return index == position.index + 1
 
     def begin(self, position: Position) -> None:
-        """Take up the log where it begins, or where another node stands."""
+        """Set the position: to the start of a new log, or to that of an installed snapshot."""
         self.store.move(position)
         self._tell()
 
     def snapshot(self, *, without: int | None = None) -> Snapshot:
-        """Return the state after the last entry applied here, but for that of one kind."""
+        """Return a snapshot at the last applied entry, leaving out the state of kind `without`."""
         assert self.position is not None
         states = {
             kind: applier.state()
@@ -443,7 +440,7 @@ class RingLog:
         return Snapshot(self.position, told)
 
     def install(self, snapshot: Snapshot) -> bool:
-        """Take in the state after a later entry than this node's last; tell whether it was."""
+        """Install a snapshot if it is ahead of this node, and return whether it was installed."""
         position = self.position
         given = snapshot.position
         if self.halted or (position is not None and given.index <= position.index):
@@ -477,7 +474,7 @@ class RingLog:
             self.halted = reason
             _log.critical("%s; the node keeps serving with its current schema", reason)
 
-    # ------------------------------------------------------------------ how
+    # ------------------------------------------------------------------ helpers
 
     def _tell(self) -> None:
         for listener in list(self.listeners):
@@ -485,13 +482,13 @@ class RingLog:
 
     def _run(self, program: Program, done: Callable[[bytes | AnelError], None]) -> None:
         def soon(answer: bytes | AnelError) -> None:
-            # Rounds may answer before they return; a long queue must not pile up on the stack.
+            # Paxos may call back synchronously; a long queue must not overflow the stack.
             self._env.post(partial(done, answer))
 
         assert self.position is not None
         made = self.position.configuration
         left = sum(not self.voters.has_lost_store(node) for node in made.nodes)
-        if left < made.required:  # They would refuse for ever.
+        if left < made.required:  # Too many voters lost their disks for a quorum ever to form.
             soon(Unavailable(_SERIAL, made.required, left))
         else:
             self._proposers.run_log_program(program, soon)

@@ -1,13 +1,15 @@
-"""How the ring's log reaches every node: gossip tells how far each is, who is behind pulls.
+"""Spreads the ring's log to all nodes: gossip carries each node's index, and laggards pull.
 
-    gossip     `log` is a node's last entry, `log_store` the incarnation of its store
-    pull       "I know it up to n": the entries after n, or the state after a later one
-    tell       a configuration is told at once to all: its voters must know that they are
-    look       a voter whose disk has something undecided, or decided and not applied, reads the
-               log: whoever proposed it may be dead, and would have told the others
-    begin      a ring of its first view: the voters follow from the view. One that is older than
-               its log asks all members; when none has a log and all are at one view, likewise
-    mend       the first living voter proposes who votes next: the ring grew, a disk was lost
+::
+
+    gossip     `log` is a node's last index, and `log_store` the incarnation of its store
+    pull       a node that is behind asks for the entries after its index, or for a snapshot
+    tell       new voters are announced to all nodes at once, so that they can start voting
+    look       a voter with an uncommitted or unapplied entry on disk reads the log, because the
+               proposer may have died before it told anyone
+    begin      a new ring derives the first voters from its first view; a ring that predates the
+               log does the same once all members confirm that they have no log and the same view
+    mend       the first live voter proposes new voters after the ring changed or a disk was lost
 
 Source: CORRECTNESS 20; decision 0017.
 """
@@ -44,21 +46,21 @@ NOWHERE = -1
 
 
 class PullLog(msgspec.Struct, frozen=True, array_like=True):
-    """LOG_PULL: tell me of the log; I know it up to this entry (NOWHERE: not at all)."""
+    """LOG_PULL: asks for the entries after an index, or for a snapshot if it is NOWHERE."""
 
     after: int
 
 
 class LogReport(msgspec.Struct, frozen=True, array_like=True):
-    """What one node tells another of the log: LOG_TELL, the answer to LOG_PULL, part of a push.
+    """A node's view of the log: the body of LOG_TELL, of a reply to LOG_PULL, or part of a push.
 
     Attributes:
-        epoch: Of the teller's ring view.
-        snapshot: Where it stands; empty for one that has no log yet.
-        is_whole: The snapshot has all that entries so far amount to, or what is told beside it
-            has: it can be taken for them.
-        entries: Its last ones, or those asked for.
-        first: The index of the first of them.
+        epoch: The epoch of the sender's ring view.
+        snapshot: The sender's position, perhaps with states; empty if it has no log yet.
+        is_whole: Whether the snapshot may be installed. If it omits the schema, the schema must
+            have arrived in the same message.
+        entries: The requested entries, or the sender's most recent ones.
+        first: The index of `entries[0]`.
     """
 
     epoch: int
@@ -69,16 +71,11 @@ class LogReport(msgspec.Struct, frozen=True, array_like=True):
 
 
 class LogGossip:
-    """Spreading, on one node.
+    """Keeps this node's log in step with its peers, and keeps the set of voters up to date.
 
     Args:
-        env: The node's world.
-        requests: The node's requests under way.
-        ring: The node's ring.
-        membership: Tells who lives, and how far each knows the log.
-        log: What is spread.
-        unfinished: Tells of a partition of the log what this voter has accepted and not committed,
-            as a ballot or nothing, and the last entry that it has.
+        unfinished: Given a log partition's prefix, returns the ballot that this acceptor has
+            accepted but not committed (or b""), and the last index in its rows.
     """
 
     def __init__(
@@ -106,19 +103,19 @@ class LogGossip:
     # ------------------------------------------------------------------ telling
 
     def report(self) -> LogReport:
-        """Return where this node stands, with the last entries; the schema goes another way."""
+        """Return this node's position, recent entries, and a snapshot without the schema."""
         log = self._log
         if log.position is None:
             return LogReport(self._ring.epoch)
         index = max(0, log.position.index - LOG_PUSHED_MAX)
         entries = log.store.entries_after(index, LOG_PUSHED_MAX) or []
-        # Who takes the place takes the ring's view, too: the next one follows from it.
+        # A node that adopts this position needs the ring view too, as the next view builds on it.
         snapshot = encode_snapshot(log.snapshot(without=EntryKind.SCHEMA))
         first = log.position.index + 1 - len(entries)
         return LogReport(self._ring.epoch, snapshot, True, entries, first)
 
     def hear(self, report: LogReport) -> None:
-        """Take in what another node tells."""
+        """Apply the entries in a peer's report, and install its snapshot if that is complete."""
         log = self._log
         for offset, data in enumerate(report.entries):
             log.apply(report.first + offset, data)
@@ -126,14 +123,14 @@ class LogGossip:
             log.install(decode_snapshot(report.snapshot))
 
     def on_log_tell(self, peer: NodeId, message: bytes) -> None:
-        """Serve LOG_TELL: entries that follow are taken, for all else the peer is asked."""
+        """Handle LOG_TELL: apply the entries that follow ours, and pull whatever else is missing."""
         report = body_of(message, LogReport)
         self.hear(msgspec.structs.replace(report, is_whole=False))
         if report.snapshot:
             self.heard(peer, decode_snapshot(report.snapshot).position.index)
 
     def on_log_pull(self, peer: NodeId, message: bytes) -> None:
-        """Serve LOG_PULL."""
+        """Handle LOG_PULL: reply with the requested entries, or with a snapshot if they are gone."""
         kind = MessageType.LOG_PULL | REPLY
         answer = self._answer(body_of(message, PullLog).after)
         self._env.send(peer, pack_control(kind, request_of(message), answer))
@@ -150,13 +147,13 @@ class LogGossip:
         return LogReport(epoch, encode_snapshot(log.snapshot()), True)
 
     def tell_all(self) -> None:
-        """Tell all living members where this node stands: gossip would take a moment."""
+        """Send this node's report to all live peers, which is faster than waiting for gossip."""
         report = pack_control(MessageType.LOG_TELL, 0, self.report())
         for node in self._membership.live_peers():
             self._env.send(node, report)
 
     def log_changed(self) -> None:
-        """Let gossip tell how far this node is."""
+        """Publish this node's last index through gossip."""
         position = self._log.position
         if position is not None:
             self._membership.update(
@@ -166,9 +163,9 @@ class LogGossip:
     # ------------------------------------------------------------------ pulling
 
     def heard(self, peer: NodeId, index: int) -> None:
-        """Note how far a peer is, as gossip tells; pull from one that is ahead.
+        """Record a peer's last index, and pull from the peer if it is ahead.
 
-        Gossip tells it once: a pull without an answer is repeated while the peer is a member.
+        Gossip reports each index only once, so a failed pull is retried while the peer is a member.
         """
         self._heard[peer] = index
         position = self._log.position
@@ -200,7 +197,7 @@ class LogGossip:
         )
 
     def ring_changed(self) -> None:
-        """Forget who has left."""
+        """Forget the indexes of nodes that have left the ring."""
         members = self._ring.members
         self._heard = {peer: self._heard[peer] for peer in members if peer in self._heard}
 
@@ -215,7 +212,7 @@ class LogGossip:
     # ------------------------------------------------------------------ once a second
 
     def beat(self) -> None:
-        """Look after the log."""
+        """Start a missing log, finish an orphaned entry, and update the voters if needed."""
         if not self._ring.is_formed:
             return
         position = self._log.position
@@ -226,7 +223,7 @@ class LogGossip:
             self._mend(position)
 
     def begin_if_first(self) -> None:
-        """Begin the log of a ring that is at its first view."""
+        """Start the log if the ring is new, with voters derived from its first view."""
         is_first = self._ring.is_formed and self._ring.epoch == FIRST_EPOCH
         if is_first and self._log.position is None:
             self._log.begin(beginning(first_voters(self._ring.view)))
@@ -244,8 +241,8 @@ class LogGossip:
             for each in replies.values():
                 if each.snapshot:
                     self.hear(each)
-            # A member that begins it after its answer was at a later view than that by then, or
-            # at this one, which gives the same voters.
+            # A member that starts the log after replying is either at a later view by then, or at
+            # this one, from which it derives the same voters.
             is_one_view = all(each.epoch == epoch for each in replies.values())
             if (
                 self._log.position is None
@@ -286,7 +283,7 @@ class LogGossip:
         if self._is_mending or not living or living[0] != self._ring.self_id:
             return
         if sum(map(self._log.voters.can_vote, made.nodes)) < made.required:
-            return  # Nothing can be decided now, and asking for it would only keep all busy.
+            return  # Without a quorum a proposal would only waste work.
         stores = self._log.voters.stores()
         if next_voters(made, self._ring.view, stores) is None:
             return
@@ -309,7 +306,7 @@ class LogGossip:
 
 
 def _readable(reply: bytes) -> LogReport:
-    """Read an answer; one with a snapshot that cannot be read is none."""
+    """Decode a reply to LOG_PULL, and raise if its snapshot is malformed."""
     report: LogReport = body_of(reply, LogReport)
     if report.snapshot:
         decode_snapshot(report.snapshot)

@@ -1,20 +1,21 @@
-"""The ring's log as programs on a partition: append an entry, read entries or the snapshot.
+"""The ring's log as programs on one Paxos partition: append, read entries, read the snapshot.
 
-A configuration's partition holds three kinds of row, so that it stays small for ever::
+Each configuration (set of voters) has its own partition. It is a ring buffer of bounded size::
 
-    head       last entry, digest over all, base of the snapshot, bytes since it, sealed or not
-    slot k     the last entry whose index is k modulo LOG_SLOTS; the next one overwrites it
-    snapshot   the state after the base, brought along by a proposer once in a while
+    head       the last index, a hash chain over all entries, the snapshot's index, a sealed flag
+    slot k     the latest entry whose index is k modulo LOG_SLOTS
+    snapshot   the state at the snapshot's index, which a proposer supplies from time to time
 
-    append(known, entry)   known is the last entry: there it stands, as the next one
-                           known is less: BEHIND; whoever asked reads what it lacks, looks again
-                           whether its entry still makes sense, and comes back
-                           LOG_SLOTS / 2 entries since the base: FULL; come back with a snapshot
+An append is a compare-and-set on the last index::
 
-So an entry is decided only by who knew all entries before it. An entry that names another
-configuration seals the partition: nothing is ever appended after it.
+    DONE       the proposer knew the last entry, so its entry becomes the next one
+    BEHIND     the proposer must read the missing entries, validate its entry again, and retry
+    FULL       LOG_SLOTS / 2 entries follow the snapshot, so it must retry with a new snapshot
 
-Pure, as every evaluator (`anel.programs.program`). Source: CORRECTNESS 20.
+So every entry was built by a node that knew all earlier ones. An entry that names a new
+configuration seals the partition against further appends.
+
+Source: CORRECTNESS 20.
 """
 
 from collections.abc import Iterable, Mapping
@@ -39,28 +40,28 @@ HEAD = ROW + b"head"  # On disk since format 1, like the others: never change.
 SNAPSHOT = ROW + b"snapshot"
 _SLOT = ROW + b"entry"
 _COLUMN = b"v"
-_GROUP = 8  # Slots named together; LOG_SLOTS is a multiple.
+_GROUP = 8  # Slots that an append reads together; it divides LOG_SLOTS.
 
 
 class Verdict(IntEnum):
-    """What came of a program. Between nodes since format 1: never renumber."""
+    """The outcome of a log program. The numbers are sent between nodes: never change them."""
 
     DONE = 0
     BEHIND = 1
     FULL = 2
     SEALED = 3
-    DIFFERENT = 4  # The proposer's log is another one than this: a fault of ours.
+    DIFFERENT = 4  # The proposer's log has diverged from this one, which is a bug.
 
 
 class Head(msgspec.Struct, frozen=True, array_like=True):
-    """How far the partition's log goes.
+    """The head row of a log partition.
 
     Attributes:
         last: The index of the last entry.
-        digest: Over all entries up to it.
-        base: After which entry the snapshot is; the configuration's start while there is none.
-        size: Bytes of the entries after it.
-        is_sealed: The last entry names another configuration.
+        digest: The hash chain over all entries up to `last`.
+        base: The index of the snapshot, or the configuration's start if there is none.
+        size: The bytes of the entries after `base`.
+        is_sealed: Whether the last entry names a new configuration.
     """
 
     last: int
@@ -71,15 +72,15 @@ class Head(msgspec.Struct, frozen=True, array_like=True):
 
 
 class LogRequest(msgspec.Struct, frozen=True, array_like=True):
-    """A program's payload.
+    """The payload of a log program.
 
     Attributes:
-        start, digest: Of the configuration: where its partition begins.
-        known: An append: the last entry that the proposer knows; a read: where to read from.
-        known_digest: Over all entries up to `known`, of an append.
-        entry: To append; empty for a read.
-        snapshot: The state after `known`; empty for none.
-        is_snapshot: A read of the snapshot, not of entries.
+        start, digest: The index and the hash chain at which the configuration begins.
+        known: The last index that the proposer knows. A read returns the entries after it.
+        known_digest: For an append, the hash chain up to `known`.
+        entry: The entry to append; empty for a read.
+        snapshot: The state at `known`, if the append supplies one.
+        is_snapshot: Whether this is a read of the snapshot instead of entries.
     """
 
     start: int
@@ -92,13 +93,13 @@ class LogRequest(msgspec.Struct, frozen=True, array_like=True):
 
 
 class LogResult(msgspec.Struct, frozen=True, array_like=True):
-    """A program's answer.
+    """The result of a log program.
 
     Attributes:
         verdict: A `Verdict`.
-        head: How far the log goes, this append included.
-        entries: Of a read: those after `known` that are still there, in order.
-        snapshot: Of a read of it: the state after `head.base`; empty for none.
+        head: The head after the program.
+        entries: For a read, the entries after `known` that are still stored, in order.
+        snapshot: For a read of the snapshot, the state at `head.base`; empty if there is none.
     """
 
     verdict: int
@@ -114,17 +115,18 @@ _head_decoder = msgspec.msgpack.Decoder(Head)
 
 
 def slot_of(index: int) -> bytes:
-    """Name the row that an entry lies in."""
+    """Return the suffix of the row that holds the entry with this index."""
     return _SLOT + bytes((index % LOG_SLOTS,))
 
 
 def append(position: Position, entry: bytes, snapshot: bytes = b"") -> Program:
-    """Make the program that appends an entry to the log as this node knows it."""
+    """Return the program that appends an entry directly after `position`."""
     made = position.configuration
     request = LogRequest(
         made.start, made.digest, position.index, position.digest, entry, snapshot
     )
-    # A proposer must know the rows that it writes: so it reads for one entry of eight only.
+    # A proposer must read a row before it writes it. Naming eight slots at once lets seven
+    # of eight appends use its cache.
     first = (position.index + 1) // _GROUP * _GROUP
     suffixes = [HEAD, *(slot_of(index) for index in range(first, first + _GROUP))]
     if snapshot:
@@ -133,7 +135,7 @@ def append(position: Position, entry: bytes, snapshot: bytes = b"") -> Program:
 
 
 def read_entries(made: Configuration, after: int, count: int) -> Program:
-    """Make the program that reads up to `count` entries after one."""
+    """Return the program that reads up to `count` entries after index `after`."""
     suffixes = [slot_of(index) for index in range(after + 1, after + 1 + count)]
     return _program(
         made, LogRequest(made.start, made.digest, after), [HEAD, *suffixes], writes=False
@@ -141,7 +143,7 @@ def read_entries(made: Configuration, after: int, count: int) -> Program:
 
 
 def read_snapshot(made: Configuration) -> Program:
-    """Make the program that reads the snapshot."""
+    """Return the program that reads a configuration's snapshot."""
     request = LogRequest(made.start, made.digest, 0, is_snapshot=True)
     return _program(made, request, [HEAD, SNAPSHOT], writes=False)
 
@@ -154,10 +156,10 @@ def _program(
 
 
 def answer_of(data: bytes) -> LogResult:
-    """Read a program's answer.
+    """Decode the result of a log program.
 
     Raises:
-        CorruptData: The bytes are none.
+        CorruptData: The bytes are malformed.
     """
     try:
         return _answer_decoder.decode(data)
@@ -166,7 +168,7 @@ def answer_of(data: bytes) -> LogResult:
 
 
 def head_in(stored: bytes) -> Head | None:
-    """Read the head's row; None where there is none."""
+    """Decode the head from its raw row, or return None if the row is empty."""
     value = _value(stored)
     try:
         return _head_decoder.decode(value) if value else None
@@ -196,7 +198,7 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
 
 
 def _entries(request: LogRequest, rows: Mapping[bytes, bytes], head: Head) -> list[bytes]:
-    """List the entries after `known` of those in the rows; older ones may be overwritten."""
+    """Return the entries after `known`, or an empty list if the first has been overwritten."""
     found = []
     count = min(head.last - request.known, len(rows) - 1)
     if head.last - request.known > LOG_SLOTS:
@@ -204,7 +206,7 @@ def _entries(request: LogRequest, rows: Mapping[bytes, bytes], head: Head) -> li
     for index in range(request.known + 1, request.known + 1 + count):
         entry = _value(rows[slot_of(index)])
         if not entry:
-            return []  # From before this configuration.
+            return []  # The entry belongs to an earlier configuration.
         found.append(entry)
     return found
 
@@ -221,7 +223,7 @@ def _judge(request: LogRequest, head: Head) -> Verdict:
 
 
 def knows_all(request: LogRequest, head: Head) -> bool:
-    """Return whether the proposer knew all entries that are decided."""
+    """Return whether the proposer knows every decided entry."""
     return request.known >= head.last
 
 

@@ -1,23 +1,23 @@
-"""The ring's log, begun anew at an operator's word, once most of its voters are gone for good.
+"""Restarts the ring's log at an operator's request, after most of its voters are lost for good.
 
 ::
 
-    ask      all members: vote no more for a moment, and tell how far you know the log. Whoever
-             is dead must have been named by the operator, in whose word a quorum is replaced
-    learn    until nobody knows more than this node
-    judge    the present voters can still decide: nothing is done
-    begin    here, with voters among those that answered, at an index, a configuration's number
-             and a ring epoch that the old log cannot have reached: later ones win everywhere,
-             so that all others follow as they follow any log (`anel.metadata.log_gossip`)
+    ask      every member promises not to vote for a while, and reports its last index; the
+             operator must have named every dead member, which replaces the quorum
+    learn    pull entries until no member is ahead of this node
+    judge    if the current voters still have a quorum, do nothing
+    begin    choose new voters among those that replied, and jump to an index, a configuration
+             number and a ring epoch that the old log cannot have reached; the other nodes then
+             follow through ordinary gossip (`anel.metadata.log_gossip`)
 
-**Only one begins.** A node promises its silence to the latest that asked; who begins holds its
-own promise then, and has had everybody's. Of two that ask at once the second takes the first
-one's promise, or finds in its answer that it has begun. Nothing is on disk before the new log:
-a crash half-way leaves the old one, or the new one whole.
+**Only one recovery succeeds.** A node gives its promise to the latest requester, and a requester
+proceeds only with all promises, including its own. Of two concurrent requesters, the second
+either takes the first one's own promise away, or sees in its reply that it has already begun.
+Nothing is written before the new log, so a crash leaves either the old log or the whole new one.
 
-**Old voters** that come back meet members at a later index, take the state there, and vote no
-more on what the new log does not know. What they alone knew of the schema merges into it; what
-they alone knew of the ring is void.
+**Old voters** that return find members at a higher index, install their snapshot, and stop voting
+in the old configuration. Schema changes that only they knew are merged in. Ring changes that only
+they knew are lost.
 
 Source: decision 0023.
 """
@@ -45,33 +45,36 @@ from anel.ring.ring_view import encode
 from anel.storage.store import Store, synced
 
 ASK_TIMEOUT_MS = 2_000
-LEARN_MS = 200  # Given to what this node lacks, before all are asked again.
+LEARN_MS = 200  # The time for pulling missing entries before all are asked again.
 ROUNDS_MAX = 20
-KNOWN_NS = 3_000_000_000  # By then the others have heard of the new log, or will later.
-SILENCE_NS = 10_000_000_000  # Of who promised it. Then the old log, should it live, goes on.
-LEAP = 1 << 20  # More entries, configurations or changes of the ring than anybody has missed.
+KNOWN_NS = 3_000_000_000  # The longest wait for the others to learn of the new log.
+SILENCE_NS = 10_000_000_000  # How long a promise lasts. Then the old log resumes, if it can.
+LEAP = 1 << 20  # More entries, configurations or epochs than any node can have missed.
 
 _log = logging.getLogger("anel.log")
 
 Outcome: TypeAlias = RequestRefused | RequestFailed | None
 Ballot: TypeAlias = tuple[int, bytes]
-NOBODY: Ballot = (0, b"")  # For whom nobody is silent: who asks so only wants to know.
+NOBODY: Ballot = (0, b"")  # A ballot that only queries the position and takes no promise.
 
 
 class AskAnew(msgspec.Struct, frozen=True, array_like=True):
-    """LOG_ANEW: be silent for me, and tell where you stand. Of two the later one counts."""
+    """LOG_ANEW: asks a node to suspend voting and report its position.
+
+    The fields form a ballot, and the node gives its promise to the highest one.
+    """
 
     at: int
     node: bytes
 
 
 class AnewReply(msgspec.Struct, frozen=True, array_like=True):
-    """The answer.
+    """The reply to LOG_ANEW.
 
     Attributes:
-        is_silent: The node votes no more for a moment; else a later one has asked.
-        index: Its last entry; NOWHERE without a log.
-        epoch: Of its ring view.
+        is_silent: Whether the requester has the node's promise not to vote.
+        index: The node's last log index, or NOWHERE if it has no log.
+        epoch: The epoch of its ring view.
         store: The incarnation of its store.
     """
 
@@ -82,7 +85,7 @@ class AnewReply(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Silence:
-    """This node's promise not to vote on the log for a moment, so that it can begin anew."""
+    """This node's temporary promise not to vote on the old log during a recovery."""
 
     def __init__(self, env: Env) -> None:
         self._env = env
@@ -91,11 +94,10 @@ class Silence:
         self._below = 0
 
     def promise(self, ballot: Ballot, number: int) -> bool:
-        """Promise it to who asks, if nobody later has; return whether they have the promise.
+        """Give the promise to a ballot if it is the highest so far; return whether it holds it.
 
         Args:
-            ballot: When and by whom it is asked.
-            number: Of the configuration that votes now.
+            number: The number of the current configuration.
         """
         if ballot > self._promised:
             self._promised = ballot
@@ -104,26 +106,19 @@ class Silence:
         return self.is_held_by(ballot)
 
     def is_held_by(self, ballot: Ballot) -> bool:
-        """Return whether the promise was given to this one, and holds."""
+        """Return whether this ballot holds the promise, and the promise has not expired."""
         return ballot == self._promised and self._env.now_ns() < self._until_ns
 
     def covers(self, number: int) -> bool:
-        """Return whether this node may not vote in a configuration now."""
+        """Return whether the promise currently bars voting in the configuration with this number."""
         return number < self._below and self._env.now_ns() < self._until_ns
 
 
 class LogRecovery:
-    """One node's part in it.
+    """Runs a recovery of the log from this node, and replies to the recoveries of others.
 
     Args:
-        env: The node's world.
-        store: To know when the new log is on disk.
-        requests: The node's requests under way.
-        ring: The node's ring.
-        membership: Tells who lives.
-        log: What is begun anew.
-        spread: Brings what this node lacks.
-        silence: What this node has promised.
+        gossip: Pulls the entries that this node lacks.
         now: The node's hybrid logical clock.
     """
 
@@ -152,14 +147,14 @@ class LogRecovery:
         self._silence = silence
 
     def stop(self) -> None:
-        """End; nothing has been done, or all of it."""
+        """Abort a recovery in progress. It has either taken effect completely or not at all."""
         if self._flow is not None:
             self._flow.close()
 
     # ------------------------------------------------------------------ every member's part
 
     def on_log_anew(self, peer: NodeId, message: bytes) -> None:
-        """Serve LOG_ANEW."""
+        """Handle LOG_ANEW: promise not to vote, and report this node's position."""
         asked = body_of(message, AskAnew)
         body = self._answer((asked.at, asked.node))
         kind = MessageType.LOG_ANEW | REPLY
@@ -176,13 +171,12 @@ class LogRecovery:
     # ------------------------------------------------------------------ beginning
 
     def begin(self, without: Collection[NodeId], done: Callable[[Outcome], None]) -> None:
-        """Begin the log anew.
+        """Restart the log with new voters.
 
         Args:
-            without: Dead members that are lost for good, or cannot be waited for.
-            done: Told once the new log is on this node's disk, or why there is none:
-                InvalidRequest where the operator has to do something else, NotReady where it
-                may be asked again.
+            without: The dead members that the operator has declared lost.
+            done: Receives None once the new log is durable on this node. `NotReady` means that
+                a retry may succeed, and `InvalidRequest` that the operator must act first.
         """
         if self._log.position is None or self._log.halted:
             done(NotReady(self._log.halted or "this node does not know the ring's log yet"))
@@ -198,7 +192,7 @@ class LogRecovery:
 
     async def _outcome(self, without: Collection[NodeId]) -> Outcome:
         self_id = self._ring.self_id
-        ballot = NOBODY  # Silence has a price: it is not asked for before it makes sense.
+        ballot = NOBODY  # Promises stop the log, so the first pass only checks the conditions.
         for _ in range(ROUNDS_MAX):
             own = self._answer(ballot)
             others = [node for node in self._ring.members if node not in {self_id, *without}]
@@ -241,7 +235,7 @@ class LogRecovery:
     def _refusal(
         self, replies: Mapping[NodeId, AnewReply], without: Collection[NodeId]
     ) -> Outcome:
-        """Say why the log must not begin anew now; None when it may."""
+        """Return the reason why the log must not be restarted now, or None if it may be."""
         position = self._log.position
         assert position is not None
         made = position.configuration
@@ -284,7 +278,7 @@ class LogRecovery:
                 "another node is about to begin the ring's log anew: look at `anel status`, "
                 "and ask again if it says that the schema cannot change"
             )
-        # Chance tells apart what two halves of a ring begin, each taking the other for dead.
+        # A random leap keeps the logs distinct if two halves of a ring both recover.
         leap = LEAP + self._env.random.randrange(LEAP)
         stores = {node: each.store for node, each in replies.items()}
         after = begun_anew(position, anew_voters(self._ring.view, stores), leap)
@@ -300,7 +294,7 @@ class LogRecovery:
         return None
 
     async def _until_known(self, index: int, nodes: Collection[NodeId]) -> None:
-        """Wait a moment for the others: whoever asks them for a change next should not fail."""
+        """Wait briefly until the others have the new log, so that the next change succeeds."""
         until_ns = self._env.now_ns() + KNOWN_NS
         while self._env.now_ns() < until_ns:
             replies = await self._ask(NOBODY, nodes)

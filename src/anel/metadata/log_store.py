@@ -1,14 +1,14 @@
-"""What one node keeps of the ring's log on disk: its position and the last entries, for others.
+"""Stores a node's position in the ring's log, and the recent entries that peers may pull.
 
 ::
 
-    ring-log          position                                   as a snapshot without states
-    ring-log/ slot    index(8) entry                             the last LOG_SLOTS of them
-    ring-log-store    incarnation of the store                   empty: the first it ever had
+    ring-log          the position, encoded as a snapshot without states
+    ring-log/ slot    index(8) entry, for the last LOG_SLOTS entries
+    ring-log-store    the store's incarnation; empty for the node's first store
 
-Written after what an entry changes: a crash in between only means that it is applied again.
-A store that was damaged and set aside comes back with another incarnation. It has forgotten
-what it promised, so it does not vote until a configuration names it anew.
+The position is written after the entry's effects, so a crash in between only repeats the entry.
+A store that replaces a damaged one gets a new incarnation. It has lost its Paxos promises, so it
+does not vote until a new configuration names that incarnation.
 """
 
 from anel.data.log_entry import (
@@ -30,12 +30,12 @@ INCARNATION_SIZE = 8
 
 
 class LogStore:
-    """One node's copy.
+    """One node's durable copy of the log.
 
     Attributes:
-        position: Up to where the log is known here; None before anything is.
-        incarnation: Of the store.
-        recent: The last entries by index, in order, without a gap up to the position.
+        position: The last applied entry and the voters there; None before the node has a log.
+        incarnation: Distinguishes this store from the node's earlier, lost ones.
+        recent: The latest entries by index, in order and without gaps, up to `position`.
     """
 
     def __init__(self, store: Store) -> None:
@@ -46,14 +46,14 @@ class LogStore:
         self.recent: dict[int, bytes] = {}
 
     def load(self, draw: bytes) -> None:
-        """Read what is on disk.
+        """Load the position and the recent entries.
 
         Args:
-            draw: Some chance, should the store need an incarnation.
+            draw: Random bytes, used if the store needs a new incarnation.
 
         Raises:
-            UnknownFormat: A newer release wrote it.
-            CorruptData: It cannot be read.
+            UnknownFormat: A newer release wrote the data.
+            CorruptData: The data cannot be decoded.
         """
         store = self._store
         kept = store.get_meta(INCARNATION)
@@ -76,7 +76,7 @@ class LogStore:
             self._remember(each, kept_entries[each])
 
     def keep(self, index: int, data: bytes, position: Position) -> None:
-        """Write one more entry and the position after it."""
+        """Store the next entry, and the position after it, in one batch."""
         self.position = position
         self._remember(index, data)
         slot = ENTRY + bytes((index % LOG_SLOTS,))
@@ -88,14 +88,14 @@ class LogStore:
         )
 
     def move(self, position: Position) -> None:
-        """Write a position that was not come to entry by entry."""
+        """Jump to a position, as after a snapshot, and forget the recent entries."""
         self.position = position
         self.recent.clear()
         self._size = 0
         self._store.put_meta(META, encode_snapshot(Snapshot(position)))
 
     def entries_after(self, index: int, count_max: int) -> list[bytes] | None:
-        """Return the entries after one, the oldest first; None when some are not kept."""
+        """Return up to `count_max` entries after `index`, or None if they are no longer kept."""
         assert self.position is not None
         last = self.position.index
         if index < last and index + 1 not in self.recent:
@@ -104,7 +104,7 @@ class LogStore:
         return [self.recent[each] for each in wanted]
 
     def last(self, count_max: int) -> list[tuple[int, LogEntry]]:
-        """List the last entries, the newest first."""
+        """Return the latest entries with their indexes, newest first."""
         newest = sorted(self.recent, reverse=True)[:count_max]
         return [(index, decode_entry(self.recent[index])) for index in newest]
 

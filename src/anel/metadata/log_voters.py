@@ -1,10 +1,13 @@
-"""Who votes on the ring's log: an odd few of the members, spread over datacenters and racks.
+"""Chooses the voters of the ring's log, and tracks which of them are able to vote.
 
-    nodes of the ring   1  2  3  4  5 and more
+::
+
+    nodes in the ring   1  2  3  4  5 or more
     voters              1  1  3  3  5
 
-A majority of them decides, so an even number would only be one more to wait for. Every member
-applies every entry, voter or not: losing voters stops changes and loses none.
+The number is odd, since one more would enlarge the majority without tolerating another failure.
+Voters are spread over datacenters and racks. Every member applies every entry, so the loss of
+voters blocks new changes but loses no decided ones.
 """
 
 from collections.abc import Mapping, Sequence
@@ -19,30 +22,29 @@ from anel.ring.ring_view import Member, RingView
 
 
 def voters_wanted(nodes: int) -> int:
-    """Return how many nodes of a ring should vote."""
+    """Return the number of voters for a ring of this size."""
     return min(LOG_VOTERS_MAX, nodes - 1 + nodes % 2)
 
 
 def first_voters(view: RingView) -> list[Voter]:
-    """Choose the voters of a ring whose log begins: the same on every node."""
+    """Choose the voters of a new log. Every node derives the same ones from the same view."""
     return _filled([], view.members, voters_wanted(len(view.members)), {})
 
 
 def next_voters(
     made: Configuration, view: RingView, stores: Mapping[NodeId, bytes]
 ) -> list[Voter] | None:
-    """Choose who should vote from now on.
+    """Choose the voters of the next configuration.
 
-    Members that vote go on voting; the places of those that left, and those that a grown ring
-    has, go to living members. A voter whose store was lost is named with its new one.
+    Current voters stay, and live members fill the vacancies. A voter that lost its store is
+    named again with the new incarnation.
 
     Args:
-        made: Who votes now.
-        view: The ring.
-        stores: The living members' stores.
+        made: The current configuration.
+        stores: The store incarnation of each live member.
 
     Returns:
-        None when all is as it should be, or cannot be mended now.
+        None if the voters need no change, or cannot be improved now.
     """
     ids = [member.node for member in view.members if member.tokens]  # The others are leaving.
     kept = [Voter(v.node, stores.get(v.node, v.store)) for v in made.voters if v.node in ids]
@@ -50,13 +52,13 @@ def next_voters(
     living = [member for member in view.members if member.node in stores and member.tokens]
     chosen = _filled(kept[:wanted], living, wanted, stores, everyone=view.members)
     if len(chosen) < wanted:
-        chosen = kept  # Not enough of them live: an even number would not help.
+        chosen = kept  # Too few members are alive, and an even number would not help.
     chosen.sort()
     return None if tuple(chosen) == made.voters or not chosen else chosen
 
 
 def anew_voters(view: RingView, stores: Mapping[NodeId, bytes]) -> list[Voter]:
-    """Choose the voters of a log that begins anew, among the members whose stores are given."""
+    """Choose the voters of a recovered log from the members listed in `stores`."""
     living = [member for member in view.members if member.node in stores]
     able = [member for member in living if member.tokens] or living
     return _filled([], able, voters_wanted(len(able)), stores)
@@ -70,7 +72,7 @@ def _filled(
     *,
     everyone: Sequence[Member] = (),
 ) -> list[Voter]:
-    """Add members, each where the fewest vote so far, until there are enough."""
+    """Add voters until there are `wanted`, each from the least represented datacenter and rack."""
     places = {member.node: member.location for member in (*everyone, *candidates)}
     chosen = list(kept)
     left = [m for m in candidates if all(voter.node != m.node for voter in chosen)]
@@ -90,13 +92,7 @@ def _filled(
 
 
 class Electorate:
-    """The voters, with what membership tells of them.
-
-    Args:
-        ring: The node's ring.
-        membership: Tells who lives, and with which store.
-        book: What the node keeps of the log.
-    """
+    """Reports which voters of the current configuration can vote, according to gossip."""
 
     def __init__(self, ring: Ring, membership: Membership, store: LogStore) -> None:
         self._ring = ring
@@ -104,11 +100,11 @@ class Electorate:
         self._store = store
 
     def can_vote(self, node: NodeId) -> bool:
-        """Return whether a voter lives, with the store that the last configuration names."""
+        """Return whether a voter is alive and still has the store that the configuration names."""
         return self._membership.is_alive(node) and not self.has_lost_store(node)
 
     def has_lost_store(self, node: NodeId) -> bool:
-        """Return whether a voter lives with another store than the last configuration names."""
+        """Return whether a voter is alive with another store than the configuration names."""
         position = self._store.position
         if position is None:
             return True
@@ -125,7 +121,7 @@ class Electorate:
         return lost if len(configuration.voters) - len(lost) < configuration.required else []
 
     def stores(self) -> dict[NodeId, bytes]:
-        """Return the stores of the living members, as they tell of them."""
+        """Return the store incarnation that each live member gossips."""
         stores = {self._ring.self_id: self._store.incarnation}
         for node in self._membership.live_peers():
             endpoint = self._membership.endpoint(node)

@@ -1,18 +1,17 @@
-"""Changes of the ring on one node: taken from the ring's log, and driven to their end.
+"""Applies ring changes from the ring's log, and drives a pending change to completion.
 
 ::
 
-    begin     the log has taken a view with a change in it (`anel.metadata.change_requests`): every
-              request needs the old and the new replicas from now on, new ones fetch their rows
-    drive     the first living member asks all others how far they are
-                the old epoch is fenced, the new replicas cover the old    the view after
-                a newcomer stays dead                                      without it
-                another one that is to take rows stays dead                back to before
-    end       the former owners hand over what is left, and remove it (`anel.repair.leftovers`)
+    begin     the log decides a view with a pending change (`anel.metadata.change_requests`);
+              requests now need both old and new replicas, and the new ones fetch their rows
+    drive     the first live member polls all nodes for their progress
+                old epoch fenced, new replicas up to date    complete the change
+                a joining node stays dead                    continue without it
+                another receiving node stays dead            roll the change back
+    end       former replicas hand over what is left and delete it (`anel.repair.leftovers`)
 
-One change at a time; what is asked for meanwhile is added to it. A node that dies takes nothing
-with it: the view is on every disk, whoever is first now drives, and rows that moved need not
-move again.
+There is one change at a time, and later requests are added to it. The driver keeps no state of its
+own: if it dies, the next live member takes over, and rows that have moved do not move again.
 
 Source: CORRECTNESS 20 and 21; decision 0019.
 """
@@ -43,46 +42,38 @@ from anel.storage.store import Store, synced
 
 _log = logging.getLogger("anel.ring")
 
-DRIVE_MS = 150  # Between two looks at a change that is under way.
+DRIVE_MS = 150  # The interval between polls of a change's progress.
 ASK_TIMEOUT_MS = 2_000
 WAYS_OUT = (
     "start them, give the change up (anel ring --give-up), or give up what only they held "
     "(anel ring --accept-loss)"
 )
-PATIENCE_NS = 30_000_000_000  # For a dead node that was to take rows; then all is as before.
+PATIENCE_NS = 30_000_000_000  # How long a change waits for a dead receiving node.
 
 
 class GroupsPort(Protocol):
-    """The node's Raft groups (`anel.raft.groups`)."""
+    """What a ring change needs to know about this node's Raft groups (`anel.raft.groups`)."""
 
     def is_in_place(self) -> bool:
-        """Return whether they have all that the ring wishes them to have."""
+        """Return whether they own all ranges that the ring view assigns to this node."""
 
     def percent_arrived(self) -> int:
-        """Return how much of the ranges that the change brings here by snapshots has arrived."""
+        """Return the percentage of incoming ranges whose snapshots have arrived."""
 
     def missed(self) -> list[NodeId]:
-        """List dead members without which they cannot decide."""
+        """Return the dead members of those groups that have lost their majority."""
 
 
 class RingChanges:
-    """The changes that this node takes part in and drives; the applier of RING entries.
-
-    Attributes:
-        begun, ended, given_up: How many changes this node has seen begin and end.
-        waiting_for: What keeps the change under way, as far as this node drives it.
-        progress: By node, how far each was when this node last asked.
+    """The applier of RING entries, and this node's part in driving ring changes.
 
     Args:
-        env: The node's world.
-        store: To know when the epoch is on disk.
-        requests: The node's requests under way.
-        ring: The node's ring.
-        membership: Tells who lives.
-        log: Decides.
-        transfer: This node's own part.
-        keyspaces: Where keyspaces are.
-        groups: Tells whether the node's groups have what they are to have.
+        transfer: Fetches the rows of the ranges that this node gains.
+
+    Attributes:
+        begun, ended, given_up: How many changes this node has seen start, complete and roll back.
+        waiting_for: What blocks the current change, in words. Only the driver sets it.
+        progress: Each node's progress at the driver's last poll.
     """
 
     def __init__(
@@ -116,14 +107,14 @@ class RingChanges:
         self.progress: dict[NodeId, Progress] = {}
 
     def stop(self) -> None:
-        """End; whoever is first then drives on."""
+        """Stop driving. The next live member takes over."""
         if self._flow is not None:
             self._flow.close()
 
     # ------------------------------------------------------------------ asking
 
     def give_up(self, done: Done) -> None:
-        """Go back to what was before the change that is under way."""
+        """Roll back the change in progress."""
         view = self._ring.view
         if view.change is None:
             done(InvalidRequest("no ring change is in progress"))
@@ -131,7 +122,7 @@ class RingChanges:
         self._propose_next(view, f"given up: {view.change.what}", RingView.given_up, done)
 
     def accept_loss(self, done: Done) -> None:
-        """Let the change under way end without what only nodes held that are dead now."""
+        """Let the change in progress complete without the data that only dead nodes hold."""
         view = self._ring.view
         alive = self._membership.is_alive
         lost = tuple(member.node for member in view.members if not alive(member.node))
@@ -142,7 +133,7 @@ class RingChanges:
         self._propose_next(view, what, lambda view: view.accepting(lost), done)
 
     def reincarnate(self, incarnation: int, accepts_loss: bool) -> None:
-        """Replace this node's lost disk by its new one; see `RingView.reincarnate`."""
+        """Propose a view that records this node's new disk; see `RingView.reincarnate`."""
         self_id = self._ring.self_id
         self._propose_next(
             self._ring.view,
@@ -154,25 +145,26 @@ class RingChanges:
     # ------------------------------------------------------------------ the log's applier
 
     def apply(self, body: bytes) -> None:
-        """Take in the next view; one that came by another way already changes nothing."""
+        """Adopt a decided view. If the node already has it from a peer, nothing changes."""
         self._adopt(body)
 
     def state(self) -> bytes:
-        """Return the view that all entries so far amount to, or a later one."""
+        """Return the current view, which may be newer than the last applied entry."""
         return encode(self._ring.view) if self._ring.is_formed else b""
 
     def install(self, state: bytes) -> None:
-        """Take in a view that this node has missed."""
+        """Adopt the view from another node's snapshot."""
         self._adopt(state)
 
     def _adopt(self, view: bytes) -> None:
-        if view and self._ring.is_formed:  # A newcomer's first view is its admission's matter.
+        # A joining node gets its first view from its admission.
+        if view and self._ring.is_formed:
             self._ring.adopt(decode(view))
 
     # ------------------------------------------------------------------ between nodes
 
     def on_ring_progress(self, peer: NodeId, message: bytes) -> None:
-        """Serve RING_PROGRESS: what is told is on disk by then."""
+        """Handle RING_PROGRESS. The reply waits until the reported progress is durable."""
         if body_of(message, AskProgress).epoch > self._ring.epoch:
             self._ring.pull(peer)
         body = self._own_progress()
@@ -184,7 +176,7 @@ class RingChanges:
 
     @property
     def percent(self) -> int:
-        """How far this node is with the change; 100 only once its part is done."""
+        """This node's progress in the current change; 100 only once its part is done."""
         groups = self._groups
         grouped = 100 if groups.is_in_place() else min(groups.percent_arrived(), 99)
         return min(self._transfer.percent, grouped)
@@ -203,7 +195,7 @@ class RingChanges:
     # ------------------------------------------------------------------ driving
 
     def ring_changed(self, view: RingView) -> None:
-        """Drive a change that has begun, or has become more."""
+        """Restart the driver for a new view, if that view has a pending change."""
         self.stop()
         self._flow = None
         self.progress = {}
@@ -218,7 +210,7 @@ class RingChanges:
         present = (view.members, view.placed)
         if before is not None and before.change is not None:
             if view.change is not None and present == (before.members, before.placed):
-                return  # The same change, which may have become more.
+                return  # The same change, perhaps extended.
             is_done = present == (before.change.members, before.change.placed)
             self.ended += is_done
             self.given_up += not is_done
@@ -244,7 +236,7 @@ class RingChanges:
         return next(living, None) == self._ring.self_id
 
     async def _look(self, view: RingView) -> None:
-        """Ask everybody, and say in words what is missing."""
+        """Poll all nodes for their progress, and update `waiting_for`."""
         others = [m.node for m in view.everyone if m.node != self._ring.self_id]
         answered: Signal[Replies[Progress]] = Signal()
         question = (MessageType.RING_PROGRESS, AskProgress(view.epoch))
@@ -266,7 +258,7 @@ class RingChanges:
         self.waiting_for = self._missing(view.epoch)
 
     def _missing(self, epoch: int) -> str:
-        """Say what keeps the change from its end; empty for nothing."""
+        """Describe what blocks the change, or return an empty string if it can complete."""
         self._lacking = ()
         token_map = self._ring.token_map
         datacenter_of = token_map.datacenter_of.get
@@ -319,7 +311,7 @@ class RingChanges:
         )
 
     def _long_dead(self) -> tuple[NodeId, ...]:
-        """List the nodes that are to take rows and have been dead for so long."""
+        """Return the receiving nodes that have been dead for longer than PATIENCE_NS."""
         now_ns = self._env.now_ns()
         dead = [node for node in self._lacking if not self._membership.is_alive(node)]
         self._dead_since = {node: self._dead_since.get(node, now_ns) for node in dead}
@@ -352,11 +344,11 @@ class RingChanges:
     def retire_if(
         self, holds_nothing: Callable[[], bool], keep_nothing: Callable[[], None]
     ) -> None:
-        """Leave the ring once no token is this node's, nor anything that others need.
+        """Propose this node's exit from the ring, once it owns no tokens and no needed data.
 
         Args:
-            holds_nothing: Tells whether that is so.
-            keep_nothing: Called before it is proposed, so that it stays so.
+            holds_nothing: Returns whether the node has handed over all rows, hints and batches.
+            keep_nothing: Called before the proposal, to stop the node from taking new hints.
         """
         view = self._ring.view
         own = view.member(self._ring.self_id)
@@ -364,7 +356,7 @@ class RingChanges:
             return
         position = self._log.position
         if position is None or position.configuration.store_of(own.node) is not None:
-            return  # The log's voters are chosen anew first.
+            return  # It must first be replaced as a voter of the log.
 
         def following(view: RingView) -> RingView:
             return view.without(own.node)

@@ -1,11 +1,10 @@
-"""The ring's roles on one node: durable, read locally, changed through the ring's log.
+"""The ring's roles: stored on every node, read locally, and changed through the ring's log.
 
-An entry has each role that it changes as it is from then on, or says that it is gone. Its maker
-looks at the roles again whenever another entry came first, so of two changes that exclude each
-other the second one is refused.
+An entry holds the complete new value of each role that it changes, or None for a dropped role. It
+is rebuilt whenever another entry came first, so the second of two conflicting changes is refused.
 
-Nodes of releases without `Feature.ROLES` stop at such an entry. So there is none before every
-member has said that it knows it; until then roles cannot be made, and nobody can log in.
+A release without `Feature.ROLES` would halt at such an entry. So none is proposed until every
+member advertises that feature; until then no role can be created and nobody can log in.
 
 Source: decision 0028.
 """
@@ -33,13 +32,10 @@ _state_decoder = msgspec.msgpack.Decoder(list[Role])
 
 
 class RoleBook(Roles):
-    """The roles, and the applier of the log's ROLES entries.
+    """This node's copy of the roles, and the applier of ROLES entries.
 
     Args:
-        store: Where they are kept.
-        log: Decides changes.
-        spread: Tells the others of one.
-        lacking: Lists the members whose release knows no roles.
+        lacking: Lists the members whose release does not support roles.
     """
 
     def __init__(
@@ -58,17 +54,17 @@ class RoleBook(Roles):
         self._encoded = b""  # Empty until there has been an entry.
 
     def load(self) -> None:
-        """Read the roles from disk.
+        """Load the roles from disk.
 
         Raises:
-            CorruptData: They cannot be read.
+            CorruptData: They cannot be decoded.
         """
         kept = self._store.get_meta(META)
         if kept is not None:
             self._show(kept)
 
     def when_known(self, callback: Callback) -> None:
-        """Call back once this node has heard of the log, and so of the roles; perhaps at once."""
+        """Call back once this node has the ring's log, and with it the roles; at once if it has."""
         if self._log.position is not None:
             callback()
             return
@@ -81,7 +77,7 @@ class RoleBook(Roles):
         self._log.listeners.append(look)
 
     def change(self, summary: str, make: Make, done: Done) -> None:
-        """Change roles; `done` gets None once the change is on disk here and told to all."""
+        """Change roles. `done` receives None once the change is durable here and sent to peers."""
 
         def entry(_: Stamp) -> tuple[str, bytes] | None:
             if not self._encoded:
@@ -119,7 +115,7 @@ class RoleBook(Roles):
     # ------------------------------------------------------------------ the log's applier
 
     def apply(self, body: bytes) -> None:
-        """Take in a decided change."""
+        """Apply a decided change of roles."""
         try:
             changes = _changes_decoder.decode(body)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -129,11 +125,11 @@ class RoleBook(Roles):
         self.take(changes)
 
     def state(self) -> bytes:
-        """Return all roles; nothing while there has been no entry."""
+        """Return all roles in encoded form, or b"" if there has never been a ROLES entry."""
         return self._encoded
 
     def install(self, state: bytes) -> None:
-        """Take in all roles in the place of those known here."""
+        """Replace all roles with those of a snapshot."""
         if state != self._encoded:
             self._show(state)
             self._keep(state)

@@ -1,21 +1,19 @@
-"""The node's schema: durable, changed here or by peers, spread to every node without a master.
+"""A node's schema: stored on disk, changed through the ring's log, and merged with its peers'.
 
-    a change    checked here, decided by the ring's log (`anel.metadata.log`), which orders it
-                among all others and has it checked anew when another came first; then applied
-                here and pushed to all living nodes, answered when all have synced it or time
-                is up
-    push, pull  carry the whole schema and merge it; a push tells of the log too, and is
-                answered with what its sender did not know
-    agreed      tells all living nodes who has synced the change: drivers ask one node about all
-                others before they go on, and gossip would tell them a second later. It tells
-                of what was synced only, and gossip of anything this node has not known itself
-                is the later news
-    gossip      carries the digest: `heard` pulls from a node that knows something else, which
-                is how a node that was away catches up
+::
 
-A node knows its schema from disk before anyone answers. What merging means is
-`anel.data.schema.schema`'s matter; which changes there are `anel.metadata.schema_changes`'s; where the
-copies of a keyspace are once they have moved, the ring's (`anel.metadata.ring_changes`).
+    change      validated here and decided by the ring's log (`anel.metadata.log`); then pushed to
+                all live nodes, and acknowledged when all have synced it or the push times out
+    push, pull  carry the whole schema, which the receiver merges; a push also carries the log's
+                position, and its reply returns anything that the sender lacked
+    agreed      tells all live nodes who has synced a change. CQL drivers ask one node about the
+                schema versions of all others, and gossip would take another second
+    gossip      carries the schema's digest; a node pulls from any peer whose digest differs,
+                which is how it catches up after downtime
+
+A node loads its schema from disk without waiting for peers. `anel.data.schema.schema` defines the
+merge, and `anel.metadata.schema_changes` the operations. Once a keyspace has been altered, its
+replication is in the ring view (`anel.metadata.ring_changes`).
 """
 
 import logging
@@ -64,68 +62,63 @@ META = b"schema"
 PUSH_TIMEOUT_MS = 5_000
 PULL_TIMEOUT_MS = 5_000
 RETRY_MS = 1_000
-PAST_MAX = 1_000  # Digests of this node's earlier schemas: gossip of them comes late.
+PAST_MAX = 1_000  # Earlier digests that are remembered, to recognize stale gossip.
 
 
 class Push(msgspec.Struct, frozen=True, array_like=True):
-    """SCHEMA_PUSH: merge this encoded schema, which has all that is told of the log."""
+    """SCHEMA_PUSH: a schema to merge, which includes every change up to the position in `log`."""
 
     schema: bytes
-    log: LogReport | None = None  # Of a release before the log.
+    log: LogReport | None = None  # None if the sender's release predates the log.
 
 
 class PullSchema(msgspec.Struct, frozen=True, array_like=True):
-    """SCHEMA_PULL: give me your schema; mine has this digest."""
+    """SCHEMA_PULL: asks for the peer's schema, unless it has this digest too."""
 
     digest: str
 
 
 class Known(msgspec.Struct, frozen=True, array_like=True):
-    """The answer to both: the encoded schema, empty where the asker knows as much."""
+    """The reply to a push or a pull: the encoded schema, or b"" if the requester has the same."""
 
     schema: bytes
 
 
 class Agreed(msgspec.Struct, frozen=True, array_like=True):
-    """SCHEMA_AGREED: these nodes have synced the schema of this digest."""
+    """SCHEMA_AGREED: these nodes have synced the schema with this digest."""
 
     digest: str
     nodes: list[bytes]
 
 
 class SchemaLog(Protocol):
-    """What decides changes (`anel.metadata.log.RingLog`)."""
+    """The log that orders schema changes (`anel.metadata.log.RingLog`)."""
 
     def propose(self, kind: EntryKind, make: Make, done: Decided) -> None:
-        """Have an entry decided, and applied here."""
+        """Propose an entry, and call `done` once it is decided and applied here."""
 
 
 class LogNews(Protocol):
-    """Where what pushes tell of the log comes from, and goes (`anel.metadata.log_gossip`)."""
+    """Produces and consumes the log report in a schema push (`anel.metadata.log_gossip`)."""
 
     def report(self) -> LogReport:
-        """Return where this node stands."""
+        """Return this node's log position and recent entries."""
 
     def hear(self, told: LogReport) -> None:
-        """Take in where another node stands; its schema has been merged."""
+        """Apply a peer's report. If it is marked whole, its schema must already be merged."""
 
 
 class SchemaBook(SchemaChanges):
-    """One node's schema, and the applier of the log's SCHEMA entries.
+    """This node's schema, and the applier of SCHEMA entries.
 
     Args:
-        env: The node's world.
-        store: Where the schema is kept.
-        requests: The node's requests under way.
-        ring: Who the other nodes are.
-        is_alive: Tells who is worth asking.
         now: The node's hybrid logical clock.
-        lacking_indexes: Lists the nodes whose release knows no indexes.
+        lacking_indexes: Lists the nodes whose release does not support indexes.
 
     Attributes:
-        schema: What this node knows now.
-        digest: Of that, in hexadecimal; equal on nodes that know the same.
-        listeners: Called after each change, with nothing: read what is wanted.
+        schema: The current schema.
+        digest: Its hash in hexadecimal, which is equal on nodes with the same schema.
+        listeners: Called without arguments after each change.
     """
 
     def __init__(
@@ -147,7 +140,8 @@ class SchemaBook(SchemaChanges):
         self._now = now
         self._pulling: dict[NodeId, bool] = {}
         self._heard: dict[NodeId, str] = {}
-        self._agreed: dict[NodeId, str] = {}  # What they were last known to have synced.
+        # The digest that each peer is known to have synced.
+        self._agreed: dict[NodeId, str] = {}
         self.past: dict[str, bool] = {}  # Digests this node has had, the oldest first.
         self._chosen_redis: int | None = None
         self._encoded = encode(self.schema)
@@ -157,12 +151,10 @@ class SchemaBook(SchemaChanges):
         self.listeners: list[Callable[[], None]] = []
 
     def connect(self, log: SchemaLog, news: LogNews, place: Place) -> None:
-        """Take the parts that need this one to be made, before the node starts.
+        """Connect the parts that are built after this one. Call it before the node starts.
 
         Args:
-            log: Decides changes.
-            news: Tells others of the log, and hears of it.
-            place: Moves a keyspace's copies.
+            place: Starts the ring change that gives a keyspace a new replication.
         """
         self._log = log
         self._news = news
@@ -171,7 +163,7 @@ class SchemaBook(SchemaChanges):
     # ------------------------------------------------------------------ reading
 
     def digest_of(self, peer: NodeId, gossiped: str) -> str:
-        """Return the digest of a peer's schema: ours once it has synced that, else gossip's."""
+        """Return a peer's schema digest: ours if it is known to have synced it, else gossip's."""
         if self._agreed.get(peer) == self.digest and (not gossiped or gossiped in self.past):
             return self.digest
         return gossiped
@@ -179,32 +171,32 @@ class SchemaBook(SchemaChanges):
     # ------------------------------------------------------------------ starting
 
     def load(self) -> None:
-        """Read the schema kept on disk, if any.
+        """Load the schema from disk, if there is one.
 
         Raises:
             UnknownFormat: A newer release wrote it.
-            CorruptData: It cannot be read.
+            CorruptData: It cannot be decoded.
         """
         kept = self._store.get_meta(META)
         if kept is not None:
             self._index(decode(kept))
 
     def found_redis(self, replication: int | None) -> None:
-        """Make keyspace `redis` as every node of the ring makes it.
+        """Create keyspace `redis` locally. Every node creates the same one, without the log.
 
         Args:
-            replication: Its factor until an ALTER; None: as many as there are nodes, three at
-                most, growing with each join (the ring is empty then).
+            replication: Its replication factor until it is altered. If None, the factor follows
+                the number of nodes, up to three.
         """
         self._chosen_redis = replication
         self._follow_ring(self._ring.view)
         self._ring.listeners.append(self._follow_ring)
 
     def found_tables(self, keyspace: str, tables: Mapping[str, TableDefinition]) -> None:
-        """Make tables that belong to the node, and tell the others.
+        """Create a door's built-in tables, and push them to the other nodes.
 
-        It takes no log, so that half of a ring can do it too: both halves make the same. What
-        is sent to the others after this finds the tables there.
+        This bypasses the log, so it works on both sides of a network partition: both create the
+        same tables. The push reaches each peer before any later request for these tables.
         """
         view, chosen = self._ring.view, self._chosen_redis
         copies = chosen or min(REDIS_COPIES, len(view.places))
@@ -231,7 +223,7 @@ class SchemaBook(SchemaChanges):
     # ------------------------------------------------------------------ changing
 
     def truncated(self, table: bytes, at: int) -> None:
-        """Record, durably with the next sync, that a table was emptied (CORRECTNESS 12)."""
+        """Record the time of a table's truncation, durable with the next sync (CORRECTNESS 12)."""
         known = self._tables.get(table)
         if known is not None:
             self._take(self.schema.truncated(known, at))
@@ -265,7 +257,7 @@ class SchemaBook(SchemaChanges):
         self._log.propose(EntryKind.SCHEMA, make, decided)
 
     def _spread(self, done: Done) -> None:
-        """Sync what was decided, here and at all living nodes at once; then answer."""
+        """Sync the schema here and push it to all live nodes in parallel; then call `done`."""
         others = [node for node in self._ring.members if node != self._ring.self_id]
         living = [node for node in others if self._is_alive(node)]
         pushed = self.digest
@@ -318,14 +310,15 @@ class SchemaBook(SchemaChanges):
     # ------------------------------------------------------------------ between nodes
 
     def on_schema_push(self, peer: NodeId, message: bytes) -> None:
-        """Serve SCHEMA_PUSH: merge, sync, then say what the sender did not know.
+        """Handle SCHEMA_PUSH: merge, sync, and reply with the schema if the sender lacks part.
 
-        What this node learns while it syncs is not synced: the answer is silent about it.
+        The reply omits changes that arrive during the sync, since those may not be durable.
         """
         push = body_of(message, Push)
         if push.log is not None:
             self._news.hear(msgspec.structs.replace(push.log, is_whole=False))
-        if push.schema != self._encoded:  # Else the log's entries have brought it all.
+        # If equal, the log entries have already brought everything.
+        if push.schema != self._encoded:
             self._take(self.schema.merge(decode(push.schema)))
         if push.log is not None:
             self._news.hear(push.log)
@@ -340,24 +333,22 @@ class SchemaBook(SchemaChanges):
         self._store.when_durable(reply, forced=True)
 
     def on_schema_agreed(self, _: NodeId, message: bytes) -> None:
-        """Serve SCHEMA_AGREED."""
         agreed = body_of(message, Agreed)
         for node in self._ring.members:
             if node in agreed.nodes:
                 self._agreed[node] = agreed.digest
 
     def on_schema_pull(self, peer: NodeId, message: bytes) -> None:
-        """Serve SCHEMA_PULL."""
         knows_all = body_of(message, PullSchema).digest == self.digest
         body = Known(b"" if knows_all else self._encoded)
         kind = MessageType.SCHEMA_PULL | REPLY
         self._env.send(peer, pack_control(kind, request_of(message), body))
 
     def heard(self, peer: NodeId, digest: str) -> None:
-        """Note a peer's digest, as gossip tells it; pull from one that knows something else.
+        """Record a peer's gossiped digest, and pull its schema if the digest differs from ours.
 
-        Gossip tells a digest once: a pull without an answer is repeated for as long as the peer
-        is in the ring. What others said of the peer counts no more: this may be the later news.
+        Gossip reports each digest only once, so a failed pull is retried while the peer is a member.
+        A differing digest also overrides an earlier SCHEMA_AGREED about the peer.
         """
         self._heard[peer] = digest
         if digest == self.digest:
@@ -379,14 +370,14 @@ class SchemaBook(SchemaChanges):
             self.heard(peer, self._heard[peer])
 
     def learn_from(self, peer: NodeId, done: Callback) -> None:
-        """Ask a peer for its schema; `done` comes in any case.
+        """Pull a peer's schema, and call `done` whether or not that succeeds.
 
-        A newcomer does so before it joins: replicas of tables that they do not know refuse.
+        A new node does this before it joins, since a replica refuses requests for unknown tables.
         """
         self._pull(peer, lambda _: done())
 
     def _pull(self, peer: NodeId, done: Callable[[bool], None]) -> None:
-        """Learn what a peer knows; `done` hears whether it answered."""
+        """Pull and merge a peer's schema; `done` receives whether the peer replied."""
 
         def answered(replies: Replies[Schema | None]) -> None:
             if peer in replies:
@@ -405,11 +396,11 @@ class SchemaBook(SchemaChanges):
         )
 
     def came_back(self, peer: NodeId) -> None:
-        """Forget what was said of a peer's earlier life: what it has now, gossip tells."""
+        """Forget which schema a returning peer had synced; gossip reports its current one."""
         self._agreed.pop(peer, None)
 
     def _learn(self, theirs: Schema | None) -> str:
-        """Merge what a peer answered; give its digest, or nothing if it knew no more."""
+        """Merge a peer's reply and return its digest, or "" if the reply held no schema."""
         if theirs is None:
             return ""
         self._take(self.schema.merge(theirs))
@@ -418,18 +409,18 @@ class SchemaBook(SchemaChanges):
     # ------------------------------------------------------------------ the log's applier
 
     def apply(self, body: bytes) -> None:
-        """Take in a decided change; what came by another way already changes nothing."""
+        """Merge a decided change. If a push or a pull brought it already, nothing changes."""
         self._take(self.schema.merge(decode(body)))
 
     def state(self) -> bytes:
-        """Return the schema: it has all changes of the log so far, and may have more."""
+        """Return the encoded schema, which includes all applied entries and perhaps later ones."""
         return self._encoded
 
     def install(self, state: bytes) -> None:
-        """Take in a schema that has changes which this node has missed."""
+        """Merge the schema from another node's snapshot."""
         self._take(self.schema.merge(decode(state)))
 
-    # ------------------------------------------------------------------ keeping
+    # ------------------------------------------------------------------ storing
 
     def _take(self, schema: Schema) -> None:
         if schema == self.schema:
@@ -458,6 +449,6 @@ class SchemaBook(SchemaChanges):
 
 
 def _known_schema(reply: bytes) -> Schema | None:
-    """Read what a peer knows; None where it knows no more than it was told."""
+    """Decode the reply to a push or a pull; return None if the peer had nothing new."""
     known = body_of(reply, Known).schema
     return decode(known) if known else None

@@ -1,9 +1,8 @@
-"""Changes of the schema that clients ask for (`anel.doors.kit.schema_port`).
+"""The schema changes that doors can request (`anel.doors.kit.schema_port`).
 
-What a change does is a function of `anel.data.schema.schema.Schema`. It is checked against what this
-node knows and proposed to the ring's log. When another change was decided first, it is checked
-anew on the schema with that one in it: so the client of a change that another one excludes is
-told so at once.
+Each change is a function from one `anel.data.schema.schema.Schema` to the next. It is validated
+against the local schema and proposed to the ring's log. If another change is decided first, it is
+validated again, so a client whose change conflicts gets an error at once.
 """
 
 from abc import ABC, abstractmethod
@@ -34,19 +33,18 @@ from anel.ring.ring_view import Placed
 _ASK_AGAIN_MS = 200
 
 Done: TypeAlias = Callable[[RequestRefused | RequestFailed | None], None]
-"""Gets None when every living node has the change on disk."""
+"""Receives None once every live node has the change on disk, or an error."""
 Change: TypeAlias = Callable[[Schema, Stamp], Schema]
-"""Returns the schema with the change in it."""
+"""Returns the schema with the change applied, or raises `RequestRefused`."""
 Place: TypeAlias = Callable[[str, Replication, Done], None]
-"""Moves a keyspace's copies."""
+"""Starts the ring change that gives the named keyspace a new replication."""
 
 
 class SchemaChanges(SchemaIndex, ABC):
-    """The changes, without how nodes agree on them.
+    """The operations on the schema. A subclass supplies the consensus (`change`).
 
     Args:
-        ring: Who the nodes are, and where they have keyspaces now.
-        lacking_indexes: Lists the nodes whose release knows no indexes.
+        lacking_indexes: Lists the nodes whose release does not support indexes.
     """
 
     def __init__(self, ring: Ring, lacking_indexes: Callable[[], list[NodeId]]) -> None:
@@ -57,11 +55,11 @@ class SchemaChanges(SchemaIndex, ABC):
 
     @abstractmethod
     def change(self, what: str, change: Change, done: Done) -> None:
-        """Have a change decided, apply and spread it; `what` names it in the ring's log."""
+        """Decide a change in the log, apply it and spread it; `what` is the entry's summary."""
 
     @abstractmethod
     def _later(self, delay_ms: int, callback: Callable[[], None]) -> None:
-        """Call back after a while."""
+        """Run a callback after a delay."""
 
     def create_keyspace(
         self,
@@ -72,11 +70,11 @@ class SchemaChanges(SchemaIndex, ABC):
         first_copy: bool = False,
         done: Done,
     ) -> None:
-        """Make a keyspace.
+        """Create a keyspace.
 
-        A plain number is checked against the ring, and its copies go to distinct racks first
-        (`anel.ring.placement`); a `Replication` may ask for more copies than there are nodes,
-        as in Cassandra: its door has warned of it.
+        An integer `replication` must not exceed the number of nodes, and its replicas are spread
+        over racks (`anel.ring.placement`). A `Replication` may exceed it, as in Cassandra; the
+        door warns the client.
         """
         placement = self._placement(replication)
         definition = KeyspaceDefinition(placement, first_copy, durable_writes)
@@ -99,11 +97,10 @@ class SchemaChanges(SchemaIndex, ABC):
         first_copy: bool | None = None,
         done: Done,
     ) -> None:
-        """Change what is not None.
+        """Change the options of a keyspace that are not None.
 
-        Another replication is a change of the ring: it holds as soon as it is decided, and the
-        rows follow while clients go on. A plain number leaves copies by datacenter where they
-        are if there are as many already.
+        A new replication is a ring change: `done` is called once it is decided, and the rows move
+        in the background. An integer equal to the current total keeps the factors by datacenter.
         """
         present = self.keyspace(name)
         placement = None if replication is None else self._placement(replication, present)
@@ -143,9 +140,10 @@ class SchemaChanges(SchemaIndex, ABC):
         done: Done,
         tries: int = 20,
     ) -> None:
-        """Make an index, by its default name if none is given; each node builds its part.
+        """Create an index, with a default name if `name` is empty. Each node builds its part.
 
-        Nodes that have just started tell their release within a second.
+        It retries while a node has not advertised support for indexes, which a node that has just
+        started does within a second.
         """
         lacking = self._lacking_indexes()
         if lacking and tries > 1:
@@ -175,7 +173,7 @@ class SchemaChanges(SchemaIndex, ABC):
         )
 
     def restore(self, backup: Schema, done: Done) -> None:
-        """Make the keyspaces, tables and types of a backup that are not here."""
+        """Create the keyspaces, tables and types of a backup that do not exist yet."""
 
         def change(schema: Schema, _: Stamp) -> Schema:
             difference = conflict(schema, backup)
@@ -191,10 +189,10 @@ class SchemaChanges(SchemaIndex, ABC):
 
         self.change("restore what a backup has", change, done)
 
-    # ------------------------------------------------------------------ parts
+    # ------------------------------------------------------------------ placement
 
     def placement_of(self, keyspace: Keyspace) -> Replication:
-        """Return where a keyspace's copies are: the ring may have moved them, or do so now."""
+        """Return a keyspace's effective replication, including a move that is in progress."""
         if not self._ring.is_formed:
             return keyspace.replication
         view = self._ring.view
@@ -208,10 +206,9 @@ class SchemaChanges(SchemaIndex, ABC):
         return MovingReplication(present.factors, present.strategy, target)
 
     def placed(self) -> Iterator[tuple[Keyspace, int, bool]]:
-        """Yield each keyspace, how often its name was dropped, and whether the ring chose it.
+        """Yield each keyspace, how often its name was dropped, and whether it grows with the ring.
 
-        That is so of those that nodes make by themselves, until a setting or an ALTER says how
-        many copies they have.
+        Built-in keyspaces grow, until a setting or an ALTER fixes their replication factor.
         """
         for keyspace in self.keyspaces():
             state = self.schema.states[keyspace.name]
@@ -222,11 +219,11 @@ class SchemaChanges(SchemaIndex, ABC):
     def _placement(
         self, replication: Replication | int, present: Keyspace | None = None
     ) -> Replication:
-        """Choose where copies go of which only the number was given."""
+        """Turn a plain replication factor into a `Replication` that suits the ring's topology."""
         if isinstance(replication, Replication):
             return replication
         if not self._ring.is_formed:
-            return simple(replication)  # It is refused in a moment.
+            return simple(replication)  # `change` refuses the request anyway.
         places = self._ring.view.places
         before = None if present is None else target_of(present.replication)
         if before is None or before.strategy == "SimpleStrategy":
@@ -245,7 +242,7 @@ class SchemaChanges(SchemaIndex, ABC):
 
 
 def replication_in(placed: Sequence[Placed], keyspace: Keyspace, drops: int) -> Replication:
-    """Find where a ring has a keyspace: where it was made to be, if nobody has moved it."""
+    """Return a keyspace's replication from the ring view, or else from its definition."""
     for each in placed:
         if (each.keyspace, each.drops) == (keyspace.name, drops):
             return each.replication

@@ -1,8 +1,7 @@
-"""What a node's schema says now, ready to be asked for with every request.
+"""Fast lookups of keyspaces and tables in a node's current schema, for every request.
 
-Tables that a change did not touch stay the same objects, so that whatever was made from one
-(a plan, a shape) is known to hold as long as the table is the one it was made from. Where the
-ring has moved a keyspace's copies, or moves them now, its replication is what the ring says.
+A table that a change does not touch remains the same object, so callers can validate a cached
+plan by identity. A keyspace is returned with its effective replication from the ring view.
 """
 
 from typing import TypeVar
@@ -17,11 +16,7 @@ V = TypeVar("V")
 
 
 class SchemaIndex:
-    """The winning definitions by name and by id.
-
-    Attributes:
-        schema: What this node knows now.
-    """
+    """The current keyspaces and tables, by name and by id."""
 
     def __init__(self) -> None:
         self.schema = Schema()
@@ -30,41 +25,39 @@ class SchemaIndex:
         self._tables: dict[bytes, Table] = {}
         self._named: dict[tuple[str, str], Table] = {}
         self._dropped: dict[bytes, bool] = {}
-        # Asked for every request: the dictionaries themselves answer.
+        # These are called for every request, so bind the dictionaries' own methods.
         self.keyspace = self._keyspaces.get  # type: ignore[method-assign, assignment]
         self.table_by_id = self._tables.get  # type: ignore[method-assign, assignment]
 
     def keyspace(self, name: str) -> Keyspace | None:
-        """Return a keyspace as it is now."""
         return self._keyspaces.get(name)
 
     def keyspaces(self) -> list[Keyspace]:
-        """List the keyspaces in order of name."""
+        """Return all keyspaces, sorted by name."""
         return list(self._keyspaces.values())
 
     def table(self, keyspace: str, name: str) -> Table | None:
-        """Return a table as it is now."""
         return self._named.get((keyspace, name))
 
     def table_by_id(self, table: bytes) -> Table | None:
-        """Return a table by id: None for one unknown here and for one dropped."""
+        """Return the table with this id, or None if it was dropped or is not known here yet."""
         return self._tables.get(table)
 
     def is_dropped(self, table: bytes) -> bool:
-        """Return whether a table is gone for good, so that hints for it can be thrown away."""
+        """Return whether a table is known to be dropped, so that its hints can be discarded."""
         return table in self._dropped
 
     def drops_of(self, keyspace: str) -> int:
-        """Return how often a keyspace's name was dropped: tells one from a later one."""
+        """Return how often a keyspace name was dropped, which tells apart keyspaces of one name."""
         state = self.schema.states.get(keyspace)
         return 0 if state is None else state.drops
 
     def placement_of(self, keyspace: Keyspace) -> Replication:
-        """Return where a keyspace's copies are."""
+        """Return a keyspace's effective replication. The subclass consults the ring view."""
         return keyspace.replication
 
     def _show(self, schema: Schema) -> None:
-        """Show another schema."""
+        """Make `schema` the current one, and rebuild the lookup tables."""
         found = [self._keyspace_in(schema, name) for name in sorted(schema.states)]
         keyspaces = [keyspace for keyspace in found if keyspace is not None]
         tables = [table for keyspace in keyspaces for table in keyspace.tables]
@@ -76,7 +69,7 @@ class SchemaIndex:
         self._dropped = dict.fromkeys(schema.dropped_tables(), True)
 
     def _place(self) -> None:
-        """Show the keyspaces where the ring has them now."""
+        """Refresh the effective replication of all keyspaces."""
         placed = {name: self._placed(each) for name, each in self._defined.items()}
         _refill(self._keyspaces, placed)
 
@@ -87,7 +80,7 @@ class SchemaIndex:
         return msgspec.structs.replace(keyspace, replication=replication)
 
     def _keyspace_in(self, schema: Schema, name: str) -> Keyspace | None:
-        """Return a keyspace of another schema; the present one where nothing changed in it."""
+        """Return a keyspace of the new schema, reusing the current object if it is unchanged."""
         before = self._defined.get(name)
         if before is not None and schema.states[name] == self.schema.states[name]:
             return before
@@ -95,6 +88,6 @@ class SchemaIndex:
 
 
 def _refill(index: dict[K, V], content: dict[K, V]) -> None:
-    """Replace what a dictionary holds, for those that hold the dictionary."""
+    """Replace a dictionary's content in place, because callers hold its bound `get` method."""
     index.clear()
     index.update(content)

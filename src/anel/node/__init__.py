@@ -1,1 +1,1 @@
-"""One node assembled from its parts, over an Env and a Store."""
+"""Assembles one node from its parts (`parts`) and runs its lifecycle (`node`)."""

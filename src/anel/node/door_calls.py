@@ -1,4 +1,4 @@
-"""What a node's door asks or tells the same door of the other nodes."""
+"""Messages from a door on this node to the same door on other nodes: calls and CQL traces."""
 
 from collections.abc import Callable, Iterable
 from typing import TypeAlias
@@ -10,20 +10,20 @@ from anel.internode.requests import Requests
 from anel.membership.membership import Membership
 from anel.node.own_states import Feature, nodes_without
 
-# A living node answers within a round trip. One that is cut off is asked in vain until it counts
-# as dead, and holds up whoever waits for its answer for this long.
+# A live node replies within a round trip. An unreachable one delays each call by this long,
+# until the failure detector declares it dead.
 TIMEOUT_MS = 500
 _NOBODY_WAITS = 0
 
 Answerer: TypeAlias = Callable[[NodeId, bytes], bytes]
-TRACE_TIMEOUT_MS = 1_000  # A living node keeps a trace at once; drivers wait for 2 s in all.
+TRACE_TIMEOUT_MS = 1_000  # Storing a trace is immediate, and drivers wait 2 s in all.
 
 
 class DoorCalls:
-    """Calls between the doors of one protocol: small, quick, and each at most once.
+    """Small, quick calls between the doors of one protocol, delivered at most once.
 
     Attributes:
-        answerers: What answers a call from another node, by the door's name.
+        answerers: The handler for incoming calls, by the door's name.
     """
 
     def __init__(self, env: Env, requests: Requests, membership: Membership) -> None:
@@ -35,7 +35,7 @@ class DoorCalls:
     def ask(
         self, door: str, question: bytes, done: Callable[[dict[NodeId, bytes]], None]
     ) -> None:
-        """Ask every living node; `done` takes what those answered that did in time."""
+        """Call all live peers; `done` receives the replies that arrived within TIMEOUT_MS."""
         peers = self._peers()
         if not peers:
             done({})
@@ -51,22 +51,22 @@ class DoorCalls:
         )
 
     def tell(self, door: str, news: bytes, peers: Iterable[NodeId]) -> None:
-        """Send a message to some nodes, without an answer."""
+        """Send a one-way message to some peers."""
         message = pack_control(MessageType.DOOR, _NOBODY_WAITS, (door, news))
         for peer in peers:
             self._env.send(peer, message)
 
     def reach_all(self) -> bool:
-        """Return whether every member that lives knows of such calls, and of what came with them."""
+        """Return whether all live peers run a release with `Feature.DOOR_CALLS`."""
         peers = self._membership.live_peers()
         return not nodes_without(Feature.DOOR_CALLS, peers, self._membership)
 
     def count_peers(self) -> int:
-        """Count the other members, dead or alive."""
+        """Return the number of other members, dead or alive."""
         return len(self._membership.endpoints()) - 1
 
     def on_door(self, peer: NodeId, message: bytes) -> None:
-        """Serve DOOR; a door that is not open yet answers nothing."""
+        """Handle DOOR. If the door is not open yet, the reply is empty."""
         door, question = body_of(message, tuple[str, bytes])
         answerer = self.answerers.get(door)
         answer = b"" if answerer is None else answerer(peer, question)
@@ -81,10 +81,10 @@ class DoorCalls:
 
 
 class SharedTraces:
-    """What a node's doors hand to the others', and get from them.
+    """Copies CQL request traces to all nodes, since a driver may read a trace from any of them.
 
     Attributes:
-        when_came: Called with each trace that another node's door shared.
+        when_came: Callbacks that receive each trace sent by another node.
     """
 
     def __init__(self, env: Env, requests: Requests, membership: Membership) -> None:
@@ -94,7 +94,7 @@ class SharedTraces:
         self.when_came: list[Callable[[bytes], None]] = []
 
     def share(self, trace: bytes, done: Callback) -> None:
-        """Send a door's trace to the other living nodes; `done` runs once they have it."""
+        """Send a trace to all live peers, and call `done` once they have replied or timed out."""
         Poll(
             self._env,
             self._requests,
@@ -106,7 +106,6 @@ class SharedTraces:
         )
 
     def on_trace(self, peer: NodeId, message: bytes) -> None:
-        """Serve TRACE."""
         for callback in self.when_came:
             callback(body_of(message, bytes))
         reply = pack_control(MessageType.TRACE | REPLY, request_of(message), None)

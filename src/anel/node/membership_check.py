@@ -1,11 +1,8 @@
-"""Asks the other members whether this node is still one: who was taken out is told nothing.
+"""Checks that this node is still a member of its ring, since a removed node is not notified.
 
-    start      of a node that knows its ring from its last life: all members, a few times, until
-               one has answered; again with each link that comes up before. The node serves
-               meanwhile, for the others may be down as well
-    beat       one member after another, for as long as the node lives
-
-An answer is a member's view of the ring; `anel.ring.ring` finds out what it says of this node.
+After a restart the node pulls the ring view from all members, with backoff and whenever a link
+comes up, until one replies. It serves meanwhile, because the others may be down too. Later it
+polls one member after another. `anel.ring.ring` examines each view that comes back.
 """
 
 from functools import partial
@@ -13,17 +10,12 @@ from functools import partial
 from anel.env import Env, Timer
 from anel.ring.ring import Ring
 
-FIRST_PAUSE_MS = 20  # An answer may meet a link that is not up yet. Doubled each time.
+FIRST_PAUSE_MS = 20  # Doubled each time. A reply is lost if its link is not up yet.
 PAUSE_MS_MAX = 2_000
 
 
 class MembershipCheck:
-    """The questions of one node.
-
-    Args:
-        env: The node's world.
-        ring: The node's ring.
-    """
+    """Polls the other members for their ring view."""
 
     def __init__(self, env: Env, ring: Ring) -> None:
         self._env = env
@@ -33,12 +25,12 @@ class MembershipCheck:
         self._timer: Timer | None = None
 
     def start(self) -> None:
-        """Ask until one has answered."""
+        """Poll all members until one replies."""
         self._has_begun = True
         self._ask(FIRST_PAUSE_MS)
 
     def link_up(self) -> None:
-        """Ask anew, if nobody has answered yet."""
+        """Restart the polling if no member has replied yet."""
         if self._has_begun and not self._ring.is_confirmed:
             self.stop()
             self._ask(FIRST_PAUSE_MS)
@@ -52,12 +44,11 @@ class MembershipCheck:
         self._timer = self._env.set_timer(pause_ms, partial(self._ask, pause_ms * 2))
 
     def stop(self) -> None:
-        """Ask no more."""
         if self._timer is not None:
             self._timer.cancel()
 
     def beat(self) -> None:
-        """Ask the next member."""
+        """Poll the next member, round-robin."""
         others = [node for node in self._ring.members if node != self._ring.self_id]
         if others:
             self._asked += 1

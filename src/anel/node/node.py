@@ -1,11 +1,13 @@
-"""One node: its life over an Env and a Store, and the dispatch of messages.
+"""A node's lifecycle, its dispatch of messages, and its choice of consensus engine.
+
+::
 
     start     clock ceiling -> ring -> schema -> membership, hints, repair -> ready
-    receive   a reply goes to the request that waits for it, anything else to its handler
+    receive   a reply goes to the request that waits for it; any other message to its handler
 
-A node is ready once it has read its store, its clock's ceiling is durable and it belongs to a
-ring; the doors open then. It neither knows nor cares which world it lives in. What it is made
-of, and who takes which message, is `anel.node.parts`'s.
+A node is ready, and its doors open, once it has loaded its store, made its clock ceiling durable
+and joined a ring. It reaches the outside only through an `Env` and a `Store`, so the same code
+runs in a process and in the simulation. `anel.node.parts` builds its parts and lists the handlers.
 """
 
 import logging
@@ -25,9 +27,10 @@ from anel.node.settings import NodeSettings
 from anel.ring.ring_view import RingView
 from anel.storage.store import Store
 
-BEAT_MS = 1_000  # How often a node looks at itself and tells the ring what changed.
-FIGURES_BEATS = 5  # What grows all the time is told this seldom: telling costs n * n messages.
-MALFORMED = (  # What handlers raise on bytes that make no sense.
+BEAT_MS = 1_000  # The interval of periodic checks and of updates to the gossiped state.
+# Row counts and disk use are gossiped less often: each update costs n * n messages.
+FIGURES_BEATS = 5
+MALFORMED = (  # What handlers raise for a malformed message.
     UnknownFormat,
     CorruptData,
     ProtocolError,
@@ -35,25 +38,20 @@ MALFORMED = (  # What handlers raise on bytes that make no sense.
     msgspec.DecodeError,
     ValueError,
     IndexError,
-    KeyError,  # A type of message that this release does not know, too.
+    KeyError,  # Also raised for a message type that this release does not know.
 )
 
 log = logging.getLogger("anel.node")
 
 
 class Node(NodeParts):
-    """One node.
+    """One member of a ring.
 
     Attributes:
-        is_ready: It serves clients.
-        refused: Why its ring would not have it; None while all is well.
-        when_refused: Called with that.
-        malformed: Messages of peers that made no sense and were dropped.
-
-    Args:
-        env: Its world.
-        store: Its store.
-        settings: Who it is and how it finds its ring.
+        is_ready: Whether it serves clients.
+        refused: The error with which the ring refused to admit it, if any.
+        when_refused: Callbacks that receive that error.
+        malformed: The number of malformed messages from peers that it has dropped.
     """
 
     def __init__(self, env: Env, store: Store, settings: NodeSettings) -> None:
@@ -74,16 +72,16 @@ class Node(NodeParts):
         )
         self.membership.when_changed.append(self._heard)
 
-    # ------------------------------------------------------------------ life
+    # ------------------------------------------------------------------ lifecycle
 
     def start(self) -> None:
-        """Begin: everything that follows happens in callbacks.
+        """Load the stored state, and found or join a ring if needed. The rest runs in callbacks.
 
         Raises:
-            CorruptData, UnknownFormat: What the store keeps of the ring or the schema cannot be
-                read; the node must not start.
+            CorruptData, UnknownFormat: The stored ring view or schema cannot be decoded, so the
+                node must not start.
         """
-        self.clock.now()  # Asks for the first ceiling.
+        self.clock.now()  # The first reading writes the first ceiling.
         formed = self.ring.load()
         self.schema.load()
         self.indexes.load()
@@ -110,7 +108,7 @@ class Node(NodeParts):
             )
             self.ring.adopt(view)
         elif self.store.recovering or any(s != settings.address for s in settings.seeds):
-            # A damaged store has lost the view as well: founding anew would split the ring.
+            # A damaged store has lost its ring view too; founding a new ring would split the old one.
             self.admission.join(settings.seeds, self._joined)
         else:
             self.admission.found(incarnations, is_database_0_single=is_single)
@@ -173,19 +171,19 @@ class Node(NodeParts):
             self.rounds.switch.begin(done)
 
     def when_ready(self, callback: Callback) -> None:
-        """Call back once the node serves (at once if it does)."""
+        """Call back once the node is ready; at once if it already is."""
         if self.is_ready:
             callback()
         else:
             self._when_ready.append(callback)
 
     def leave(self) -> None:
-        """Tell the others that this node stops, and take no more programs of theirs."""
+        """Announce a graceful shutdown to the peers, and refuse programs that they forward."""
         self.proposers.leave()
         self.membership.leave()
 
     def stop(self) -> None:
-        """Stop all timers and flows; the store stays with the caller."""
+        """Stop all timers and background work. The caller closes the store."""
         self._is_stopped = True
         self.is_ready = False
         if self._beat is not None:
@@ -212,10 +210,10 @@ class Node(NodeParts):
         if self.loaded_rounds is not None:
             self.loaded_rounds.stop()
 
-    # ------------------------------------------------------------------ the world's calls
+    # ------------------------------------------------------------------ calls from the transport
 
     def receive(self, peer: NodeId, message: bytes) -> None:
-        """Take one message from a peer; one that makes no sense is dropped."""
+        """Dispatch a message from a peer, or drop it if it is malformed."""
         try:
             kind = message[0]
             if kind & REPLY:
@@ -226,9 +224,9 @@ class Node(NodeParts):
             self._drop(peer, error)
 
     def _drop(self, peer: NodeId, error: Exception) -> None:
-        """Count a message, and log each time that their number has doubled.
+        """Count a malformed message, and log a warning each time the count has doubled.
 
-        The place tells a peer's bytes from a fault of this node's own, which can look the same.
+        The warning names the line that raised, since a local bug can look like a bad message.
         """
         self.malformed += 1
         if self.malformed & (self.malformed - 1) == 0:
@@ -244,28 +242,26 @@ class Node(NodeParts):
             )
 
     def link_up(self, peer: NodeId, address: Address) -> None:
-        """Messages can be sent to a peer from now on."""
         self.groups.link_up(peer)
         self.admission.link_up(peer, address)
         self.membership.link_up(peer, address)
         self.membership_check.link_up()
 
     def link_down(self, peer: NodeId) -> None:
-        """The link to a peer broke."""
         self.requests.link_down(peer)
         self.groups.link_down(peer)
         self.admission.link_down(peer)
         self.membership.link_down(peer)
 
     def merge_clock(self, peer_us: int) -> bool:
-        """Take in the clock of a frame; False refuses the frame."""
+        """Merge the hybrid clock of an incoming frame; return False if it is too far ahead."""
         return self.clock.merge(peer_us)
 
     def clock_us(self) -> int:
-        """Return the clock that a frame carries."""
+        """Return the hybrid clock to send with an outgoing frame."""
         return self.clock.last_us
 
-    # ------------------------------------------------------------------ its own affairs
+    # ------------------------------------------------------------------ listeners and timers
 
     def _ring_changed(self, view: RingView) -> None:
         self.membership.ring_changed(view)
@@ -310,7 +306,7 @@ class Node(NodeParts):
         self.ring_changes.retire_if(self._holds_nothing, self.hints.close)
 
     def _holds_nothing(self) -> bool:
-        """Return whether nothing is here that others need."""
+        """Return whether this node has no hints, batches or rows left that other nodes need."""
         is_empty = not self.hints.count and not len(self.batches)
         return is_empty and self.leftovers.is_clean and self.groups.holds_nothing()
 
@@ -318,7 +314,7 @@ class Node(NodeParts):
         self.membership.update(rows=self.rows(), disk_bytes=self.store.disk_bytes())
 
     def rows(self) -> int:
-        """Count the records of all tables on this node's disk, but for those of its own log."""
+        """Return the number of records in this node's store, excluding the ring's log."""
         return rows_in(self.store)
 
     def _tell_self(self) -> None:

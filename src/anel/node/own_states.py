@@ -1,4 +1,4 @@
-"""What a node says of itself, for gossip to spread, and what others may rely on."""
+"""The state that a node gossips about itself, and feature checks on the state of its peers."""
 
 from collections.abc import Iterable
 from enum import IntEnum
@@ -14,17 +14,17 @@ _ENCRYPTION_KEYS = "encryption_keys"  # Between nodes: never change.
 
 
 class Feature(IntEnum):
-    """What not every release knows. A node tells the last one it knows; the first tell none.
+    """Capabilities that earlier releases lack. A node gossips the highest one that it supports.
 
-    What an earlier release would trip over is used once `nodes_without` finds nobody.
+    Use a feature only once `nodes_without` returns no node for it.
     """
 
-    LONG_KEYS = 1  # Beyond 65,535 bytes; ids of prepared statements do not depend on USE.
-    ROLES = 2  # Entries of the ring's log about roles.
-    DOOR_CALLS = 3  # The message DOOR; programs of the Redis door that tell what they changed.
-    FILES = 4  # Programs that name files.
+    LONG_KEYS = 1  # Keys over 65,535 bytes; prepared statement ids independent of USE.
+    ROLES = 2  # ROLES entries in the ring's log.
+    DOOR_CALLS = 3  # The DOOR message; Redis programs that report what they changed.
+    FILES = 4  # Programs in the language FILES.
     INDEXES = 5  # A schema with indexes, and reads that use them.
-    GROUPS = 6  # Raft groups, also in a ring that has agreed by rounds so far.
+    GROUPS = 6  # Raft groups, and the switch to them from Paxos rounds.
     RESTORE_KEYS = 7  # Programs that restore Redis keys with their elements.
     DYNAMODB = 8  # Programs on DynamoDB's items, and its indexes.
 
@@ -32,7 +32,7 @@ class Feature(IntEnum):
 def nodes_without(
     feature: Feature, nodes: Iterable[NodeId], membership: Membership
 ) -> list[NodeId]:
-    """Return which of some nodes do not know a feature, or have not said so yet."""
+    """Return the nodes that lack a feature, or have not yet gossiped their feature level."""
     told = {node: membership.endpoint(node) for node in nodes if node != membership.own.node}
     return [
         node
@@ -44,7 +44,7 @@ def nodes_without(
 def nodes_without_key(
     fingerprint: str, nodes: Iterable[NodeId], membership: Membership
 ) -> list[NodeId]:
-    """Return which of some nodes cannot decrypt what a key encrypts, or have not said so yet."""
+    """Return the nodes that have not gossiped the fingerprint of this encryption key."""
     told = {node: membership.endpoint(node) for node in nodes if node != membership.own.node}
     return [
         node
@@ -54,7 +54,7 @@ def nodes_without_key(
 
 
 def states_of(settings: NodeSettings, store: Store) -> dict[str, str | int]:
-    """Return who it is, where its doors are, and how its store fares."""
+    """Return the gossip entries for this node's release, doors, keys and store health."""
     number = {} if settings.number is None else {"number": settings.number}
     keys = settings.encryption_keys
     return {
@@ -69,5 +69,5 @@ def states_of(settings: NodeSettings, store: Store) -> dict[str, str | int]:
 
 
 def rows_in(store: Store) -> int:
-    """Count the records of all tables in a store, but for those of the ring's own log."""
+    """Return the number of records in a store, excluding the ring's log."""
     return sum(store.summary(table).rows for table in store.tables() if table != LOG_TABLE_ID)

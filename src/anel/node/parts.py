@@ -1,14 +1,15 @@
-"""The parts of one node: made in the order in which they need each other, then introduced.
+"""Builds the parts of a node in dependency order, and connects them.
 
-    the ring      who the others are, and what all have agreed on
-    requests      what clients ask goes through the coordinator, to this replica and to others
-    copies        what mends and tidies the rows of this node, unasked
-    changes       what brings a node into its ring, and moves rows when the ring changes
+::
 
-A part gets what it calls from its constructor; a lambda there names a part that is made later.
-`_introduce` only subscribes parts to each other, and connects those that the log serves.
+    _know_the_ring        ring view, membership and schema
+    _serve_requests       replica, coordinator, Paxos, Raft groups and the program runner
+    _keep_copies_equal    hint replay, anti-entropy, recovery and purging
+    _follow_changes       the ring's log, admission and ring changes
 
-Each part says in its own file what it is for; what the node does with them, `anel.node.node`.
+Each part receives its dependencies in its constructor; a lambda there refers to a part that is
+built later. `_introduce` then adds the listeners and the appliers of the log. `anel.node.node`
+starts and stops the parts.
 """
 
 from collections.abc import Callable, Iterator
@@ -81,68 +82,59 @@ CEILING_META = b"clock"
 
 
 class ChordPort(Protocol):
-    """Chord on one node."""
+    """Chord routing on one node (`anel.lab.modes.on_node`), which is imported on demand."""
 
     @property
     def router(self) -> RingPort:
-        """Finds the replicas of a key hop by hop, as `routing = "chord"` wants it."""
+        """The ring view for `routing = "chord"`, which finds a key's replicas hop by hop."""
 
     def on_route_find(self, peer: NodeId, message: bytes) -> None:
-        """Serve ROUTE_FIND: every node answers the look-ups of others, however it routes."""
+        """Handle ROUTE_FIND. Every node serves lookups, whichever routing it uses itself."""
 
     def on_route_step(self, peer: NodeId, message: bytes) -> None:
-        """Serve ROUTE_STEP: a step of a route that somebody looks at."""
+        """Handle ROUTE_STEP, one hop of a route that a user is tracing."""
 
     def measures(self) -> Iterator[tuple[str, str, float]]:
-        """Yield what look-ups count, as (name, label's value, value)."""
+        """Yield the lookup metrics as (name, label value, value)."""
 
     def lookups_report(self) -> Any:
-        """Report what look-ups cost (`anel.doors.http.backend.LookupsReport`)."""
+        """Return the cost of lookups as an `anel.doors.http.backend.LookupsReport`."""
 
     def trace(self, report: Any, bits: int, done: Callable[[Any], None]) -> None:
-        """Add the way to a report's token (`anel.doors.http.backend.AdminBackend.trace`)."""
+        """Add the route to the report's token (`anel.doors.http.backend.AdminBackend.trace`)."""
 
 
 class NodeParts:
-    """What a node is made of.
+    """The parts of one node.
 
     Attributes:
-        env: Its world.
-        store: Its store.
-        settings: What it was told before its start.
-        clock: Its hybrid logical clock.
-        requests: Its requests under way.
-        ring: Its view of the ring.
-        schema: Its schema.
-        membership: What it believes of the others.
-        traces: Traces of requests that its doors share with the others'.
-        door_calls: What its doors ask the same doors of the others.
-        indexes: The indexes of its store.
-        replica: It as a replica.
-        hints: The mutations it keeps for others.
-        batches: The logged batches it keeps for their coordinators.
-        coordinator: It as a coordinator: what the doors talk to.
-        programs: What runs conditional requests.
-        groups: What decides them in a ring that agrees by groups.
-        group_keyspaces: In which keyspaces.
-        lost_ranges: Has those begin anew of which no group is left.
-        log: The ring's own log, as far as it knows it.
-        log_spread: What tells others of it.
-        roles: Who may log in, and what they may do then.
-        log_anew: What begins it anew, when most of its voters are gone for good.
-        hint_replay, batch_replay: What brings hints and batches where they belong.
-        anti_entropy: What compares its rows with the other replicas'.
-        refill: What brings its rows back after damage.
-        acceptor_refill: What brings the states of conditional requests back after damage.
-        purging: Its part in removing what was deleted for good.
-        debt: What it knows not to be everywhere yet.
-        admission: What brings it into its ring.
-        belonging: What asks the others whether it is still in the ring.
-        ring_wishes: What it was asked to change of the ring.
-        ring_changes: What drives changes of the ring.
-        transfer: What brings it the rows of ranges that it will hold.
-        leftovers: What gives away the rows of ranges that it does not hold any more.
-        handlers: Who takes each message that is no reply, by its type.
+        clock: The hybrid logical clock.
+        requests: Requests to peers that are waiting for a reply.
+        ring: The current ring view.
+        membership: The failure detector and gossip.
+        traces, door_calls: Messages between this node's doors and those of its peers.
+        replica: Serves plain reads and writes from the local store.
+        hints, batches: Hinted writes and logged batches that this node keeps for others.
+        coordinator: Runs clients' plain reads and writes.
+        programs: Runs clients' programs, such as Redis commands and conditional writes.
+        acceptor, proposers: Paxos, for the ring's log and for tables that do not use Raft.
+        loaded_rounds: The parts that only tables under Paxos need; None until `rounds` is used.
+        groups: The Raft groups.
+        group_keyspaces: The keyspaces for which Raft groups have been created.
+        lost_ranges: Restarts ranges whose Raft group is lost for good.
+        log, log_gossip, log_recovery: The ring's log, its spreading, and its disaster recovery.
+        roles: Users, passwords and permissions.
+        hint_replay, batch_replay: Deliver stored hints and abandoned batches.
+        anti_entropy: Compares and repairs rows with the other replicas.
+        refill, acceptor_refill: Recover the rows and the Paxos states after the store is lost.
+        purging: Removes old tombstones.
+        debt, lagging: Estimate how many writes are not fully replicated.
+        admission: Founds or joins a ring.
+        membership_check: Detects that this node has been removed from its ring.
+        change_requests, ring_changes: Propose ring changes, and drive them to completion.
+        transfer: Fetches the rows of ranges that this node gains.
+        leftovers: Hands over and deletes the rows of ranges that it has lost.
+        handlers: The handler for each message type other than replies.
     """
 
     def __init__(self, env: Env, store: Store, settings: NodeSettings) -> None:
@@ -159,7 +151,7 @@ class NodeParts:
 
     @cached_property
     def chord(self) -> ChordPort:
-        """Chord on this node: imported when a setting, another node or a person asks for it."""
+        """Chord routing, imported when a setting, a peer or a user first needs it."""
         made: ChordPort = load(CHORD)(self)
         return made
 
@@ -395,7 +387,7 @@ class NodeParts:
         )
 
     def _introduce(self) -> None:
-        """Have parts hear of others that were made after them; the log is decided by programs."""
+        """Subscribe parts to those built after them, and register the appliers of the log."""
         self.schema.connect(self.log, self.log_gossip, self.change_requests.place)
         self.schema.listeners.append(self.indexes.follow_schema)
         self.membership.when_up.append(self.hint_replay.node_up)
@@ -465,10 +457,10 @@ class NodeParts:
             MessageType.GROUP_ROUNDS: lambda *sent: self.rounds.migration.on_ask(*sent),
         }
 
-    # ------------------------------------------------------------------ what they ask of others
+    # ------------------------------------------------------------------ callbacks for the parts
 
     def _is_moving(self) -> bool:
-        """Return whether rows may be on their way between nodes, or lie here for others."""
+        """Return whether rows may be moving between nodes, or wait here to be handed over."""
         return (
             self.ring.token_map.is_moving
             or not self.leftovers.is_clean
@@ -484,7 +476,7 @@ class NodeParts:
         return None if endpoint is None else str(endpoint.states.get("purge", ""))
 
     def _unfinished_log(self, prefix: bytes) -> tuple[bytes, int]:
-        """Return what this voter has accepted and not committed, and the last entry it has."""
+        """Return a log partition's uncommitted ballot (or b"") and the last index in its rows."""
         state = self.acceptor.state(prefix)
         head = log_program.head_in(self.store.get(prefix + log_program.HEAD) or b"")
         is_open = state.accepted > state.committed
@@ -492,14 +484,17 @@ class NodeParts:
 
 
 def durable_clock(env: Env, store: Store) -> HybridClock:
-    """Make the clock; its first reading asks for its first ceiling."""
+    """Return a hybrid clock that keeps a ceiling in the store, so a restart cannot set it back.
+
+    Source: CORRECTNESS 9.
+    """
 
     def raise_ceiling(ceiling_us: int) -> None:
         try:
             store.put_meta(CEILING_META, ceiling_us.to_bytes(8, "big"))
         except DiskFailed:
-            # Without it no timestamp may leave. The sync fails too, and ends the node; whoever
-            # asked for the time is not to meet the disk.
+            # No timestamp may be used without a durable ceiling. The sync will fail too and end the
+            # node, so the caller that only read the clock need not see the error.
             store.when_durable(lambda: raise_ceiling(ceiling_us), forced=True)
             return
         store.when_durable(lambda: clock.ceiling_is_durable(ceiling_us), forced=True)

@@ -1,9 +1,8 @@
-"""What of a node may still bring something old to a replica, and when it no longer does.
+"""Holds back a purge of tombstones until this node can no longer deliver older writes.
 
-A purge waits here (`anel.repair.purging`) until all that was issued up to an instant has come
-to its replicas: values that were accepted and perhaps chosen, batches left by coordinators, and
-hints, which come last because the others may leave some. Where the ring agrees by groups, their
-logs may bring a member old entries for as long as they have them.
+Such a write would resurrect deleted data, so `anel.repair.purging` waits here. Old writes may
+linger in accepted Paxos values, in Raft logs, in logged batches and in hints. Hints are checked
+last, because the others can create them.
 
 Source: CORRECTNESS 5, 8 and 17.
 """
@@ -25,14 +24,10 @@ _NOBODY = NodeId(bytes(16))
 
 
 class PurgeBarrier:
-    """One node's.
+    """Waits until this node holds no undelivered write issued up to a given instant.
 
     Args:
-        env: Its world.
-        batches: The batches that it keeps for others.
-        hints: The mutations that it keeps for others.
-        acceptor: It as an acceptor.
-        is_logged: Tells whether the log of a group has an entry of up to an instant.
+        is_logged: Returns whether a Raft log here still has an entry from up to an instant.
     """
 
     def __init__(
@@ -50,14 +45,14 @@ class PurgeBarrier:
         self._is_logged = is_logged
 
     async def wait(self, instant: int) -> None:
-        """End once nothing issued up to an instant is kept here for anyone."""
+        """Wait until no write issued up to `instant` is left in Paxos, Raft, batches or hints."""
         await self._wait_for_pending(instant)
         while self._is_logged(instant):
             await pause(self._env, _PAUSE_MS)
         await self.wait_for_kept(instant)
 
     async def wait_for_kept(self, instant: int) -> None:
-        """End once no hint or batch issued up to an instant is kept here for anyone."""
+        """Wait until no write issued up to `instant` is left in batches or hints."""
         await self._written()
         while not self._hints.is_loaded or self._has_hint(instant):
             await pause(self._env, _PAUSE_MS)
@@ -69,12 +64,13 @@ class PurgeBarrier:
     async def _written(self) -> None:
         while not self._batches.is_loaded:
             await pause(self._env, _PAUSE_MS)
-        for batch in self._batches.batches():  # Later ones hold later mutations.
+        # Batches logged from now on hold only later writes.
+        for batch in self._batches.batches():
             while self._batches.holds(batch):
                 await pause(self._env, _PAUSE_MS)
 
     async def _wait_for_pending(self, instant: int) -> None:
-        """Begin nothing old any more, and see all that was accepted chosen, or replaced."""
+        """Reject old ballots, and wait until old accepted values are committed or superseded."""
         acceptor = self._acceptor
         acceptor.raise_guard(ballot_at(instant, _NOBODY))
         while not acceptor.pending.is_whole:
@@ -89,6 +85,6 @@ class PurgeBarrier:
         state = self._acceptor.state(prefix)
         if state.accepted <= state.committed or state.accepted_value is None:
             return False
-        # A later round may have taken over a change of an earlier one.
+        # Check the origins, since a later round may have adopted an older change.
         value = unpack_value(state.accepted_value)
         return any(time_of(origin) <= instant for origin, _ in value)

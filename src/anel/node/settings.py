@@ -1,4 +1,4 @@
-"""What a node must be told before its start: who it is and how it finds its ring."""
+"""The settings that a node needs before it starts: its identity and how to find its ring."""
 
 from dataclasses import dataclass, field
 
@@ -18,29 +18,29 @@ from anel.ring.ring_view import Location, RingView
 
 @dataclass(frozen=True, slots=True)
 class NodeSettings:
-    """The settings of one life of a node.
+    """The settings for one run of a node.
 
     Attributes:
-        node: Its id for life.
-        generation: Which start of the node this is; greater than at any earlier start.
-        address: Where its internode listener is, as peers reach it.
+        node: The node's permanent id.
+        generation: Identifies this run; greater than that of any earlier run.
+        address: The internode address at which peers reach it.
         location: Its datacenter and rack.
-        initial_ring: The ring that it is born into, when its members were all known before
-            their first start; None: it forms a ring of its own or joins through `seeds`.
-        seeds: Internode addresses of a ring to join.
-        tokens: The tokens to join with; empty leaves the choice to the allocation.
-        replaces: The id of a dead node whose place to take; empty: none.
-        capacity: The share of the keys to join with, beside the others'.
-        replication: Replication factor of keyspace redis when the ring is formed; None: as many
-            as there are nodes, three at most.
-        doors: Door to "HOST:PORT", told to the ring.
-        release: This program's release, told to the ring.
-        number: What people call it by, told to the ring; None: it has only its id.
-        encryption_keys: The fingerprints of its keys for secrets, told to the ring.
-        routing: How requests find replicas: from the whole token map, or by Chord's fingers.
-        agreement: How a new ring agrees on the keys of keyspace redis.
-        redis_database_0: Where a new ring has the keys of that database.
-        timing: Periods of the failure detector.
+        initial_ring: The first ring view, if all members were known in advance. If None, the
+            node founds a ring or joins one through `seeds`.
+        seeds: Internode addresses of members of the ring to join.
+        tokens: The tokens to join with; if empty, the ring allocates them.
+        replaces: The id of a dead node to replace, or empty.
+        capacity: Its share of the keys, relative to the other nodes.
+        replication: The replication factor of keyspace redis in a new ring. If None, the factor
+            follows the number of nodes, up to three.
+        doors: (door, "HOST:PORT") pairs, published through gossip.
+        release: Anel's version, published through gossip.
+        number: A short number by which commands can name the node, published through gossip.
+        encryption_keys: The fingerprints of its encryption keys, published through gossip.
+        routing: Whether requests find replicas in the full token map or by Chord lookups.
+        agreement: Whether a new ring uses Raft groups or Paxos rounds for its tables.
+        redis_database_0: Whether a new ring spreads that database or keeps it in one partition.
+        timing: The intervals of the failure detector.
     """
 
     node: NodeId

@@ -1,20 +1,18 @@
-"""One replica as an acceptor: promises, accepts, learns what was chosen, and says what it has.
+"""The Paxos acceptor and learner of a node, for all of its partitions.
 
 ::
 
-    prepare(b)          only if b's time is later than all promised; promised = b
-    accept(b, v, before, next)
-                        unless more was promised: what was chosen before is brought into the
-                        rows, v is accepted and `next` promised, all in one record
-    commit(b, v)        v was chosen: into the rows
-    read                state and rows, once no promise or acceptance of theirs is unsynced
-    prune(b)            all replicas have committed b: its value is dropped, the floor raised
+    prepare(b)                  promise b, if its time is later than every earlier promise
+    accept(b, v, before, next)  unless a higher ballot was promised: commit the previous value,
+                                accept v and promise `next`, all in one write
+    commit(b, v)                apply the chosen value v to the rows
+    read                        report the state and the rows, once they are durable
+    prune(b)                    all replicas committed b: drop its value and raise the floor
 
-Whatever `durability` says, a promise or an acceptance is on disk before it is answered. The
-state lies among the store's named states and is written in one batch with the rows it speaks
-of. A node whose store was damaged does not vote until its states have come back from all others
-(`acceptor_refill`); meanwhile these have taken its `guard`: nothing up to it is begun any more.
-When to prune is the matter of `pruning`.
+Promises and acceptances are fsynced before the reply, whatever the `durability` setting says. A
+partition's state is stored as metadata, in the same batch as the rows that it commits. A node
+that lost its store does not vote until it has copied the states of all other replicas
+(`acceptor_refill`). `anel.rounds.pruning` decides when to prune.
 
 Source: Lamport, "Paxos Made Simple" (2001); CORRECTNESS 5, 12, 16 and 17.
 """
@@ -53,8 +51,8 @@ from anel.programs.partition_rows import records_in
 from anel.storage.store import Record, Store
 
 FLOOR = b"paxos-floor"
-GUARD = b"paxos-guard"  # Raised for others that lost their promises.
-LOST = b"paxos-lost"  # There while promises are lost with a damaged store.
+GUARD = b"paxos-guard"  # Raised on behalf of nodes that lost their promises.
+LOST = b"paxos-lost"  # Present while this node is recovering lost promises.
 EXCUSED = b"paxos-excused"
 
 Judged: TypeAlias = Callable[[Verdict], None]
@@ -71,35 +69,36 @@ _OK = Verdict(Status.OK)
 
 
 class SystemPartitions(Protocol):
-    """The owner of all partitions under one table id."""
+    """The owner of partitions that belong to no table, which today means the ring's log.
+
+    The log decides the token map, so it cannot take its acceptors from that map, nor wait for
+    ring views to agree. Its owner supplies the acceptors and says whether this node may vote.
+    """
 
     def scope(self, prefix: bytes) -> Scope | None:
-        """Return who takes part in a partition's rounds; None while that is not known here."""
+        """Return a partition's acceptors and quorum, or None if this node does not know them."""
 
     def refusal(self, prefix: bytes) -> Status:
-        """Tell why this node does not vote on a partition; OK when it does."""
+        """Return OK if this node may vote on a partition, or else the status to reply with."""
 
 
 class Acceptor:
-    """This node as an acceptor.
+    """This node's acceptor.
 
     Attributes:
-        store: Where the states lie, among the rows.
-        states: They.
-        floor: Nothing up to it is promised where a partition has no promise of its own.
-        guard: Nothing up to it is promised anywhere.
-        has_lost: Promises were lost with a damaged store: it does not vote.
-        excused: What was chosen up to it may be missing here: an operator accepted that loss.
-        pending: The partitions with something accepted that was not seen chosen.
-        unpruned: The partitions whose states may be pruned some time.
-        systems: By table id, who owns partitions that are no table's.
-        held: How many states are known to be here.
-        outbid: How many ballots were refused.
-        pruned: How many states were pruned.
-        is_over: Tells of a table whether Raft groups decide its partitions by now: then this node
-            takes part in no more rounds of theirs.
-        is_single_copy: Tells whether this node has a partition's only copy: then nobody else
-            proposes for it (`anel.rounds.unreplicated`).
+        states: The state of each partition, kept in `store`.
+        floor: Stands in for the promise of every partition whose own promise was pruned.
+        guard: No ballot up to this one is promised or accepted, in any partition.
+        has_lost: The node lost its promises with its store, and must not vote yet.
+        excused: Values chosen up to this ballot may be missing; an operator accepted the loss.
+        pending: Partitions with an accepted value that is not known to be chosen.
+        unpruned: Partitions whose state is a candidate for pruning.
+        systems: The owners of partitions that belong to no table, by table id.
+        held: How many partitions have a state here.
+        outbid, pruned: How many ballots were rejected and states pruned, for the metrics.
+        is_over: Returns whether a table has moved to Raft, so that this node refuses its rounds.
+        is_single_copy: Returns whether this node is a partition's only replica. Then no other
+            node may propose for it (`anel.rounds.unreplicated`).
     """
 
     def __init__(
@@ -139,36 +138,34 @@ class Acceptor:
     # ------------------------------------------------------------------ from other nodes
 
     def on_prepare(self, peer: NodeId, message: bytes) -> None:
-        """Serve PAXOS_PREPARE."""
         ask = unpack_ask(message)
         report = partial(self._report, peer, MessageType.PAXOS_PREPARE, request_of(message))
         if self.is_single_copy(ask.prefix):
-            report(Report(Status.RECOVERING))  # Of an earlier release, or the ring has changed.
+            # The proposer runs an earlier release, or its ring view is stale.
+            report(Report(Status.RECOVERING))
         else:
             self.prepare(ask, report)
 
     def on_read(self, peer: NodeId, message: bytes) -> None:
-        """Serve PAXOS_READ."""
         report = partial(self._report, peer, MessageType.PAXOS_READ, request_of(message))
         self.read(unpack_ask(message), report)
 
     def on_accept(self, peer: NodeId, message: bytes) -> None:
-        """Serve PAXOS_ACCEPT.
+        """Handle PAXOS_ACCEPT.
 
         Raises:
-            CorruptData: The value is none: kept, it would stop whoever reads the partition.
+            CorruptData: The value is malformed. Storing it would break all reads of the partition.
         """
         request = request_of(message)
         verdict = partial(self._judge, peer, MessageType.PAXOS_ACCEPT, request)
         accept = unpack_accept(message)
         changes = checked_value(accept.value)
         if self.is_single_copy(accept.prefix):
-            verdict(Verdict(Status.RECOVERING))  # As above.
+            verdict(Verdict(Status.RECOVERING))  # As in `on_prepare`.
         else:
             self.accept(accept, verdict, changes=changes)
 
     def on_commit(self, peer: NodeId, message: bytes) -> None:
-        """Serve PAXOS_COMMIT."""
         request = request_of(message)
         commit = unpack_commit(message)
         if commit.value is not None:
@@ -193,7 +190,7 @@ class Acceptor:
     # ------------------------------------------------------------------ from this node
 
     def prepare(self, ask: Ask, done: Reported) -> None:
-        """Promise to accept nothing below a ballot, and report."""
+        """Phase 1b: promise to reject lower ballots, and report the state and the rows."""
         if self._holds(ask.prefix, self.prepare, ask, done):
             return
         status = self.refusal(ask.epoch, ask.prefix)
@@ -214,12 +211,11 @@ class Acceptor:
             done(Report(_REFUSED[type(error)]))
 
     def accept(self, accept: Accept, done: Judged, *, changes: Value | None = None) -> None:
-        """Accept a value, take in the chosen one before it, promise the next ballot.
+        """Phase 2b: accept a value, commit the previous one, and promise the next ballot.
 
         Args:
-            accept: The value and its ballots.
-            done: Told once it is on disk, or refused.
-            changes: The value, where it has been read.
+            done: Called once the state is durable, or with a refusal.
+            changes: The decoded value, if the caller already has it.
         """
         prefix, ballot = accept.prefix, accept.ballot
         if self._holds(prefix, self.accept, accept, done, changes=changes):
@@ -230,7 +226,7 @@ class Acceptor:
             return
         try:
             state = self.state(prefix)
-            if ballot in (state.accepted, state.committed):  # Repeated.
+            if ballot in (state.accepted, state.committed):  # A duplicate message.
                 self._when_synced(partial(done, _OK))
                 return
             limit = self._limit(state)
@@ -246,7 +242,7 @@ class Acceptor:
             done(Verdict(_REFUSED[type(error)]))
 
     def commit(self, ask: Ask, done: Judged | None) -> None:
-        """Bring a chosen value into the rows; `done` is told once that is on disk."""
+        """Apply a chosen value to the rows, and call `done` once they are durable."""
         prefix = ask.prefix
         if self._holds(prefix, self.commit, ask, done):
             return
@@ -269,7 +265,7 @@ class Acceptor:
             done(Verdict(status))
 
     def read(self, ask: Ask, done: Reported) -> None:
-        """Report, once what is reported is on disk."""
+        """Report a partition's state and rows, waiting until what is reported is durable."""
         if self._holds(ask.prefix, self.read, ask, done):
             return
         status = self.refusal(ask.epoch, ask.prefix)
@@ -291,17 +287,19 @@ class Acceptor:
             done(report)
 
     def prune(self, asks: Sequence[Ask]) -> list[bool]:
-        """Forget what all replicas have, and raise the floor to these promises, in one batch.
+        """Drop the values and promises of partitions that all replicas have committed.
+
+        The floor rises to the dropped promises in the same batch.
 
         Returns:
-            For each whether its state is pruned now.
+            For each partition, whether its state is now pruned.
         """
         changes: list[tuple[bytes, bytes | None]] = []
         try:
             pruned = [self._prune_one(ask, changes) for ask in asks]
             if changes:
                 self.store.put_metas([(FLOOR, self.floor), *changes])
-        except _FAULTS:  # Noted by the store; what is counted too much is only counted.
+        except _FAULTS:  # The store has recorded the damage; only counters are now off.
             return [False] * len(asks)
         return pruned
 
@@ -324,7 +322,7 @@ class Acceptor:
         return state.is_pruned
 
     def state(self, prefix: bytes) -> AcceptorState:
-        """Read one partition's state, as its table's last truncation left it."""
+        """Return a partition's state, without anything from before the table's last truncation."""
         state = self.states.read(prefix)
         truncated_at = self._truncated_at(prefix)
         if truncated_at:
@@ -350,11 +348,11 @@ class Acceptor:
             self.held = len(self.store.metas(STATE, STATE, PAXOS_STATES_AT_ONCE))
 
     def merge(self, mutation: bytes) -> None:
-        """Merge what no round had to decide."""
+        """Apply a mutation that needed no round, because this node is the only replica."""
         self.store.apply(mutation, False)
 
     def when_held(self, prefix: bytes, suffixes: Iterable[bytes], callback: Callback) -> None:
-        """Call back once these records are as durable as the setting asks."""
+        """Call back once these rows are as durable as the `durability` setting requires."""
         store = self.store
         if store.waits and not all(store.is_durable(prefix + suffix) for suffix in suffixes):
             store.when_durable(callback)
@@ -362,37 +360,37 @@ class Acceptor:
             callback()
 
     def take_over(self, prefix: bytes, state: AcceptorState, value: bytes | None) -> None:
-        """Keep a state that was put together from other acceptors', `value` being committed."""
+        """Store a state merged from other acceptors, and apply its committed `value` to the rows."""
         changes = () if value is None else unpack_value(value)
         state.truncated_at = self._truncated_at(prefix)
         self._put(prefix, state, records_of(changes, self._void_to(prefix, state)).items())
 
     def forget(self, states: Sequence[tuple[bytes, bytes]]) -> None:
-        """Remove states, given as the store has them: nobody asks for them any more."""
+        """Delete states that are obsolete, given as (key, value) pairs from the store."""
         self.states.remove(states)
         self.held -= len(states)
         for name, _ in states:
             self.pending.note(name[len(STATE) :], is_finished=True)
 
     def take_floor(self, ballot: Ballot) -> None:
-        """Begin nothing up to another's floor where there is no promise; synced soon."""
+        """Raise the floor to that of another acceptor. It is durable with the next sync."""
         if ballot > self.floor:
             self.floor = ballot
             self.store.put_meta(FLOOR, ballot)
 
     def raise_guard(self, ballot: Ballot) -> None:
-        """Begin nothing up to a ballot any more; durable with the next sync."""
+        """Reject all ballots up to this one from now on. It is durable with the next sync."""
         if ballot > self.guard:
             self.guard = ballot
             self.store.put_meta(GUARD, ballot)
 
     def excuse(self, ballot: Ballot) -> None:
-        """Go on without what was chosen up to a ballot, where it is missing here."""
+        """Tolerate missing commits up to a ballot, after an operator has accepted their loss."""
         self.excused = max(self.excused, ballot)
         self.store.put_meta(EXCUSED, self.excused)
 
     def recover(self, floor: Ballot) -> None:
-        """Vote again once that is on disk: nothing up to `floor` is promised any more."""
+        """End the recovery from a lost store: raise the floor, and vote once that is durable."""
         self.floor = max(self.floor, floor)
         self.store.put_metas([(FLOOR, self.floor), (LOST, None)])
 
@@ -401,10 +399,10 @@ class Acceptor:
 
         self.store.when_durable(recovered, forced=True)
 
-    # ------------------------------------------------------------------ the rules, one each
+    # ------------------------------------------------------------------ the safety rules
 
     def _may_promise(self, ballot: Ballot, limit: Ballot) -> bool:
-        return ballot[:8] > limit[:8]  # Their times.
+        return ballot[:8] > limit[:8]  # Compare only the times, not the node ids.
 
     def _may_accept(self, ballot: Ballot, state: AcceptorState, limit: Ballot) -> bool:
         if state.promised is None or limit != state.promised:
@@ -416,12 +414,12 @@ class Acceptor:
             return ()
         if accept.before_value is None:
             if accept.before <= self.excused or self._is_coming(accept.prefix):
-                return ()  # Others have it in their rows, which are on their way.
+                return ()  # It is in the rows that other replicas are sending here.
             raise CorruptData("a commit that all replicas had is missing here")
         return self._learn(accept.prefix, state, accept.before, accept.before_value)
 
     def _is_coming(self, prefix: bytes) -> bool:
-        """Return whether this node is a new acceptor of a partition on the move."""
+        """Return whether a ring change is making this node a new acceptor of the partition."""
         table = self._table_by_id(prefix[:16])
         keyspace = None if table is None else self._schema.keyspace(table.keyspace)
         if keyspace is None:
@@ -437,9 +435,10 @@ class Acceptor:
         return prefix in self._unsynced
 
     def _is_far(self, ballot: Ballot | None) -> bool:
-        """Return whether a ballot must not become the floor: all partitions would follow it.
+        """Return whether a ballot is too far in the future to become the floor.
 
-        Ballots rise above the clocks where rows have timestamps of the future.
+        A client's future timestamp pushes one partition's ballots ahead of the clock. As the
+        floor, such a ballot would push those of all other partitions too.
         """
         latest_us = self._env.wall_us() + CLOCK_DRIFT_MS_MAX * 1000
         return ballot is not None and time_of(ballot) > latest_us
@@ -447,26 +446,26 @@ class Acceptor:
     def _raise_floor(self, promised: Ballot) -> None:
         self.floor = max(self.floor, promised)
 
-    # ------------------------------------------------------------------ how
+    # ------------------------------------------------------------------ helpers
 
     def _holds(
         self, prefix: bytes, again: Callable[..., None], *given: object, **named: object
     ) -> bool:
-        """Keep a call behind a truncation's fence; the coordinator's timeout bounds it."""
+        """Defer a call while its table is fenced for truncation; return whether it was deferred."""
         table = prefix[:16]
         if table not in self._fenced:
             return False
         return self._replica.fences.hold(table, partial(again, *given, **named))
 
     def refusal(self, epoch: int, prefix: bytes) -> Status:
-        """Say why this node takes no part in a partition's rounds now; OK: it does."""
+        """Return OK if this node may take part in a partition's rounds, or else the reason."""
         status = self.obstacle(epoch, prefix)
         if status is Status.OK and self.is_over(prefix[:16]):
             return Status.RECOVERING
         return status
 
     def obstacle(self, epoch: int, prefix: bytes) -> Status:
-        """Say why this node can answer for no partition of a table now; OK: it can."""
+        """Like `refusal`, but ignore whether the table has moved to Raft."""
         table = prefix[:16]
         if table in self.systems:
             return self.systems[table].refusal(prefix)
@@ -475,7 +474,7 @@ class Acceptor:
         if self._table_by_id(table) is None:
             return Status.UNKNOWN_TABLE
         if table in self._fenced:
-            return Status.OVERLOADED  # Too many wait behind the fence.
+            return Status.OVERLOADED  # The queue behind the truncation fence is full.
         if self.has_lost or self._replica.store.recovering:
             return Status.RECOVERING
         return Status.OK
@@ -485,7 +484,7 @@ class Acceptor:
         return 0 if table is None else table.truncated_at
 
     def _limit(self, state: AcceptorState) -> Ballot:
-        """Nothing is begun at or before the table's truncation either: it would be void."""
+        """Return the ballot that a new one must exceed: promise, guard or last truncation."""
         limit = max(state.limit(self.floor), self.guard)
         truncated_at = state.truncated_at
         if truncated_at and truncated_at >= time_of(limit):
@@ -495,14 +494,14 @@ class Acceptor:
     def _learn(
         self, prefix: bytes, state: AcceptorState, ballot: Ballot, value: bytes
     ) -> Iterable[Record]:
-        """Take a chosen value into the state; give the records that go with it."""
+        """Record a chosen value in the state, and return the records to write with it."""
         known = state.accepted_changes if ballot == state.accepted else None
         changes = unpack_value(value) if known is None else known
         state.commit(ballot, value, changes, self.floor)
         return records_of(changes, self._void_to(prefix, state)).items()
 
     def _void_to(self, prefix: bytes, state: AcceptorState) -> int:
-        """Up to when changes are no news: all replicas have them, or what came after them."""
+        """Return the time up to which changes are dropped, having been truncated or purged."""
         if prefix[:16] in self.systems:
             return 0
         return max(state.truncated_at, self._replica.bounds.purged)
@@ -526,7 +525,7 @@ class Acceptor:
         *,
         then: Callback,
     ) -> None:
-        """Write a state that has promised something, and go on once that is on disk."""
+        """Write a state that holds a new promise, and call `then` once it is durable."""
         self._put(prefix, state, records)
         unsynced = self._unsynced
         unsynced[prefix] = unsynced.get(prefix, 0) + 1

@@ -1,13 +1,13 @@
-"""States of conditional writes on the move: taken over by new acceptors, forgotten by old.
+"""Moves acceptor states during a ring change: new replicas copy them, old ones delete them.
 
-A new acceptor votes from the first moment of a change, beside the old ones, of which a quorum
-is needed too. Before these are let go it must know what they know::
+A new acceptor votes from the start of the change, but a quorum of the old acceptors is needed as
+well. Before the old ones are released, the new one merges their states into its own::
 
-    promised     nothing below the greatest ballot that its sources promised or accepted
-    accepted     the greatest value, for what was chosen must be found by every later round
-    committed    the greatest, with the rows, which come first
+    promised     the greatest ballot that any source promised or accepted
+    accepted     the value with the greatest ballot, so that later rounds find what was chosen
+    committed    the greatest commit; its rows are copied first
 
-So ballots need no epoch in them: whoever begins below what was chosen is refused.
+Ballots therefore need no epoch: a proposer that starts below a chosen ballot is rejected.
 
 Source: CORRECTNESS 16, 17 and 21; decision 0019.
 """
@@ -27,13 +27,7 @@ from anel.repair.services import RepairServices
 
 
 class AcceptorMove:
-    """Both ends of a move, on one node.
-
-    Args:
-        services: The node's ports.
-        acceptor: The node's.
-        clock: The node's.
-    """
+    """This node's part in moving acceptor states, as the new or the former replica."""
 
     def __init__(
         self, services: RepairServices, acceptor: Acceptor, clock: HybridClock
@@ -45,7 +39,7 @@ class AcceptorMove:
     async def fetch(
         self, peer: NodeId, start: bytes, end: bytes
     ) -> list[tuple[bytes, bytes]] | None:
-        """Get a replica's states of the partitions between two store keys; None: not now."""
+        """Fetch a peer's states between two store keys; return None if it cannot serve them now."""
         services = self._services
         found: list[tuple[bytes, bytes]] = []
         after, is_whole = start, False
@@ -63,7 +57,7 @@ class AcceptorMove:
         return found
 
     def take_over(self, states: list[tuple[bytes, bytes]]) -> None:
-        """Put them together with this node's own: the rows that they speak of are here."""
+        """Merge fetched states into this node's. Their rows must already be here."""
         far_us = self._clock.now() + CLOCK_DRIFT_MS_MAX * 1000
         for prefix, packed in states:
             if self._services.tables.get(prefix[:16]) is not None:
@@ -71,11 +65,11 @@ class AcceptorMove:
                 put_together(self._acceptor, prefix, theirs, (self._acceptor.floor, far_us))
 
     def accept_loss(self) -> None:
-        """Go on without what dead nodes alone have: they may come back, and speak of it."""
+        """Tolerate missing commits that only dead nodes had, in case those nodes return."""
         self._acceptor.excuse(ballot_ahead(self._clock, self._services.node))
 
     def remove(self, start: bytes, end: bytes) -> bool:
-        """Forget the states of partitions between two store keys; True: there are more."""
+        """Delete a batch of states between two store keys; return whether more may be left."""
         store = self._services.store
         found = store.metas(STATE + start[:16], STATE + start, PAXOS_STATES_AT_ONCE)
         gone = [state for state in found if state[0] < STATE + end]

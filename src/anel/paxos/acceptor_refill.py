@@ -1,31 +1,30 @@
-"""The way back of an acceptor whose store was found damaged: until its end it does not vote.
+"""Recovers an acceptor that lost its store. The acceptor does not vote until this is done.
 
-What it promised and accepted is lost, and others may count on it. Let F be later than any
-ballot that it may have answered. Before its rows are refilled::
+Other nodes may rely on its lost promises and acceptances. The recovery picks a ballot F above any
+that the acceptor can have answered::
 
-    1  every member has answered in this life of the node, so that its clock is past all of
-       theirs; F = that clock and CLOCK_DRIFT_MS_MAX more
-    2  it waits until its clock has passed F
-    3  GUARD   every other member begins nothing up to F any more, and has that on disk
-    4  STATES  from ALL of them: the greatest accepted value, the greatest commit, the ledger of
-               each partition that is also this node's; all over again once the ring has changed
-    5  the rows come from all of them (`anel.repair.refill`); F is its floor; it votes again
+    1  every member has replied since this node started, so its hybrid clock is past theirs;
+       F = that clock + CLOCK_DRIFT_MS_MAX
+    2  wait until the clock has passed F
+    3  GUARD   every other member durably promises to reject ballots up to F
+    4  STATES  copy from ALL other replicas the greatest accepted value, the greatest commit and
+               the ledger of each shared partition; start over if the ring changes
+    5  copy the rows from all of them (`anel.repair.refill`), make F the floor, and vote again
 
-Why F is late enough: whoever proposed a ballot to this node had it from its own clock, or from
-one that outbid it by a step of microseconds, and no clock goes back, not over a restart either:
-its ceiling is durable. Each answer carried a clock that is later than all those.
+Why F is high enough: a proposer takes its ballot from its own clock, or from a ballot that outbid
+it plus a few microseconds. Clocks never go back, even across restarts, because their ceiling is
+durable. Each reply in step 1 carried a clock later than all of those ballots.
 
-Why that is enough: a value that was chosen with the lost acceptance was accepted by another
-member also, and is found there (4). One that another member might still accept, and so be
-chosen with an acceptance that is not there any more, would have a ballot up to F: refused (3).
-A lost promise kept this node from ballots up to F: the floor does (5). Rows come after the
-states, so that they hold all that the commits say.
+Why this is safe: a value chosen with the lost acceptance was also accepted by another member, and
+step 4 finds it there. A value that another member might still accept, completing a quorum with
+the lost acceptance, has a ballot up to F, which step 3 rejects. The floor of step 5 replaces the
+lost promises. Rows are copied after states, so they contain every commit that the states name.
 
-Beyond it are only ballots of partitions whose rows have timestamps of the future, which clients
-gave: those found are passed by FAR_US. Without another replica what was lost stays lost.
+Ballots can exceed F only in partitions whose rows have future timestamps from clients. Such a
+ballot is copied with FAR_US added. If there is no other replica, what was lost stays lost.
 
 Source: CORRECTNESS 6 and 17; Michael et al., "Recovering Shared Objects Without Stable Storage"
-(2017), for why a promise lost with a disk needs more than a majority to be replaced.
+(2017), on why a majority is not enough to replace a lost promise.
 """
 
 from functools import partial
@@ -62,15 +61,10 @@ _WAIT_MS = 20
 
 
 class AcceptorRefill:
-    """Both sides of it, on one node.
-
-    Args:
-        services: The node's ports.
-        acceptor: The node's.
-        clock: The node's.
+    """Recovers this node's acceptor, and serves the recovery of other nodes.
 
     Attributes:
-        copied: How many states were taken over from others.
+        copied: How many states this node has copied from others, for the metrics.
     """
 
     def __init__(
@@ -83,14 +77,15 @@ class AcceptorRefill:
         self._clock = clock
         self._floor: Ballot = NO_BALLOT
         self._guarded: dict[NodeId, bool] = {}
-        self._after: dict[NodeId, bytes | None] = {}  # None: all of that node's are here.
-        self._epoch = 0  # In which they were asked for.
+        # Where to resume with each peer; None once it is done.
+        self._after: dict[NodeId, bytes | None] = {}
+        self._epoch = 0  # The ring epoch in which `_after` is valid.
         self.copied = 0
 
     # ------------------------------------------------------------------ from other nodes
 
     def on_guard(self, peer: NodeId, message: bytes) -> None:
-        """Serve PAXOS_GUARD."""
+        """Handle PAXOS_GUARD: durably reject ballots up to the one that a recovering peer names."""
         body: Guard = body_of(message, Guard)
         status = Status.WRONG_EPOCH
         if body.epoch == self._services.ring.epoch:
@@ -99,7 +94,7 @@ class AcceptorRefill:
         self._reply(peer, message, MessageType.PAXOS_GUARD, GuardAnswer(status))
 
     def on_states(self, peer: NodeId, message: bytes) -> None:
-        """Serve PAXOS_STATES."""
+        """Handle PAXOS_STATES: send a page of the states that this node shares with the peer."""
         body: States = body_of(message, States)
         answer = StatesAnswer(self._refusal(body.epoch), [], b"", more=False)
         if answer.status is Status.OK:
@@ -147,18 +142,19 @@ class AcceptorRefill:
             guard=acceptor.guard,
         )
 
-    # ------------------------------------------------------------------ this node's own
+    # ------------------------------------------------------------------ this node's recovery
 
     @property
     def is_needed(self) -> bool:
-        """This node's promises were lost."""
+        """Whether this node has lost its promises and not yet recovered them."""
         return self._acceptor.has_lost
 
     async def copy(self) -> str:
-        """Take over the states of all others, once every member has answered in this life.
+        """Run steps 2 to 4. Every member must have replied since this node started.
 
         Returns:
-            What is missing, in words; empty when all is here. Called again it goes on.
+            An empty string on success, or else a description of what it is waiting for.
+            Another call resumes where this one stopped.
         """
         if self._floor == NO_BALLOT:
             self._floor = ballot_ahead(self._clock, self._services.node)
@@ -166,7 +162,7 @@ class AcceptorRefill:
             await pause(self._env, _WAIT_MS)
         services = self._services
         if self._epoch != services.ring.epoch:
-            # States may have moved from a node not asked yet to one that was.
+            # States may have moved from a node not yet asked to one already asked.
             self._epoch = services.ring.epoch
             self._after = {}
         for take in (self._guard, self._copy_from):
@@ -177,13 +173,13 @@ class AcceptorRefill:
         return ""
 
     def finish(self) -> None:
-        """Vote again: call it once the rows are here too."""
+        """Resume voting. The rows must have been copied too."""
         self._acceptor.recover(self._floor)
 
     def accept_loss(self) -> None:
-        """Vote again with what is here."""
+        """Resume voting without the missing states, because an operator has accepted their loss."""
         floor = max(self._floor, ballot_ahead(self._clock, self._services.node))
-        self._acceptor.excuse(floor)  # Others may come back that know more.
+        self._acceptor.excuse(floor)  # Nodes with later commits may still return.
         self._acceptor.recover(floor)
 
     async def _guard(self, peer: NodeId) -> str:
@@ -225,27 +221,24 @@ class AcceptorRefill:
 
     def _take_over(self, prefix: bytes, theirs: AcceptorState) -> None:
         if self._services.tables.get(prefix[:16]) is None:
-            return  # Dropped meanwhile.
+            return  # The table was dropped.
         far_us = self._clock.now() + CLOCK_DRIFT_MS_MAX * 1000
         put_together(self._acceptor, prefix, theirs, (self._floor, far_us))
         self.copied += 1
 
 
 def ballot_ahead(clock: HybridClock, node: NodeId) -> Ballot:
-    """Make a ballot above all begun by now, as far as clocks may be apart."""
+    """Return a ballot above any that a node can have issued so far, allowing for clock skew."""
     return ballot_at(clock.now() + CLOCK_DRIFT_MS_MAX * 1000, node)
 
 
 def put_together(
     acceptor: Acceptor, prefix: bytes, theirs: AcceptorState, bounds: tuple[Ballot, int]
 ) -> None:
-    """Have an acceptor keep another one's state of a partition with its own.
+    """Merge another acceptor's state of a partition into this acceptor's, and store it.
 
     Args:
-        acceptor: Whose the result is.
-        prefix: The partition's.
-        theirs: The other's state.
-        bounds: The last two arguments of `merged`.
+        bounds: The `floor` and `far_us` arguments of `merged`.
     """
     mine = acceptor.state(prefix)
     is_later = theirs.committed > mine.committed
@@ -257,13 +250,11 @@ def put_together(
 def merged(
     mine: AcceptorState, theirs: AcceptorState, floor: Ballot, far_us: int
 ) -> AcceptorState:
-    """Put two acceptors' states together: the greatest that either has accepted or committed.
+    """Merge two acceptor states, keeping the greatest promise, acceptance and commit.
 
     Args:
-        mine: What was put together so far.
-        theirs: Another acceptor's.
-        floor: Stands in for the promise, where nobody promised anything later.
-        far_us: No ballot of a clock is later than this.
+        floor: Promises up to this ballot need not be kept, because the floor covers them.
+        far_us: A ballot later than this time stems from a future timestamp, not from a clock.
     """
     after = AcceptorState(is_kept=mine.is_kept)
     after.ledger = merged_ledgers(mine.ledger, theirs.ledger)

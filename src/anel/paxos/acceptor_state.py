@@ -1,14 +1,14 @@
-"""What an acceptor keeps of one partition, as bytes: promise, accepted and committed values.
+"""An acceptor's state for one partition, and its format on disk.
 
 ::
 
     state  = format(1) flags(1) [promised(24)] [committed(24)] [count(2) origin(24)*]
              [accepted(24) size(4) value] [size(4) committed value]
 
-A part is there when its flag is set. A pruned state has the last commit's ballot and the
-ledger, and the node's floor stands in for its promise (CORRECTNESS 17): 26 bytes where the
-last commit was all that its round changed, with an origin for each proposer otherwise. A state
-that says nothing has no bytes at all.
+Each optional part is present if its flag is set. A pruned state keeps only the last committed
+ballot and the ledger, and the acceptor's floor replaces its promise (CORRECTNESS 17). It takes 26
+bytes if the ledger holds only that ballot, and otherwise also lists an origin for each proposer.
+An empty state is not stored.
 """
 
 import struct
@@ -24,7 +24,7 @@ _PROMISED = 1
 _ACCEPTED = 2
 _COMMITTED_VALUE = 4
 _COMMITTED = 8
-_LEDGER = 16  # Else it is the committed ballot alone, or empty without one.
+_LEDGER = 16  # If unset, the ledger holds only the committed ballot, if any.
 _UNPRUNED = _PROMISED | _ACCEPTED | _COMMITTED_VALUE
 _HEADS = tuple(bytes((FORMAT, flags)) for flags in range(32))
 _U16 = Struct(">H")
@@ -33,18 +33,18 @@ _SIZE = Struct(">I")
 
 @dataclass(slots=True)
 class AcceptorState:
-    """One partition's state.
+    """The Paxos state of one partition on one acceptor.
 
     Attributes:
-        promised: No ballot below it is accepted; None: the node's floor says so.
-        accepted: The ballot of `accepted_value`; NO_BALLOT when there is none.
-        committed: The greatest ballot known to be chosen whose value is in the rows.
-        committed_value: That value, for acceptors that lack it; None once all have it.
-        ledger: The latest origin ballot of each proposer among the changes in the rows.
-        is_kept: It was read from the store.
-        is_unpruned: There, pruning would find something to take.
-        accepted_changes: The accepted value as its changes, if somebody has read it.
-        truncated_at: Of the table, when `truncate` was last told.
+        promised: Lower ballots are rejected. If None, the acceptor's floor applies.
+        accepted: The ballot of `accepted_value`, or NO_BALLOT if there is none.
+        committed: The greatest ballot whose chosen value has been applied to the rows.
+        committed_value: That value, kept for acceptors that missed it; None after pruning.
+        ledger: For each proposer, the origin ballot of its latest committed change.
+        is_kept: Whether the store has a state for this partition.
+        is_unpruned: Whether the stored state still has a promise or a value.
+        accepted_changes: `accepted_value` in decoded form, if it has been decoded.
+        truncated_at: The argument of the last call of `truncate`.
     """
 
     promised: Ballot | None = None
@@ -65,40 +65,36 @@ class AcceptorState:
 
     @property
     def size(self) -> int:
-        """About how many bytes it takes."""
+        """The approximate size in bytes."""
         values = len(self.accepted_value or b"") + len(self.committed_value or b"")
         return values + SIZE * len(self.ledger)
 
     @property
     def is_pruned(self) -> bool:
-        """There is nothing left that pruning could take."""
+        """Whether the state holds neither a promise nor a value."""
         return self.promised is None and self.accepted_value is self.committed_value is None
 
     @property
     def changed_us(self) -> int:
-        """About when something was last done here, by the clock of who did it."""
+        """The time of the latest ballot, which approximates the time of the last change."""
         return time_of(max(self.promised or NO_BALLOT, self.accepted, self.committed))
 
     def limit(self, floor: Ballot) -> Ballot:
-        """Return the ballot up to which nothing new is promised."""
+        """Return the ballot that a new one must exceed."""
         return floor if self.promised is None else self.promised
 
     def accept(self, ballot: Ballot, value: bytes, changes: Value | None = None) -> None:
-        """Take in a value that may be chosen; with its changes, where these are known."""
         self.accepted, self.accepted_value, self.accepted_changes = ballot, value, changes
 
     def forget_accepted(self) -> None:
-        """Drop the accepted value."""
         self.accepted, self.accepted_value, self.accepted_changes = NO_BALLOT, None, None
 
     def commit(self, ballot: Ballot, value: bytes, changes: Value, floor: Ballot) -> None:
-        """Take in a chosen value; the caller brings its records into the rows with it.
+        """Record a chosen value. The caller must write its records in the same batch.
 
         Args:
-            ballot: Where it was chosen.
-            value: As bytes.
-            changes: The same, read.
-            floor: The node's.
+            changes: `value` in decoded form.
+            floor: The acceptor's floor.
         """
         self.ledger = noted(self.ledger, changes)
         self.committed = ballot
@@ -109,15 +105,15 @@ class AcceptorState:
         self.promised = max(self.limit(floor), ballot)
 
     def prune(self) -> None:
-        """Forget what every replica has; the caller raises the floor with it."""
+        """Drop the promise and the values. The caller must raise the floor in the same batch."""
         self.promised = self.committed_value = None
         self.forget_accepted()
 
     def truncate(self, at_us: int) -> None:
-        """Forget what was begun before the table was emptied: it is void, its effects gone.
+        """Drop everything with a ballot from before the table's truncation.
 
-        What is left is as if nothing had happened before, for each acceptor alike, whether or
-        not its state has been swept away yet. The truncation stands in for the promise.
+        Every acceptor then behaves as if the partition were new, whether or not its stored state
+        has been deleted yet. The time of the truncation replaces the promise.
         """
         self.truncated_at = at_us
         if self.promised is not None and time_of(self.promised) <= at_us:
@@ -132,12 +128,12 @@ class AcceptorState:
 
 
 def is_pruned(data: bytes) -> bool:
-    """Tell of a state's bytes whether they are as small as they get."""
+    """Return whether an encoded state is pruned, without decoding it."""
     return not data[1] & _UNPRUNED
 
 
 def pack_state(state: AcceptorState) -> bytes | None:
-    """Write a state; None for one that says nothing."""
+    """Encode a state, or return None if it is empty."""
     flags = 0
     ballots = accepted = committed_value = b""
     if state.promised is not None:
@@ -167,11 +163,11 @@ def _ledger_of(committed: Ballot) -> Ledger:
 
 
 def unpack_state(data: bytes) -> AcceptorState:
-    """Read a state.
+    """Decode a state.
 
     Raises:
-        UnknownFormat: Another release wrote it.
-        CorruptData: The bytes are no state.
+        UnknownFormat: A newer release wrote it.
+        CorruptData: The bytes are malformed.
     """
     try:
         if data[0] != FORMAT:

@@ -1,13 +1,13 @@
-"""A ballot: when a proposer began its round, and which node it is; compared as bytes.
+"""Paxos ballots: a time and the proposer's node id, compared as bytes.
 
 ::
 
     ballot = time(8) node(16)
 
-The time is the node's hybrid clock in microseconds, plus 2**63, in steps of STEP_US. An
-acceptor promises only ballots whose time is greater than all it has seen, whoever made them, so
-that the times of chosen ballots grow: they are the timestamps of what was written. The changes
-of one ballot are stamped one after another, in the microseconds before the next step.
+The time is the proposer's hybrid clock in microseconds, rounded up to a multiple of STEP_US, plus
+2**63. An acceptor promises a ballot only if its time alone exceeds that of every earlier ballot.
+So the times of chosen ballots increase strictly, and serve as the timestamps of their writes. The
+programs of one batch take consecutive microseconds within the ballot's step.
 
 Source: Lamport, "Paxos Made Simple" (2001); CORRECTNESS 16.
 """
@@ -25,15 +25,15 @@ _BIAS = 1 << 63
 
 
 def ballot_at(time_us: int, node: NodeId) -> Ballot:
-    """Make the first ballot of a node that is later than a time, microseconds."""
+    """Return a node's lowest ballot that is later than `time_us`."""
     return ((time_us // STEP_US + 1) * STEP_US + _BIAS).to_bytes(8, "big") + node
 
 
 def time_of(ballot: Ballot) -> int:
-    """Return a ballot's time, microseconds: the timestamp of its first change."""
+    """Return a ballot's time in microseconds, which is the timestamp of its first change."""
     return int.from_bytes(ballot[:8], "big") - _BIAS
 
 
 def node_of(ballot: Ballot) -> NodeId:
-    """Return whose ballot it is."""
+    """Return the node that issued a ballot."""
     return NodeId(ballot[8:])

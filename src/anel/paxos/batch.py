@@ -1,9 +1,9 @@
-"""Programs that go through one round together, and what comes of evaluating them.
+"""A batch of programs that share one Paxos round, and its evaluation.
 
-They are evaluated one after another, each on what those before it left, stamped one microsecond
-apart; their changes are one change under the round's ballot. A batch that must be proposed
-again stays the same batch: what each of its attempts answered is kept by the ballot, so that
-the attempt that was chosen after all is the one that is answered (CORRECTNESS 18).
+The programs are evaluated in order, each seeing the writes of those before it, with timestamps one
+microsecond apart. Their writes form one change under the round's ballot. A batch that is proposed
+again keeps the results of each attempt by ballot. If an earlier attempt turns out to have been
+chosen, the clients get that attempt's results (CORRECTNESS 18).
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -39,14 +39,14 @@ SHORT_TRIES = 4
 
 @dataclass(slots=True)
 class Batch:
-    """Programs of one round.
+    """The programs of one round, and the history of their attempts.
 
     Attributes:
-        asked: Of the same levels.
-        attempts: What came of it at each ballot at which something was proposed.
-        tries: How often it was begun anew.
-        late: How often of these because no quorum answered in time.
-        suffixes: The rows that its programs read or write, as far as known.
+        requests: The programs, which all have the same consistency levels.
+        attempts: The evaluation that was proposed at each ballot.
+        tries: How many times the round was restarted.
+        late: How many of those restarts followed a timeout.
+        suffixes: The rows that the programs are known to read or write.
     """
 
     requests: Sequence[ProgramRequest]
@@ -66,12 +66,12 @@ class Batch:
 
     @property
     def commit_level(self) -> ConsistencyLevel:
-        """Of a plain table: where changes must be before they are answered."""
+        """For a plain table, the level at which writes must be applied before the reply."""
         return self.requests[0].commit_level
 
     @property
     def hears_all(self) -> bool:
-        """Its round should hear all acceptors, as long as all answer."""
+        """Whether the round should wait for all acceptors. After a timeout a quorum suffices."""
         return not self.late and any(
             request.program.language is Language.NOTHING
             and request.program.payload == ALL_ACCEPTORS
@@ -80,16 +80,15 @@ class Batch:
 
     @property
     def deadline_ns(self) -> int:
-        """When nobody waits for it any more."""
+        """The latest deadline of any of its requests."""
         return max(request.deadline_ns for request in self.requests)
 
     def pause_ms(self, lost_ms: int, env: Env) -> int:
-        """Draw how long to wait before it is tried again.
+        """Return a randomized, exponential backoff before the next attempt.
 
         Args:
-            lost_ms: How long the round took that was outbid. After some tries pauses are as
-                long, or longer: two proposers far apart would outbid each other for ever.
-            env: Gives the chance.
+            lost_ms: The duration of the round that was outbid. After SHORT_TRIES the backoff
+                grows by it, or two distant proposers would outbid each other forever.
         """
         widest_ms = 2 << min(self.tries, 4)
         if self.tries > SHORT_TRIES:
@@ -98,15 +97,15 @@ class Batch:
 
 
 class Evaluated(NamedTuple):
-    """What came of a batch.
+    """The result of evaluating a batch.
 
     Attributes:
-        answers: One for each program.
-        changed: Likewise, whether it changes something.
-        records: What it changes, in all.
-        missing: Rows that it writes and that are not known: read them and evaluate again.
-        unsure_until_ms: If not 0, nothing is decided: evaluate again then, by the wall clock.
-        newest: If not 0, nothing is decided: evaluate again with a greater timestamp.
+        answers: The result or error of each program.
+        changed: Whether each program writes anything.
+        records: The merged writes of all programs.
+        missing: Rows that are written but were not read. Read them, then evaluate again.
+        unsure_until_ms: If not 0, an expiry is uncertain. Evaluate again at this wall-clock time.
+        newest: If not 0, a row has this later timestamp. Evaluate again with a greater one.
     """
 
     answers: Answers
@@ -118,12 +117,13 @@ class Evaluated(NamedTuple):
 
 
 class Instant(NamedTuple):
-    """When a batch is evaluated.
+    """The time at which a batch is evaluated.
 
     Attributes:
-        timestamp: Of what its first program writes; the next ones follow.
+        timestamp: The write timestamp of the first program; each next one adds a microsecond.
         now_ms: The wall clock.
-        own_since: Changes from this timestamp on were this node's, made in this life.
+        own_since: Rows with a timestamp from here on were written by this process, so their
+            expiry times need no allowance for clock skew.
     """
 
     timestamp: int
@@ -138,18 +138,15 @@ def evaluate(
     instant: Instant,
     rows_of: Callable[[Mapping[bytes, bytes]], Rows] | None = None,
 ) -> Evaluated:
-    """Evaluate a batch; the view stays as it is.
+    """Evaluate a batch on a copy of `view`.
 
     Args:
-        batch: Its programs.
-        view: The rows that they name.
-        evaluators: By language.
-        instant: When.
-        rows_of: Gives a program more rows than those it names, which are given to it. Then the
-            batch has one program.
+        view: The rows that the programs name.
+        rows_of: Wraps the named rows in a `Rows`, so that the program can read more. The batch
+            must then have a single program.
 
     Raises:
-        UnreadyError: That program has something to do first.
+        UnreadyError: That program must do slow work first.
     """
     after = view.copy()
     answers: list[bytes | AnelError] = []
@@ -201,7 +198,7 @@ def evaluate(
 
 
 def until_expired_ms(until_ms: int, env: Env) -> int:
-    """Return how long to wait until something has expired by every clock, whatever clocks do."""
+    """Return the delay until a wall-clock time, bounded in case the clock has jumped."""
     return min(max(until_ms - env.wall_us() // 1000, 1), CLOCK_DRIFT_MS_MAX)
 
 
@@ -223,7 +220,7 @@ def _check_size(outcome: Outcome, view: PartitionView) -> None:
 
 
 def too_late(request: ProgramRequest, required: int) -> AnelError:
-    """Say that nothing was done in time."""
+    """Return the error for a program that timed out before anything was proposed."""
     if not request.program.writes:
         return ReadTimeout(request.level, required, 0)
     return Overloaded(
@@ -233,7 +230,7 @@ def too_late(request: ProgramRequest, required: int) -> AnelError:
 
 
 def given_up(batch: Batch, request: ProgramRequest, required: int) -> AnelError:
-    """Say that a program's batch ended without being chosen, as far as is known."""
+    """Return the error for a program whose batch is abandoned; a proposed write is unknown."""
     if batch.attempts and request.program.writes:
         return OutcomeUnknown(batch.level, required, 0)
     return too_late(request, required)

@@ -1,4 +1,4 @@
-"""What all proposers and serial reads of one node share, and how often each thing happened."""
+"""The state that all Paxos proposers and serial reads of a node share."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -18,7 +18,7 @@ from anel.programs.program import Evaluator, Language
 
 @dataclass(slots=True)
 class PaxosCounters:
-    """How often each thing happened since start."""
+    """Event counts since the node started, for the metrics and the simulation."""
 
     programs: int = 0
     forwarded: int = 0
@@ -40,11 +40,12 @@ class PaxosCounters:
 
 @dataclass(slots=True)
 class PaxosContext:
-    """What all proposers of a node share.
+    """What a `Proposer` or a `SerialRead` needs from its node.
 
     Attributes:
-        scope_of: Who takes part in a partition's rounds; None: the table is gone.
-        run_by_groups: Gives a program to the Raft groups; False: they do not decide its partition.
+        scope_of: Returns a partition's acceptors and quorum, or None if its table was dropped.
+        run_by_groups: Submits a program to Raft; returns False if Paxos still decides its table.
+        limiter: Bounds the number of concurrent rounds.
     """
 
     services: Services
@@ -56,14 +57,14 @@ class PaxosContext:
     limiter: RoundLimiter = field(default_factory=lambda: RoundLimiter(PAXOS_TURNS_MAX))
 
     def is_plain(self, table: bytes) -> bool:
-        """Return whether ordinary writes change a table as well."""
+        """Return whether a table also takes ordinary writes, which bypass consensus."""
         found = self.services.schema.table_by_id(table)
         return found is not None and not found.is_serial
 
     def write(
         self, mutation: bytes, level: ConsistencyLevel, done: Callable[[Failure | None], None]
     ) -> None:
-        """Bring a mutation to all replicas as an ordinary write, as it is stamped."""
+        """Send a mutation to all replicas as an ordinary write, keeping its timestamps."""
         keyspace = self.services.keyspace_of(table_of(mutation))
         if keyspace is None:
             done(UnknownTable("the table is gone"))

@@ -1,4 +1,4 @@
-"""A program on its way to the proposer and back."""
+"""Forwards a program to the proposer on another node, which must run it at most once."""
 
 from typing import Protocol
 
@@ -19,28 +19,32 @@ _NS = 1_000_000
 
 
 class Passing(Protocol):
-    """Who passes programs on (`anel.paxos.proposers.Proposers`)."""
+    """What `Forward` needs from `anel.paxos.proposers.Proposers`."""
 
     counters: PaxosCounters
 
     def pass_on(self, request: ProgramRequest) -> None:
-        """Give a program to the proposer of its partition, wherever it is."""
+        """Route a program to its partition's proposer again."""
 
     def scope(self, prefix: bytes, level: ConsistencyLevel) -> Scope | None:
-        """Return who takes part in a partition's rounds."""
+        """Return a partition's acceptors and quorum."""
 
     def note_silent(self, node: NodeId) -> None:
-        """Pass a proposer over for a while."""
+        """Skip a proposer for a while."""
 
     def note_heard(self, node: NodeId) -> None:
-        """A proposer answered."""
+        """Record that a proposer has replied."""
 
     def was_heard(self, node: NodeId, within_ms: int) -> bool:
-        """Return whether a proposer answered anything of late."""
+        """Return whether a proposer has replied to any request within the given time."""
 
 
 class Forward:
-    """A program on its way to the proposer and back."""
+    """One PAXOS_RUN request, waiting for its reply.
+
+    A proposer that replies to other requests meanwhile is busy, not silent, and gets SILENCES_MAX
+    times as long before it is skipped.
+    """
 
     __slots__ = (
         "_is_over",
@@ -62,7 +66,7 @@ class Forward:
         self._silences = 0
 
     def sent_to(self, node: NodeId, epoch: int) -> bool:
-        """Send it; False when no link is there, and nothing was sent."""
+        """Send the program; return False if there is no link to the node and nothing was sent."""
         services = self._services
         request = self._request
         program = request.program
@@ -92,7 +96,6 @@ class Forward:
         env.set_timer(silent_ms, self._silent)
 
     def on_reply(self, peer: NodeId, message: bytes) -> None:
-        """Take the answer."""
         if self._is_over or peer != self._node:
             return
         self._proposers.note_heard(peer)
@@ -102,7 +105,7 @@ class Forward:
             self._request.done(answer)
         elif status is Status.FAILED:
             self._request.done(unpack_failure(answer))
-        else:  # Nothing was done there: the ring views differ, or it is being refilled.
+        else:  # Nothing was done: the ring views differ, or the peer is recovering.
             if status is Status.WRONG_EPOCH:
                 self._services.ring.pull(peer)
             else:
@@ -110,14 +113,13 @@ class Forward:
             self._services.retry.add(self._again)
 
     def on_link_down(self, peer: NodeId) -> None:
-        """It was sent, and nobody will say what came of it."""
+        """Give up on the reply. A read is retried; the outcome of a write is unknown."""
         if not self._is_over and peer == self._node:
             self._end()
             self._proposers.note_silent(peer)
             self._lost()
 
     def on_deadline(self) -> None:
-        """Likewise."""
         if not self._is_over:
             self._end()
             self._proposers.note_silent(self._node)
@@ -132,7 +134,8 @@ class Forward:
             self._watch()
             return
         self._proposers.note_silent(self._node)
-        if not self._request.program.writes:  # It may run twice: the next replica is asked.
+        # A read may safely run twice, so try the next replica.
+        if not self._request.program.writes:
             self._end()
             self._again()
 
@@ -160,10 +163,11 @@ class Forward:
 
 
 class DuplicateFilter:
-    """The ids of what came of late.
+    """Drops duplicates of PAXOS_RUN messages, so that an INCR counts once.
 
-    Args:
-        env: Tells the time.
+    A sender never reuses a request id, even after a restart. Ids are remembered for as long as a
+    duplicate can be delayed, and never forgotten early. While the table is full, new requests get
+    no reply, and their clients learn that the outcome is unknown.
     """
 
     def __init__(self, env: Env) -> None:
@@ -171,7 +175,7 @@ class DuplicateFilter:
         self._came: dict[tuple[NodeId, int], int] = {}
 
     def is_first(self, peer: NodeId, request: int) -> bool:
-        """Return whether a request comes for the first time, and remember it."""
+        """Remember a request, and return whether it should be run."""
         came, now_ns = self._came, self._env.now_ns()
         self._forget(now_ns - PAXOS_REPEAT_MS * _NS)
         if (peer, request) in came or len(came) >= PAXOS_REPEATS_MAX:

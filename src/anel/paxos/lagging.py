@@ -1,9 +1,8 @@
-"""Partitions with a conditional write that a replica lacks, each counted by one living node.
+"""Counts the partitions in which some replica lacks a Paxos commit, for the repair debt.
 
-Pruning finds them as it looks at all that was written to, first some seconds after the write:
-a replica is away, or has not committed what the others have. Of those that lack nothing the
-first in the partition's order counts it, so that the numbers of all nodes add up. What was
-written just now is on its way everywhere and is not counted.
+Pruning finds them a few seconds after the write, when a replica is down or has not committed what
+the others have. Only the first up-to-date replica counts a partition, so the counts of all nodes
+add up. Writes that are still in flight are not counted. The count stays 0 in a Raft ring.
 """
 
 from collections import Counter
@@ -14,14 +13,11 @@ from anel.paxos.unpruned import CALM_MS, LATER_MS
 
 
 class Lagging:
-    """Those that this node counts.
-
-    Args:
-        acceptor: The node's.
+    """The lagging partitions that this node counts.
 
     Attributes:
-        healed: How many have reached all replicas since, or were another's to count.
-        wait_ms: So long it takes at most until one that lacks nothing any more is found out.
+        healed: How many have since caught up, or are now counted by another node.
+        wait_ms: The longest delay before a partition that has caught up is noticed.
     """
 
     __slots__ = ("_acceptor", "_lacking", "healed", "wait_ms")
@@ -33,20 +29,19 @@ class Lagging:
         self.wait_ms = LATER_MS + CALM_MS
 
     def __len__(self) -> int:
-        """Count them."""
         return self._reckon(len(self._lacking))
 
     def note(self, prefix: bytes, lacking: tuple[NodeId, ...]) -> None:
-        """Count a partition, and know who lacks something of it."""
+        """Count a partition, and record which replicas lag in it."""
         if prefix in self._lacking or len(self._lacking) < self._acceptor.unpruned.count_max:
             self._lacking[prefix] = lacking
 
     def forget(self, prefix: bytes) -> None:
-        """All replicas have all of it, or another node counts it."""
+        """Stop counting a partition."""
         self.healed += self._lacking.pop(prefix, None) is not None
 
     def targets(self) -> dict[NodeId, int]:
-        """Count those that each node lacks something of."""
+        """Return the number of lagging partitions for each replica."""
         counts: dict[NodeId, int] = {}
         for lacking, count in Counter(self._lacking.values()).items():
             for node in lacking:
@@ -54,7 +49,7 @@ class Lagging:
         return {node: self._reckon(count) for node, count in counts.items()}
 
     def _reckon(self, count: int) -> int:
-        """Take those beyond what is remembered to be like the others."""
+        """Extrapolate a count if there are more unpruned partitions than can be tracked."""
         unpruned, known = self._acceptor.states.unpruned, self._acceptor.unpruned
         if unpruned > known.count_max and known:
             return count * unpruned // len(known)

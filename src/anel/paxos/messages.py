@@ -1,9 +1,9 @@
-"""The messages of conditional writes, packed by hand.
+"""The Paxos messages on the hot path, packed by hand.
 
 ::
 
     PAXOS_PREPARE  type(1) request(8) epoch(4) ballot(24) prefix suffixes
-    PAXOS_READ     the same; the ballot is zeros
+    PAXOS_READ     the same, with a ballot of zeros
     PAXOS_ACCEPT   type(1) request(8) epoch(4) ballot(24) before(24) next(24) prefix value value
     PAXOS_COMMIT   type(1) request(8) epoch(4) ballot(24) prefix value
     PAXOS_RUN      type(1) request(8) epoch(4) table(16) levels(2) language(1) writes(1) prefix
@@ -11,9 +11,10 @@
 
     prefix         size(2) bytes
     suffixes       count(2) {size(2) bytes}
-    value          size(4) bytes; the size ABSENT: there is none
+    value          size(4) bytes; the size _ABSENT stands for None
 
-Answers: PREPARE and READ a `Report`, ACCEPT and COMMIT a `Verdict`, RUN a status and bytes.
+The reply to PREPARE and READ is a `Report`, to ACCEPT and COMMIT a `Verdict`, and to RUN a status
+followed by the result or the error.
 """
 
 from collections.abc import Sequence
@@ -26,7 +27,7 @@ from anel.errors import CorruptData
 from anel.internode.messages import REPLY, MessageType, Status
 
 _ABSENT = 0xFFFFFFFF
-_ASK = Struct(">BQI24s")  # To the prefix, like the next two.
+_ASK = Struct(">BQI24s")  # The fixed part before the prefix, like the next two.
 _ACCEPT = Struct(">BQI24s24s24s")
 _RUN = Struct(">BQI16sBBBB")
 _VERDICT = Struct(">BQB24s")
@@ -41,11 +42,11 @@ Records = Sequence[tuple[bytes, bytes]]
 
 
 class Verdict(NamedTuple):
-    """An acceptor's answer to ACCEPT or COMMIT.
+    """An acceptor's reply to ACCEPT or COMMIT.
 
     Attributes:
-        status: OK, OUTBID, or why it does not take part.
-        limit: With OUTBID: a ballot must have a later time than this one.
+        status: OK, OUTBID, or the reason why the acceptor does not take part.
+        limit: With OUTBID, the ballot whose time a new ballot must exceed.
     """
 
     status: Status
@@ -53,15 +54,13 @@ class Verdict(NamedTuple):
 
 
 class Report(NamedTuple):
-    """An acceptor's answer to PREPARE or READ: its state and the rows asked for.
+    """An acceptor's reply to PREPARE or READ: its state and the requested rows.
 
     Attributes:
-        status: As in `Verdict`.
-        limit: Likewise.
-        accepted, committed: Ballots.
-        accepted_value, committed_value: Their values.
-        ledger: The latest origin ballots.
-        records: (suffix, value), the partition's tombstones included.
+        status, limit: As in `Verdict`.
+        accepted, committed: The ballots of `accepted_value` and `committed_value`.
+        ledger: The origin ballot of each proposer's latest committed change.
+        records: (suffix, value) pairs, including the partition's tombstones.
     """
 
     status: Status
@@ -80,7 +79,7 @@ class Report(NamedTuple):
 
 
 class Ask(NamedTuple):
-    """PREPARE, READ or COMMIT taken apart."""
+    """A decoded PREPARE, READ or COMMIT."""
 
     epoch: int
     ballot: bytes
@@ -90,7 +89,7 @@ class Ask(NamedTuple):
 
 
 class Accept(NamedTuple):
-    """ACCEPT taken apart: a value at a ballot, the chosen one before it, the next promise."""
+    """A decoded ACCEPT: a proposal, the previously chosen value, and the next ballot to promise."""
 
     epoch: int
     ballot: bytes
@@ -102,7 +101,7 @@ class Accept(NamedTuple):
 
 
 class Run(NamedTuple):
-    """PAXOS_RUN taken apart: a program for the proposer of its partition."""
+    """A decoded PAXOS_RUN: a program forwarded to the proposer of its partition."""
 
     request: int
     epoch: int
@@ -133,7 +132,7 @@ def _read_valued(data: bytes, at: int) -> tuple[bytes | None, int]:
 
 def _read_prefix(data: bytes, at: int) -> tuple[bytes, int]:
     prefix, end = read_sized(data, at)
-    if not is_prefix(prefix):  # Of no partition: who used it would read beyond its end.
+    if not is_prefix(prefix):  # A malformed prefix would make readers run past the partition.
         raise CorruptData("invalid partition name")
     return prefix, end
 
@@ -149,24 +148,21 @@ def _read_suffixes(data: bytes, at: int) -> tuple[list[bytes], int]:
 
 
 def pack_ask(kind: MessageType, request: int, ask: Ask) -> bytes:
-    """Build PREPARE or READ."""
+    """Encode a PREPARE or a READ."""
     epoch, ballot, prefix, suffixes, _ = ask
     return _ASK.pack(kind, request, epoch, ballot) + sized(prefix) + _suffixes(suffixes)
 
 
 def unpack_ask(data: bytes) -> Ask:
-    """Read PREPARE or READ."""
     _, _, epoch, ballot = _ASK.unpack_from(data)
     prefix, at = _read_prefix(data, _ASK.size)
     return Ask(epoch, ballot, prefix, _read_suffixes(data, at)[0])
 
 
 def pack_commit(request: int, ask: Ask) -> bytes:
-    """Build COMMIT; without a value it means the one accepted at the ballot.
+    """Encode a COMMIT. Without a value, it refers to the value accepted at its ballot.
 
-    Args:
-        request: 0: no answer is wanted.
-        ask: What was chosen, and where.
+    A `request` of 0 asks for no reply.
     """
     epoch, ballot, prefix, _, value = ask
     head = _ASK.pack(MessageType.PAXOS_COMMIT, request, epoch, ballot)
@@ -174,14 +170,12 @@ def pack_commit(request: int, ask: Ask) -> bytes:
 
 
 def unpack_commit(data: bytes) -> Ask:
-    """Read COMMIT."""
     _, _, epoch, ballot = _ASK.unpack_from(data)
     prefix, at = _read_prefix(data, _ASK.size)
     return Ask(epoch, ballot, prefix, (), _read_valued(data, at)[0])
 
 
 def pack_accept(request: int, accept: Accept) -> bytes:
-    """Build ACCEPT."""
     epoch, ballot, value, before, before_value, next_ballot, prefix = accept
     kind = MessageType.PAXOS_ACCEPT
     head = _ACCEPT.pack(kind, request, epoch, ballot, before, next_ballot)
@@ -189,7 +183,6 @@ def pack_accept(request: int, accept: Accept) -> bytes:
 
 
 def unpack_accept(data: bytes) -> Accept:
-    """Read ACCEPT."""
     _, _, epoch, ballot, before, next_ballot = _ACCEPT.unpack_from(data)
     prefix, at = _read_prefix(data, _ACCEPT.size)
     value, at = _read_valued(data, at)
@@ -198,18 +191,15 @@ def unpack_accept(data: bytes) -> Accept:
 
 
 def pack_verdict(kind: MessageType, request: int, verdict: Verdict) -> bytes:
-    """Answer ACCEPT or COMMIT."""
     return _VERDICT.pack(kind | REPLY, request, verdict.status, verdict.limit)
 
 
 def unpack_verdict(data: bytes) -> Verdict:
-    """Read the answer to ACCEPT or COMMIT."""
     _, _, status, limit = _VERDICT.unpack_from(data)
     return Verdict(Status(status), limit)
 
 
 def pack_report(kind: MessageType, request: int, report: Report) -> bytes:
-    """Answer PREPARE or READ."""
     parts = [
         _REPORT.pack(
             kind | REPLY,
@@ -231,7 +221,6 @@ def pack_report(kind: MessageType, request: int, report: Report) -> bytes:
 
 
 def unpack_report(data: bytes) -> Report:
-    """Read the answer to PREPARE or READ."""
     _, _, status, limit, accepted, committed, count = _REPORT.unpack_from(data)
     at = _REPORT.size + count * _BALLOT_SIZE
     ledger = [data[k : k + _BALLOT_SIZE] for k in range(_REPORT.size, at, _BALLOT_SIZE)]
@@ -257,7 +246,6 @@ def unpack_report(data: bytes) -> Report:
 
 
 def pack_run(run: Run) -> bytes:
-    """Build PAXOS_RUN."""
     *head, prefix, suffixes, payload = run
     return (
         _RUN.pack(MessageType.PAXOS_RUN, *head) + sized(prefix) + _suffixes(suffixes) + payload
@@ -265,7 +253,6 @@ def pack_run(run: Run) -> bytes:
 
 
 def unpack_run(data: bytes) -> Run:
-    """Read PAXOS_RUN."""
     _, request, epoch, table, level, commit_level, language, writes = _RUN.unpack_from(data)
     prefix, at = _read_prefix(data, _RUN.size)
     suffixes, at = _read_suffixes(data, at)
@@ -284,10 +271,10 @@ def unpack_run(data: bytes) -> Run:
 
 
 def pack_ran(request: int, status: Status, answer: bytes) -> bytes:
-    """Answer PAXOS_RUN: with OK the program's answer, else why there is none."""
+    """Encode the reply to PAXOS_RUN. `answer` is the result with OK, and the error with FAILED."""
     return _STATUS.pack(MessageType.PAXOS_RUN | REPLY, request, status) + answer
 
 
 def unpack_ran(data: bytes) -> tuple[Status, bytes]:
-    """Read the answer to PAXOS_RUN."""
+    """Decode the reply to PAXOS_RUN into its status and its result or error."""
     return Status(_STATUS.unpack_from(data)[2]), data[_STATUS.size :]

@@ -1,7 +1,7 @@
-"""What a proposer knows of one partition's rows at one ballot, and what a batch makes of them.
+"""A proposer's cached copy of some rows of one partition.
 
-Rows are kept raw, tombstones of the partition and of ranges beside them, so that both merge as
-in the store; programs are shown rows with the tombstones over them applied.
+Raw rows are kept apart from partition and range tombstones, so that both merge as they do in the
+store. Programs see the rows with the tombstones applied.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -13,11 +13,11 @@ from anel.storage.store import Record
 
 
 class PartitionView:
-    """Rows of one partition.
+    """The known rows and the tombstones of one partition.
 
     Attributes:
-        rows: Raw rows by suffix, b"" where there is none; what is not here is not known.
-        tombstones: Tombstones by suffix.
+        rows: Raw rows by suffix. b"" means that the row does not exist; no entry means unknown.
+        tombstones: Partition and range tombstones by suffix.
     """
 
     __slots__ = ("rows", "tombstones")
@@ -27,32 +27,31 @@ class PartitionView:
         self.tombstones: dict[bytes, bytes] = {}
 
     def copy(self) -> "PartitionView":
-        """Return a view that can be changed apart."""
         other = PartitionView()
         other.rows = dict(self.rows)
         other.tombstones = dict(self.tombstones)
         return other
 
     def learn(self, suffixes: Iterable[bytes], reports: Iterable[Iterable[Record]]) -> None:
-        """Take in what acceptors reported of some rows."""
+        """Mark rows as known, and merge what the acceptors reported for them."""
         for suffix in suffixes:
             self.rows.setdefault(suffix, b"")
         for records in reports:
             self.merge(records)
 
     def merge(self, records: Iterable[Record]) -> None:
-        """Merge records; of rows that are not known they say too little to be kept."""
+        """Merge records. A write to an unknown row is skipped, since it is only part of that row."""
         for suffix, value in records:
             where = self.rows if suffix[0] >= FIRST_ROW_KIND else self.tombstones
             if where is self.tombstones or suffix in where:
                 where[suffix] = merge_record(suffix, where.get(suffix, b""), value)
 
     def missing(self, suffixes: Iterable[bytes]) -> list[bytes]:
-        """List the rows that are not known, each once."""
+        """Return the suffixes whose rows are unknown, without duplicates."""
         return list(dict.fromkeys(suffix for suffix in suffixes if suffix not in self.rows))
 
     def shown(self, suffixes: Sequence[bytes]) -> Mapping[bytes, bytes]:
-        """Give rows as programs see them."""
+        """Return rows as programs see them, with covering tombstones applied."""
         if not self.tombstones:
             return {suffix: self.rows[suffix] for suffix in suffixes}
         covers = Covers(self.tombstones.items())
@@ -66,7 +65,7 @@ class PartitionView:
         return shown
 
     def newest(self, suffixes: Iterable[bytes]) -> int:
-        """Return the greatest timestamp in some rows and in all tombstones; 0 for none."""
+        """Return the greatest timestamp in the given rows and all tombstones, or 0 if none."""
         stamps = [
             row.stamp_of(self.rows[suffix]) for suffix in suffixes if self.rows.get(suffix)
         ]
@@ -74,7 +73,7 @@ class PartitionView:
         return max(stamps, default=0)
 
     def oldest(self, suffixes: Iterable[bytes]) -> int | None:
-        """Return the least timestamp in some rows; None for none."""
+        """Return the least timestamp in the given rows, or None if they are all empty."""
         stamps = [
             row.oldest_stamp_of(self.rows[suffix])
             for suffix in suffixes
@@ -84,5 +83,5 @@ class PartitionView:
 
     @property
     def size(self) -> int:
-        """About how many bytes it takes."""
+        """The approximate size in bytes."""
         return sum(map(len, self.rows.values())) + 64 * (len(self.rows) + len(self.tombstones))

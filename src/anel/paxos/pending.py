@@ -1,7 +1,7 @@
-"""Which partitions an acceptor has accepted something in that it has not seen chosen.
+"""The set of partitions in which an acceptor has accepted a value but not seen it committed.
 
-They are few: the ones with a round under way, and what dead proposers left. Kept in memory by
-every change of a state; at the start all states are looked at once, a slice at a time.
+The set is small: rounds in progress, and those that dead proposers left behind. It lives in
+memory, is updated with every state, and is rebuilt from the store at startup.
 """
 
 from anel.env import Env
@@ -12,10 +12,10 @@ from anel.storage.store import Store
 
 
 class PendingPartitions(dict[bytes, None]):
-    """Those of one acceptor, by their prefixes.
+    """The prefixes of one acceptor's partitions with an unfinished round.
 
     Attributes:
-        is_whole: The states of former lives have been looked at, too.
+        is_whole: Whether `load` has finished, so that the set is complete.
     """
 
     def __init__(self, env: Env, store: Store, states: bytes) -> None:
@@ -26,14 +26,14 @@ class PendingPartitions(dict[bytes, None]):
         self.is_whole = False
 
     def note(self, prefix: bytes, *, is_finished: bool) -> None:
-        """Note how a partition's state is now."""
+        """Add or remove a partition after its state has changed."""
         if is_finished:
             self.pop(prefix, None)
         else:
             self[prefix] = None
 
     def within(self, start: bytes, end: bytes) -> list[bytes]:
-        """List the partitions that have rows at start <= store key < end, if they have any."""
+        """Return the pending partitions that overlap the range start <= store key < end."""
         # A partition's first key is longer than its prefix, and a range may begin inside it.
         return sorted(
             prefix
@@ -42,7 +42,7 @@ class PendingPartitions(dict[bytes, None]):
         )
 
     def load(self, at: bytes = b"") -> None:
-        """Look at the states that the store has, a slice now and the others later."""
+        """Scan the stored states, one slice in each tick of the event loop."""
         try:
             states = self._store.metas(
                 self._states, at, PAXOS_STATES_AT_ONCE, PAXOS_STATES_BYTES
@@ -52,7 +52,7 @@ class PendingPartitions(dict[bytes, None]):
                 if state.accepted > state.committed:
                     self[name[len(self._states) :]] = None
         except (CorruptData, DiskFailed, UnknownFormat):
-            return  # Noted by the store; no range is answered for.
+            return  # The store has recorded the damage; `is_whole` stays False.
         if states:
             self._env.post(lambda: self.load(states[-1][0] + b"\0"))
         else:

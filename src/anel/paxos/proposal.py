@@ -1,4 +1,4 @@
-"""What a proposer knows between its rounds, and what it proposes in one."""
+"""The data that a proposer keeps during and between rounds, and the steps around phase 2."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -17,15 +17,14 @@ from anel.paxos.value import Change, Ledger, Value, merged_ledgers, mutation_of,
 
 @dataclass(slots=True)
 class Lead:
-    """What a proposer knows after a round of its own.
+    """What a proposer keeps from its last round, so that the next can skip phase 1.
 
     Attributes:
-        scope: Who took part.
+        scope: The acceptors of that round.
         last: The last ballot that was chosen.
-        next: The ballot that a quorum has promised to it since.
-        view: Rows as of `last`.
-        ledger: As of `last`.
-        value: What was chosen at `last`; None: all replicas have it.
+        next: The ballot that a quorum has already promised to this proposer.
+        view, ledger: The rows and the ledger as of `last`.
+        value: The value chosen at `last`, or None if it was pruned.
     """
 
     scope: Scope
@@ -38,17 +37,14 @@ class Lead:
 
 @dataclass(slots=True)
 class Proposal:
-    """A value on its way to being chosen.
+    """A value that is being proposed in phase 2.
 
     Attributes:
-        scope: Who takes part.
-        ballot: At which it is proposed.
-        value: What is proposed.
-        before: The ballot chosen before it.
-        before_value: What was chosen there; None: all replicas have it.
-        view: Rows as of `before`.
-        ledger: Likewise.
-        evaluated: What came of the batch; None: what was left unfinished goes first, alone.
+        before: The last ballot that was chosen before this one.
+        before_value: The value chosen at `before`, or None if it was pruned.
+        view: The rows on which the batch was evaluated.
+        ledger: The latest origin ballot of each proposer in those rows.
+        evaluated: The batch's results, or None if this round only finishes an earlier proposal.
     """
 
     scope: Scope
@@ -61,10 +57,11 @@ class Proposal:
     evaluated: Evaluated | None
 
     def shut_out(self, attempts: dict[Ballot, Evaluated]) -> None:
-        """Propose a change of nothing where there is no other, if the batch was tried before.
+        """Propose an empty change if a retried batch now turns out to write nothing.
 
-        What one acceptor took of an earlier attempt must not be finished by others after this
-        one's answer, which may differ: what was asked for may have expired in between.
+        An acceptor may still hold an earlier attempt that did write, for example before a value
+        expired. The empty change keeps other proposers from finishing that attempt after the
+        client has been given a different result.
         """
         if attempts and not self.value and self.evaluated is not None:
             self.value = (Change(self.ballot, ()),)
@@ -73,14 +70,11 @@ class Proposal:
 
 @dataclass(frozen=True, slots=True)
 class Chosen:
-    """A value that was chosen and that not all acceptors have been told of.
+    """A chosen value whose COMMIT has not been sent yet.
 
     Attributes:
-        scope: Who took part.
-        ballot: At which it was chosen.
-        value: What was chosen.
-        packed: The same as bytes.
-        refused: The acceptors that do not have it: they refused it, or it did not reach them.
+        packed: `value` in encoded form.
+        refused: The acceptors that rejected the value or could not be reached.
     """
 
     scope: Scope
@@ -91,13 +85,16 @@ class Chosen:
 
 
 def value_at(last: Ballot, reports: Iterable[Report]) -> bytes | None:
-    """Return what was chosen at a ballot; None: all replicas have it, none keeps it."""
+    """Return the value that was committed at ballot `last`, or None if it was pruned."""
     values = [report.committed_value for report in reports if report.committed == last]
     return next((value for value in values if value is not None), None)
 
 
 def unfinished(reports: Iterable[Report], last: Ballot) -> Value:
-    """Return what was accepted after the last commit and may have been chosen; () for nothing."""
+    """Return the highest accepted value above the last commit, or () if there is none.
+
+    It may have been chosen, so the proposer must propose it again (Lamport's rule P2c).
+    """
     top = max(reports, key=lambda report: report.accepted)
     if top.accepted <= last or top.accepted_value is None:
         return ()
@@ -105,7 +102,7 @@ def unfinished(reports: Iterable[Report], last: Ballot) -> Value:
 
 
 def ledger_of(reports: Iterable[Report]) -> Ledger:
-    """Return the latest ballots of all."""
+    """Merge the ledgers of a quorum's reports."""
     ledger: Ledger = {}
     for report in reports:
         ledger = merged_ledgers(ledger, {node_of(origin): origin for origin in report.ledger})
@@ -113,16 +110,16 @@ def ledger_of(reports: Iterable[Report]) -> Ledger:
 
 
 def tell(context: PaxosContext, prefix: bytes, chosen: Chosen) -> None:
-    """Tell all acceptors what was chosen, and other replicas what it changes.
+    """Send COMMIT to all acceptors, without waiting for replies.
 
-    An acceptor that is not reached hears of it with the next accept; anti-entropy brings its
-    rows before that. Under LOCAL_SERIAL the replicas of other datacenters take no part: they
-    get the rows by an ordinary write, with hints for those that are away.
+    An acceptor that misses it learns the value from the next ACCEPT, or gets the rows from
+    anti-entropy. Under LOCAL_SERIAL the replicas in other datacenters are not acceptors. They
+    receive the rows as an ordinary write, with hints if they are down.
     """
     scope = chosen.scope
     services = context.services
     for node in scope.acceptors:
-        # It is on its way to all others, in front of this, though their answers are not here.
+        # The other acceptors receive the ACCEPT with the value before this message.
         value = chosen.packed if node in chosen.refused else None
         ask = Ask(scope.epoch, chosen.ballot, prefix, (), value)
         if node == services.self_id:
@@ -136,4 +133,4 @@ def tell(context: PaxosContext, prefix: bytes, chosen: Chosen) -> None:
 
 
 def _ignored(failure: AnelError | None) -> None:
-    """Take the outcome of a write whose hints, or anti-entropy, make up for a failure."""
+    """Ignore the outcome of a write; hints or anti-entropy make up for a failure."""

@@ -1,17 +1,17 @@
-"""A node as the proposer of one partition: programs queue here, and go through rounds together.
+"""The Paxos proposer of one partition. Programs queue here and share rounds in batches.
 
 ::
 
-    full    prepare at a new ballot -> states and rows of a quorum -> what was left unfinished,
-            and the batch evaluated after it -> accept -> the lead
-    fast    with the lead, whose next ballot a quorum has promised already: evaluate -> accept;
-            a batch that changes nothing is answered once a quorum still is at the lead's ballot
-    failed  a later ballot was promised, or no quorum in time: full again, after a pause with
-            jitter, with the same batch; whether an earlier attempt was chosen after all is told
-            by the partition's ledger. Past its deadline the outcome is unknown.
+    full    PREPARE a new ballot -> a quorum reports states and rows -> evaluate the batch on top
+            of any unfinished value -> ACCEPT both
+    fast    the last ACCEPT also promised the next ballot, as in Multi-Paxos: evaluate -> ACCEPT;
+            a batch that writes nothing only checks that a quorum is still at the last ballot
+    failed  outbid or timed out: back off, then take the full path with the same batch; the
+            ledger shows whether an earlier attempt was chosen after all. At the deadline the
+            outcome is unknown.
 
-One batch is in flight at a time; each accept carries the value chosen before it. The lead (last
-ballot, next ballot, rows) is this process's memory alone and is dropped at the least doubt.
+One batch is in flight at a time, and each ACCEPT carries the commit of the previous value. The
+state for the fast path (`Lead`) is kept only in memory, and is dropped after any failure.
 
 Source: Lamport, "Paxos Made Simple" (2001); CORRECTNESS 16 to 18.
 """
@@ -76,7 +76,7 @@ class Proposer:
     """The proposer of one partition.
 
     Attributes:
-        lead: None: the next batch begins with a prepare.
+        lead: The state for the fast path. If it is None, the next batch starts with phase 1.
     """
 
     def __init__(self, context: PaxosContext, prefix: bytes) -> None:
@@ -93,11 +93,11 @@ class Proposer:
 
     @property
     def is_idle(self) -> bool:
-        """Nothing is under way or waits: it may be forgotten."""
+        """Whether no program is running or queued."""
         return not self._is_busy and not self._queue
 
     def add(self, request: ProgramRequest) -> None:
-        """Take a program on."""
+        """Queue a program, or reject it if the queue is full."""
         if len(self._queue) >= PAXOS_QUEUE_MAX:
             request.done(
                 Overloaded("too many conditional requests are queued for this partition")
@@ -115,7 +115,7 @@ class Proposer:
         self._context.limiter.take(self._begin)
 
     def _begin(self) -> None:
-        """Make the next batch of what waits, and begin its round."""
+        """Form the next batch from the queue and start its round."""
         queue = self._queue
         now_ns = self._services.env.now_ns()
         while queue and queue[0].deadline_ns <= now_ns:
@@ -152,7 +152,7 @@ class Proposer:
             self._full(batch, scope)
 
     def _hand_over(self, batch: Batch) -> None:
-        """Leave to the Raft groups what no acceptor can have accepted."""
+        """Pass a batch to Raft after the switch, unless an acceptor may have accepted it."""
         if batch.attempts:
             self._give_up(batch)
             return
@@ -163,7 +163,7 @@ class Proposer:
         self._go()
 
     def _answer(self, batch: Batch, evaluated: Evaluated) -> None:
-        """Tell what came of the batch; a plain table has more to do."""
+        """Reply to the batch's clients. `PlainProposer` first waits for the commit level."""
         self._finish(batch, evaluated.answers, evaluated.changed)
 
     def _finish(
@@ -175,7 +175,8 @@ class Proposer:
                 counters.applied += has_changed
                 counters.not_applied += request.program.writes and not has_changed
         if self._uncommitted is not None and not self._queue:
-            self._context.counters.commits += 1  # Before the answer: who reads at ONE finds it.
+            # Commit before replying, so that a read at ONE finds the write.
+            self._context.counters.commits += 1
             tell(self._context, self._prefix, self._uncommitted)
             self._uncommitted = None
         self._is_busy = False
@@ -196,17 +197,17 @@ class Proposer:
         self._pause(batch, batch.pause_ms(lost_ms, env))
 
     def _refused(self, batch: Batch, status: Status) -> None:
-        """A quorum did not report: again, but not with more rows than a report may carry."""
+        """Retry after a quorum refused. If the rows were too large for a report, split the batch."""
         if status != Status.TOO_LARGE or batch.attempts:
             self._retry(batch)
-        elif len(batch.requests) > 1:  # Each may do by itself.
+        elif len(batch.requests) > 1:  # Each program alone may be small enough.
             self._queue.extendleft(reversed(batch.requests[1:]))
             self._step(Batch(batch.requests[:1]))
         else:
             self._finish(batch, [too_large()])
 
     def _pause(self, batch: Batch, pause_ms: int) -> None:
-        """Begin the batch anew after a while; others have its turn meanwhile."""
+        """Retry the batch after a delay, and free its slot in the limiter meanwhile."""
         again = partial(self._step, batch)
         self._services.env.set_timer(pause_ms, lambda: self._context.limiter.take(again))
         self._context.limiter.give_back()
@@ -218,7 +219,7 @@ class Proposer:
             self._pause(batch, until_expired_ms(until_ms, self._services.env))
 
     def _late(self, batch: Batch) -> None:
-        """No quorum answered in time: again, with more patience."""
+        """Retry with a longer timeout, because no quorum replied in time."""
         batch.late += 1
         self._context.counters.late += 1
         self._retry(batch, is_late=True)
@@ -287,7 +288,7 @@ class Proposer:
     def _promised(
         self, batch: Batch, scope: Scope, ballot: Ballot, reports: Mapping[NodeId, Report]
     ) -> None:
-        """Take over what was left unfinished, and evaluate on what a quorum has."""
+        """After phase 1, adopt any unfinished value and evaluate the batch on top of it."""
         last = max(report.committed for report in reports.values())
         last_value = value_at(last, reports.values())
         view = PartitionView()
@@ -314,20 +315,20 @@ class Proposer:
             self._answer(batch, proposal.evaluated)
 
     def _found_again(self, batch: Batch, ledger: Ledger) -> Evaluated | None:
-        """Return whether an earlier attempt of this batch was chosen, by what came of it."""
+        """Return the results of an earlier attempt of this batch, if the ledger shows it chosen."""
         return batch.attempts.get(ledger.get(self._services.self_id, NO_BALLOT))
 
     def _own_changes_since(self) -> int:
         return self._own_since
 
     def _note_others(self, ledger: Ledger) -> None:
-        """What others changed, they stamped and timed by their own clocks (rule 18)."""
+        """Advance `_own_since` past other nodes' writes, whose clocks may be skewed."""
         for node, origin in ledger.items():
             if node != self._services.self_id:
                 self._own_since = max(self._own_since, time_of(origin) + STEP_US)
 
     def _add_batch(self, batch: Batch, proposal: Proposal) -> bool:
-        """Evaluate the batch and add its change to the proposal; False: it began anew."""
+        """Evaluate the batch and add its writes to the proposal; return False if it restarted."""
         stamp = self._stamp(proposal.view.newest(batch.suffixes), proposal.ballot)
         if stamp is None:
             self._full(batch, proposal.scope)
@@ -343,7 +344,7 @@ class Proposer:
         if evaluated.records:
             value = (*proposal.value, Change(proposal.ballot, evaluated.records))
             if proposal.value and len(pack_value(value)) > PAXOS_VALUE_BYTES_MAX:
-                return True  # What was left unfinished first, by itself.
+                return True  # Too large together: finish the earlier value first.
             proposal.value = value
             batch.attempts[proposal.ballot] = evaluated
         proposal.evaluated = evaluated
@@ -351,7 +352,7 @@ class Proposer:
         return True
 
     def _stamp(self, newest: int, ballot: Ballot) -> int | None:
-        """Choose the timestamp of a batch's changes; None: a higher ballot is needed."""
+        """Return the timestamp for a batch's writes, or None if it needs a higher ballot."""
         if newest >= time_of(ballot):
             self._seen_us = max(self._seen_us, newest)
             return None
@@ -406,7 +407,7 @@ class Proposer:
             self._confirm(batch, lead, ())
 
     def _confirm(self, batch: Batch, lead: Lead, missing: Sequence[bytes]) -> None:
-        """Ask whether a quorum still is at the lead's ballot; read missing rows along."""
+        """Check that a quorum is still at the last chosen ballot, and read the missing rows."""
         reports: dict[NodeId, Report] = {}
         refused: list[NodeId] = []
         scope = lead.scope

@@ -141,7 +141,8 @@ class Proposers:
             done(answer)
 
         if not self.context.is_plain(program.prefix[:16]):
-            commit_level = ConsistencyLevel.QUORUM  # One for all, so that they go together.
+            # The same for all, so that they can share a batch.
+            commit_level = ConsistencyLevel.QUORUM
         timeout_ms = services.write_timeout_ms if program.writes else services.read_timeout_ms
         deadline_ns = services.env.now_ns() + timeout_ms * _NS
         request = ProgramRequest(program, level, commit_level, ended, deadline_ns)
@@ -190,12 +191,12 @@ class Proposers:
         return self.proposer(self.context, prefix)
 
     def _run_by_groups(self, request: ProgramRequest) -> bool:
-        """Run a program by its group, where the ring agrees by groups by now."""
+        """Submit a program to Raft if its table has switched; return whether it was submitted."""
         table = self._services.schema.table_by_id(request.program.prefix[:16])
         return self.groups is not None and table is not None and self.groups.run(table, request)
 
     def pass_on(self, request: ProgramRequest) -> None:
-        """Give a program to the proposer of its partition, wherever it is."""
+        """Route a program to its partition's proposer, on this node or another."""
         self._services.locate_partition(request.program.prefix, partial(self._pass_on, request))
 
     def _pass_on(self, request: ProgramRequest) -> None:
@@ -214,7 +215,7 @@ class Proposers:
                 Unavailable(request.level, scope.required, len(able), recovering=recovering)
             )
             return
-        is_single_copy = len(scope.acceptors) == 1  # Who has the only copy is asked, or nobody.
+        is_single_copy = len(scope.acceptors) == 1  # Only the replica itself may propose then.
         for node in able:
             if node == self_id:
                 self.propose(request)
@@ -230,7 +231,7 @@ class Proposers:
             self.propose(request)
 
     def propose(self, request: ProgramRequest) -> None:
-        """Give a program to this node's own proposer of its partition, if it needs one."""
+        """Run a program with this node as the proposer, unless it needs no Paxos round."""
         if self.run_without_round(request) or self._run_by_groups(request):
             return
         prefix = request.program.prefix
@@ -245,53 +246,53 @@ class Proposers:
         proposer.add(request)
 
     def _forget_idle(self) -> bool:
-        """Forget the proposer that was idle longest; False when all are at work."""
+        """Evict the least recently used idle proposer; return False if all are busy."""
         idle = next((key for key, each in self._proposers.items() if each.is_idle), None)
         if idle is not None:
             del self._proposers[idle]
         return idle is not None
 
     def forget(self, prefix: bytes) -> None:
-        """Forget what the proposer of a partition knows, if it is idle."""
+        """Drop a partition's proposer and its cached state, if it is idle."""
         proposer = self._proposers.get(prefix)
         if proposer is not None and proposer.is_idle:
             del self._proposers[prefix]
 
     def passes_over(self, node: NodeId) -> bool:
-        """Return whether a proposer gets no programs for now."""
+        """Return whether a node is currently skipped as a proposer."""
         return self._silent_until_ns.get(node, 0) > self._services.env.now_ns()
 
     def note_silent(self, node: NodeId) -> None:
-        """Pass a proposer over for a while."""
+        """Skip a node as a proposer for PASSED_OVER_MS."""
         self._silent_until_ns[node] = self._services.env.now_ns() + PASSED_OVER_MS * _NS
 
     def note_heard(self, node: NodeId) -> None:
-        """A proposer answered: it gets programs again."""
+        """Record a proposer's reply, and stop skipping it."""
         self._silent_until_ns.pop(node, None)
         self._heard_ns[node] = self._services.env.now_ns()
 
     def was_heard(self, node: NodeId, within_ms: int) -> bool:
-        """Return whether a proposer answered anything of late."""
+        """Return whether a proposer has replied to any request within the given time."""
         heard_ns = self._heard_ns.get(node)
         now_ns = self._services.env.now_ns()
         return heard_ns is not None and now_ns - heard_ns < within_ms * _NS
 
     def leave(self) -> None:
-        """Take no more programs of other nodes, which find another proposer: this one ends."""
+        """Refuse forwarded programs from now on, because the node is shutting down."""
         self._is_leaving = True
 
     @property
     def is_idle(self) -> bool:
-        """No program is under way here, whoever asked."""
+        """Whether no proposer on this node has a program running or queued."""
         return all(each.is_idle for each in self._proposers.values())
 
     def on_run(self, peer: NodeId, message: bytes) -> None:
-        """Serve PAXOS_RUN: propose what another node was asked."""
+        """Handle PAXOS_RUN: propose a program that another node has forwarded."""
         run = unpack_run(message)
         services = self._services
         send = services.env.send
         if not self._repeats.is_first(peer, run.request):
-            return  # The other copy of the message is answered.
+            return  # A duplicate; the first copy gets the reply.
         is_system = run.table in self.acceptor.systems
         if run.epoch != services.ring.epoch and not is_system:
             services.ring.pull(peer)
@@ -301,7 +302,8 @@ class Proposers:
             send(peer, pack_ran(run.request, Status.RECOVERING, b""))
             return
         if services.schema.table_by_id(run.table) is None and not is_system:
-            send(peer, pack_ran(run.request, Status.UNKNOWN_TABLE, b""))  # Not known here yet.
+            # The schema has not arrived yet.
+            send(peer, pack_ran(run.request, Status.UNKNOWN_TABLE, b""))
             return
 
         def done(answer: bytes | AnelError) -> None:
@@ -317,7 +319,7 @@ class Proposers:
             done(unknown_language(run.language))
             return
         program = Program(language, run.prefix, tuple(run.suffixes), run.payload, run.writes)
-        # Earlier than where it was asked: "nothing was done" must arrive there in time.
+        # Shorter than the sender's timeout, so that "nothing was done" reaches it in time.
         deadline_ns = services.env.now_ns() + services.write_timeout_ms * 3 // 4 * _NS
         level, commit_level = ConsistencyLevel(run.level), ConsistencyLevel(run.commit_level)
         self.propose(ProgramRequest(program, level, commit_level, done, deadline_ns))

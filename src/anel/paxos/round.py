@@ -1,8 +1,8 @@
-"""One question to all acceptors of a partition, this node among them, answered within a round.
+"""One Paxos phase: a request to a partition's acceptors, and the collection of their replies.
 
-Each acceptor's answer is taken once; a broken link is an answer too. Who asked ends the round
-when it has heard enough; what comes later is dropped. Without an end the round is late after
-PAXOS_ROUND_MS, or twice as long each time that it is begun anew for being late.
+Each acceptor's reply counts once, and a broken link counts as a refusal. The caller ends the round
+when it has enough replies. Otherwise the round times out after PAXOS_ROUND_MS, which doubles with
+each retry after a timeout.
 """
 
 from collections.abc import Callable, Collection, Sequence
@@ -17,17 +17,17 @@ T = TypeVar("T")
 
 
 class Scope(NamedTuple):
-    """Who takes part in a partition's rounds.
+    """The acceptors of a partition, and what counts as a quorum of them.
 
     Attributes:
-        epoch: Of the ring view that says so.
-        acceptors: All replicas, or those of this datacenter under LOCAL_SERIAL.
-        required: A quorum of them.
-        truncated_at: Of the table.
-        others: The replicas that take no part.
-        sides: Of a range on the move: its old and its new acceptors, each with its quorum. A
-            quorum of both is needed then (CORRECTNESS 21).
-        while_refilled: They take part also while their stores' rows are on their way back.
+        epoch: The epoch of the ring view from which they were taken.
+        acceptors: All replicas, or under LOCAL_SERIAL those in this datacenter.
+        required: The size of a quorum.
+        truncated_at: The time of the table's last truncation.
+        others: The replicas that are not acceptors.
+        sides: During a ring change, the old and the new acceptors, each with its quorum size. A
+            quorum of both is then required (CORRECTNESS 21).
+        while_refilled: Whether acceptors count even while they recover their rows.
     """
 
     epoch: int
@@ -39,7 +39,7 @@ class Scope(NamedTuple):
     while_refilled: bool = False
 
     def is_met_by(self, nodes: Collection[NodeId]) -> bool:
-        """Return whether these acceptors are a quorum."""
+        """Return whether these acceptors form a quorum."""
         if not self.sides:
             return len(nodes) >= self.required
         return all(
@@ -47,18 +47,18 @@ class Scope(NamedTuple):
         )
 
     def is_lost_without(self, nodes: Collection[NodeId]) -> bool:
-        """Return whether there is no quorum without these acceptors."""
+        """Return whether no quorum remains if these acceptors refuse."""
         return not self.is_met_by([node for node in self.acceptors if node not in nodes])
 
 
 class Rpc(NamedTuple, Generic[T]):
-    """What to ask, and how answers are read.
+    """How to send one request to acceptors, and how to decode their replies.
 
     Attributes:
-        message: Builds the message from a request id.
-        here: Asks this node's own acceptor.
-        unpack: Reads an answer.
-        lost: Stands for the answer of one whose link broke.
+        message: Builds the message for a request id.
+        here: Calls the local acceptor directly.
+        unpack: Decodes a reply.
+        lost: The reply to assume for an acceptor whose link broke.
     """
 
     message: Callable[[int], bytes]
@@ -68,7 +68,13 @@ class Rpc(NamedTuple, Generic[T]):
 
 
 class Round(Generic[T]):
-    """A question under way."""
+    """A request to acceptors that is waiting for replies.
+
+    Args:
+        take: Receives each acceptor's reply.
+        late: Called on a timeout.
+        lateness: The number of earlier timeouts, each of which doubles this one's time.
+    """
 
     __slots__ = (
         "_late",
@@ -102,13 +108,13 @@ class Round(Generic[T]):
         self._message = b""
 
     def ask(self, acceptors: Sequence[NodeId]) -> None:
-        """Ask them: the others first, for this node's answer may wait for its disk."""
+        """Send the request. Remote acceptors go first, since the local one may wait for its disk."""
         self._request = self._services.requests.start(self, self._timeout_ms)
         self._message = self._rpc.message(self._request)
         self.ask_also(acceptors)
 
     def ask_also(self, acceptors: Sequence[NodeId]) -> None:
-        """Ask further ones, within the time that is left."""
+        """Send the request to more acceptors, under the same deadline."""
         services = self._services
         self_id, message = services.self_id, self._message
         self._waiting += acceptors
@@ -123,7 +129,7 @@ class Round(Generic[T]):
             self.on_link_down(node)
 
     def end(self) -> None:
-        """Hear no more."""
+        """Ignore all further replies."""
         self.is_over = True
         self._services.requests.finish(self._request)
 
@@ -131,15 +137,12 @@ class Round(Generic[T]):
         self._answered(self._services.self_id, answer)
 
     def on_reply(self, peer: NodeId, message: bytes) -> None:
-        """Take an acceptor's answer."""
         self._answered(peer, self._rpc.unpack(message))
 
     def on_link_down(self, peer: NodeId) -> None:
-        """Count one whose answer will not come."""
         self._answered(peer, self._rpc.lost)
 
     def on_deadline(self) -> None:
-        """Too few answered in time."""
         if not self.is_over:
             self.is_over = True
             self._late()

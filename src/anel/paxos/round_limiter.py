@@ -1,9 +1,9 @@
-"""How many batches of one node go through rounds at once; the others wait for their turn.
+"""Limits how many batches of one node are in Paxos rounds at once.
 
-Hundreds of partitions may be written to for the first time at one instant. Were all their
-rounds begun at once, none would end in time, all would begin again, and the work would grow
-with the load. With a bound the first end soon, each sync covers many of them, and those that
-waited too long are told that nothing was done.
+Hundreds of partitions may get their first write at the same instant. If all their rounds started
+together, all would time out and restart, and the work would grow with the load. With a limit the
+first rounds finish quickly and share their fsyncs, and requests that wait too long fail with
+"nothing was done".
 """
 
 from collections import deque
@@ -12,14 +12,11 @@ from anel.env import Callback
 
 
 class RoundLimiter:
-    """Turns of one node, in order of asking.
-
-    Args:
-        count: How many at once.
+    """A first-in, first-out semaphore with `count` slots.
 
     Attributes:
-        taken: How many are out.
-        waited: How many had to wait, since start.
+        taken: The number of slots in use.
+        waited: How many callers have had to wait since the node started.
     """
 
     __slots__ = ("_count", "_is_granting", "_waiting", "taken", "waited")
@@ -32,11 +29,11 @@ class RoundLimiter:
         self.waited = 0
 
     def __len__(self) -> int:
-        """Count those that wait."""
+        """Return the number of waiting callers."""
         return len(self._waiting)
 
     def take(self, begin: Callback) -> None:
-        """Run `begin` when it is its turn; whoever was given a turn gives it back once."""
+        """Call `begin` once a slot is free. The caller must call `give_back` exactly once."""
         if self.taken < self._count and not self._waiting:
             self.taken += 1
             begin()
@@ -45,10 +42,10 @@ class RoundLimiter:
             self._waiting.append(begin)
 
     def give_back(self) -> None:
-        """End a turn; who waits longest is next."""
+        """Free a slot, and pass it to the caller that has waited longest."""
         self.taken -= 1
         if self._is_granting:
-            return  # Its turn ended within `begin`: the loop below goes on.
+            return  # Called from within `begin`; the loop below is already running.
         self._is_granting = True
         while self._waiting and self.taken < self._count:
             self.taken += 1

@@ -1,15 +1,16 @@
-"""A program that changes nothing, evaluated where it was asked on rows that a quorum holds.
+"""A linearizable read without a Paxos round, evaluated on the client's node.
 
-A quorum of acceptors is asked, this node first, and the others where these do not agree or
-take long. When a quorum is at one and the same top ballot, accepted or committed, the rows are
-theirs, merged, with the value accepted at that ballot: what was chosen before is in the rows of
-one of them at least. Otherwise a round is under way: the read tries again, and in the end goes
-through the proposer, which finishes the round.
-There it has the time that a write has: clients wait for 5 s, as redis-py does unless told
-otherwise, and one that is cut off from a quorum should hear so before it gives up.
+The read asks a quorum of acceptors, starting with this node, and asks the others only if those
+disagree or are slow. Once a quorum reports the same highest ballot, accepted or committed, the
+read merges their rows with the value accepted at that ballot. Every earlier chosen value is in the
+rows of at least one of them.
 
-In a plain table rows of ordinary writes may differ: then the proposer brings what it reads to
-the commit level first.
+If they disagree, a round is in progress. The read retries, and finally goes to the proposer, which
+finishes that round. There it gets the shorter timeout of a write, so that a client cut off from a
+quorum receives an error before its own timeout (5 s in redis-py).
+
+In a plain table, ordinary writes can make the replicas' rows differ. The read then also goes to
+the proposer, which repairs the rows up to the commit level before it replies.
 
 Source: CORRECTNESS 5, 15 and 16.
 """
@@ -36,12 +37,10 @@ _LOST = Report(Status.FAILED)
 
 
 class SerialRead:
-    """One read under way.
+    """One read-only program in progress.
 
     Args:
-        context: The node's.
-        asked: The program.
-        fall_back: Sends it through the proposer.
+        fall_back: Sends the program to the proposer if the acceptors do not agree.
     """
 
     def __init__(
@@ -57,7 +56,7 @@ class SerialRead:
         self._tries = 0
 
     def start(self) -> None:
-        """Ask as many acceptors as may be enough."""
+        """Send READ to a quorum of acceptors."""
         program = self._request.program
         scope = self._context.scope_of(program.prefix, self._request.level)
         if scope is None:
@@ -105,7 +104,7 @@ class SerialRead:
             self._services.late.add(ask_others)
 
     def _first(self, scope: Scope) -> tuple[list[NodeId], list[NodeId]]:
-        """Part the acceptors: those to ask at once, and those to ask if need be."""
+        """Split the acceptors into those to ask now and those to keep in reserve."""
         services = self._services
         able = [node for node in scope.acceptors if services.counts(node)]
         if scope.sides or len(able) < scope.required:
@@ -115,7 +114,7 @@ class SerialRead:
         return first, [node for node in scope.acceptors if node not in first]
 
     def _agreed(self, reports: Mapping[NodeId, Report], scope: Scope) -> list[Report]:
-        """Return the reports of a quorum that is at one top ballot, the greatest; else none."""
+        """Return the reports at the highest ballot if they form a quorum, or else an empty list."""
         top = max(report.top for report in reports.values())
         agreed = {node: report for node, report in reports.items() if report.top == top}
         return list(agreed.values()) if scope.is_met_by(agreed) else []
@@ -153,7 +152,7 @@ class SerialRead:
 
 
 def _is_held(reports: Sequence[Report]) -> bool:
-    """Return whether all of them have the same rows, and all that was chosen in these."""
+    """Return whether all reports have identical rows and no uncommitted value."""
     first = reports[0]
     return all(
         report.committed == report.top and report.records == first.records for report in reports

@@ -1,7 +1,7 @@
-"""One acceptor's states: in its store, and the latest of them in memory as well.
+"""Stores an acceptor's states, with a cache of the most recent ones.
 
-Whoever reads a state may change it, so reading takes it out of memory. It is back once it was
-written, or given back as it was: what is in memory is what the store has.
+Callers mutate the state that they read, so a read removes it from the cache. It returns to the
+cache when it is written, or handed back unchanged. The cache therefore always matches the store.
 """
 
 from collections.abc import Iterable
@@ -15,17 +15,14 @@ from anel.paxos.acceptor_state import (
 )
 from anel.storage.store import Record, Store
 
-STATE = b"paxos/"  # Then the partition's prefix. On disk since format 1.
+STATE = b"paxos/"  # Followed by the partition's prefix. On disk: never change.
 
 
 class KeptStates:
-    """The states of one acceptor.
-
-    Args:
-        store: Where they lie, among the rows that they speak of.
+    """The states of one acceptor, kept as metadata in the same store as the rows.
 
     Attributes:
-        unpruned: About how many of them pruning would take something of.
+        unpruned: The approximate number of states that are not pruned.
     """
 
     __slots__ = ("_recent", "_store", "unpruned")
@@ -36,7 +33,7 @@ class KeptStates:
         self.unpruned = 0
 
     def read(self, prefix: bytes) -> AcceptorState:
-        """Read a partition's state; one that says nothing where there is none."""
+        """Return a partition's state, or an empty state if none is stored."""
         state = self._recent.pop(prefix, None)
         if state is not None:
             return state
@@ -44,7 +41,7 @@ class KeptStates:
         return AcceptorState() if kept is None else unpack_state(kept)
 
     def give_back(self, prefix: bytes, state: AcceptorState) -> None:
-        """Take a state that was read and not changed, unless it is large."""
+        """Return an unchanged state to the cache, unless it is large."""
         if state.size <= PAXOS_RECENT_BYTES_MAX:
             self._remember(prefix, state)
 
@@ -55,7 +52,7 @@ class KeptStates:
             del recent[next(iter(recent))]
 
     def write(self, prefix: bytes, state: AcceptorState, records: Iterable[Record]) -> None:
-        """Write a state and merge the rows that it speaks of, both or neither."""
+        """Write a state and merge its committed records in one atomic batch."""
         packed = pack_state(state)
         self._store.apply_with(prefix, records, ((STATE + prefix, packed),))
         is_unpruned = packed is not None and not is_pruned(packed)
@@ -65,7 +62,7 @@ class KeptStates:
             self._remember(prefix, state)
 
     def remove(self, states: Iterable[tuple[bytes, bytes]]) -> None:
-        """Remove states, given as the store has them: by name, with their bytes."""
+        """Delete states, given as (key, value) pairs from the store."""
         gone: list[tuple[bytes, None]] = []
         for name, packed in states:
             self._recent.pop(name[len(STATE) :], None)

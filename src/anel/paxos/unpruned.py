@@ -1,28 +1,25 @@
-"""Partitions whose acceptor states are larger than they need be, by when to look at each.
+"""Schedules the partitions whose acceptor states are waiting to be pruned.
 
-Two queues, first in first out, of partitions that are looked at after a fixed time: `fresh` of
-those just written to, `later` of those that could not be pruned, or are another node's turn.
-What does not fit is not forgotten: `has_overflowed` sends a walk through all states.
+There are two FIFO queues, each with a fixed delay. One holds partitions that were just written.
+The other holds those that could not be pruned, or that another replica should try first. If the
+queues are full, `has_overflowed` triggers a scan of all states, so no partition is forgotten.
 """
 
 from collections.abc import Callable
 
 from anel.limits import PAXOS_UNPRUNED_MAX
 
-CALM_MS = 5_000  # A partition is pruned once nothing was done in it for so long.
-LATER_MS = 10_000  # Then the other replicas try, and whoever could not tries again.
+CALM_MS = 5_000  # A partition is pruned after it has been idle for this long.
+LATER_MS = 10_000  # The delay before a retry, and before the next replica's turn.
 _NS = 1_000_000
 
 
 class Unpruned:
-    """Which partitions to look at.
-
-    Args:
-        now_ns: The monotonic clock.
+    """The partitions that pruning should examine, each with a due time.
 
     Attributes:
-        has_overflowed: Some are missing here; whoever begins to walk sets it to False.
-        count_max: How many are kept here.
+        has_overflowed: Some partitions did not fit. The scan of all states resets it.
+        count_max: The capacity of both queues together.
     """
 
     __slots__ = ("_fresh", "_later", "_now_ns", "count_max", "has_overflowed")
@@ -35,36 +32,34 @@ class Unpruned:
         self.count_max = PAXOS_UNPRUNED_MAX
 
     def __len__(self) -> int:
-        """Count them."""
         return len(self._fresh) + len(self._later)
 
     @property
     def has_room(self) -> bool:
-        """More can be kept."""
         return len(self) < self.count_max
 
     def note(self, prefix: bytes) -> None:
-        """Something was written to a partition; one already known keeps its time."""
+        """Schedule a partition that was written to. If already queued, it keeps its due time."""
         if prefix not in self._fresh and prefix not in self._later:
             self._add(self._fresh, prefix, CALM_MS)
 
     def put_off(self, prefix: bytes) -> None:
-        """Look at a partition again, in a while."""
+        """Schedule a partition to be examined again after LATER_MS."""
         self._add(self._later, prefix, LATER_MS)
 
     def forget(self, prefix: bytes) -> None:
-        """It was pruned."""
+        """Remove a partition that has been pruned."""
         self._fresh.pop(prefix, None)
         self._later.pop(prefix, None)
 
     def has_due(self) -> bool:
-        """Return whether the time of some has come."""
+        """Return whether any partition is due."""
         now_ns = self._now_ns()
         queues = (self._fresh, self._later)
         return any(next(iter(queue.values()), now_ns + 1) <= now_ns for queue in queues)
 
     def take(self) -> bytes | None:
-        """Take out a partition whose time has come."""
+        """Remove and return a partition that is due, or None if there is none."""
         now_ns = self._now_ns()
         for queue in (self._fresh, self._later):
             for prefix, due_ns in queue.items():

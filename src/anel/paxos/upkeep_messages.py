@@ -1,13 +1,11 @@
-"""Messages about the states of conditional writes, when nobody writes: control messages.
+"""The control messages that prune and recover acceptor states. Each has a reply.
 
 ::
 
-    PAXOS_TOPS     what have you accepted and committed, on disk, of these partitions?
-    PAXOS_PRUNE    all replicas have committed just that: prune
-    PAXOS_GUARD    begin nothing up to this ballot: I have lost what I promised
-    PAXOS_STATES   give me your states of partitions that we share, from here on
-
-Each has an answer.
+    PAXOS_TOPS     asks for the durable accepted and committed ballots of some partitions
+    PAXOS_PRUNE    says that all replicas have committed these ballots, so they may be pruned
+    PAXOS_GUARD    asks to reject ballots up to a given one, because the sender lost its promises
+    PAXOS_STATES   asks for a page of the states of partitions that both nodes replicate
 """
 
 from typing import Annotated
@@ -22,19 +20,14 @@ _Prefixes = Annotated[list[bytes], Meta(max_length=PAXOS_PRUNED_AT_ONCE)]
 
 
 class Tops(Struct, array_like=True, frozen=True):
-    """PAXOS_TOPS."""
+    """PAXOS_TOPS: asks for the accepted and committed ballots of some partitions."""
 
     epoch: int
     prefixes: _Prefixes
 
 
 class Top(Struct, array_like=True, frozen=True, gc=False):
-    """What one acceptor has of one partition.
-
-    Attributes:
-        status: OK, or why it does not take part.
-        accepted, committed: Ballots.
-    """
+    """One acceptor's accepted and committed ballots of a partition, valid if `status` is OK."""
 
     status: Status
     accepted: Ballot
@@ -42,13 +35,13 @@ class Top(Struct, array_like=True, frozen=True, gc=False):
 
 
 class TopsAnswer(Struct, array_like=True, frozen=True):
-    """One for each partition, in order."""
+    """The reply to PAXOS_TOPS, with one `Top` for each requested partition, in order."""
 
     tops: list[Top]
 
 
 class Prune(Struct, array_like=True, frozen=True):
-    """PAXOS_PRUNE: the ballots that all replicas have committed, one for each partition."""
+    """PAXOS_PRUNE: partitions to prune, each with the ballot that all replicas have committed."""
 
     epoch: int
     prefixes: _Prefixes
@@ -56,26 +49,26 @@ class Prune(Struct, array_like=True, frozen=True):
 
 
 class PruneAnswer(Struct, array_like=True, frozen=True):
-    """Which states are pruned now, on disk, in order."""
+    """The reply to PAXOS_PRUNE: for each partition, whether it is durably pruned."""
 
     pruned: list[bool]
 
 
 class Guard(Struct, array_like=True, frozen=True):
-    """PAXOS_GUARD."""
+    """PAXOS_GUARD: asks the acceptor to reject all ballots up to `ballot`."""
 
     epoch: int
     ballot: Ballot
 
 
 class GuardAnswer(Struct, array_like=True, frozen=True):
-    """OK once it is on disk."""
+    """The reply to PAXOS_GUARD, sent once the guard is durable."""
 
     status: Status
 
 
 class States(Struct, array_like=True, frozen=True):
-    """PAXOS_STATES: those after a partition's prefix, b"" from the first on, up to `end`."""
+    """PAXOS_STATES: asks for states with `after` < prefix < `end`; b"" means unbounded."""
 
     epoch: int
     after: bytes
@@ -83,14 +76,13 @@ class States(Struct, array_like=True, frozen=True):
 
 
 class StatesAnswer(Struct, array_like=True, frozen=True):
-    """Some states, on disk.
+    """The reply to PAXOS_STATES: one page of durable states.
 
     Attributes:
-        status: OK, or why there are none.
-        states: (prefix, packed state), in order.
-        last: Ask on after this prefix.
-        more: There are more.
-        floor, guard: What stands in for promises there (`anel.paxos.acceptor`).
+        states: (prefix, encoded state) pairs in order; empty unless `status` is OK.
+        last: The `after` for the next request.
+        more: Whether another page may follow.
+        floor, guard: The sender's floor and guard (see `anel.paxos.acceptor.Acceptor`).
     """
 
     status: Status

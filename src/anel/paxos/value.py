@@ -1,4 +1,4 @@
-"""What a round decides: a list of changes, as bytes, each under the ballot it was made at.
+"""The value that a Paxos round decides: a list of changes to a partition's rows.
 
 ::
 
@@ -6,8 +6,9 @@
     change = origin(24) count(2) record*
     record = suffix_size(2) suffix value_size(4) value      as in anel.data.mutation
 
-A change keeps its origin when a later round proposes it again, so that it counts once: the
-partition's ledger has the latest origin of each proposer (CORRECTNESS 18).
+A change's origin is the ballot at which it was first proposed, and stays the same when a later
+round proposes it again. The partition's ledger records each proposer's latest committed origin.
+From it a retrying proposer learns whether its change was already applied (CORRECTNESS 18).
 """
 
 import struct
@@ -24,18 +25,18 @@ from anel.storage.record_forms import check
 from anel.storage.store import Record
 
 Ledger: TypeAlias = Mapping[NodeId, Ballot]
-"""The latest origin ballot of each node that ever changed the partition."""
+"""For each node that ever changed the partition, the origin ballot of its latest change."""
 
 _ONE = b"\x00\x01"
 _U16 = Struct(">H")
 
 
 class Change(NamedTuple):
-    """What one batch of programs changes.
+    """The writes of one batch of programs.
 
     Attributes:
-        origin: The ballot at which it was evaluated.
-        records: (suffix, value) to merge.
+        origin: The ballot at which the batch was evaluated.
+        records: (suffix, value) pairs to merge into the partition.
     """
 
     origin: Ballot
@@ -46,9 +47,8 @@ Value: TypeAlias = tuple[Change, ...]
 
 
 def pack_value(value: Iterable[Change]) -> bytes:
-    """Write a value."""
     changes = tuple(value)
-    if len(changes) == 1:  # Nearly always.
+    if len(changes) == 1:  # The common case.
         return _ONE + changes[0].origin + pack_records(changes[0].records)
     parts = [_U16.pack(len(changes))]
     for origin, records in changes:
@@ -57,10 +57,10 @@ def pack_value(value: Iterable[Change]) -> bytes:
 
 
 def unpack_value(data: bytes) -> Value:
-    """Read a value.
+    """Decode a value.
 
     Raises:
-        CorruptData: The bytes are none.
+        CorruptData: The bytes are malformed.
     """
     try:
         changes = []
@@ -77,10 +77,10 @@ def unpack_value(data: bytes) -> Value:
 
 
 def checked_value(data: bytes) -> Value:
-    """Read what another node calls a value; refuse one that nobody could read, or merge.
+    """Decode a value from another node, and validate each of its records.
 
     Raises:
-        CorruptData: It is no value, or a record in it is none.
+        CorruptData: The value or one of its records is malformed.
     """
     value = unpack_value(data)
     for _, records in value:
@@ -90,7 +90,7 @@ def checked_value(data: bytes) -> Value:
 
 
 def noted(ledger: Ledger, value: Value) -> dict[NodeId, Ballot]:
-    """Return the ledger once a value's changes are in it."""
+    """Return a copy of the ledger that includes the origins of a value's changes."""
     after = dict(ledger)
     for origin, _ in value:
         node = node_of(origin)
@@ -100,7 +100,7 @@ def noted(ledger: Ledger, value: Value) -> dict[NodeId, Ballot]:
 
 
 def merged_ledgers(ledger: Ledger, other: Ledger) -> dict[NodeId, Ballot]:
-    """Return the latest ballots that either ledger has."""
+    """Merge two ledgers, keeping the later origin for each node."""
     after = dict(ledger)
     for node, origin in other.items():
         after[node] = max(after.get(node, b""), origin)
@@ -108,7 +108,7 @@ def merged_ledgers(ledger: Ledger, other: Ledger) -> dict[NodeId, Ballot]:
 
 
 def records_of(value: Value, truncated_at: int) -> dict[bytes, bytes]:
-    """Merge a value's records; changes of before the table's truncation are void."""
+    """Merge a value's records by suffix, skipping changes from before `truncated_at`."""
     merged: dict[bytes, bytes] = {}
     for origin, records in value:
         if time_of(origin) > truncated_at:
@@ -121,7 +121,7 @@ def records_of(value: Value, truncated_at: int) -> dict[bytes, bytes]:
 
 
 def mutation_of(prefix: bytes, value: Value, truncated_at: int) -> bytes | None:
-    """Return the mutation that brings a value into the store; None when it changes nothing."""
+    """Return a value as an ordinary mutation, or None if it changes nothing."""
     records = records_of(value, truncated_at)
     if not records:
         return None

@@ -1,4 +1,4 @@
-"""Why a forwarded program has no answer, as bytes: told where it was asked."""
+"""Encodes the error of a forwarded program for the reply to the client's node."""
 
 from typing import Any
 
@@ -9,7 +9,7 @@ from anel.errors import AnelError, Failed, RequestFailed, Timeout, Unavailable, 
 
 
 class FailureBytes(msgspec.Struct, frozen=True, array_like=True):
-    """A failure's code, its text, and the figures that its class has."""
+    """An error on the wire: its code, its message, and replica counts where it has them."""
 
     code: str
     text: str
@@ -19,7 +19,6 @@ class FailureBytes(msgspec.Struct, frozen=True, array_like=True):
 
 
 def pack_failure(error: AnelError) -> bytes:
-    """Write a failure."""
     figures = (int(ConsistencyLevel.SERIAL), 0, 0)
     if isinstance(error, Timeout):
         figures = (int(error.level), error.required, error.received)
@@ -31,7 +30,7 @@ def pack_failure(error: AnelError) -> bytes:
 
 
 def unpack_failure(data: bytes) -> AnelError:
-    """Read a failure; of a class whose parts do not travel it is a plain one with its text."""
+    """Decode an error. One with fields that are not sent becomes a plain `RequestFailed`."""
     told = msgspec.msgpack.decode(data, type=FailureBytes)
     kind: Any = all_errors().get(told.code, RequestFailed)
     level = ConsistencyLevel(told.level)

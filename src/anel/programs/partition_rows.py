@@ -1,4 +1,4 @@
-"""The rows of one partition that a program reads, as an acceptor has them."""
+"""Reads a program's rows from the store, and encodes lists of rows."""
 
 from collections.abc import Collection, Sequence
 from struct import Struct
@@ -14,7 +14,7 @@ _U32 = Struct(">I")
 
 
 def too_large() -> InvalidRequest:
-    """Return why a program that reads too much of a partition is refused."""
+    """Return the error for a program that reads too much of a partition."""
     return InvalidRequest(
         f"one request may read at most {PROGRAM_ROWS_BYTES_MAX} bytes and "
         f"{TOMBSTONES_SCANNED_MAX} tombstones of a partition: select fewer rows at once"
@@ -22,10 +22,10 @@ def too_large() -> InvalidRequest:
 
 
 def records_in(store: Store, prefix: bytes, suffixes: Collection[bytes]) -> list[Record]:
-    """Read rows of a partition, and the tombstones over them.
+    """Read the given rows of a partition, preceded by its partition and range tombstones.
 
     Raises:
-        InvalidRequest: They are too large, or the tombstones too many.
+        InvalidRequest: The rows are too large, or there are too many tombstones.
     """
     records: list[Record] = []
     if store.has_tombstones(prefix[:16]) and suffixes:
@@ -47,7 +47,7 @@ def records_in(store: Store, prefix: bytes, suffixes: Collection[bytes]) -> list
 
 
 def pack_records(records: Sequence[Record]) -> bytes:
-    """Write records, their number first."""
+    """Encode records as count(2), then suffix_size(2) suffix value_size(4) value for each."""
     parts = [_U16.pack(len(records))]
     for suffix, value in records:
         parts += (sized(suffix), _U32.pack(len(value)), value)
@@ -55,7 +55,7 @@ def pack_records(records: Sequence[Record]) -> bytes:
 
 
 def unpack_records(data: bytes, at: int) -> tuple[list[Record], int]:
-    """Read records at an offset; give them and where they end."""
+    """Decode the records at offset `at`; return them and the offset after them."""
     count = _U16.unpack_from(data, at)[0]
     at += 2
     records = []

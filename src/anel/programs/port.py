@@ -1,4 +1,4 @@
-"""What doors ask of conditional writes (`anel.programs.runner` does it)."""
+"""The interfaces around `anel.programs.runner`: what doors call, and what engines implement."""
 
 from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol, TypeAlias
@@ -11,7 +11,7 @@ from anel.errors import AnelError
 from anel.programs.program import Evaluator, Language, Program
 
 Ran: TypeAlias = Callable[[bytes | AnelError], None]
-"""Takes a program's answer, or why there is none: `OutcomeUnknown` when it may still happen."""
+"""Receives a program's result or an error. After `OutcomeUnknown` it may still take effect."""
 
 RangeFinished: TypeAlias = Callable[[tuple[NodeId, ...] | Failure], None]
 """Receives the replicas that a scan may now read (at least a quorum), or a failure.
@@ -32,13 +32,13 @@ class ProgramRequest(NamedTuple):
 
 
 class SingleCopyPort(Protocol):
-    """Reads and writes single rows of partitions that need no rounds: one copy, and here."""
+    """A fast path for single rows of partitions whose only replica is this node."""
 
     def serves(self, table: Table) -> bool:
-        """Return whether any partition of a table may have its only copy here."""
+        """Return whether this node may be the only replica of some partitions of the table."""
 
     def read(self, table: Table, prefix: bytes, suffix: bytes) -> bytes | None:
-        """Read one raw row, b"" where there is none; None: ask by a program."""
+        """Return the raw row (b"" if absent), or None if the caller must run a program instead."""
 
     def overwrite(
         self,
@@ -48,30 +48,28 @@ class SingleCopyPort(Protocol):
         row_at: Callable[[int], bytes],
         done: Callable[[bool], None],
     ) -> bool:
-        """Write one row, whatever is there, and wait for its ack.
+        """Write one row without reading it first.
 
         Args:
-            table: Whose.
-            prefix: The partition's store prefix.
-            suffix: The row's.
-            row_at: Gives the row as of a timestamp.
-            done: Called once where this returns True: whether it is written. If not, something
-                later lies in the way: ask by a program.
+            prefix, suffix: The partition's and the row's part of the store key.
+            row_at: Builds the raw row for a given timestamp.
+            done: Receives True once the row is durable, or False if the write did not take
+                effect and the caller must run a program instead.
 
         Returns:
-            False: nothing was done; ask by a program.
+            False if the fast path does not apply. Then `done` is never called.
         """
 
 
 class ProgramPort(Protocol):
-    """Runs programs."""
+    """What a door needs in order to run programs."""
 
     @property
     def single_copy(self) -> SingleCopyPort:
-        """What needs no program."""
+        """The fast path for rows that have no other replica."""
 
     def register_evaluator(self, language: Language, evaluator: Evaluator) -> None:
-        """Register the evaluator of a language; every node needs all before it serves."""
+        """Register a language's evaluator. A node must have all of them before it serves."""
 
     def run(
         self,
@@ -81,25 +79,24 @@ class ProgramPort(Protocol):
         commit_level: ConsistencyLevel,
         done: Ran,
     ) -> None:
-        """Run a program, linearizable with all others of its partition.
+        """Run a program, linearizably with all other programs on its partition.
 
         Args:
-            table: Serial: everything in it is written by programs, and the rounds themselves
-                hold the data. Plain: other writes go on beside; they are last-write-wins.
-            program: What to do.
-            level: SERIAL or LOCAL_SERIAL: who takes part in the rounds.
-            commit_level: Of a plain table: at how many replicas the change must be before the
-                answer. Of a serial table it is not asked: the rounds' quorum holds it.
-            done: Called once.
+            table: A serial table is written only by programs. A plain table also takes
+                ordinary writes, which are last-write-wins against programs.
+            level: SERIAL or LOCAL_SERIAL, which selects the replicas that must agree.
+            commit_level: For a plain table, how many replicas must have applied the change
+                before the reply. A serial table ignores it.
+            done: Called exactly once.
         """
 
 
 class ProgramRunnerPort(ProgramPort, Protocol):
-    """Runs programs, and prepares reads of ranges."""
+    """`ProgramPort`, plus the barrier that serial range reads need."""
 
     @property
     def has_local_serial(self) -> bool:
-        """Whether LOCAL_SERIAL asks one datacenter alone; else it is SERIAL."""
+        """Whether LOCAL_SERIAL needs only the local datacenter; otherwise it equals SERIAL."""
 
     def finish_pending(
         self,
@@ -108,17 +105,15 @@ class ProgramRunnerPort(ProgramPort, Protocol):
         level: ConsistencyLevel,
         done: Callable[[AnelError | None], None],
     ) -> None:
-        """Finish what was begun in a partition, so that reads of ranges of its rows see it.
+        """Wait until a quorum has applied everything committed in a partition before this call.
 
-        Whatever was chosen before this call is in the stores of a quorum when it answers: a
-        QUORUM read that begins then sees at least that. For reads at SERIAL of rows that are
-        not known beforehand; those that are go by `run`.
+        A QUORUM read that starts afterwards sees all of it. SERIAL reads use this when they
+        cannot name their rows in advance; otherwise they run a read-only program.
 
         Args:
-            table: As for `run`.
-            prefix: The partition's store prefix.
-            level: SERIAL or LOCAL_SERIAL: whose quorum.
-            done: Called once: None, or why it is not known.
+            prefix: The partition's part of the store key.
+            level: SERIAL or LOCAL_SERIAL.
+            done: Called once, with None or an error.
         """
 
 

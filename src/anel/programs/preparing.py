@@ -1,4 +1,4 @@
-"""Partitions where a program works something out, and what waits for it there."""
+"""Holds back other writes to a partition while a program on it runs a script."""
 
 from collections.abc import Callable
 from functools import partial
@@ -10,13 +10,10 @@ from anel.programs.program import UnreadyError
 
 
 class Preparing:
-    """The partitions of one leader, or of one node that has the only copies.
-
-    Args:
-        env: The node's.
+    """Tracks the partitions on which a program is doing slow work (see `UnreadyError`).
 
     Attributes:
-        waiting: What waits for the program at work on a partition, by the partition's prefix.
+        waiting: For each such partition's prefix, the callbacks to run when the work ends.
     """
 
     def __init__(self, env: Env) -> None:
@@ -24,7 +21,7 @@ class Preparing:
         self.waiting: dict[bytes, list[Callback]] = {}
 
     def wait(self, prefix: bytes, go_on: Callback) -> None:
-        """Call back when the program on a partition has ended its work."""
+        """Call `go_on` when the work on a partition ends."""
         self.waiting[prefix].append(go_on)
 
     def begin(
@@ -33,13 +30,11 @@ class Preparing:
         unready: UnreadyError,
         done: Callable[[bytes | AnelError | None], None],
     ) -> None:
-        """Let a program work.
+        """Start a program's slow work, and mark its partition as busy until the work ends.
 
         Args:
-            prefix: Its partition's.
-            unready: What it has to do.
-            done: Called once, before those that wait: with the payload to evaluate, with an error,
-                or with None if `end` came first.
+            done: Called once, before the waiters. It receives the new payload to evaluate, an
+                error, or None if `end` was called first.
         """
         waiting: list[Callback] = [partial(done, None)]
         self.waiting[prefix] = waiting
@@ -54,7 +49,7 @@ class Preparing:
         self._env.post(guarded(partial(unready.begin, prepared), prepared))
 
     def end(self) -> None:
-        """Wait no longer."""
+        """Abandon all work in progress and release every waiter, as when a leader steps down."""
         left, self.waiting = self.waiting, {}
         for waiting in left.values():
             for go_on in waiting:

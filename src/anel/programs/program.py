@@ -1,13 +1,15 @@
-"""A conditional request: a small program that runs on one partition, at its proposer.
+"""Programs and their evaluators: atomic read-modify-write operations on one partition.
 
-    Program      which partition, which of its rows it reads, and what it asks, as bytes
-    Evaluator    of its language: rows read -> answer and change; pure, and the same everywhere
-    Outcome      the answer, as bytes for whoever asked, and the rows to write
+::
 
-A program travels to the proposer of its partition and is evaluated there, against what all
-rounds before it left, and may be evaluated several times (another proposer was faster); only
-one evaluation counts, and its answer is given. One that changes nothing is evaluated where it
-was asked, on rows that a quorum holds.
+    Program      a partition, the rows to read, and an opaque payload in some language
+    Evaluator    a pure function for that language: (payload, rows, moment) -> Outcome
+    Outcome      an opaque result for the caller, and the rows to write
+
+A program is sent to the partition's Raft leader (or Paxos proposer) and evaluated there, on the
+rows that all earlier programs left. Only the written rows are replicated, not the program. After
+a change of leader it may be evaluated again, but only one evaluation takes effect, and the caller
+gets that one's result.
 """
 
 from collections.abc import Callable, Mapping
@@ -18,14 +20,14 @@ from anel.errors import AnelError
 
 
 class Language(IntEnum):
-    """Whose evaluator reads a program. On the wire between nodes since format 1."""
+    """Selects a program's evaluator. The numbers are sent between nodes: never change them."""
 
     RESP = 1
     CQL = 2
-    LOG = 3  # The ring's own log.
-    NOTHING = 4  # Asks and changes nothing: so that its round finishes what was begun.
-    RESTORE = 5  # Rows of a backup, where there are none.
-    FILES = 6  # Names of files; since `Feature.FILES`.
+    LOG = 3  # The ring's log (`anel.metadata.log_program`).
+    NOTHING = 4  # A no-op, used as a barrier behind earlier programs.
+    RESTORE = 5  # Rows of a backup, written only where none exist.
+    FILES = 6  # File names; needs `Feature.FILES` on all nodes.
     RESTORE_KEYS = 7  # Redis keys of a backup; since `Feature.RESTORE_KEYS`.
     DYNAMODB = 8  # Items of DynamoDB tables; since `Feature.DYNAMODB`.
     TRANSACTION = 16  # The steps of a transaction over several partitions.
@@ -33,16 +35,16 @@ class Language(IntEnum):
 
 
 ALL_ACCEPTORS = b"all"
-"""Payload of NOTHING: its round hears all acceptors, if all answer, and not a quorum."""
+"""The payload of a NOTHING program whose Paxos round waits for all acceptors, not a quorum."""
 
 
 class QuorumRead(NamedTuple):
-    """What a quorum of the replicas holds of the rows that a program names.
+    """The rows that a program names in a plain table, merged from a quorum of replicas.
 
     Attributes:
-        rows: By suffix, b"" where there is none.
-        read_at: The clock before they were read.
-        truncated_at: Of the table, by then.
+        rows: Raw rows by suffix; b"" for a row that does not exist.
+        read_at: The hybrid clock just before the read.
+        truncated_at: The time of the table's last truncation, as known at the read.
     """
 
     rows: dict[bytes, bytes]
@@ -51,15 +53,15 @@ class QuorumRead(NamedTuple):
 
 
 class Program(NamedTuple):
-    """What is asked.
+    """A request to read, and perhaps change, rows of one partition atomically.
 
     Attributes:
-        language: Which evaluator reads it.
-        prefix: The partition's store prefix (`anel.data.mutation`).
-        suffixes: Which records of the partition it reads: rows and the static row.
-        payload: What it asks, in its language.
-        writes: It may change something.
-        quorum_read: Of a plain table, once a leader of a group has read it.
+        language: Selects the evaluator.
+        prefix: The partition's part of the store key (`anel.data.mutation`).
+        suffixes: The rest of the store key of each row to read, which may be the static row.
+        payload: The operation, encoded for the evaluator.
+        writes: False if the program is certain to be read-only.
+        quorum_read: For a plain table, set by the Raft leader once it has read the rows.
     """
 
     language: Language
@@ -71,13 +73,13 @@ class Program(NamedTuple):
 
 
 class UnsureError(Exception):
-    """A program asks whether something has expired, and only some clocks say so.
+    """Raised by an evaluator when an expiry time is within the clock skew of the present.
 
-    Readers may see it gone already. Taken as there, what they were told would be wrong; taken
-    as gone, a lock could be given away before its holder's time is over. So the program waits.
+    Treating the value as live could contradict a reader that already saw it expire. Treating it
+    as expired could give away a lock before its holder's lease ends. So the program waits.
 
     Attributes:
-        until_ms: When it has expired by every clock: wall clock, milliseconds.
+        until_ms: The wall-clock time at which the value has expired on every node.
     """
 
     def __init__(self, until_ms: int) -> None:
@@ -86,17 +88,17 @@ class UnsureError(Exception):
 
 
 Prepared: TypeAlias = Callable[[bytes | AnelError], None]
-"""Takes the payload to evaluate in place of the first one, or why there is none."""
+"""Receives the payload to evaluate in place of the original one, or an error."""
 
 
 class UnreadyError(Exception):
-    """A program has to work something out that takes time, such as running a script.
+    """Raised by an evaluator that must first do slow work, such as running a Lua script.
 
-    Meanwhile others on its partition wait, which is only fair, not needed: what it found is part
-    of its new payload, whose evaluation looks whether that still holds.
+    The work produces a new payload, whose evaluation checks that the rows it read are unchanged.
+    Other writes to the partition wait meanwhile, but only for fairness, not for safety.
 
     Attributes:
-        begin: Begins the work, once the evaluation is over.
+        begin: Starts the work. The engine calls it after the evaluation has ended.
     """
 
     def __init__(self, begin: Callable[[Prepared], None]) -> None:
@@ -105,13 +107,13 @@ class UnreadyError(Exception):
 
 
 class Moment(NamedTuple):
-    """When a program is evaluated.
+    """The time at which a program is evaluated. Evaluators read no other clock.
 
     Attributes:
-        timestamp: For all that it writes, microseconds; greater than all in the rows read.
-        now_ms: The evaluating node's wall clock, milliseconds since the Unix epoch.
-        skew_ms: How far the clock that chose the present expiries may be ahead of this one: 0
-            when this node chose them itself.
+        timestamp: The timestamp for its writes, in microseconds; above all in the rows read.
+        now_ms: The evaluating node's wall clock, in milliseconds since the Unix epoch.
+        skew_ms: The possible skew against the clock that set the rows' expiry times; 0 if this
+            node set them itself.
     """
 
     timestamp: int
@@ -119,10 +121,10 @@ class Moment(NamedTuple):
     skew_ms: int
 
     def has_passed(self, expire_at_ms: int) -> bool:
-        """Return whether something has expired by every clock (CORRECTNESS 18).
+        """Return whether an expiry time has passed on every node's clock (CORRECTNESS 18).
 
         Raises:
-            UnsureError: By some clocks, perhaps.
+            UnsureError: It may have passed on some clocks and not on others.
         """
         if self.now_ms - self.skew_ms < expire_at_ms <= self.now_ms:
             raise UnsureError(expire_at_ms + self.skew_ms)
@@ -130,12 +132,12 @@ class Moment(NamedTuple):
 
 
 class Outcome(NamedTuple):
-    """What came of a program.
+    """What an evaluator returns.
 
     Attributes:
-        answer: For whoever asked, in its language.
-        records: (suffix, raw row or deletion) to merge into the partition, stamped with the
-            moment's timestamp; empty: nothing changes.
+        answer: The result for the caller, encoded in the program's language.
+        records: (suffix, raw row or deletion) pairs to merge into the partition, stamped with
+            `Moment.timestamp`. Empty if nothing changes.
     """
 
     answer: bytes
@@ -143,25 +145,26 @@ class Outcome(NamedTuple):
 
 
 class Evaluator(Protocol):
-    """Runs programs of one language. It never fails: what a client did wrong is an answer."""
+    """A pure function that runs the programs of one language.
+
+    It reports a client's mistakes in `Outcome.answer`, not by raising.
+    """
 
     def __call__(self, payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
         """Evaluate a program.
 
         Args:
-            payload: What it asks.
-            rows: What the partition holds now under each suffix that the program reads: the raw
-                row with all tombstones over it applied, b"" where there is none.
-            moment: When.
+            rows: The current raw row for each suffix that the program names, with covering
+                tombstones applied; b"" for a row that does not exist.
 
         Raises:
-            CorruptData: The payload or a row cannot be read.
-            UnsureError: Evaluate it again a little later.
-            UnreadyError: Evaluate what it gives instead; only where the rows are `Rows`.
+            CorruptData: The payload or a row cannot be decoded.
+            UnsureError: The engine must evaluate the program again a little later.
+            UnreadyError: Slow work must come first. Allowed only if `rows` is a `Rows`.
         """
 
 
 def nothing(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
-    """Evaluate a program of NOTHING."""
+    """Evaluate a NOTHING program, which has no effect."""
     del payload, rows, moment
     return Outcome(b"")

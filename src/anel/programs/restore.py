@@ -1,11 +1,13 @@
-"""The language RESTORE: puts rows into a partition of a serial table where there are none.
+"""The language RESTORE: writes rows of a backup into a serial table, where they are missing.
 
-Rows of a backup come back this way. Their old timestamps mean nothing to the rounds, which
-order all that is written by ballots, so each row is written anew, as a client would. One that
-is there stays as it is: it is newer, or the same restored before; so doing it twice is once.
+Consensus orders all writes of a serial table, so the backup's timestamps cannot be kept. Each row
+gets a new timestamp, as if a client had written it. A row that already exists is left alone,
+which makes a restore idempotent.
 
-    payload   = records, as in `anel.programs.partition_rows`
-    answer    = written(4) same(4) kept(4)          how many were put, were there, differ
+::
+
+    payload = records, as in `anel.programs.partition_rows.pack_records`
+    answer  = written(4) same(4) kept(4)
 
 Source: CORRECTNESS 15 to 18.
 """
@@ -25,12 +27,12 @@ _ANSWER = Struct(">III")
 
 
 class Restored(NamedTuple):
-    """What became of rows.
+    """The result of a RESTORE program, as counts of rows.
 
     Attributes:
-        written: There was none in their place.
-        same: They were there already.
-        kept: Others were in their place, and stay.
+        written: Rows that were missing and have been written.
+        same: Rows that already existed with the same content.
+        kept: Rows that existed with other content, which was kept.
     """
 
     written: int = 0
@@ -39,12 +41,12 @@ class Restored(NamedTuple):
 
 
 def payload_of(rows: Sequence[Record]) -> bytes:
-    """Write a program's payload from (suffix, raw row) pairs."""
+    """Encode (suffix, raw row) pairs as the payload of a RESTORE program."""
     return pack_records(rows)
 
 
 def answer_of(answer: bytes) -> Restored:
-    """Read a program's answer."""
+    """Decode the result of a RESTORE program."""
     return Restored._make(_ANSWER.unpack(answer))
 
 

@@ -28,13 +28,13 @@ from anel.storage.store import Record
 
 
 class Keys(msgspec.Struct, frozen=True, array_like=True):
-    """A program's payload. Between nodes: fields may be added, never moved.
+    """The payload of a RESTORE_KEYS program. It is sent between nodes: only append fields.
 
     Attributes:
-        rows: (suffix, raw row) in order: each head, then its elements.
-        life: For the keys that are written, microseconds.
-        follows: Of a later part of a staged key: the last suffix of the part before.
-        has_more: More parts of this one key follow.
+        rows: (suffix, raw row) pairs in order: each head, followed by its elements.
+        life: The creation time, in microseconds, that ties new heads to their elements.
+        follows: In a later part of a staged key, the last suffix of the previous part.
+        has_more: Whether more parts of this key follow.
     """
 
     rows: list[Record]

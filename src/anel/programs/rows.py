@@ -1,4 +1,4 @@
-"""The rows of one partition as a program reads them: those it named, and others as it asks."""
+"""`Rows`: a program's view of its partition, which loads further rows on demand."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import filterfalse
@@ -9,24 +9,24 @@ from anel.limits import PROGRAM_ROWS_BYTES_MAX
 from anel.programs.partition_rows import too_large
 from anel.storage.store import Page, Record
 
-_RECORDS_FIRST = 4  # Of the first page: most ranges are short, or are left early.
+_RECORDS_FIRST = 4  # In the first page: most ranges are short or are abandoned early.
 _RECORDS_MAX = 1_024
 _PAGE_BYTES = 1 << 20
-_READ_AT_ONCE = 16  # They are in memory before their sizes are known.
+_READ_AT_ONCE = 16  # Small, because rows are loaded before their size is checked.
 
 
 class ManyDeletedError(Exception):
-    """A scan has met more deleted rows than it was to pass over."""
+    """A scan skipped more deleted rows than its caller allowed."""
 
 
 class Rows(dict[bytes, bytes]):
-    """Raw rows by suffix; those that the program named are here from the start.
+    """Raw rows of one partition by suffix, initially those that the program named.
 
-    A program is pure all the same: it sees the partition as of one moment. Where replicas agree
-    by rounds it gets a plain mapping of the rows it named, for a proposer has no others.
+    Further reads see the same snapshot of the partition, so the evaluator stays pure. Under
+    Paxos rounds an evaluator gets a plain mapping instead, since a proposer has no other rows.
 
     Attributes:
-        newest: The greatest timestamp in all rows read.
+        newest: The greatest timestamp in any row read so far.
     """
 
     __slots__ = ("_size", "newest")
@@ -39,10 +39,10 @@ class Rows(dict[bytes, bytes]):
                 self.newest = stamp
 
     def read(self, suffix: bytes) -> bytes:
-        """Read a row; b"" where there is none.
+        """Return a raw row, or b"" if it does not exist.
 
         Raises:
-            InvalidRequest: The program has read too much.
+            InvalidRequest: The program has exceeded PROGRAM_ROWS_BYTES_MAX.
         """
         raw = self.get(suffix)
         if raw is None:
@@ -52,10 +52,10 @@ class Rows(dict[bytes, bytes]):
         return raw
 
     def read_all(self, suffixes: Iterable[bytes]) -> None:
-        """Read rows, several at a time.
+        """Load rows in batches, which is faster than reading them one by one.
 
         Raises:
-            InvalidRequest: The program has read too much.
+            InvalidRequest: The program has exceeded PROGRAM_ROWS_BYTES_MAX.
         """
         unread = list(filterfalse(self.__contains__, suffixes))
         for first in range(0, len(unread), _READ_AT_ONCE):
@@ -68,11 +68,11 @@ class Rows(dict[bytes, bytes]):
     def scan(
         self, start: bytes, end: bytes, *, backward: bool = False, deleted_max: float = inf
     ) -> Iterator[Record]:
-        """Read the rows with start <= suffix < end in order, but for deleted ones.
+        """Yield the rows with start <= suffix < end in order, skipping deleted ones.
 
         Raises:
-            InvalidRequest: The program has read too much.
-            ManyDeletedError: There are more than `deleted_max` of these.
+            InvalidRequest: The program has exceeded PROGRAM_ROWS_BYTES_MAX.
+            ManyDeletedError: More than `deleted_max` deleted rows were skipped.
         """
         for suffix, raw in self._scan(start, end, backward):
             if raw and not row.is_deleted(raw):
@@ -90,28 +90,24 @@ class Rows(dict[bytes, bytes]):
             raise too_large()
 
     def _read(self, suffix: bytes) -> bytes:
-        """Read a row that was not named."""
+        """Fetch a row that is not loaded yet."""
         raise NotImplementedError
 
     def _read_many(self, suffixes: list[bytes]) -> list[bytes]:
-        """Read several rows that were not named."""
         return [self._read(suffix) for suffix in suffixes]
 
     def _scan(self, start: bytes, end: bytes, backward: bool) -> Iterator[Record]:
-        """Read a range, deleted rows too."""
+        """Fetch a range of rows, including deleted ones."""
         raise NotImplementedError
 
 
 def pages(
     page: Callable[[bytes, bytes, int, int], Page], start: bytes, end: bytes, backward: bool
 ) -> Iterator[Record]:
-    """Read a range of a store page by page.
+    """Yield the records with start <= key < end, reading the store in pages of growing size.
 
     Args:
-        page: `Store.page`, or `Store.page_back` to read backward.
-        start: The first store key.
-        end: The store key after the last one.
-        backward: From the greatest key down.
+        page: `Store.page`, or `Store.page_back` if `backward` is set.
     """
     count = _RECORDS_FIRST
     while start < end:
@@ -129,7 +125,7 @@ def pages(
 def overlaid(
     below: Iterable[Record], above: Iterable[Record], *, backward: bool = False
 ) -> Iterator[Record]:
-    """Merge two ranges in the same order; of two rows with one key that from above counts."""
+    """Merge two sorted runs of records. For equal keys the record from `above` wins."""
     rest = iter(above)
     over = next(rest, None)
     for record in below:

@@ -19,7 +19,7 @@ from anel.internode.messages import Origin, Status
 from anel.limits import MIB, ROW_BYTES_MAX
 from anel.programs.preparing import Preparing
 
-_WRITTEN_AT_ONCE = MIB  # Bytes, about: so that large values are not in memory twice.
+_WRITTEN_AT_ONCE = MIB  # Bytes in one batch, so that large values are not in memory twice.
 _OK = Status.OK
 
 
@@ -48,9 +48,9 @@ class SingleCopy:
         self.preparing = Preparing(services.env)
 
     def is_only_here(self, prefix: bytes) -> bool:
-        """Return whether this node holds the only copy that there should be of a partition."""
+        """Return whether this node is the only replica of a partition."""
         table = self._table_by_id(prefix[:16])
-        # Before it has a ring: who asks has heard sooner than this node that it was let in.
+        # A peer may learn of this node's admission before this node has a ring view.
         return table is not None and self._ring.epoch > 0 and self._is_alone(table, prefix)
 
     def _is_alone(self, table: Table, prefix: bytes) -> bool:
@@ -59,7 +59,7 @@ class SingleCopy:
             return False
         ring, replication = self._ring, keyspace.replication
         if ring.token_map.nodes == self._alone and replication.strategy == "SimpleStrategy":
-            return True  # A ring of one node: the token does not matter.
+            return True  # In a ring of one node the token does not matter.
         return ring.replicas(token_of_key(prefix), replication) == self._alone
 
     def is_free(self, table: Table, prefix: bytes) -> bool:
@@ -67,14 +67,12 @@ class SingleCopy:
         return self._is_alone(table, prefix) and self._is_settled(prefix)
 
     def serves(self, table: Table) -> bool:
-        """Return whether any partition of a table may have its only copy here."""
         keyspace = self._keyspace(table.keyspace)
         return keyspace is not None and (
             len(self._ring.token_map.nodes) == 1 or keyspace.replication.total == 1
         )
 
     def read(self, table: Table, prefix: bytes, suffix: bytes) -> bytes | None:
-        """Read one raw row, b"" where there is none; None: ask by a program."""
         if not (self._is_alone(table, prefix) and self._is_settled(prefix)):
             return None
         raw = self._replica.read_now(prefix + suffix)
@@ -89,7 +87,6 @@ class SingleCopy:
         row_at: Callable[[int], bytes],
         done: Callable[[bool], None],
     ) -> bool:
-        """Write one row, whatever is there; see `SingleCopyPort`."""
         clock = self._clock
         if (
             not (self._is_alone(table, prefix) and self._is_settled(prefix))
@@ -101,7 +98,7 @@ class SingleCopy:
             return True
         stamp = clock.now()
         if stamp > clock.ceiling_us:
-            return False  # The program waits for it.
+            return False  # A program can wait until the clock's ceiling is durable.
         mutation = one_row(stamp, prefix, suffix, row_at(stamp))
 
         def on_ack(status: Status, dominant: int | None) -> None:
@@ -141,7 +138,7 @@ class Overwrites:
         row_at: Callable[[int], bytes],
         done: Callable[[bool], None],
     ) -> bool:
-        """Write a row; see `SingleCopyPort.overwrite`. False: it is to be written alone."""
+        """Queue a write for the end of the tick; return False if it cannot be batched."""
         if not self._store.waits or self._store.has_tombstones(table.id):
             return False
         if not self._gathered:
@@ -169,7 +166,7 @@ class Overwrites:
             new = row_at(stamp)
             try:
                 old, present = rows[key] if key in rows else (store.get(key) or b"",) * 2
-            except AnelError:  # The program meets it again, and says so.
+            except AnelError:  # The fallback program hits the same error and reports it.
                 refused.append(done)
                 continue
             if len(new) > ROW_BYTES_MAX or row.dominant(present, new) is not None:
@@ -191,7 +188,7 @@ class Overwrites:
             return
         try:
             self._store.write_rows(rows, ())
-        except AnelError:  # As above.
+        except AnelError:  # The fallback program reports the error.
             self._env.post(partial(_tell, written, is_written=False))
             return
         self._replica.mutations += len(written)
