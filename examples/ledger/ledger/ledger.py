@@ -62,7 +62,7 @@ class Ledger:
 
         Raises:
             OrphanError: Its parent is unknown.
-            RuleError: It breaks a rule, which the ring remembers.
+            RuleError: It breaks a rule.
         """
         name = block.header.hash
         async with self._changing:
@@ -71,13 +71,7 @@ class Ledger:
             parent = await self._parent(block.header.previous_block_hash)
             if parent is None:
                 raise OrphanError(name.hex())
-            if rule := await self.rows.rule_broken_by(name):
-                raise RuleError(rule)
-            try:
-                spent = await self._check(block, parent)
-            except RuleError as error:
-                await self.rows.put_invalid(name, str(error))
-                raise
+            spent = await self._check(block, parent)
             await self.rows.put_block(block, parent.height + 1, spent)
             link = self.chain.add(block.header)
             if link.work > self.chain.tip.work:
@@ -107,14 +101,24 @@ class Ledger:
         )
 
     async def _check(self, block: Block, parent: Link) -> list[list[Coin]]:
-        """Check a block on its parent; return what each transaction spends."""
+        """Check a block on its parent; return what each transaction spends.
+
+        Only wrong spends are remembered. Until `check_block` has passed, the body may not be
+        the one that the header stands for, and the header may only be early.
+        """
+        if rule := await self.rows.rule_broken_by(block.header.hash):
+            raise RuleError(rule)
         place = self.chain.place_after(parent)
         check_header(block.header, place)
         await asyncio.to_thread(check_block, block, place)
         own = {tx.id for tx in block.transactions}
         wanted = [tx_in.prev_out for tx in block.transactions[1:] for tx_in in tx.vin]
         outside = await self.unspent([name for name in wanted if name.tx_id not in own], parent)
-        return await asyncio.to_thread(check_spends, block, place, outside)
+        try:
+            return await asyncio.to_thread(check_spends, block, place, outside)
+        except RuleError as error:
+            await self.rows.put_invalid(block.header.hash, str(error))
+            raise
 
     async def _extend(self, link: Link) -> None:
         """Offer a heavier end; give way to another ledger that has a heavier one."""

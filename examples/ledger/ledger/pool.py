@@ -8,6 +8,10 @@ from ledger.rows import shares
 from ledger.rules import RuleError, fee, made
 
 BYTES_MAX = 32 * 1024 * 1024  # A regtest has some dozens of transactions.
+# Bitcoin Core's bounds on a replacement (BIP 125): how many it may evict, and what it adds to
+# their fees, in satoshis for each of its virtual bytes.
+REPLACED_MAX = 100
+INCREMENTAL_FEE_RATE = 1
 
 
 class Pool:
@@ -34,19 +38,48 @@ class Pool:
         return self._spends.get(out_point)
 
     def add(self, tx: Tx, spent: list[Coin]) -> None:
-        """Take a checked transaction in.
+        """Add a checked transaction, in place of those that spend the same outputs.
 
         Raises:
-            RuleError: Another one spends the same, or there is no room.
+            RuleError: It pays too little to replace them, or there is no room.
         """
-        if any(tx_in.prev_out in self._spends for tx_in in tx.vin):
-            raise RuleError("another unconfirmed transaction spends the same output")
-        if self._bytes + tx.size > BYTES_MAX:
+        replaced = self._replaced_by(tx, fee(tx, spent))
+        freed = sum(self.entries[old][0].size for old in replaced)
+        if self._bytes - freed + tx.size > BYTES_MAX:
             raise RuleError(f"{BYTES_MAX} bytes of unconfirmed transactions are the most")
+        for old in replaced:
+            self.remove(old)
         txid = tx.id
         self.entries[txid] = tx, spent
         self._bytes += tx.size
         self._spends |= dict.fromkeys((tx_in.prev_out for tx_in in tx.vin), txid)
+
+    def _replaced_by(self, tx: Tx, paid: int) -> list[bytes]:
+        """Return the transactions that conflict with one, and all that descend from them.
+
+        Raises:
+            RuleError: It may not replace them.
+        """
+        spenders = (self._spends.get(tx_in.prev_out) for tx_in in tx.vin)
+        replaced = list(dict.fromkeys(filter(None, spenders)))
+        for txid in replaced:
+            old, spent = self.entries[txid]
+            if paid * old.vsize <= fee(old, spent) * tx.vsize:
+                raise RuleError(f"it needs a higher fee rate to replace {txid.hex()}")
+        for txid in replaced:  # The list grows by the descendants.
+            if len(replaced) > REPLACED_MAX:
+                raise RuleError(f"it would replace more than {REPLACED_MAX} transactions")
+            for number in range(len(self.entries[txid][0].vout)):
+                child = self._spends.get(OutPoint(txid, number))
+                if child and child not in replaced:
+                    replaced.append(child)
+        if any(tx_in.prev_out.tx_id in replaced for tx_in in tx.vin):
+            raise RuleError("it spends an output of a transaction that it replaces")
+        needed = sum(fee(*self.entries[txid]) for txid in replaced)
+        needed += INCREMENTAL_FEE_RATE * tx.vsize
+        if replaced and paid < needed:
+            raise RuleError(f"a replacement must pay at least {needed} satoshis, not {paid}")
+        return replaced
 
     def remove(self, txid: bytes) -> None:
         """Forget a transaction, and those that spend what it makes."""

@@ -28,7 +28,7 @@ TABLES = (
     "history (script blob, height int, block blob, position int, txid blob, received_count int, "
     "received bigint, sent_count int, sent bigint, PRIMARY KEY (script, height, block, position)) "
     "WITH CLUSTERING ORDER BY (height DESC, block ASC, position DESC)",
-    "invalid (hash blob PRIMARY KEY, rule text)",
+    "wrong_spends (hash blob PRIMARY KEY, rule text)",
     "tip (id int PRIMARY KEY, hash blob, height int) WITH serial = true",
 )
 STATEMENTS = {
@@ -38,7 +38,7 @@ STATEMENTS = {
     "put_spend": "INSERT INTO spend (txid, output, block, spender, input) VALUES (?, ?, ?, ?, ?)",
     "put_history": "INSERT INTO history (script, height, block, position, txid, received_count, "
     "received, sent_count, sent) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)",
-    "put_invalid": "INSERT INTO invalid (hash, rule) VALUES (?, ?)",
+    "put_invalid": "INSERT INTO wrong_spends (hash, rule) VALUES (?, ?)",
     "block": "SELECT raw FROM block WHERE hash = ?",
     "height": "SELECT height FROM block WHERE hash = ?",
     "headers": "SELECT raw FROM header WHERE shelf = ?",
@@ -46,7 +46,7 @@ STATEMENTS = {
     "spends": "SELECT txid, output, block, spender, input FROM spend "
     "WHERE txid IN ? AND output IN ?",
     "history": "SELECT * FROM history WHERE script = ?",
-    "invalid": "SELECT rule FROM invalid WHERE hash = ?",
+    "invalid": "SELECT rule FROM wrong_spends WHERE hash = ?",
     "tip": "SELECT hash, height FROM tip WHERE id = 0",
     "first_tip": "INSERT INTO tip (id, hash, height) VALUES (0, ?, ?) IF NOT EXISTS",
     "next_tip": "UPDATE tip SET hash = ?, height = ? WHERE id = 0 IF hash = ?",

@@ -1,8 +1,9 @@
 """Under test: what a ledger keeps of its blocks, and which ones it refuses."""
 
 from collections.abc import Iterator
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import cache
+from types import SimpleNamespace
 
 import pytest
 from btclib.block import Block
@@ -169,11 +170,69 @@ def test_a_wrong_block_is_refused_by_name(what, run, proven) -> None:
     make, rule = WRONG[what]
     block = make(miner)
     tip = ledger.chain.tip
-    with pytest.raises(RuleError, match=rule) as refused:
-        run(ledger.take_block(block))
+    for _ in range(2):
+        with pytest.raises(RuleError, match=rule):
+            run(ledger.take_block(block))
     assert ledger.chain.tip is tip
-    assert run(ledger.rows.rule_broken_by(block.header.hash)) == str(refused.value)
     assert block.header.hash not in ledger.chain
+
+
+def test_the_ring_remembers_a_block_that_spends_wrongly(run, proven) -> None:
+    ledger, miner = proven
+    block = paid(miner, 52 * COIN)
+    with pytest.raises(RuleError) as refused:
+        run(ledger.take_block(block))
+    assert run(ledger.rows.rule_broken_by(block.header.hash)) == str(refused.value)
+
+
+def test_a_damaged_body_says_nothing_about_its_block(run, ledger, miner) -> None:
+    first = pay(miner.coinbase(1), (2, ANYONE))
+    block = miner.next(first, second := pay(OutPoint(first.id, 0), (1, ANYONE)))
+    witnessed = pay(miner.coinbase(1), (2, ANYONE))
+    witnessed.vin[0].script_witness = Witness([b"w"])
+    coinbase = block.transactions[0]
+    for body in ([coinbase], [coinbase, first, second, second], [coinbase, witnessed, second]):
+        with pytest.raises(RuleError):
+            run(ledger.take_block(Block(block.header, body, check_validity=False)))
+    run(ledger.take_block(block))
+    assert ledger.chain.tip.hash == block.header.hash
+
+
+def test_a_block_from_the_future_is_taken_once_its_time_has_come(
+    run, ledger, monkeypatch
+) -> None:
+    block = Miner().next()
+    block = changed(block, time=block.header.time + timedelta(hours=3))
+    with pytest.raises(RuleError, match="future"):
+        run(ledger.take_block(block))
+    later = SimpleNamespace(now=lambda zone: datetime.now(zone) + timedelta(hours=2))
+    monkeypatch.setattr("ledger.rules.datetime", later)
+    run(ledger.take_block(block))
+    assert ledger.chain.tip.hash == block.header.hash
+
+
+def test_a_higher_fee_replaces_a_payment_and_what_spends_it(run, ledger, miner) -> None:
+    def paying(fee: int, *more: tuple[int, bytes]) -> Tx:
+        return pay(miner.coinbase(1), (50 * COIN - fee, ANYONE), *more)
+
+    first = paying(1_000)
+    child = pay(OutPoint(first.id, 0), (50 * COIN - 6_000, SOMEBODY))
+    for tx in (first, child):
+        run(ledger.take_transaction(tx))
+    own_parent = paying(COIN)
+    own_parent.vin += pay(OutPoint(child.id, 0)).vin
+    for tx, rule in (
+        (paying(900), "fee rate"),
+        (paying(7_000, (0, bytes(900))), "fee rate"),
+        (paying(6_000 + first.vsize - 1), f"at least {6_000 + first.vsize}"),
+        (own_parent, "that it replaces"),
+    ):
+        with pytest.raises(RuleError, match=rule):
+            run(ledger.take_transaction(tx))
+    assert list(ledger.pool.entries) == [first.id, child.id]
+    run(ledger.take_transaction(bumped := paying(6_000 + first.vsize)))
+    assert list(ledger.pool.entries) == [bumped.id]
+    assert ledger.pool.spender(miner.coinbase(1)) == bumped.id
 
 
 def test_a_block_without_its_parent_waits(run, ledger) -> None:
