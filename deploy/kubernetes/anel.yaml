@@ -65,10 +65,6 @@ spec:
   template:
     metadata:
       labels: {app: anel}
-      annotations:
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "8500"
-        prometheus.io/scheme: https
     spec:
       # Nothing under way is cut off: a node drains for 3 s, then closes its store.
       terminationGracePeriodSeconds: 120
