@@ -3,7 +3,7 @@
 * every module opens with a docstring;
 * every module that does something has a test file of its name, or is imported by a test or by a
   tested module of its component (a top-level package, or a door);
-* no module imports itself through others;
+* no module imports itself through others, in the package or beside it;
 * no text in the repository names a folder of somebody's machine, and none is very large.
 """
 
@@ -94,7 +94,11 @@ def circles(package: list[Source]) -> Iterator[Complaint]:
     modules = {dotted_name(source): source for source in package}
     graph = {}
     for name, source in modules.items():
-        found = {other for other in imported(source) if other in modules and other != name}
+        # Scripts and the ledger's package import from their example's folder.
+        example = re.match(r"examples\.\w+\.", name)
+        roots = ("", example[0]) if example else ("",)
+        named = {root + other for other in imported(source) for root in roots}
+        found = (named & modules.keys()) - {name}
         packages = {other.rpartition(".")[0] for other in found}  # Named for a part of them.
         graph[name] = found - packages
     try:
@@ -153,7 +157,7 @@ def main() -> int:
     found = [complaint for source in everything for complaint in undescribed(source)]
     package = [s for s in everything if s.path.startswith("src/")]
     found += untested(package, [s for s in everything if s.path.startswith("tests/")])
-    found += circles(package)
+    found += circles([s for s in everything if not s.path.startswith("tests/")])
     found += texts()
     sys.stdout.writelines(f"{complaint}\n" for complaint in sorted(found))
     return 1 if found else 0

@@ -47,6 +47,12 @@ def test_a_circle_of_imports_is_named_with_its_way() -> None:
     assert list(tidy.circles([one])) == []
 
 
+def test_a_circle_is_found_among_the_scripts_of_an_example() -> None:
+    app = parsed("from shell import Shell", "examples/shop/app.py")
+    assert list(tidy.circles([app, parsed("import app", "examples/shop/shell.py")]))
+    assert not list(tidy.circles([app, parsed("import app", "examples/cart/shell.py")]))
+
+
 def test_a_protocol_needs_no_test() -> None:
     port = parsed(DOC + "class Port:\n def f(self) -> int:\n  ...", "src/anel/ring/port.py")
     assert list(tidy.untested([port], [])) == []
