@@ -2,10 +2,8 @@
 
 import argparse
 import asyncio
-import json
 import os
 import platform
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -34,13 +32,12 @@ from anel.testing.programs.running import Services
 
 T = TypeVar("T")
 HERE = Path(__file__).parent
-PAGE = HERE / "results.md"
-FIGURES = HERE / "results.json"  # Of which the page is made; parts can be measured one by one.
-PLAN = HERE / "shop.toml"
-NEEDED = ("traefik", "redis-server", "etcd", "node")
+PAGE = HERE.parents[1] / "build/shop.md"
 LOOK_S = 6.0  # How long a measurement without faults lasts.
 ROUTED_S = 1.5  # Traefik hears of new keys at once, and gathers them for 0.2 s.
-MOVED_S = 120.0
+# A move needs both sides for a while, which faults may deny it for as long as they go on.
+FAULTS_S = 180
+MOVED_S = FAULTS_S + 120.0
 AWAY_S = 60.0
 SEED = 2
 STRUCK = ("shop", "catalog", "orders", "basket", "ring")
@@ -227,10 +224,16 @@ def services(told: dict[str, Any]) -> None:
         told["one_killed"] = killed
 
 
-def steps(told: dict[str, Any]) -> None:
+def steps() -> str:
     """Go from the monolith to services without it, and back, while customers buy."""
     with running("services.toml") as shop, ExitStack() as stack:
-        told["steps"] = _there_and_back(shop, Routes(shop, stack))
+        moved = _there_and_back(shop, Routes(shop, stack))
+    verdict = "; ".join(moved["wrong"]) or "none lost, none doubled"
+    return (
+        f"## Steps 1 to 5, and back to 1\n{moved['orders']} orders were acknowledged while the "
+        f"parts moved and {moved['strikes']} faults struck: {verdict}.\n"
+        + ("" if moved["under_faults"] else "The faults had to end before the moves did.\n")
+    )
 
 
 def _there_and_back(shop: Services, routes: Routes) -> dict[str, Any]:
@@ -238,20 +241,22 @@ def _there_and_back(shop: Services, routes: Routes) -> dict[str, Any]:
     folder = shop.data / "customers"
     folder.mkdir()
     places = [place for place in shop.places if place.service in STRUCK]
-    strikes = draw_strikes(SEED, [place.service for place in places], 600_000, PROGRAM_KINDS)
+    groups = [place.service for place in places]
+    strikes = draw_strikes(SEED, groups, FAULTS_S * 1000, PROGRAM_KINDS)
 
     async def live() -> dict[str, Any]:
-        storm = Storm(BrokenPrograms(shop, places), strikes, 600, say)
-        work = [
-            asyncio.create_task(load(shop.url("gateway"), folder)),
-            asyncio.create_task(storm.blow()),
-        ]
-        await asyncio.to_thread(there_and_back)
-        for task in reversed(work):
+        storm = Storm(BrokenPrograms(shop, places), strikes, FAULTS_S, say)
+        buying = asyncio.create_task(load(shop.url("gateway"), folder))
+        faults = asyncio.create_task(storm.blow())
+        moving = asyncio.create_task(asyncio.to_thread(there_and_back))
+        await asyncio.wait([moving, faults], return_when=asyncio.FIRST_COMPLETED)
+        under_faults = moving.done()
+        await moving
+        for task in (faults, buying):
             task.cancel()
             with suppress(asyncio.CancelledError):
                 await task
-        return {"strikes": len(storm.hits)}
+        return {"strikes": len(storm.hits), "under_faults": under_faults}
 
     def there_and_back() -> None:
         for part in PARTS:
@@ -274,16 +279,18 @@ def _there_and_back(shop: Services, routes: Routes) -> dict[str, Any]:
 # -- Anybody's programs
 
 
-def monkeys(told: dict[str, Any]) -> None:
+def monkeys() -> str:
     """Let `anel chaos --exec` judge two programs of others, and the shop with a planted bug."""
     bug = {"FORGETS_NUMBERS": "1"}
     runs = {
-        "redis": ("../chaos/redis.toml", {}),
-        "etcd": ("../chaos/etcd.toml", {}),
-        "orders": ("orders.toml", {}),
-        "bug": ("orders.toml", bug),
-        "bug_again": ("orders.toml", bug),
+        "`redis-server` with a replica": ("../chaos/redis.toml", {}),
+        "`etcd`": ("../chaos/etcd.toml", {}),
+        "the shop's orders": ("orders.toml", {}),
+        "the same, ignoring the numbers of orders": ("orders.toml", bug),
+        "the same seed again": ("orders.toml", bug),
     }
+    page = "## Monkeys for anybody's programs\n"
+    page += f"| `anel chaos --exec`, seed {SEED}, half a minute | |\n|---|---|\n"
     for name, (file, variables) in runs.items():
         say(f"anel chaos --exec {file} {' '.join(variables)}")
         command = "from anel.cli.main import main; main()"
@@ -298,28 +305,23 @@ def monkeys(told: dict[str, Any]) -> None:
         lines = [
             line for line in ended.stdout.splitlines() if "orders" in line or "writes" in line
         ]
-        told[name] = {"code": ended.returncode, "said": lines[-2:][0] if lines else ""}
+        said = lines[-2:][0].strip() if lines else f"exit code {ended.returncode}"
+        page += f"| {name} | {said if ended.returncode else 'kept every promise'} |\n"
+    return page
 
 
 # -- The page
 
 
-def page(told: dict[str, Any]) -> str:
-    """Write the results."""
+def costs() -> str:
+    """Measure the monolith and the services, and compare them."""
+    told: dict[str, Any] = {}
+    monolith(told)
+    services(told)
     one, many = told["monolith"], told["services"]
     replaced, upgraded, killed = told["replaced"], told["upgraded"], told["one_killed"]
     copies, monoliths = told["copies"], told["monoliths"]
-    moved = told["steps"]
-    verdict = "none lost, none doubled" if not moved["wrong"] else "; ".join(moved["wrong"])
-
-    def code(name: str) -> str:
-        return "kept every promise" if told[name]["code"] == 0 else told[name]["said"].strip()
-
-    return f"""# What the shop measured
-
-Written by `make shop` on {os.cpu_count()} cores with a load average of {os.getloadavg()[2]:.0f}, {platform.machine()}, Python {platform.python_version()}. [The shop](README.md) explains the steps.
-
-## No silver bullet
+    return f"""## No silver bullet
 At a light load, 50 requests a second for the catalog:
 
 | | memory, with the ring | half answered within | 99 % within |
@@ -348,47 +350,36 @@ At a light load, 50 requests a second for the catalog:
 | one of 3 copies of the catalog | {killed["failed"]} of {killed["failed"] + killed["answered"]} | {killed["longest_outage_ms"] / 1000:.1f} s |
 
 Each request is made twice before it counts as failed.
-
-## Steps 1 to 5, and back to 1
-{moved["orders"]} orders were acknowledged while the parts moved and {moved["strikes"]} faults struck: {verdict}.
-
-## Monkeys for anybody's programs
-| `anel chaos --exec`, seed {SEED}, half a minute | |
-|---|---|
-| `redis-server` with a replica | {code("redis")} |
-| `etcd` | {code("etcd")} |
-| the shop's orders | {code("orders")} |
-| the same, ignoring the numbers of orders | {code("bug")} |
-| the same seed again | {code("bug_again")} |
 """
 
 
-PARTS_OF_IT = {"monolith": monolith, "services": services, "steps": steps, "monkeys": monkeys}
+PARTS_OF_IT = {"costs": costs, "steps": steps, "monkeys": monkeys}
 
 
 def main() -> None:
-    """Measure, and write the page."""
+    """Measure, and write a page with the figures of this run."""
     parser = argparse.ArgumentParser(prog="measure.py", description=__doc__)
     parser.add_argument("only", nargs="*", metavar="PART", help=" or ".join(PARTS_OF_IT))
     chosen = parser.parse_args().only or list(PARTS_OF_IT)
     if unknown := set(chosen) - PARTS_OF_IT.keys():
         parser.error(f"no part {min(unknown)!r}: use {', '.join(PARTS_OF_IT)}")
-    missing = [name for name in NEEDED if shutil.which(name) is None]
-    if missing:
-        sys.exit(f"not installed: {', '.join(missing)}; see {HERE / 'README.md'}")
-    told: dict[str, Any] = {}
+    PAGE.parent.mkdir(exist_ok=True)
+    PAGE.unlink(missing_ok=True)
+    sections = []
     with tempfile.TemporaryDirectory() as folder:
         plan = Path(folder, "shop.toml")
         os.environ["PLAN"] = str(plan)
         for name in chosen:
-            shutil.copy(PLAN, plan)
-            found: dict[str, Any] = {}
-            PARTS_OF_IT[name](found)
-            told = (json.loads(FIGURES.read_text()) if FIGURES.exists() else {}) | found
-            FIGURES.write_text(json.dumps(told, indent=1) + "\n")
-    if {"monolith", "services", "steps", "redis"} <= told.keys():
-        PAGE.write_text(page(told))
-        say(f"written: {PAGE}")
+            plan.write_text("".join(f'{part} = "{MONOLITH}"\n' for part in PARTS))
+            sections.append(PARTS_OF_IT[name]())
+            head = (
+                f"# What the shop measured\n\nMeasured by `make shop` on {os.cpu_count()} cores "
+                f"with a load average of {os.getloadavg()[2]:.0f}, {platform.machine()}, "
+                f"Python {platform.python_version()}.\n"
+            )
+            PAGE.write_text("\n".join([head, *sections]))
+    print(PAGE.read_text())
+    say(f"written: {PAGE}")
 
 
 if __name__ == "__main__":

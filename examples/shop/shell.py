@@ -16,7 +16,7 @@ from identity import ADMIN, token
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.types import ASGIApp, Receive, Scope, Send
-from store import AWAY, Store
+from store import Store
 
 MONOLITH, SERVICE = "monolith", "service"
 PARTS = ("catalog", "orders", "basket")
@@ -24,7 +24,9 @@ TRIES = 20
 PAUSE_S = 0.1
 LOOK_S = 0.3
 COPIED_AT_ONCE = 16
-FAILED = (502, 503, 504)
+FAILED = (500, 502, 503, 504)  # A part answers 500 while the ring fails it.
+ASK_S = 2.0
+LIST_S = 20.0  # For all things of a part, which grow in number.
 
 
 class Shell:
@@ -46,10 +48,11 @@ class Shell:
         self._locks: defaultdict[tuple[str, str], asyncio.Lock] = defaultdict(asyncio.Lock)
         self._mover: asyncio.Task[None] | None = None
         self._monolith = httpx.AsyncClient(
-            transport=httpx.ASGITransport(inside), base_url="http://monolith"
+            transport=httpx.ASGITransport(inside, raise_app_exceptions=False),
+            base_url="http://monolith",
         )
         self._services = {
-            part: httpx.AsyncClient(base_url=os.environ[f"{part.upper()}_URL"], timeout=2)
+            part: httpx.AsyncClient(base_url=os.environ[f"{part.upper()}_URL"])
             for part in PARTS
             if f"{part.upper()}_URL" in os.environ
         }
@@ -96,12 +99,15 @@ class Shell:
         path: str,
         headers: dict[str, str],
         body: bytes = b"",
+        within_s: float = ASK_S,
     ) -> httpx.Response:
         """Ask one side, again while it is away: every request of the shop may come twice."""
         client = self._monolith if side == MONOLITH else self._services[part]
         for _ in range(TRIES):
             try:
-                answer = await client.request(method, path, headers=headers, content=body)
+                answer = await client.request(
+                    method, path, headers=headers, content=body, timeout=within_s
+                )
             except httpx.TransportError:
                 await asyncio.sleep(PAUSE_S)
                 continue
@@ -118,7 +124,7 @@ class Shell:
                     if place != self._at[part]:
                         await self._move(part, place)
                 self._wrong = ""
-            except (OSError, ValueError, *AWAY) as error:  # The plan may be half saved, too.
+            except Exception as error:  # noqa: BLE001 - /places shows it; the next turn retries.
                 self._wrong = str(error)
             await asyncio.sleep(LOOK_S)
 
@@ -146,7 +152,7 @@ class Shell:
         """Copy what differs; return how much that was, at least 1 if a side is away."""
         admin = {"authorization": f"Bearer {token(ADMIN)}"}
         old, new = [
-            await self._ask(part, side, "GET", f"/{part}/all", admin)
+            await self._ask(part, side, "GET", f"/{part}/all", admin, within_s=LIST_S)
             for side in (self._at[part], to)
         ]
         if old.is_error or new.is_error:

@@ -4,11 +4,9 @@ import os
 from collections.abc import Sequence
 from typing import Any
 
-from cassandra import ConsistencyLevel, DriverException
-from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile, NoHostAvailable
+from cassandra import ConsistencyLevel
+from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile
 from cassandra.policies import ConstantReconnectionPolicy, RetryPolicy, RoundRobinPolicy
-
-AWAY = (DriverException, NoHostAvailable)  # What the driver raises when the ring fails it.
 
 
 class Store:

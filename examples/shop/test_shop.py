@@ -5,10 +5,14 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+from types import SimpleNamespace
 
 import httpx
 import pytest
 from buy import check, load
+from cassandra.connection import ConnectionShutdown
+from shell import Shell
+from starlette.responses import JSONResponse
 
 PATIENCE_S = 120
 
@@ -61,3 +65,27 @@ def test_no_order_is_lost_or_doubled_while_they_move(anel_services, plan, tmp_pa
     said = wait_until(url, lambda said: said["wrong"])
     assert said["wrong"] == "no service 'basket' runs"
     assert said["at"]["basket"] == "monolith"
+
+
+def test_a_move_goes_on_after_the_monolith_has_failed(plan, monkeypatch) -> None:
+    failures = [ConnectionShutdown("a node was killed")]  # The driver lets this one through.
+
+    async def monolith(scope, receive, send) -> None:
+        if failures:
+            raise failures.pop()
+        await JSONResponse([])(scope, receive, send)
+
+    monkeypatch.setattr("shell.Store", lambda *_: SimpleNamespace(run=lambda *_: []))
+    monkeypatch.setenv("ORDERS_URL", "http://orders")
+    plan.write_text('\ufefforders = "service"\n')
+    empty = httpx.MockTransport(lambda _: httpx.Response(200, json=[]))
+
+    async def live() -> None:
+        shell = Shell(monolith, plan)
+        shell._services["orders"] = httpx.AsyncClient(transport=empty, base_url="http://orders")
+        shop = httpx.AsyncClient(transport=httpx.ASGITransport(shell), base_url="http://shop")
+        while (await shop.get("/places")).json()["at"]["orders"] != "service":
+            assert not shell._mover.done()
+            await asyncio.sleep(0.05)
+
+    asyncio.run(asyncio.wait_for(live(), PATIENCE_S))
