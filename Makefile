@@ -8,6 +8,7 @@ BIN := $(VENV)/bin
 NODES ?= 3
 DATA ?= ./data
 SEED ?=
+NAME ?= cart
 ARGS ?=
 PYTEST := $(BIN)/python -m pytest -q -rs $(ARGS)
 
@@ -17,11 +18,13 @@ QUICK := $(addprefix tests/,unit vectors conformance formats scenarios docs simu
 SMOKE := $(wildcard tests/unit tests/vectors)
 # Of the tests of real processes those that no busy machine upsets: what CI runs.
 STEADY := $(patsubst %,tests/process/test_%.py,backup bad_bytes cluster cql_fixture \
-	node_process passwords planted_bugs programs \
+	files kubernetes node_process passwords planted_bugs programs \
 	pytest_plugin start_imports sync_before_ack tcp_machines tls up up_orders upgrade)
 PARALLEL := -n auto --maxprocesses 4
+# Followed by names: puts those of the programs that this machine lacks into .venv/bin.
+PROGRAMS := sh tools/install_programs.sh $(VENV)
 
-.PHONY: help run demo test pythons process steady promises clients ledger shop shop-test sim hosts files soak browser check format bench docs wheel ci clean
+.PHONY: help run tools demo example test pythons process steady promises clients ledger shop-up shop shop-test sim hosts files soak browser check format bench docs readmes wheel ci clean
 
 help:  ## List these targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-9s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -30,8 +33,14 @@ run: $(VENV)/.runtime  ## Set up .venv and run a ring: NODES=3 processes, data u
 	@$(BIN)/python -m compileall -q src/anel  # Else each node compiles, where Python may leave no files.
 	@exec $(BIN)/anel up --nodes $(NODES) --data $(DATA) $(ARGS)
 
-demo: $(VENV)/.test  ## Load real data through redis-py and CQL, kill a node in the middle, check all
+tools: $(VENV)/.tools  ## Install cqlsh, redis-cli, and the Python clients of both into .venv
+	-@$(PROGRAMS) redis-cli
+
+demo: $(VENV)/.tools  ## Load real data through redis-py and CQL, kill a node in the middle, check all
 	@$(BIN)/python -m demo $(ARGS)
+
+example: $(VENV)/.tools  ## Run an example on a ring of its own: NAME=cart, twissandra or model_share
+	@exec $(BIN)/python -m examples.$(NAME) $(ARGS)
 
 test: $(VENV)/.test  ## Every quick test, in a minute or two, without root
 	@$(BIN)/python -c 'import sys; print("Python", sys.version.split()[0], sys.executable)'
@@ -50,15 +59,20 @@ steady: $(VENV)/.test  ## The share of make process that does not depend on a qu
 promises: $(VENV)/.test  ## Every kind of data through backups, faults, ring changes and an upgrade
 	$(PYTEST) -n 2 --dist loadfile tests/promises
 
-clients: $(VENV)/.test $(VENV)/.programs  ## Real clients as judges: of Redis and CQL, in Python, Go and JavaScript
-	PATH="$$PATH:$(CURDIR)/$(VENV)/programs/bin" $(PYTEST) -n 2 --dist loadfile tests/clients
+clients: $(VENV)/.test  ## Real clients as judges: of Redis and CQL, in Python, Go and JavaScript
+	-@$(PROGRAMS) traefik
+	PATH="$$PATH:$(CURDIR)/$(BIN)" $(PYTEST) -n 2 --dist loadfile tests/clients
 
 ledger: $(VENV)/.ledger  ## The Bitcoin ledger of examples/ledger; ARGS="-m btcd" beside btcd and a wallet
 	cd examples/ledger && ../../$(BIN)/python -m pytest -q $(ARGS)
 
-shop: $(VENV)/.shop $(VENV)/.shop-programs  ## The shop as one program and as services: measured and broken
-	@PATH="$(CURDIR)/$(BIN):$$PATH:$(CURDIR)/$(VENV)/programs/bin" \
-		$(BIN)/python examples/shop/measure.py $(ARGS)
+shop-up: $(VENV)/.shop $(VENV)/.basket  ## Run the shop of examples/shop until Ctrl-C
+	@$(PROGRAMS) traefik
+	@exec $(BIN)/python examples/shop/up.py $(ARGS)
+
+shop: $(VENV)/.shop $(VENV)/.basket  ## The shop as one program and as services: measured and broken
+	@$(PROGRAMS) traefik etcd redis-server
+	@$(BIN)/python examples/shop/measure.py $(ARGS)
 
 shop-test: $(VENV)/.shop  ## The quick test of examples/shop
 	cd examples/shop && ../../$(BIN)/python -m pytest -q -c /dev/null --rootdir . -p no:cacheprovider $(ARGS)
@@ -101,6 +115,9 @@ bench: $(VENV)/.test  ## Measure beside redis-server; appends bench/history.json
 docs: $(VENV)/.test  ## Check the documentation: links, error codes, targets, settings
 	$(PYTEST) tests/docs
 
+readmes: $(VENV)/.made  ## Try every command of the READMEs in fresh clones of HEAD: a quarter of an hour
+	@$(BIN)/python -m tools.try_readmes $(ARGS)
+
 wheel: $(VENV)/.wheel  ## Build the wheel and try it in an empty environment
 	@$(BIN)/python -m tools.try_wheel
 
@@ -128,7 +145,12 @@ $(VENV)/.runtime: $(VENV)/.made requirements/runtime.txt requirements/build.txt 
 	@$(INSTALL) --no-deps --no-build-isolation --editable .
 	@touch $@
 
-$(VENV)/.test: $(VENV)/.runtime requirements/test.txt requirements/lab.txt requirements/certs.txt
+$(VENV)/.tools: $(VENV)/.runtime requirements/tools.txt
+	@echo "Installing clients for Redis and CQL into $(VENV)"
+	@$(INSTALL) -r requirements/tools.txt
+	@touch $@
+
+$(VENV)/.test: $(VENV)/.runtime requirements/test.txt requirements/tools.txt requirements/lab.txt requirements/certs.txt
 	@echo "Installing what the tests need into $(VENV)"
 	@$(INSTALL) -r requirements/test.txt
 	@touch $@
@@ -154,15 +176,9 @@ $(VENV)/.shop: $(VENV)/.test examples/shop/requirements.txt
 	@$(INSTALL) -r examples/shop/requirements.txt
 	@touch $@
 
-$(VENV)/.shop-programs: $(VENV)/.programs examples/shop/basket/package-lock.json
-	@cd examples/shop/basket && npm ci --no-audit --no-fund --silent
-	@touch $@
-
-# What needs them says so, or is left out.
-$(VENV)/.programs: $(VENV)/.made
-	-@if ! { command -v traefik && command -v etcd; } >/dev/null && command -v micromamba >/dev/null; then \
-		micromamba create -y -q -p $(VENV)/programs -c conda-forge traefik=3.7 etcd >/dev/null; \
-	fi
+$(VENV)/.basket: $(VENV)/.made examples/shop/basket/package-lock.json
+	@$(PROGRAMS) node npm
+	@cd examples/shop/basket && PATH="$$PATH:$(CURDIR)/$(BIN)" npm ci --no-audit --no-fund --silent
 	@touch $@
 
 $(VENV)/.wheel: $(VENV)/.test requirements/wheel.txt

@@ -157,7 +157,9 @@ def main() -> int:
         prog="python -m demo", description="The demo on real data."
     )
     parser.add_argument(
-        "--data", default="./data", help="use the ring that runs in this folder"
+        "--data",
+        default="./data",
+        help="use the ring in this folder, if its nodes 0 to 2 are up",
     )
     parser.add_argument("--limit", type=int, help="only so many characters")
     options = parser.parse_args()

@@ -56,6 +56,13 @@ class DemoRing:
         where = [node[door].rpartition(":") for node in ring["nodes"]]
         return [(host, int(port)) for host, _, port in where]
 
+    def is_whole(self, nodes: int) -> bool:
+        """Return whether the ring has exactly the nodes 0 to `nodes` - 1, and all are up."""
+        ring = json.loads((Path(self.data) / "ring.json").read_text())
+        if [node["node"] for node in ring["nodes"]] != list(range(nodes)):
+            return False
+        return all(node["state"] == "up" for node in self.status()["nodes"])
+
     def kill(self, node: int) -> None:
         """Kill a node with -9."""
         anel("kill", str(node), "--data", self.data)
@@ -78,12 +85,13 @@ class DemoRing:
 
 @contextlib.contextmanager
 def found_or_fresh(data: str, nodes: int) -> Iterator[DemoRing]:
-    """Take the ring that runs in a folder, or run a fresh one that is removed at the end."""
-    running = DemoRing(data, is_fresh=False)
+    """Yield the ring in a folder if it is whole, else a fresh one that is removed at the end."""
+    running, is_whole = DemoRing(data, is_fresh=False), False
     with contextlib.suppress(CommandFailed, OSError, ValueError):
-        if (Path(data) / "ring.json").exists() and len(running.status()["nodes"]) >= nodes:
-            yield running
-            return
+        is_whole = running.is_whole(nodes)
+    if is_whole:
+        yield running
+        return
     with tempfile.TemporaryDirectory(prefix="anel-demo-") as folder:
         fresh = DemoRing(f"{folder}/data", is_fresh=True)
         anel("up", "--nodes", str(nodes), "--detach", "--data", fresh.data)

@@ -14,7 +14,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 TESTED = ("3.11", "3.12", "3.13", "3.14")
-PINS = ("requirements/runtime.txt", "requirements/lab.txt", "requirements/test.txt")
+PINS = tuple(f"requirements/{name}.txt" for name in ("runtime", "tools", "lab", "test"))
 PAUSES_S = (10, 60)  # Before an index that failed is asked again.
 
 

@@ -1,4 +1,4 @@
-"""`python bench.py BTCD`: what it costs to follow 2,000 blocks of ten spends, beside btcd.
+"""`python bench.py [BTCD]`: what it costs to follow 2,000 blocks of ten spends, beside btcd.
 
 A btcd gets the blocks; then another btcd and a ledger, with a ring in its process, learn them from
 it. CPU is user and system time. Then both are asked for an address with 100 transactions.
@@ -18,7 +18,7 @@ from embit import ec
 from embit import script as scripts
 from embit.networks import NETWORKS
 from embit.transaction import Transaction
-from tests.btcd import Btcd
+from tests.btcd import Btcd, build
 from tests.miner import Miner, pay
 from tests.running import RunningLedger, wait
 
@@ -79,7 +79,7 @@ def timed_ms(ask: Callable[[], object]) -> float:
 def main() -> None:
     """Measure, and print."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("btcd", type=Path)
+    parser.add_argument("btcd", type=Path, nargs="?", help="default: Go builds it")
     parser.add_argument("--blocks", type=int, default=2_000)
     options = parser.parse_args()
     miner = chain(options.blocks)
@@ -87,12 +87,12 @@ def main() -> None:
     address, other = OWN.address(NETWORKS["regtest"]), OTHER.address(NETWORKS["regtest"])
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        ports = FreePorts()
+        program, ports = options.btcd or build(folder), FreePorts()
         nodes = []
         for name in ("first", "second"):
             (folder / name).mkdir()
             connect = f"127.0.0.1:{nodes[0].p2p}" if nodes else ""
-            node = Btcd(options.btcd, folder / name, ports, address, connect)
+            node = Btcd(program, folder / name, ports, address, connect)
             stack.callback(node.stop)
             nodes.append(node)
             if name == "first":

@@ -7,9 +7,8 @@ from pathlib import Path
 
 from anel.testing import cluster
 from examples.model_share.load import ANEL
-from examples.model_share.model import train
+from examples.model_share.model import train_on_lecture
 
-PAGES = Path(__file__).parents[2] / "docs/lab/lecture"
 PATH = "models/language"
 TEXTS = ("Each node answers every request.", "Cada nó responde a todos os pedidos.")
 
@@ -18,8 +17,7 @@ def main() -> None:
     """Play all of it on a ring of its own."""
     with tempfile.TemporaryDirectory() as name, cluster(3) as ring:
         folder = Path(name)
-        texts = {"English": PAGES / "walk.md", "Portuguese": PAGES / "percurso.md"}
-        train({language: file.read_text() for language, file in texts.items()}, folder / "new")
+        train_on_lecture(folder / "new")
         nodes = ["{}:{}".format(*node.address("http")) for node in ring.nodes]
         print(f"storing {PATH} at node 0", flush=True)
         put = [ANEL, "files", "put", str(folder / "new"), PATH, "--contact", nodes[0]]

@@ -8,6 +8,7 @@ Source: naive Bayes over hashed trigrams (Cavnar and Trenkle, 1994, use ranks in
 
 import json
 import mmap
+import sys
 from array import array
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -17,6 +18,7 @@ from typing import Self
 from zlib import crc32
 
 BUCKETS = 1 << 20
+PAGES = Path(__file__).parents[2] / "docs/lab/lecture"
 
 
 def trigrams(text: str) -> Iterator[int]:
@@ -35,6 +37,12 @@ def train(texts: Mapping[str, str], folder: Path) -> None:
         weights.extend(log((counts[bucket] + 1) / total) for bucket in range(BUCKETS))
     (folder / "config.json").write_text(json.dumps({"languages": list(texts)}))
     (folder / "weights.bin").write_bytes(weights.tobytes())
+
+
+def train_on_lecture(folder: Path) -> None:
+    """Learn from the one page of Anel's manual that exists in both languages."""
+    pages = {"English": PAGES / "walk.md", "Portuguese": PAGES / "percurso.md"}
+    train({language: page.read_text("utf-8") for language, page in pages.items()}, folder)
 
 
 class Model:
@@ -65,3 +73,7 @@ class Model:
             for at in range(len(self._languages))
         ]
         return self._languages[scores.index(max(scores))]
+
+
+if __name__ == "__main__":
+    train_on_lecture(Path(sys.argv[1]))

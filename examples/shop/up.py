@@ -1,7 +1,7 @@
 """Runs the shop behind one address until Ctrl-C; edit shop.toml meanwhile.
 
-python up.py                all programs
-python up.py --monolith     one program and a ring of one node
+make shop-up                    all programs
+make shop-up ARGS=--monolith    one program and a ring of one node
 """
 
 import os
@@ -10,6 +10,7 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
+from anel.errors import ConfigurationError
 from anel.services import register
 from anel.testing.programs.plan import read_plan
 from anel.testing.programs.running import Services
@@ -19,7 +20,10 @@ HERE = Path(__file__).parent
 if __name__ == "__main__":
     os.environ.setdefault("PLAN", str(HERE / "shop.toml"))
     is_alone = "--monolith" in sys.argv
-    plan = read_plan(HERE / ("monolith.toml" if is_alone else "services.toml"))
+    try:
+        plan = read_plan(HERE / ("monolith.toml" if is_alone else "services.toml"))
+    except ConfigurationError as error:
+        sys.exit(f"{error.text}\n`make shop-up` installs what the shop needs")
     with suppress(KeyboardInterrupt), Services(plan) as services:
         if is_alone:
             print(f"the shop is open: {services.url('shop')}/", flush=True)
