@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from anel.storage.folder import FORMAT
+from tests.formats.make_samples import RELEASES, archive_of, unpack
 from tests.formats.make_store import HERE, content, open_store
 
 STORES = sorted(path.stem for path in HERE.glob("store-*.json"))
@@ -27,9 +28,13 @@ def test_each_format_has_a_store() -> None:
     assert {f"store-{number}" for number in range(1, FORMAT + 1)} <= set(STORES)
 
 
-def test_the_folders_are_of_kilobytes_and_name_no_machine() -> None:
+def test_the_folders_are_of_kilobytes_and_name_no_machine(tmp_path: Path) -> None:
     files = [file for file in HERE.glob("*-*/**/*") if file.is_file()]
     assert sum(file.stat().st_size for file in files) < 256 * 1024
+    for name in RELEASES:
+        assert archive_of(name).stat().st_size < 64 * 1024
+        unpack(name, tmp_path / name)
+    files += [file for file in tmp_path.rglob("*") if file.is_file()]
     for file in files:
         data = file.read_bytes()
         assert b"/tmp" not in data

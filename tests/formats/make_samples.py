@@ -1,0 +1,106 @@
+"""Have released commits write the samples of `tests/promises`, and keep what they leave on disk.
+
+    python -m tests.formats.make_samples [NAME ...]
+
+Each `samples-NAME.tar.xz` holds
+
+    data/       the folder of a stopped `anel up` with three nodes, one of which had been killed
+                and lacks the last change of every sample
+    backup/     where asked for, that release's backup of the ring at the same moment
+    read.json   what that release's clients read of each sample, by name
+
+Run it again only when a sample changes. It needs the repository's history.
+"""
+
+import json
+import shutil
+import sys
+import tarfile
+import tempfile
+from pathlib import Path
+from typing import NamedTuple
+
+from tests.formats.make_ring import HERE, NODES, NOT_DATA
+from tests.promises.old_release import sources
+from tests.promises.ring import Ring
+from tests.promises.sample import Sample, samples
+
+_COLLECTIONS = ("list", "hash", "set", "sortedset", "geo", "stream")
+_NEED_GROUPS = tuple(f"redis-{kind}-" for kind in _COLLECTIONS)
+
+
+class Release(NamedTuple):
+    """A commit and a way to run it.
+
+    Attributes:
+        lacks: What the names of the samples start with that it could not hold.
+    """
+
+    commit: str
+    options: tuple[str, ...] = ()
+    lacks: tuple[str, ...] = ()
+    has_backup: bool = False
+
+    @property
+    def has_roles(self) -> bool:
+        return "roles" not in self.lacks
+
+    def samples(self) -> list[Sample]:
+        return [each for each in samples("upgrade") if not each.name.startswith(self.lacks)]
+
+
+RELEASES = {
+    "060e0a0": Release(
+        "060e0a0",
+        lacks=(
+            *_NEED_GROUPS,
+            *("redis-bitmap", "redis-hyperloglog", "redis-string-db1", "redis-counter-db1"),
+            *("cql-compact", "cql-indexed", "buckets", "files", "roles"),
+        ),
+    ),
+    "95f00597-rounds": Release("95f00597", ("--agreement", "rounds"), lacks=_NEED_GROUPS),
+    "95f00597-groups": Release("95f00597", has_backup=True),
+}
+
+
+def archive_of(name: str) -> Path:
+    return HERE / f"samples-{name}.tar.xz"
+
+
+def unpack(name: str, folder: Path) -> dict[str, str]:
+    """Unpack what a release wrote into a folder, and return what must be read from it."""
+    with tarfile.open(archive_of(name)) as archive:
+        archive.extractall(folder, filter="data")
+    return json.loads((folder / "read.json").read_text())
+
+
+def make(name: str, folder: Path) -> None:
+    release, kept = RELEASES[name], folder / "kept"
+    chosen = release.samples()
+    code = sources(folder, release.commit)
+    with Ring(
+        folder / "data", NODES, *release.options, sources=code, has_roles=release.has_roles
+    ) as ring:
+        ring.write(chosen)
+        ring.kill(NODES - 1)
+        with ring.clients() as clients:
+            for sample in chosen:
+                sample.change(clients, 0)  # Tests go on with 1.
+        read = ring.read(chosen)
+        if release.has_backup:
+            ring.anel("backup", "--to", kept / "backup")
+    shutil.copytree(ring.data, kept / "data", ignore=shutil.ignore_patterns(*NOT_DATA))
+    (kept / "read.json").write_text(json.dumps(read, indent=1) + "\n")
+    with tarfile.open(archive_of(name), "w:xz") as archive:
+        for path in sorted(kept.rglob("*")):
+            archive.add(path, path.relative_to(kept), recursive=False, filter=_anonymous)
+
+
+def _anonymous(member: tarfile.TarInfo) -> tarfile.TarInfo:
+    return member.replace(uid=0, gid=0, uname="", gname="", mtime=0, deep=False)
+
+
+if __name__ == "__main__":
+    for wanted in sys.argv[1:] or RELEASES:
+        with tempfile.TemporaryDirectory() as scratch:
+            make(wanted, Path(scratch))

@@ -1,0 +1,29 @@
+"""Every kind of data is read from the folders and the backup that `tests/formats` keeps."""
+
+import pytest
+
+from tests.formats.make_ring import NODES
+from tests.formats.make_samples import RELEASES, unpack
+from tests.promises.ring import Ring
+
+
+def check(ring, release, written):
+    """Every node reads what the release read, and all of it can still be changed."""
+    read = ring.read_everywhere(release.samples())
+    assert read == {name: {text} for name, text in written.items()}
+    ring.change(release.samples())
+
+
+@pytest.mark.parametrize("name", RELEASES)
+def test_the_folder_of_an_earlier_release_opens_whole(name, tmp_path):
+    release, written = RELEASES[name], unpack(name, tmp_path)
+    with Ring(tmp_path / "data", NODES, has_roles=release.has_roles) as ring:
+        check(ring, release, written)
+
+
+@pytest.mark.parametrize("name", [name for name in RELEASES if RELEASES[name].has_backup])
+def test_the_backup_of_an_earlier_release_restores_whole(name, tmp_path):
+    release, written = RELEASES[name], unpack(name, tmp_path)
+    with Ring(tmp_path / "new", 1) as ring:
+        ring.anel("restore", tmp_path / "backup", "--roles")
+        check(ring, release, written)
