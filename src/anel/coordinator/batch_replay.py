@@ -127,7 +127,7 @@ class BatchReplay:
         return self._services.schema.keyspace(table.keyspace)
 
     def _is_void(self, mutation: bytes) -> bool:
-        """Return whether an unwritable mutation can be discarded; not if its table may yet appear."""
+        """Return whether a skipped mutation is obsolete, not just of a still unknown table."""
         table = table_of(mutation)
         return self._services.schema.table_by_id(table) is not None or self._tables.is_dropped(
             table

@@ -39,7 +39,7 @@ def guarded(
     def run(*args: Arguments.args, **kwargs: Arguments.kwargs) -> None:
         try:
             step(*args, **kwargs)
-        except Exception as error:  # noqa: BLE001 - Whatever it is, it is this request's.
+        except Exception as error:  # noqa: BLE001 - Any error fails only this request.
             fail(fault(error))
 
     return run

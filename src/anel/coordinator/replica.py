@@ -179,7 +179,7 @@ class Replica:
         self.mutate(epoch, origin, message[MUTATE.size :], reply)
 
     def on_move(self, peer: NodeId, message: bytes) -> None:
-        """Handle MOVE: store old rows from another replica, unless they were read before a purge."""
+        """Handle MOVE: store another replica's old rows, unless they were read before a purge."""
         _, request, epoch, read_at = MOVE.unpack_from(message)
 
         def reply(status: Status, dominant: int | None) -> None:
@@ -439,7 +439,7 @@ class Replica:
     # ------------------------------------------------------------------ helpers
 
     def _look_on(self, search: Search, status: Status, done: Mutated) -> None:
-        """Search under a range tombstone for newer cells, in time slices, and then ack it."""
+        """Search the rows under a new tombstone for later cells, in time slices; then ack."""
         store, env = self.store, self._env
 
         def go_on() -> None:

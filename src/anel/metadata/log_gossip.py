@@ -123,14 +123,14 @@ class LogGossip:
             log.install(decode_snapshot(report.snapshot))
 
     def on_log_tell(self, peer: NodeId, message: bytes) -> None:
-        """Handle LOG_TELL: apply the entries that follow ours, and pull whatever else is missing."""
+        """Handle LOG_TELL: apply the entries that follow ours, and pull any that are missing."""
         report = body_of(message, LogReport)
         self.hear(msgspec.structs.replace(report, is_whole=False))
         if report.snapshot:
             self.heard(peer, decode_snapshot(report.snapshot).position.index)
 
     def on_log_pull(self, peer: NodeId, message: bytes) -> None:
-        """Handle LOG_PULL: reply with the requested entries, or with a snapshot if they are gone."""
+        """Handle LOG_PULL: reply with the requested entries, or else with a snapshot."""
         kind = MessageType.LOG_PULL | REPLY
         answer = self._answer(body_of(message, PullLog).after)
         self._env.send(peer, pack_control(kind, request_of(message), answer))

@@ -110,7 +110,7 @@ class Silence:
         return ballot == self._promised and self._env.now_ns() < self._until_ns
 
     def covers(self, number: int) -> bool:
-        """Return whether the promise currently bars voting in the configuration with this number."""
+        """Return whether the promise now bars voting in the configuration with this number."""
         return number < self._below and self._env.now_ns() < self._until_ns
 
 

@@ -347,8 +347,8 @@ class SchemaBook(SchemaChanges):
     def heard(self, peer: NodeId, digest: str) -> None:
         """Record a peer's gossiped digest, and pull its schema if the digest differs from ours.
 
-        Gossip reports each digest only once, so a failed pull is retried while the peer is a member.
-        A differing digest also overrides an earlier SCHEMA_AGREED about the peer.
+        Gossip reports each digest only once, so a failed pull is retried while the peer is a
+        member. A differing digest also overrides an earlier SCHEMA_AGREED about the peer.
         """
         self._heard[peer] = digest
         if digest == self.digest:

@@ -360,7 +360,7 @@ class Acceptor:
             callback()
 
     def take_over(self, prefix: bytes, state: AcceptorState, value: bytes | None) -> None:
-        """Store a state merged from other acceptors, and apply its committed `value` to the rows."""
+        """Store a state merged from other acceptors, and apply its committed `value`."""
         changes = () if value is None else unpack_value(value)
         state.truncated_at = self._truncated_at(prefix)
         self._put(prefix, state, records_of(changes, self._void_to(prefix, state)).items())

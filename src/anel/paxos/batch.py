@@ -183,7 +183,7 @@ def evaluate(
             return Evaluated((), (), (), (), unsure.until_ms)
         except UnreadyError:
             raise
-        except Exception as error:  # noqa: BLE001 - It fails its program, nothing else.
+        except Exception as error:  # noqa: BLE001 - Only this program fails.
             answers.append(fault(error))
             changed.append(False)
             continue

@@ -40,7 +40,7 @@ class PartitionView:
             self.merge(records)
 
     def merge(self, records: Iterable[Record]) -> None:
-        """Merge records. A write to an unknown row is skipped, since it is only part of that row."""
+        """Merge records, skipping writes to unknown rows, which give only part of the row."""
         for suffix, value in records:
             where = self.rows if suffix[0] >= FIRST_ROW_KIND else self.tombstones
             if where is self.tombstones or suffix in where:

@@ -197,7 +197,7 @@ class Proposer:
         self._pause(batch, batch.pause_ms(lost_ms, env))
 
     def _refused(self, batch: Batch, status: Status) -> None:
-        """Retry after a quorum refused. If the rows were too large for a report, split the batch."""
+        """Retry after a quorum refused, or split the batch if its rows were too large."""
         if status != Status.TOO_LARGE or batch.attempts:
             self._retry(batch)
         elif len(batch.requests) > 1:  # Each program alone may be small enough.
@@ -459,7 +459,7 @@ class Proposer:
 
     def _accept(self, batch: Batch, proposal: Proposal) -> None:
         self.lead = None
-        self._uncommitted = None  # The proposal carries it.
+        self._uncommitted = None  # This ACCEPT carries the previous commit.
         self._context.counters.accepts += 1
         scope, ballot = proposal.scope, proposal.ballot
         packed = pack_value(proposal.value)

@@ -108,7 +108,7 @@ class Round(Generic[T]):
         self._message = b""
 
     def ask(self, acceptors: Sequence[NodeId]) -> None:
-        """Send the request. Remote acceptors go first, since the local one may wait for its disk."""
+        """Send the request, to remote acceptors first: the local one may wait for its disk."""
         self._request = self._services.requests.start(self, self._timeout_ms)
         self._message = self._rpc.message(self._request)
         self.ask_also(acceptors)

@@ -76,7 +76,7 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
 
 
 def content(raw: bytes, now_ms: int = 0) -> object:
-    """Return what a reader sees of a row, without its timestamps; None where there is none."""
+    """Return a row's live cells without timestamps, or None if the row does not exist."""
     live = row.live(row.decode(raw), now_ms)
     if not live.exists:
         return None

@@ -44,7 +44,7 @@ class Keys(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Obstacle(IntEnum):
-    """Why a program wrote nothing."""
+    """The reason why a RESTORE_KEYS program wrote nothing."""
 
     NONE = 0
     NEEDS_GROUPS = 1  # There are elements, and the replicas agree by Paxos rounds.
@@ -52,7 +52,7 @@ class Obstacle(IntEnum):
 
 
 class RestoredKeys(msgspec.Struct, array_like=True):
-    """How many rows were written, were there already, or gave way to the ring's key."""
+    """The result: how many rows were written, were already equal, or lost to an existing key."""
 
     written: int = 0
     same: int = 0
@@ -107,7 +107,7 @@ def _by_key(rows: Sequence[Record]) -> Iterator[list[Record]]:
 def _is_same(
     present: bytes, head: bytes, elements: Sequence[Record], rows: Mapping[bytes, bytes]
 ) -> bool:
-    """Return whether the ring's key has this head and these elements, in whatever life."""
+    """Return whether the existing key has this head and these elements, apart from their life."""
     life = life_of(present)
     if content(present) != content(head_with_life(head, life) if life else head):
         return False

@@ -36,7 +36,7 @@ FinishPartition: TypeAlias = Callable[[bytes, Callable[[AnelError | None], None]
 
 
 class AskPending(Struct, array_like=True, frozen=True):
-    """PAXOS_PENDING: which partitions from `start` on, and before `end`, are unfinished?"""
+    """PAXOS_PENDING: asks which partitions with start <= store key < end have an open round."""
 
     epoch: int
     start: bytes

@@ -1,4 +1,4 @@
-"""Under test: anel.rounds.single_copy: one copy needs no rounds, and is as safe."""
+"""Under test: anel.rounds.unreplicated: one copy needs no rounds, and is as safe."""
 
 import pytest
 
