@@ -184,5 +184,6 @@ register(
         is_optional=True,
         evaluators={"DYNAMODB": "anel.doors.aws.dynamodb.evaluator:evaluate"},
         index_classes={"dynamodb": IndexClass("anel.doors.aws.dynamodb.indexes:sort_key_of")},
+        samples="tests.promises.samples.aws",
     )
 )

@@ -1,5 +1,6 @@
 """A ring of `anel up` with its default settings, as the operations of the table handle it."""
 
+import base64
 import json
 import os
 import signal
@@ -52,6 +53,10 @@ class Ring:
         self._options = ("--nodes", str(nodes), *options)
         self._release = {} if sources is None else {"PYTHONPATH": str(sources)}
         self._variables = PATIENT_NODES | self._release | variables
+        if variables.get("ANEL_PASSWORDS") == "required":  # Access keys are stored encrypted.
+            keys = data.parent / "encryption.keys"
+            keys.write_bytes(base64.b64encode(os.urandom(32)))
+            self._variables.setdefault("ANEL_ENCRYPTION_KEYS", str(keys))
         self._root = ROOT if has_roles else NO_LOGIN
         self._running = ExitStack()
 
