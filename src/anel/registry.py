@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 INTERNODE = "internode"  # Listens likewise, but for the other nodes.
 INTERNODE_PORT = 7000
+LOCKS_ONLY = "anel.programs.sweeper:ignore"  # For tables whose only due rows are transactions'.
 
 
 @cache
@@ -54,6 +55,8 @@ class Door(NamedTuple):
         due_rows: By KEYSPACE or KEYSPACE.TABLE, MODULE:FUNCTION of the handler for rows whose due
             cell has passed (`anel.programs.sweeper`). It takes the node's `Backend`, the table,
             the store key, the raw row, and a callback for when it has ended.
+        not_restored: KEYSPACE.TABLE of its tables whose rows make sense only in the ring that
+            wrote them. A restore creates these tables empty.
         metrics: The help text of each metric that `OpenDoor.measures` reports, by name. Names
             start with `anel_NAME_`, counters end in `_total`, and one `{label}` may follow.
         samples: The module that has its sample data for the table of promises, `tests/promises`.
@@ -69,6 +72,7 @@ class Door(NamedTuple):
     evaluators: Mapping[str, str] = MappingProxyType({})
     index_classes: Mapping[str, IndexClass] = MappingProxyType({})
     due_rows: Mapping[str, str] = MappingProxyType({})
+    not_restored: tuple[str, ...] = ()
     metrics: Mapping[str, str] = MappingProxyType({})
     samples: str = ""
 
@@ -182,7 +186,12 @@ register(
         scheme="http",
         is_slow=True,
         is_optional=True,
-        evaluators={"DYNAMODB": "anel.doors.aws.dynamodb.evaluator:evaluate"},
+        evaluators={
+            "DYNAMODB": "anel.doors.aws.dynamodb.evaluator:evaluate",
+            "DYNAMODB_TOKEN": "anel.doors.aws.dynamodb.tokens:evaluate",
+        },
+        due_rows={"dynamodb": LOCKS_ONLY, "anel_aws.transactions": LOCKS_ONLY},
+        not_restored=("anel_aws.transactions",),
         index_classes={"dynamodb": IndexClass("anel.doors.aws.dynamodb.indexes:sort_key_of")},
         samples="tests.promises.samples.aws",
     )

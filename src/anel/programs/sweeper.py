@@ -33,6 +33,11 @@ _TURN_MS = 2  # Between the turns of one pass, so that clients go first.
 _SLEEP_MS_MAX = 1_000  # The wall clock may jump while a timer runs.
 
 
+def ignore(backend: object, table: Table, key: bytes, value: bytes, done: Callback) -> None:
+    """The handler of a table whose door makes no row due; the sweeper handles its locks itself."""
+    done()
+
+
 @dataclass(slots=True)
 class _Pass:
     """One walk over the overdue entries of an index; `cursor` is None once it is over."""

@@ -432,7 +432,7 @@ def _tables_text(counts: dict[str, dict[str, int]]) -> str:
     text = table_text(("table", *names), rows, right=tuple(range(1, len(names) + 1)))
     reasons = {
         "kept": "kept: the ring holds other values for these rows, or for their Redis keys",
-        "skipped": "skipped: these rows had been deleted or have expired",
+        "skipped": "skipped: these rows had been deleted, have expired, or were locks and tokens",
     }
     notes = [
         f"{total:,} {reason}"

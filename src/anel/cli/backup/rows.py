@@ -2,7 +2,8 @@
 
 A restore gives all that it writes a new timestamp, so whatever depends on the old timestamps is
 settled here: tombstones and what they cover stay behind, and a row's expiry joins its value.
-Only what a purge would remove is left out. Every other row is passed on, whatever it holds.
+Left out are only what a purge would remove, the locks of transactions, and the tables that a door
+declares as `not_restored`. Every other row is passed on, whatever it holds.
 
 Source: CORRECTNESS 8, 14 and 15.
 """
@@ -13,9 +14,11 @@ from itertools import groupby
 from anel.data import row
 from anel.data.covers import Covers
 from anel.data.element_lives import ElementLives
-from anel.data.mutation import FIRST_ROW_KIND, TABLE_SIZE, prefix_of_key
+from anel.data.mutation import FIRST_ROW_KIND, STATIC, TABLE_SIZE, prefix_of_key
 from anel.data.row import Entry
 from anel.data.schema.keyspace import Table
+from anel.programs.transactions.locks import lock_in
+from anel.registry import DOORS
 from anel.storage.store import Record
 
 _STAMP = 1  # Of all entries: the ring puts its own in its place.
@@ -35,6 +38,8 @@ def living(table: Table, records: Iterable[Record], now_ms: int) -> Iterator[Rec
         records: In key order, keys without the table's id.
         now_ms: Wall clock.
     """
+    if any(f"{table.keyspace}.{table.name}" in door.not_restored for door in DOORS.values()):
+        return
     life_of = None if table.row_expiry is None else table.row_expiry.life_of
     for prefix, partition in groupby(records, key=lambda record: partition_of(record[0])):
         tombstones: list[Record] = []
@@ -44,6 +49,8 @@ def living(table: Table, records: Iterable[Record], now_ms: int) -> Iterator[Rec
             suffix = key[len(prefix) :]
             if suffix[0] < FIRST_ROW_KIND:
                 tombstones.append((suffix, value))  # They come before all rows.
+                continue
+            if suffix == STATIC and lock_in(value) is not None:
                 continue
             covers = covers or Covers(tombstones)
             left = row.encode(_live(table, row.decode(value), now_ms, covers.over(suffix)))

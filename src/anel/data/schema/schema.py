@@ -42,6 +42,7 @@ from anel.limits import (
 )
 
 __all__ = [
+    "AWS",
     "BUCKETS",
     "BUCKETS_TABLE",
     "FILES",
@@ -68,6 +69,7 @@ __all__ = [
     "redis_schema",
 ]
 
+AWS = "anel_aws"
 BUCKETS = "anel_buckets"
 BUCKETS_TABLE = "versions"
 FILES = "anel_files"
@@ -75,7 +77,7 @@ REDIS = "redis"
 REDIS_TABLE = "data"
 REDIS_TABLE_ID = table_id(REDIS, 0, REDIS_TABLE, 0)
 # Keyspaces that nodes make by themselves.
-OWNERS = {REDIS: "the Redis port", BUCKETS: "buckets", FILES: "files"}
+OWNERS = {REDIS: "the Redis port", BUCKETS: "buckets", FILES: "files", AWS: "the AWS port"}
 _OWNED = (
     (REDIS, REDIS_TABLE),
     (BUCKETS, BUCKETS_TABLE),
@@ -417,7 +419,7 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
 
     def _living_table(self, keyspace: str, name: str) -> tuple[Table, TableState]:
         """Find a table that clients may change."""
-        if (keyspace, name) in _OWNED:
+        if (keyspace, name) in _OWNED or keyspace == AWS:
             raise InvalidRequest(
                 f"table {keyspace}.{name} belongs to {OWNERS[keyspace]} and cannot be changed"
             )

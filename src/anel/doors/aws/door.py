@@ -19,6 +19,8 @@ from anel.limits import AWS_BODY_BYTES_MAX
 from anel.security.roles import Principal
 
 _REGION = re.compile(r"Credential=[^/]*+/[0-9]*+/([a-z0-9-]{1,64})/")
+_TRY_NUMBER = re.compile(r"\battempt=([0-9]{1,9})")
+_CALL_ID_CHARS_MAX = 64  # SDKs send a UUID.
 _DEFAULT_REGION = "us-east-1"
 
 
@@ -91,8 +93,13 @@ class AwsDoor(HttpDoor):
             )
         principal = self._backend.logins.at_first or await self._signer(request)
         region = _REGION.search(headers["authorization"])
+        try_number = _TRY_NUMBER.search(headers.get("amz-sdk-request", ""))
         return Caller(
-            principal, region[1] if region else _DEFAULT_REGION, headers.get("host", "")
+            principal,
+            region[1] if region else _DEFAULT_REGION,
+            headers.get("host", ""),
+            headers.get("amz-sdk-invocation-id", "")[:_CALL_ID_CHARS_MAX],
+            int(try_number[1]) if try_number else 1,
         )
 
     async def _signer(self, request: Request) -> Principal:

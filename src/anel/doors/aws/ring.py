@@ -6,7 +6,7 @@ from typing import TypeVar
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Index
-from anel.data.schema.schema import Schema, Stamp
+from anel.data.schema.schema import Schema, Stamp, TableDefinition
 from anel.derived.sorted_index import SortedPage, SortedRange
 from anel.doors.kit.backend import Backend, Page, Table
 from anel.doors.kit.schema_port import Change
@@ -24,6 +24,14 @@ class Ring:
 
     def __init__(self, backend: Backend) -> None:
         self.backend = backend
+
+    def own_table(self, keyspace: str, name: str, definition: TableDefinition) -> Table:
+        """Return a table that belongs to the door, and create it at its first use."""
+        if self.backend.table(keyspace, name) is None:
+            self.backend.schema.found_tables(keyspace, {name: definition})
+        table = self.backend.table(keyspace, name)
+        assert table is not None
+        return table
 
     async def run(self, table: Table, program: Program) -> bytes:
         """Run a program and return its answer."""

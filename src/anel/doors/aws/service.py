@@ -16,11 +16,14 @@ class Caller(NamedTuple):
     Attributes:
         region: From the signature. It appears in ARNs, but all regions show the same data.
         host: The Host header.
+        call_id, try_number: How an SDK names its call, and counts its tries of it from 1.
     """
 
     principal: Principal
     region: str
     host: str
+    call_id: str = ""
+    try_number: int = 1
 
     @property
     def user_arn(self) -> str:

@@ -21,6 +21,7 @@ from anel.doors.resp.layout import (
     place,
     string_row,
 )
+from anel.programs.transactions.locks import Attempt, Lock, locked
 from anel.storage.store import Record
 
 ID = bytes(16)
@@ -81,3 +82,13 @@ def test_cells_of_dropped_columns_stay_behind() -> None:
 def test_a_row_of_an_unknown_shape_is_passed_on() -> None:
     unknown = row.encode([row.cell(b"later release", b"1", 1)])
     assert one(REDIS, (key(b"k"), unknown)) == unknown
+
+
+def test_locks_and_tokens_of_transactions_are_not_restored() -> None:
+    prefix = prefix_of(ID, 1, b"k")[TABLE_SIZE:]
+    lock = Lock(Attempt(1, b"node", 2, 3, b"home"), 10, [(ROW, b"intent")])
+    suffix, value = locked(lock, due_ms=5)
+    assert one(STOCK, (prefix + suffix, value)) is None
+    token = (prefix + ROW, row.encode([row.cell(b"\0token", b"used", 10)]))
+    assert one(STOCK, token) is not None
+    assert one(Table(ID, "anel_aws", "transactions", serial=True), token) is None

@@ -5,6 +5,7 @@ evaluator knows no schema. Payloads and answers travel between nodes: only appen
 """
 
 from collections.abc import Mapping
+from typing import TypeAlias
 
 import msgspec
 
@@ -17,6 +18,7 @@ from anel.doors.aws.dynamodb.values import Item, decode_item, encode_item, item_
 from anel.doors.aws.errors import ValidationError
 from anel.errors import CorruptData
 from anel.programs.program import Moment, Outcome
+from anel.programs.transactions.locks import require_unlocked
 
 
 class Put(msgspec.Struct, frozen=True, array_like=True, tag=0):
@@ -42,6 +44,13 @@ class Update(msgspec.Struct, frozen=True, array_like=True, tag=2):
     creates: bool = True
 
 
+class Check(msgspec.Struct, frozen=True, array_like=True, tag=3):
+    """Changes nothing: a transaction's ConditionCheck."""
+
+
+Change: TypeAlias = Put | Delete | Update | Check
+
+
 class Read(msgspec.Struct, frozen=True, array_like=True, tag=0):
     """Asks for the item in the row `suffix`; it is the answer's `old`."""
 
@@ -56,7 +65,7 @@ class Write(msgspec.Struct, frozen=True, array_like=True, tag=1):
     """
 
     suffix: bytes
-    change: Put | Delete | Update
+    change: Change
     condition: Call | None = None
     returns_items: bool = False
 
@@ -85,6 +94,7 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
         request = _decode_payload(payload)
     except msgspec.DecodeError as error:
         raise CorruptData(f"cannot decode a DynamoDB program: {error}") from error
+    require_unlocked(rows)
     old = read_item(rows[request.suffix])
     if isinstance(request, Read):
         return Outcome(encode(ItemResult(old)))
@@ -118,7 +128,9 @@ def attributes_of(item: StoredItem | None) -> Item:
     return {} if item is None else decode_item(item.json)
 
 
-def _changed(change: Put | Delete | Update, old: StoredItem | None) -> StoredItem | None:
+def _changed(change: Change, old: StoredItem | None) -> StoredItem | None:
+    if isinstance(change, Check):
+        return old
     if isinstance(change, Put):
         return change.item
     if isinstance(change, Delete) or (old is None and not change.creates):

@@ -2,7 +2,15 @@
 
 from collections.abc import Iterable, Sequence
 
-from anel.doors.aws.dynamodb.evaluator import Delete, Put, Read, Update, Write, encode, stored
+from anel.doors.aws.dynamodb.evaluator import (
+    Change,
+    Put,
+    Read,
+    Update,
+    Write,
+    encode,
+    stored,
+)
 from anel.doors.aws.dynamodb.expressions.tree import Action, Call, Constant, Path
 from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.dynamodb.values import Item
@@ -20,7 +28,7 @@ def read_program(table: ItemTable, key: Item) -> Program:
 def write_program(
     table: ItemTable,
     key: Item,
-    change: Put | Delete | Update,
+    change: Change,
     condition: Call | None = None,
     *,
     returns_items: bool = False,

@@ -3,7 +3,14 @@
 from anel.data.dynamodb_rows import KEYSPACE
 from anel.doors.aws.dynamodb.catalog import Catalog
 from anel.doors.aws.dynamodb.context import Context, Operation
-from anel.doors.aws.dynamodb.operations import batches, items, queries, table_details, tables
+from anel.doors.aws.dynamodb.operations import (
+    batches,
+    items,
+    queries,
+    table_details,
+    tables,
+    transactions,
+)
 from anel.doors.aws.dynamodb.statistics import Statistics
 from anel.doors.aws.errors import AwsError, ValidationError, shown
 from anel.doors.aws.ring import Ring
@@ -16,6 +23,7 @@ OPERATIONS: dict[str, Operation] = {
     **items.OPERATIONS,
     **batches.OPERATIONS,
     **queries.OPERATIONS,
+    **transactions.OPERATIONS,
 }
 
 

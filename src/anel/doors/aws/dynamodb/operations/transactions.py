@@ -1,0 +1,273 @@
+"""TransactWriteItems and TransactGetItems, on the core's transactions.
+
+Each item is the same program as in a single request. The core waits out and retries conflicts, so a
+transaction is cancelled only for its own conditions and values, never with `TransactionConflict`.
+"""
+
+from collections.abc import Sequence
+from functools import partial
+from hashlib import blake2b
+from typing import NamedTuple
+
+import msgspec
+
+from anel.doors.aws.dynamodb import programs, tokens
+from anel.doors.aws.dynamodb.capacity import Capacity, wants_capacity
+from anel.doors.aws.dynamodb.context import Context, Operation
+from anel.doors.aws.dynamodb.evaluator import (
+    Change,
+    Check,
+    Delete,
+    ItemResult,
+    decode_result,
+)
+from anel.doors.aws.dynamodb.expressions.request import (
+    CONDITION,
+    PROJECTION,
+    UPDATE,
+    check_style,
+    read_expressions,
+)
+from anel.doors.aws.dynamodb.operations import members
+from anel.doors.aws.dynamodb.operations.items import render, writable_table
+from anel.doors.aws.dynamodb.table import ItemTable
+from anel.doors.aws.dynamodb.tokens import Use, Verdict
+from anel.doors.aws.dynamodb.values import item_size, parse_item
+from anel.doors.aws.errors import AwsError, ValidationError
+from anel.doors.aws.ring import call
+from anel.doors.aws.shapes import Json, ListOf, Shape, Structure, Text
+from anel.limits import DYNAMODB_TRANSACTION_BYTES_MAX, DYNAMODB_TRANSACTION_ITEMS_MAX
+from anel.programs.program import Program
+from anel.security.permissions import Permission
+
+_NO_REASON = {"Code": "None"}
+
+
+class Part(NamedTuple):
+    """One item of a transaction.
+
+    Attributes:
+        program: Or why the item does not fit its table, which cancels the transaction.
+        shows_conflict: If its condition fails, the cancellation includes the stored item.
+    """
+
+    table: ItemTable
+    program: Program | ValidationError
+    shows_conflict: bool = False
+
+
+async def transact_write_items(context: Context, request: Json) -> Json:
+    actions = [_only_action(each) for each in request["TransactItems"]]
+    keys = [parse_item(action.get("Item") or action.get("Key", {})) for _, action in actions]
+    _check_size(sum(map(item_size, keys)))
+    parts = []
+    for (kind, action), key in zip(actions, keys, strict=True):
+        check_style(action, [UPDATE, CONDITION] if kind == "Update" else [CONDITION])
+        expressions = read_expressions(action)
+        change: Change = Check() if kind == "ConditionCheck" else Delete()
+        if kind == "Put":
+            change = programs.put_of(key)
+        if kind == "ConditionCheck":
+            table = context.table(action["TableName"], Permission.SELECT)
+        else:
+            table = writable_table(context, {**request, **action})
+        shows_conflict = action.get("ReturnValuesOnConditionCheckFailure") == "ALL_OLD"
+        try:
+            (table.check_item if kind == "Put" else table.key.check_key)(key)
+            if kind == "Update":
+                change = programs.update_of(table, key, expressions.update)
+        except ValidationError as error:
+            parts.append(Part(table, error))
+            continue
+        returns_items = shows_conflict or wants_capacity(request)
+        program = programs.write_program(
+            table, key, change, expressions.condition, returns_items=returns_items
+        )
+        parts.append(Part(table, program, shows_conflict))
+    results = await write_atomically(context, request, parts)
+    return consumed_capacity(request, parts, results, writes=True)
+
+
+async def transact_get_items(context: Context, request: Json) -> Json:
+    parts, projections = [], []
+    for get in (each["Get"] for each in request["TransactItems"]):
+        check_style(get, [PROJECTION])
+        key = parse_item(get["Key"])
+        projections.append(read_expressions(get).projection)
+        table = context.table(get["TableName"], Permission.SELECT)
+        try:
+            table.key.check_key(key)
+        except ValidationError as error:
+            parts.append(Part(table, error))
+        else:
+            parts.append(Part(table, programs.read_program(table, key)))
+    results = await read_atomically(context, parts)
+    responses = [
+        {} if result.old is None else {"Item": render(result.old, projection)}
+        for result, projection in zip(results, projections, strict=True)
+    ]
+    return {"Responses": responses, **consumed_capacity(request, parts, results, writes=False)}
+
+
+async def read_atomically(context: Context, parts: Sequence[Part]) -> list[ItemResult]:
+    """Read all items at one instant."""
+    reads = _programs_of(parts)
+    read = context.ring.backend.transactions.read
+    answers: list[bytes] = await call(partial(read, _home(context, ""), reads))
+    results = [decode_result(answer) for answer in answers]
+    _check_size(sum(result.old.size_bytes for result in results if result.old))
+    return results
+
+
+async def write_atomically(
+    context: Context, request: Json, parts: Sequence[Part]
+) -> list[ItemResult]:
+    """Apply all writes or none; the list is empty if the request's token had committed already.
+
+    Raises:
+        AwsError: The transaction was cancelled, or its token belongs to another request.
+    """
+    writes, token = _programs_of(parts), request.get("ClientRequestToken", "")
+    ring, home = context.ring, _home(context, token)
+    count = len(writes)
+    if token:
+        digest = blake2b(msgspec.json.encode(request, order="sorted"), digest_size=16).digest()
+        use = partial(Use, digest, context.caller.call_id, context.caller.try_number)
+        if context.caller.try_number > 1:
+            await ring.run(
+                tokens.transactions_table(ring), tokens.token_program(home, use(False))
+            )
+        writes.append(tokens.token_program(home, use(True)))
+
+    def should_commit(answers: list[bytes]) -> bool:
+        results = map(decode_result, answers[:count])
+        is_accepted = not any(each.condition_failed or each.refusal for each in results)
+        return is_accepted and (not token or answers[count][0] == Verdict.FREE)
+
+    answers: list[bytes] = await call(
+        partial(ring.backend.transactions.run, home, writes, should_commit)
+    )
+    match Verdict(answers[count][0]) if token else Verdict.FREE:
+        case Verdict.REPEATED:
+            return []
+        case Verdict.MISMATCH:
+            message = "The ClientRequestToken was used for a request with other parameters"
+            raise AwsError("IdempotentParameterMismatchException", message)
+        case Verdict.SUPERSEDED:
+            message = "The transaction with the given request token is already in progress"
+            raise AwsError("TransactionInProgressException", message)
+        case Verdict.FREE:
+            results = [decode_result(answer) for answer in answers[:count]]
+    _cancel_for([_reason(part, result) for part, result in zip(parts, results, strict=True)])
+    return results
+
+
+def consumed_capacity(
+    request: Json, parts: Sequence[Part], results: Sequence[ItemResult], *, writes: bool
+) -> Json:
+    """Return the member ConsumedCapacity, if wanted. A transaction costs twice its items' units."""
+    if not wants_capacity(request):
+        return {}
+    capacities = {part.table.name: Capacity(part.table) for part in parts}
+    writes = writes and bool(results)  # A repeated request is billed as reads.
+    for part, result in zip(parts, results or [ItemResult()] * len(parts), strict=True):
+        capacity = capacities[part.table.name]
+        for _ in range(2):
+            if writes:
+                capacity.add_write(result)
+            else:
+                capacity.add_read(
+                    result.old.size_bytes if result.old else 0, is_consistent=True
+                )
+    units = "WriteCapacityUnits" if writes else "ReadCapacityUnits"
+    reports = [each.report(request, name) for name, each in capacities.items()]
+    return {"ConsumedCapacity": [{**each, units: each["CapacityUnits"]} for each in reports]}
+
+
+def _only_action(item: Json) -> tuple[str, Json]:
+    if len(item) != 1:
+        raise ValidationError(
+            "TransactItems can only contain one of Check, Put, Update or Delete"
+        )
+    return next(iter(item.items()))
+
+
+def _check_size(size_bytes: int) -> None:
+    if size_bytes > DYNAMODB_TRANSACTION_BYTES_MAX:
+        raise ValidationError("Transaction request cannot be larger than 4 MB")
+
+
+def _home(context: Context, token: str) -> bytes:
+    """Return the partition for the transaction's record; without a token any will do."""
+    name = token.encode() or b"\0%d" % context.ring.backend.now()
+    return tokens.home_of(tokens.transactions_table(context.ring), name)
+
+
+def _programs_of(parts: Sequence[Part]) -> list[Program]:
+    valid = [part.program for part in parts if isinstance(part.program, Program)]
+    if len({(each.prefix, each.suffixes): None for each in valid}) < len(valid):
+        raise ValidationError(
+            "Transaction request cannot include multiple operations on one item"
+        )
+    _cancel_for([_reason(part, ItemResult()) for part in parts])
+    return valid
+
+
+def _reason(part: Part, result: ItemResult) -> Json:
+    if isinstance(part.program, ValidationError):
+        return {"Code": "ValidationError", "Message": part.program.message}
+    if result.refusal:
+        return {"Code": "ValidationError", "Message": result.refusal}
+    if not result.condition_failed:
+        return _NO_REASON
+    item = {"Item": render(result.old)} if part.shows_conflict and result.old else {}
+    return {
+        "Code": "ConditionalCheckFailed",
+        "Message": "The conditional request failed",
+        **item,
+    }
+
+
+def _cancel_for(reasons: list[Json]) -> None:
+    """Cancel the transaction if any item gives a reason."""
+    if any(reason is not _NO_REASON for reason in reasons):
+        codes = ", ".join(reason["Code"] for reason in reasons)
+        raise AwsError(
+            "TransactionCanceledException",
+            f"Transaction cancelled, please refer cancellation reasons for specific reasons [{codes}]",
+            CancellationReasons=reasons,
+        )
+
+
+def _action(item_member: str, *required: str, **more: Shape) -> Structure:
+    shapes = {"TableName": members.TABLE, item_member: members.ITEM, **more}
+    return Structure(shapes, required=(item_member, "TableName", *required))
+
+
+def _request(item: Structure, **more: Shape) -> Structure:
+    shapes = {
+        "TransactItems": ListOf(item, 1, DYNAMODB_TRANSACTION_ITEMS_MAX),
+        "ReturnConsumedCapacity": members.RETURN_CAPACITY,
+        **more,
+    }
+    return Structure(shapes, required=("TransactItems",))
+
+
+_CONDITIONAL = members.CONDITION_MEMBERS
+_WRITE = Structure(
+    {
+        "ConditionCheck": _action("Key", CONDITION, **_CONDITIONAL),
+        "Put": _action("Item", **_CONDITIONAL),
+        "Delete": _action("Key", **_CONDITIONAL),
+        "Update": _action("Key", UPDATE, UpdateExpression=Text(), **_CONDITIONAL),
+    }
+)
+_GET = Structure({"Get": _action("Key", **members.PROJECTION_MEMBERS)}, required=("Get",))
+_TRANSACT_WRITE = _request(
+    _WRITE, ReturnItemCollectionMetrics=members.RETURN_METRICS, ClientRequestToken=Text(1, 36)
+)
+
+OPERATIONS = {
+    "TransactWriteItems": Operation(_TRANSACT_WRITE, transact_write_items),
+    "TransactGetItems": Operation(_request(_GET), transact_get_items),
+}

@@ -1,0 +1,91 @@
+r"""Idempotency tokens of transactions, and the language DYNAMODB_TOKEN that checks them.
+
+A token is a row of `anel_aws.transactions`. It takes part in its transaction like an item, so it is
+stored exactly when the writes are. The same partition holds the records of the attempts.
+
+An SDK retries a call that timed out, and the first try may still be running then. If the retry is
+cancelled, the first try must not commit afterwards. So a retry first stores its number, and a try
+with a lesser number is refused. This needs the headers by which SDKs name their calls and tries.
+"""
+
+from collections.abc import Mapping
+from enum import IntEnum
+
+import msgspec
+
+from anel.data import row
+from anel.data.mutation import ROW
+from anel.data.schema.schema import AWS
+from anel.data.schema.schema_state import Column, TableDefinition
+from anel.data.token import murmur3_token, prefix_of
+from anel.data.types.scalars import BLOB
+from anel.doors.aws.ring import Ring
+from anel.doors.kit.backend import Table
+from anel.programs.program import Language, Moment, Outcome, Program
+from anel.programs.transactions.locks import require_unlocked
+
+TOKEN_TTL_S = 600  # As at AWS.
+
+_TABLE = "transactions"
+_COLUMNS = (Column("token", "blob", "partition"), Column("attempt", "blob", "clustering"))
+_SUFFIX = ROW + BLOB.sort_key(b"")
+_CELL = b"\0token"  # On disk: never change.
+
+
+class Use(msgspec.Struct, frozen=True, array_like=True):
+    """One try's use of a token. It is both the program's payload and what the row stores.
+
+    Attributes:
+        digest: Of the request.
+        call_id, try_number: As the SDK names them; empty and 1 if it does not.
+        commits: The transaction's writes are applied together with this.
+    """
+
+    digest: bytes
+    call_id: str
+    try_number: int
+    commits: bool
+
+
+class Verdict(IntEnum):
+    """The program's answer, as one byte."""
+
+    FREE = 0
+    REPEATED = 1  # The same request has committed.
+    MISMATCH = 2  # Another request has committed under this token.
+    SUPERSEDED = 3  # A later try of this call has begun.
+
+
+def transactions_table(ring: Ring) -> Table:
+    """Return the table of tokens and records, and create it at its first use."""
+    return ring.own_table(AWS, _TABLE, TableDefinition(_COLUMNS, serial=True))
+
+
+def home_of(table: Table, token: bytes) -> bytes:
+    """Return the prefix of a token's partition."""
+    return prefix_of(table.id, murmur3_token(token), token)
+
+
+def token_program(home: bytes, use: Use) -> Program:
+    payload = msgspec.msgpack.encode(use)
+    return Program(Language.DYNAMODB_TOKEN, home, (_SUFFIX,), payload, writes=True)
+
+
+def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
+    """Store a use of the token, unless an earlier one rules it out."""
+    require_unlocked(rows)
+    stored = row.live(row.decode(rows[_SUFFIX]), moment.now_ms).cells.get((_CELL, b""))
+    verdict = Verdict.FREE
+    if stored is not None:
+        earlier, use = (
+            msgspec.msgpack.decode(each, type=Use) for each in (stored.value, payload)
+        )
+        if earlier.commits:
+            verdict = Verdict.REPEATED if earlier.digest == use.digest else Verdict.MISMATCH
+        elif earlier.call_id == use.call_id and earlier.try_number > use.try_number:
+            verdict = Verdict.SUPERSEDED
+    if verdict is not Verdict.FREE:
+        return Outcome(bytes([verdict]))
+    now, expiry_ms = moment.timestamp, moment.now_ms + TOKEN_TTL_S * 1000
+    cell = row.Entry(row.Kind.EXPIRING, _CELL, b"", now, payload, expiry_ms, TOKEN_TTL_S, now)
+    return Outcome(bytes([verdict]), ((_SUFFIX, row.encode([cell])),))
