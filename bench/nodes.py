@@ -40,7 +40,6 @@ class Crowd:
     def __init__(self, nodes: int) -> None:
         self.world = World(seed=5)
         self.ring = SimulatedRing(self.world, nodes, vnodes=16)
-        self.ring.agreement = "groups"
         self.ring.sync_ms_max = SYNC_MS_MIN
         self.world.weather = NEAR
         self.ring.start_all()

@@ -1,8 +1,9 @@
 """Play seeds of long scripted storms that nobody has played yet, and keep count.
 
     python -m tools.soak                     until stopped; goes on where the last one ended
-    python -m tools.soak changes             the same in rings that change (also: conditional, groups)
+    python -m tools.soak changes             the same in another course
     python -m tools.soak --until 10000       until so many plays are counted, over all soaks
+    python -m tools.soak --seeds 500         500 of each course, or of those named; keeps no state
 
 Plays at nice 19. Each bad verdict is printed as it comes, with the command that plays it again,
 and kept in the state file; exits 1 if there was any.
@@ -25,7 +26,7 @@ from types import FrameType
 
 from anel.simulation.storms.conditional_storm import any_scripted
 from tools.soak_courses import COURSES
-from tools.soak_state import BAD, HOURS, Played, State, added, load, save
+from tools.soak_state import BAD, CPU_S, HOURS, Played, State, added, load, save
 from tools.source import ROOT
 
 BATCH = 16  # Plays of each process between two states.
@@ -53,6 +54,7 @@ def play(name: str, number: int) -> Played:
     course = COURSES[name]
     options = course.options(number)
     run = any_scripted(options.script())
+    began_s = time.process_time()
     signal.setitimer(signal.ITIMER_PROF, CPU_S_MAX)
     try:
         verdict = run.run()
@@ -60,6 +62,7 @@ def play(name: str, number: int) -> Played:
         signal.setitimer(signal.ITIMER_PROF, 0)
     counts = course.count(options, run, verdict)
     counts |= {HOURS: run.world.now_ns / 3.6e12, BAD: bool(verdict.complaints)}
+    counts[CPU_S] = time.process_time() - began_s
     return Played(options.command(None), counts, verdict.complaints)
 
 
@@ -97,35 +100,66 @@ def soak(name: str, path: Path, until: int | None, processes: int) -> State:
     for plays in batches(name, state.next, until, processes):
         state.count(played_commit, plays)
         save(path, state)
-        for played in plays:
-            if played.complaints:
-                print("\n  ".join([f"BAD: {played.command}", *played.complaints]), flush=True)
+        print_bad(plays)
         if time.monotonic() - said_at > SAY_EVERY_S:
             said_at = time.monotonic()
             print(said(state), flush=True)
     return state
 
 
+def sample(names: Sequence[str], first: int, seeds: int, processes: int) -> int:
+    """Play `seeds` numbers of each course from `first` on; return how many were bad."""
+    bad = 0
+    for name in names:
+        state = State()
+        for plays in batches(name, first, first + seeds, processes):
+            state.count("", plays)
+            print_bad(plays)
+        print(f"{name}: {said(state)}", flush=True)
+        bad += len(state.bad)
+    return bad
+
+
+def print_bad(plays: Sequence[Played]) -> None:
+    """Print the complaints of bad plays, each under the command that plays it again."""
+    for played in plays:
+        if played.complaints:
+            print("\n  ".join([f"BAD: {played.command}", *played.complaints]), flush=True)
+
+
 def said(state: State) -> str:
     """Say in a line how far the soak is."""
-    hours = added(state.sums.values()).get(HOURS, 0)
-    return f"{state.next} plays, {hours:.1f} simulated hours, {len(state.bad)} bad"
+    sums = added(state.sums.values())
+    return (
+        f"{state.next} plays, {sums.get(HOURS, 0):.1f} simulated hours, "
+        f"{sums.get(CPU_S, 0):.0f} CPU seconds, {len(state.bad)} bad"
+    )
 
 
 def main() -> int:
     """Do what was asked; return 1 if a verdict was ever bad."""
     parser = argparse.ArgumentParser(prog="python -m tools.soak", description=__doc__)
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
-    parser.add_argument("course", nargs="?", choices=tuple(COURSES), default="plain")
+    parser.add_argument("courses", nargs="*", metavar="COURSE", help=", ".join(COURSES))
+    parser.add_argument("--seeds", type=int, help="play so many of each course, then end")
+    parser.add_argument("--first", type=int, default=0, help="with --seeds: the first number")
     parser.add_argument(
         "--until", type=int, metavar="PLAYS", help="stop at this number of plays"
     )
     parser.add_argument("--processes", type=int, default=multiprocessing.cpu_count())
     parser.add_argument("--state", type=Path, help="default: .soak/COURSE.json")
     options = parser.parse_args()
-    path = options.state or ROOT / f".soak/{options.course}.json"
+    if unknown := [name for name in options.courses if name not in COURSES]:
+        parser.error(f"no course is named {unknown[0]!r}: use {', '.join(COURSES)}")
+    if options.seeds is not None:
+        names = options.courses or list(COURSES)
+        return 1 if sample(names, options.first, options.seeds, options.processes) else 0
+    if len(options.courses) > 1:
+        parser.error("several courses need --seeds")
+    (course,) = options.courses or ["plain"]
+    path = options.state or ROOT / f".soak/{course}.json"
     try:
-        state = soak(options.course, path, options.until, options.processes)
+        state = soak(course, path, options.until, options.processes)
     except KeyboardInterrupt:
         state = load(path)
     print(said(state))

@@ -1,7 +1,10 @@
-"""What there is to soak in: five courses of storms, each numbered from 0 on without end."""
+"""What there is to soak in: courses of storms, each numbered from 0 on without end.
+
+Rings agree by Raft groups, except in the two courses that are named for rounds.
+"""
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from anel.cli.lab.sim import SimOptions
 from anel.simulation.script import Fault
@@ -13,15 +16,9 @@ from tools.soak_state import Counts
 
 # Mostly small rings: they cost less, and have more of their nodes in trouble.
 SIZES = (5, 5, 6, 5, 8, 5, 12, 5, 7, 20)
-GROUP_SIZES = (
-    3,
-    3,
-    4,
-    3,
-    3,
-    5,
-    3,
-)  # A ring that changes has one more, so that a node can leave.
+CHANGING_GROUPS_NODES_MAX = 8  # Heartbeats grow with the square of the nodes.
+# A ring that changes has one more, so that a node can leave.
+GROUP_SIZES = (3, 3, 4, 3, 3, 5, 3)
 GROUP_STORMS = ("conditional writes", "ring changes", "lost disks", "purges")
 UNTOLD = ("no answer", "told nothing of what is there")
 
@@ -59,8 +56,13 @@ def conditional(number: int) -> SimOptions:
     return SimOptions(seed=number, cql=number % 2 == 1, conditional=True)
 
 
+def rounds(number: int) -> SimOptions:
+    """Write conditionally in a ring of Paxos rounds."""
+    return replace(conditional(number), agreement="rounds")
+
+
 def count_conditional(options: SimOptions, _: Scripted, verdict: Verdict) -> Counts:
-    """Count requests by their end, and what happened in the rounds."""
+    """Count requests by their end."""
     assert isinstance(verdict, ConditionalVerdict)
     counts = verdict.counts
     ends = {
@@ -73,15 +75,30 @@ def count_conditional(options: SimOptions, _: Scripted, verdict: Verdict) -> Cou
         "by CQL": options.cql,
         "requests": sum(ends.values()) + sum(counts.get(name, 0) for name in UNTOLD),
         **ends,
-        "rounds": counts.get("accepts", 0),
-        "taken over": counts.get("finished_others", 0),
-        "found again": counts.get("found_again", 0),
         "not judged": counts.get("undecided", 0),
     }
 
 
+def count_rounds(options: SimOptions, run: Scripted, verdict: Verdict) -> Counts:
+    """Count requests by their end, and what happened in the rounds."""
+    assert isinstance(verdict, ConditionalVerdict)
+    return count_conditional(options, run, verdict) | {
+        "rounds": verdict.counts.get("accepts", 0),
+        "taken over": verdict.counts.get("finished_others", 0),
+        "found again": verdict.counts.get("found_again", 0),
+    }
+
+
 def changing(number: int) -> SimOptions:
-    """Change the ring, of 5 to 20 nodes, under each kind of clients in turn."""
+    """Change a ring of 5 to 8 nodes for 15 seconds, under each kind of clients in turn."""
+    options = changing_rounds(number)
+    assert options.nodes is not None
+    nodes = min(options.nodes, CHANGING_GROUPS_NODES_MAX)
+    return replace(options, nodes=nodes, minutes=0.25, agreement="groups")
+
+
+def changing_rounds(number: int) -> SimOptions:
+    """Change a ring of rounds, of 5 to 20 nodes, under each kind of clients in turn."""
     seed, kind = divmod(number, 6)
     return SimOptions(
         seed=seed,
@@ -91,6 +108,7 @@ def changing(number: int) -> SimOptions:
         purges=kind == 4,
         routing="chord" if kind == 5 else "one-hop",
         changes=True,
+        agreement="rounds",
     )
 
 
@@ -113,7 +131,7 @@ def count_changing(options: SimOptions, run: Scripted, verdict: Verdict) -> Coun
 
 
 def groups(number: int) -> SimOptions:
-    """Agree by groups: each seed as it is drawn, with ring changes, lost disks, and purges.
+    """Play short conditional storms in turn: as drawn, with ring changes, lost disks, and purges.
 
     Clients take turns by seed: Redis's strings, CQL, Redis's collections.
     """
@@ -126,7 +144,6 @@ def groups(number: int) -> SimOptions:
         cql=seed % 3 == 1,
         conditional=True,
         collections=seed % 3 == 2,
-        agreement="groups",
         changes=GROUP_STORMS[kind] == "ring changes",
         purges=GROUP_STORMS[kind] == "purges",
     )
@@ -163,4 +180,6 @@ COURSES = {
     "changes": Course(changing, count_changing),
     "groups": Course(groups, count_groups),
     "buckets": Course(buckets, count_buckets),
+    "rounds": Course(rounds, count_rounds),
+    "changing-rounds": Course(changing_rounds, count_changing),
 }

@@ -12,6 +12,7 @@ from pathlib import Path
 
 Counts = dict[str, float]  # By what is counted.
 HOURS = "simulated hours"
+CPU_S = "CPU seconds"
 BAD = "bad"
 
 

@@ -45,7 +45,6 @@ class GroupRing:
     def __init__(self, seed: int = 7, *, nodes: int = 3, copies: int = 3) -> None:
         self.world = World(seed)
         self.ring = SimulatedRing(self.world, nodes, replication=copies)
-        self.ring.agreement = "groups"
         self.ring.start_all()
         self.clients = ConditionalClients(self.ring)
         self.partition = partition_of(0, Workload.COUNT)

@@ -2,13 +2,18 @@
 
 from collections.abc import Callable
 
+import pytest
+
 from anel.config import Agreement
 from anel.data.consistency import ConsistencyLevel
+from anel.data.replication import Replication
 from anel.env import NodeId
 from anel.errors import AnelError
 from anel.node.node import Node
+from anel.raft.ranges.handover import Handover
+from anel.repair.range_transfer import RangeTransfer
 from anel.ring.ring_view import RingView
-from anel.simulation.ring import Parts, SimulatedRing, suffix_of, table_of, value_of
+from anel.simulation.ring import Parts, SimulatedRing, suffix_of, value_of
 from anel.simulation.workloads.clients import Clients
 from anel.simulation.world import World
 
@@ -16,9 +21,24 @@ QUORUM = ConsistencyLevel.QUORUM
 WAIT_MS = 60_000
 
 
-async def much_to_move(*_: object) -> str:
-    """Keep a change under way for as long as this stands in for the merging of rows."""
-    return "much to move"
+def hold_up_changes(patch: pytest.MonkeyPatch) -> None:
+    """Keep every ring change in progress, with all rows in place, until the patch is undone."""
+    hold_up_transfers(patch)
+    hold_up_handovers(patch)
+
+
+def hold_up_transfers(patch: pytest.MonkeyPatch) -> None:
+    """Keep plain rows from moving to their new replicas."""
+
+    async def much_to_move(*_: object) -> str:
+        return "much to move"
+
+    patch.setattr(RangeTransfer, "_merge_all", much_to_move)
+
+
+def hold_up_handovers(patch: pytest.MonkeyPatch) -> None:
+    """Keep Raft groups from handing over ranges: their rows are never nearly copied."""
+    patch.setattr(Handover, "_is_copied", lambda *_: False)
 
 
 Question = Callable[[Callable[[AnelError | None], None]], None]
@@ -31,8 +51,8 @@ class WholeRing:
     Args:
         nodes: How many.
         seed: Decides delays, syncs and what a crash leaves.
-        replication: Of keyspace redis.
-        rows: How many are written at first.
+        replication: Of its keyspaces.
+        rows: How many are written at first, to `ring.plain_table`.
         agreement: Of a new ring.
         view: A first view of the ring, instead of one with `nodes` members.
         parts: Planted bugs.
@@ -50,16 +70,20 @@ class WholeRing:
         seed: int = 11,
         replication: int = 3,
         rows: int = 60,
-        agreement: Agreement = "rounds",
+        agreement: Agreement = "groups",
         view: RingView | None = None,
         parts: Parts | None = None,
         settle_ms: int = 1_500,
     ) -> None:
         self.world = World(seed)
         self.ring = SimulatedRing(
-            self.world, nodes, replication=replication, view=view, parts=parts
+            self.world,
+            nodes,
+            replication=replication,
+            view=view,
+            parts=parts,
+            agreement=agreement,
         )
-        self.ring.agreement = agreement
         self.ring.start_all()
         self.world.run(settle_ms)
         self.clients = Clients(self.ring)
@@ -69,6 +93,7 @@ class WholeRing:
 
     def write(self, key: bytes, level: ConsistencyLevel = QUORUM, *, through: int = 0) -> None:
         """Write a value of its own, and see it acknowledged."""
+        self.ring.create_plain_table()
         before = self.clients.history.acknowledged()
         self.clients.write(self.ring.machines[through], key, level)
         assert self.world.run(5_000, lambda: self.clients.history.acknowledged() == before + 1)
@@ -106,6 +131,12 @@ class WholeRing:
         assert node is not None
         return node
 
+    def replication(self, index: int, keyspace: str) -> Replication:
+        """Return how a node believes a keyspace to be replicated."""
+        found = self.node(index).schema.keyspace(keyspace)
+        assert found is not None
+        return found.replication
+
     def members(self) -> set[int]:
         """Return the members that every running node sees; nothing while views differ."""
         nodes = [machine.node for machine in self.ring.living() if machine.node is not None]
@@ -137,7 +168,7 @@ class WholeRing:
         """Read a value through the first living node."""
         node = self.ring.living()[0].node
         assert node is not None
-        table = table_of(node)
+        table = self.ring.plain_table(node)
         answers: list[object] = []
         full = self.ring.prefix(table, key) + suffix_of(key)
         node.coordinator.read_row(table, full, level, answers.append)

@@ -17,7 +17,6 @@ class Shop:
     def __init__(self) -> None:
         self.world = World(7)
         self.ring = SimulatedRing(self.world, 3)
-        self.ring.agreement = "groups"
         self.ring.start_all()
         assert self.world.run(5_000, lambda: self.numbers() == {0: LEAVES})
         self._clients = CqlClients(self.ring, ConsistencyLevel.QUORUM)

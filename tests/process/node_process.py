@@ -17,6 +17,7 @@ SOURCES = Path(__file__).parents[2] / "src"
 SETTINGS = """\
 cluster_name = "process"
 data = "node"
+agreement = "groups"
 node_id = "{node:032x}"
 [listen]
 resp = "127.0.0.1:0"

@@ -73,7 +73,9 @@ class AcceptorStorm:
     def __post_init__(self) -> None:
         self.random = Random(self.seed)
         self.world = World(self.seed)
-        self.ring = SimulatedRing(self.world, NODES, parts=Parts(prepare=self._prepare))
+        self.ring = SimulatedRing(
+            self.world, NODES, parts=Parts(prepare=self._prepare), agreement="rounds"
+        )
         self._is_storm = True
         self._is_losing = False
 

@@ -68,7 +68,7 @@ def test_after_ten_thousand_partitions_and_calm_every_state_has_shrunk() -> None
     """Every acceptor accepts and commits each, as rounds would have it."""
     with uncollected():
         world = World(1)
-        ring = SimulatedRing(world, 3)
+        ring = SimulatedRing(world, 3, agreement="rounds")
         ring.start_all()
         nodes = [machine.node for machine in ring.machines if machine.node is not None]
         table = table_of(nodes[0])

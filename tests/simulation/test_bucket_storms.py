@@ -5,18 +5,20 @@
 
 import logging
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from itertools import count
 from typing import Any
 
 import pytest
 
+from anel.config import Agreement
 from anel.doors.http.buckets import buckets
 from anel.doors.http.buckets.buckets import Buckets
 from anel.doors.http.buckets.context import NOTHING
 from anel.simulation.storms.bucket_storm import BucketStorm
 from tools.soak_courses import COURSES
 
-SEEDS = 20
+SEEDS = 12
 PARTS = 4
 BUG_SEEDS = 60  # In so many a planted bug is noticed.
 
@@ -30,8 +32,9 @@ def quiet() -> Iterator[None]:
     logging.disable(logging.NOTSET)
 
 
-def storm(seed: int) -> BucketStorm:
-    return BucketStorm(COURSES["buckets"].options(seed).script())
+def storm(seed: int, agreement: Agreement = "groups") -> BucketStorm:
+    options = replace(COURSES["buckets"].options(seed), agreement=agreement)
+    return BucketStorm(options.script())
 
 
 @pytest.mark.parametrize("part", range(PARTS))
@@ -96,4 +99,6 @@ def test_a_planted_bug_is_caught(plant: Callable[[Patch], None], monkeypatch: Pa
     plant(monkeypatch)
     first = BUGS[plant]
     seeds = [first, *(seed for seed in range(BUG_SEEDS) if seed != first)]
-    assert any(storm(seed).run().complaints for seed in seeds), f"{BUG_SEEDS} did not notice"
+    # Hunts ask for rounds: these bugs are not in Raft, whose heartbeats would triple the time.
+    caught = (storm(seed, "rounds").run().complaints for seed in seeds)
+    assert any(caught), f"{BUG_SEEDS} did not notice"

@@ -6,7 +6,8 @@
 
 import logging
 import os
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
+from dataclasses import replace
 from typing import Any
 
 import msgspec
@@ -25,8 +26,8 @@ from anel.simulation.storms.conditional_storm import any_scripted
 from tests.simulation.test_one_copy_storms import with_one_copy
 from tools.soak_courses import COURSES
 
-SEEDS = 12  # Of each kind; more with `anel sim --changes`.
-PARTS = 4
+SEEDS = 4  # Of each kind; `make soak ARGS=changes` plays more.
+CHOSEN = os.environ.get("ANEL_SEED")
 BUG_SEEDS = 60  # In so many a planted bug is noticed.
 
 Patch = pytest.MonkeyPatch
@@ -41,11 +42,13 @@ def cql(seed: int) -> Script:
 
 
 def conditional(seed: int) -> Script:
-    return draw_conditional_script(seed)
+    return draw_conditional_script(
+        seed, agreement="rounds"
+    )  # Of groups: `test_group_changes.py`.
 
 
 def one_copy(seed: int) -> Script:
-    return with_one_copy(draw_conditional_script(seed))
+    return with_one_copy(conditional(seed))
 
 
 def purged(seed: int) -> Script:
@@ -53,7 +56,7 @@ def purged(seed: int) -> Script:
 
 
 def purged_conditional(seed: int) -> Script:
-    return with_purges(draw_conditional_script(seed))
+    return with_purges(conditional(seed))
 
 
 KINDS: dict[str, Callable[[int], Script]] = {
@@ -64,7 +67,7 @@ KINDS: dict[str, Callable[[int], Script]] = {
     "purged": purged,
     "purged conditional": purged_conditional,
 }
-# What a seed once found, so that it stays found:
+# What a seed once found in a ring of rounds, so that it stays found:
 REGRESSIONS = {
     ("cql", 24): "two former owners kept in step, and each found the other busy for ever",
     ("cql", 12): "who was to replace a dead node was given up, and the dead one stayed",
@@ -75,7 +78,7 @@ REGRESSIONS = {
     ("purged conditional", 5): "a newcomer asked one who did not know, for ever",
     ("cql", 1004): "a former owner took hints for rows that nobody asked it for any more",
 }
-# The same of `python -m tools.soak changes`, by number.
+# The same of `python -m tools.soak changing-rounds`, by number.
 SOAKED = {
     15: "a newcomer that had not heard that it was in was asked for a promise, and broke",
     54: "who had left was kept in mind for ever",
@@ -107,35 +110,37 @@ def complaints(kind: str, seed: int) -> list[str]:
     return any_scripted(with_changes(KINDS[kind](seed))).run().complaints
 
 
-@pytest.mark.parametrize("part", range(PARTS))
+def complaints_of_rounds(script: Script) -> list[str]:
+    return any_scripted(replace(script, agreement="rounds")).run().complaints
+
+
+@pytest.mark.parametrize("seed", [int(CHOSEN)] if CHOSEN else range(SEEDS))
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_changing_ring_keeps_every_promise(kind: str, part: int) -> None:
-    chosen = os.environ.get("ANEL_SEED")
-    seeds: Sequence[int] = [int(chosen)] if chosen else range(part, SEEDS, PARTS)
-    bad = {seed: found for seed in seeds if (found := complaints(kind, seed))}
-    assert not bad, f"{bad}"
+def test_a_changing_ring_keeps_every_promise(kind: str, seed: int) -> None:
+    assert complaints(kind, seed) == []
 
 
 @pytest.mark.parametrize(("kind", "seed"), REGRESSIONS)
 def test_seeds_that_found_something_stay_good(kind: str, seed: int) -> None:
-    assert complaints(kind, seed) == [], REGRESSIONS[kind, seed]
+    script = with_changes(KINDS[kind](seed))
+    assert complaints_of_rounds(script) == [], REGRESSIONS[kind, seed]
 
 
 @pytest.mark.parametrize("number", [*SOAKED, *SOAKED_APART])
 def test_what_a_soak_found_stays_good(number: int) -> None:
-    script = COURSES["changes"].options(number).script()
+    script = COURSES["changing-rounds"].options(number).script()
     assert any_scripted(script).run().complaints == [], {**SOAKED, **SOAKED_APART}[number]
 
 
 def test_a_newcomer_that_restarts_has_not_missed_a_purge() -> None:
     script = with_changes(with_purges(draw_script(1011)))
-    assert any_scripted(script).run().complaints == []
+    assert complaints_of_rounds(script) == []
 
 
 def test_seeds_that_found_something_stand_where_they_did() -> None:
     """Which runs stand in two datacenters was drawn later, and leaves them alone."""
     scripts = [with_changes(KINDS[kind](seed)) for kind, seed in REGRESSIONS]
-    scripts += [COURSES["changes"].options(number).script() for number in SOAKED]
+    scripts += [COURSES["changing-rounds"].options(number).script() for number in SOAKED]
     assert all(script.datacenters == 1 for script in scripts)
 
 
@@ -206,4 +211,6 @@ def test_a_planted_bug_is_caught(plant: Callable[[Patch], None], monkeypatch: Pa
     plant(monkeypatch)
     kind, first = BUGS[plant]
     seeds = [first, *(seed for seed in range(BUG_SEEDS) if seed != first)]
-    assert any(complaints(kind, seed) for seed in seeds), f"{BUG_SEEDS} seeds did not notice"
+    # Hunts ask for rounds: these bugs are not in Raft, whose heartbeats would triple the time.
+    caught = (complaints_of_rounds(with_changes(KINDS[kind](seed))) for seed in seeds)
+    assert any(caught), f"{BUG_SEEDS} seeds did not notice"

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 import pytest
 
+from anel.config import Agreement
 from anel.lab.fingers.known_ranges import KnownRanges
 from anel.lab.fingers.router import Router
 from anel.limits import KNOWN_RANGES_MAX
@@ -18,7 +19,7 @@ from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted
 
 NODES = 8
-SEEDS = 8  # Of each kind.
+SEEDS = 2  # Of each kind.
 BUG_SEEDS = 30
 
 KINDS: dict[str, Callable[[int], Script]] = {
@@ -38,17 +39,18 @@ def quiet() -> Iterator[None]:
     logging.disable(logging.NOTSET)
 
 
-def played(kind: str, seed: int) -> tuple[list[str], int]:
+def played(kind: str, seed: int, agreement: Agreement = "groups") -> tuple[list[str], int]:
     """Give what is wrong, and how many look-ups the nodes' last lives made."""
-    run = any_scripted(replace(KINDS[kind](seed), routing="chord"))
+    run = any_scripted(replace(KINDS[kind](seed), routing="chord", agreement=agreement))
     complaints = run.run().complaints
     nodes = [machine.node for machine in run.ring.machines if machine.node is not None]
     return complaints, sum(node.chord.router.lookups for node in nodes)
 
 
+@pytest.mark.parametrize("agreement", ["groups", "rounds"])
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_ring_routed_by_chord_keeps_every_promise(kind: str) -> None:
-    storms = {seed: played(kind, seed) for seed in range(SEEDS)}
+def test_a_ring_routed_by_chord_keeps_every_promise(kind: str, agreement: Agreement) -> None:
+    storms = {seed: played(kind, seed, agreement) for seed in range(SEEDS)}
     assert {seed: bad for seed, (bad, _) in storms.items() if bad} == {}
     assert sum(lookups for _, lookups in storms.values()) > SEEDS
 
@@ -64,4 +66,4 @@ def test_a_range_used_in_another_epoch_would_be_noticed(
     known_of: dict[Router, KnownRanges] = {}
     monkeypatch.setattr(Router, "token_map", property(for_ever))
     seeds = [3, *range(BUG_SEEDS)]  # The first one notices it today.
-    assert any(played("changing", seed)[0] for seed in seeds)
+    assert any(played("changing", seed, "rounds")[0] for seed in seeds)

@@ -39,7 +39,7 @@ def verdict_of(
     seed: int, *workloads: Workload, faults: tuple[Fault, ...] | None = None
 ) -> ConditionalVerdict:
     script = draw_conditional_script(
-        seed, agreement="groups", workloads=workloads or tuple(COLLECTIONS), faults=faults
+        seed, workloads=workloads or tuple(COLLECTIONS), faults=faults
     )
     verdict = any_scripted(script).run()
     assert isinstance(verdict, ConditionalVerdict)

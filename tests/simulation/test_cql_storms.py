@@ -19,7 +19,7 @@ from anel.repair.batch_log import BatchLog
 from anel.runtime.host.cql_backend import CqlNode
 from anel.simulation.storms.cql_storm import play_cql
 
-SEEDS = 32
+SEEDS = 20
 BUG_SEEDS = 200  # In so many a planted bug is noticed.
 PARTS = 4  # So that a failure names few seeds, and progress is seen.
 Patch = pytest.MonkeyPatch

@@ -5,7 +5,6 @@ import dataclasses
 import pytest
 
 from anel.data.consistency import ConsistencyLevel
-from anel.data.schema.schema import REDIS
 from anel.errors import AnelError
 from anel.simulation.storm import Storm, draw_options
 
@@ -17,11 +16,14 @@ class FirstCopyStorm(Storm):
     """A storm whose keyspace answers at the first copy."""
 
     def _begin(self) -> None:
+        super()._begin()
         self.world.run(LINKS_MS)
         node = self.ring.machines[0].node
         assert node is not None
         answers: list[AnelError | None] = []
-        node.schema.alter_keyspace(REDIS, first_copy=True, done=answers.append)
+        node.schema.alter_keyspace(
+            self.ring.plain_keyspace, first_copy=True, done=answers.append
+        )
         assert self.world.run(SCHEMA_MS, lambda: bool(answers))
         assert answers == [None]
         self.world.run(LINKS_MS)

@@ -43,6 +43,7 @@ def moved_key(town: WholeRing) -> tuple[bytes, int]:
 def play(patch: pytest.MonkeyPatch) -> tuple[bool, bytes | None]:
     """Write through one that is back; tell whether it was acknowledged, and what is there."""
     town = WholeRing(4, rows=0)
+    town.ring.create_plain_table()
     patch.setattr(town.node(BACK).ring, "adopt", lambda _: False)  # It has not heard yet.
     town.ring.add()
     others = [0, 1, 2, NEWCOMER]

@@ -33,7 +33,7 @@ def quiet() -> Iterator[None]:
 
 
 def drawn(seed: int) -> ConditionalScript:
-    return draw_conditional_script(seed, agreement="groups", nodes=4, duration_ms=4_000)
+    return draw_conditional_script(seed, nodes=4, duration_ms=4_000)
 
 
 def purging(seed: int) -> ConditionalScript:
@@ -49,9 +49,7 @@ def changing_and_purging(seed: int) -> ConditionalScript:
 
 
 def changing_and_purging_cql(seed: int) -> ConditionalScript:
-    drawn = draw_conditional_script(
-        seed, agreement="groups", nodes=4, duration_ms=4_000, cql=True
-    )
+    drawn = draw_conditional_script(seed, nodes=4, duration_ms=4_000, cql=True)
     return with_changes(with_purges(drawn))
 
 
@@ -74,13 +72,13 @@ def test_what_a_seed_once_found_stays_mended(seed: int) -> None:
 
 def test_purges_go_on_beside_a_group_whose_last_member_never_heard_of_its_seal() -> None:
     script = draw_conditional_script(
-        563, agreement="groups", nodes=4, duration_ms=4_500, workloads=tuple(COLLECTIONS)
+        563, nodes=4, duration_ms=4_500, workloads=tuple(COLLECTIONS)
     )
     assert any_scripted(with_purges(script)).run().complaints == []
 
 
 def test_a_node_leaves_groups_of_which_a_member_lost_its_disk() -> None:
-    town = WholeRing(5, rows=8, agreement="groups")
+    town = WholeRing(5, rows=8)
     town.world.run(1_000)
     town.ring.lose_disk(1)
     assert town.world.run(WAIT_MS, lambda: not town.ring.machines[1].store.recovering)
@@ -97,7 +95,7 @@ def test_the_calm_waits_for_an_alter_keyspace_that_is_not_decided_yet() -> None:
             assert all(view.epoch > 1 and view.change is None for view in views)
             return super()._judge(healed_ms)
 
-    script = draw_conditional_script(1, agreement="groups", nodes=4, duration_ms=500, faults=())
+    script = draw_conditional_script(1, nodes=4, duration_ms=500, faults=())
     steps = (Step(script.duration_ms - 1, Kind.PLACE, 1),)
     run = Watched(replace(script, steps=steps, changes=True, datacenters=2, sites=4))
     assert run.run().complaints == []

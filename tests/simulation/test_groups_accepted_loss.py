@@ -29,7 +29,7 @@ class CountingRing(WholeRing):
     """A ring of groups, and clients that count."""
 
     def __init__(self, nodes: int, *, replication: int = 3) -> None:
-        super().__init__(nodes, rows=0, replication=replication, agreement="groups")
+        super().__init__(nodes, rows=0, replication=replication)
         self.asked = ConditionalClients(self.ring)
 
     def count(self, through: int = 0) -> list[object]:

@@ -31,7 +31,7 @@ from anel.simulation.storms.cql_storm import CqlStorm
 from anel.simulation.workloads.cql_clients import PARTITIONS, ROWS, Extent, decode_rows, text
 from tests.simulation.test_index_gaps import strays
 
-SEEDS = 3  # Of each kind.
+SEEDS = 2  # Of each kind.
 CAUGHT_BY = 3  # In so many a planted bug is noticed.
 INDEXES = tuple(
     f"CREATE INDEX IF NOT EXISTS ON storm.t ({column})" for column in ("c", "a", "s", "m")

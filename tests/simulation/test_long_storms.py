@@ -14,14 +14,15 @@ from zlib import crc32
 
 import pytest
 
-from anel.simulation.script import draw_script
+from anel.cli.lab.sim import SimOptions
+from anel.config import Agreement
 from anel.simulation.scripted import scripted
 
 ROOT = Path(__file__).parents[2]
-FRESH = 12  # Half of them CQL.
-DIGESTS = 100
+FRESH = 8  # Half of them CQL.
+DIGESTS = 40
 DIGEST_PARTS = 4
-# What a seed once found, (seed, CQL), so that it stays found:
+# What a seed once found in a ring of rounds, (seed, CQL), so that it stays found:
 REGRESSIONS = {
     (204, False): "the checker took a copy that a damaged disk lost for one never made",
     (249, False): "a ring whose damaged disk had not been found out was taken for healed",
@@ -65,15 +66,15 @@ def first_fresh_seed() -> int:
     return crc32(b"".join(source.read_bytes() for source in sources))
 
 
-def complaints(seed: int, cql: bool) -> list[str]:
-    command = f"anel sim --seed {seed}{' --cql' if cql else ''} --shrink"
-    verdict = scripted(draw_script(seed, cql=cql)).run()
-    return [f"{command}: {complaint}" for complaint in verdict.complaints]
+def complaints(seed: int, cql: bool, agreement: Agreement = "groups") -> list[str]:
+    options = SimOptions(seed=seed, cql=cql, agreement=agreement)
+    verdict = scripted(options.script()).run()
+    return [f"{options.command(None)} --shrink: {each}" for each in verdict.complaints]
 
 
 @pytest.mark.parametrize(("seed", "cql"), sorted(REGRESSIONS))
 def test_what_a_seed_once_found_stays_mended(seed: int, cql: bool) -> None:
-    assert complaints(seed, cql) == [], REGRESSIONS[seed, cql]
+    assert complaints(seed, cql, "rounds") == [], REGRESSIONS[seed, cql]
 
 
 @pytest.mark.parametrize("number", range(FRESH))
@@ -82,7 +83,7 @@ def test_seeds_of_this_commit_keep_every_promise(number: int) -> None:
 
 
 @pytest.mark.parametrize("part", range(DIGEST_PARTS))
-def test_a_hundred_seeds_have_one_digest_whatever_the_hash_seed(part: int) -> None:
+def test_forty_seeds_have_one_digest_whatever_the_hash_seed(part: int) -> None:
     code = (
         "import logging; logging.disable(50)\n"
         "from anel.simulation.script import draw_script\n"

@@ -22,6 +22,7 @@ def with_one_copy(script: ConditionalScript) -> ConditionalScript:
         script,
         options=replace(script.options, replication=1),
         duel=False,
+        agreement="rounds",
         steps=tuple(step for step in script.steps if step.kind not in DAMAGE),
     )
 

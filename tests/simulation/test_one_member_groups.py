@@ -28,9 +28,7 @@ def quiet() -> Iterator[None]:
 
 
 def complaints(seed: int, *, changes: bool = False, cql: bool = False) -> list[str]:
-    script = draw_conditional_script(
-        seed, agreement="groups", nodes=3, duration_ms=3_000, copies=1, cql=cql
-    )
+    script = draw_conditional_script(seed, nodes=3, duration_ms=3_000, copies=1, cql=cql)
     return any_scripted(with_changes(script) if changes else script).run().complaints
 
 

@@ -152,7 +152,7 @@ def quorum_of_one(patch: Patch) -> None:
 
 
 def ordinary(seed: int) -> list[str]:
-    return any_scripted(draw_conditional_script(seed)).run().complaints
+    return any_scripted(draw_conditional_script(seed, agreement="rounds")).run().complaints
 
 
 @dataclass(frozen=True)
@@ -187,7 +187,12 @@ class Storm:
 
     def script(self, seed: int) -> ConditionalScript:
         drawn = draw_conditional_script(
-            seed, nodes=3, duration_ms=3_000, faults=(), workloads=self.workloads
+            seed,
+            agreement="rounds",
+            nodes=3,
+            duration_ms=3_000,
+            faults=(),
+            workloads=self.workloads,
         )
         random = Random(seed)
         times = [random.random() * 3_000 for _ in range(self.requests)]

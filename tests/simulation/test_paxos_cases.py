@@ -51,7 +51,9 @@ class Case:
     """A ring in which a test decides who reaches whom."""
 
     def __init__(self, partition: Any = COUNTER) -> None:
-        self.ring = SimulatedRing(World(1), 4, parts=Parts(prepare=propose_here))
+        self.ring = SimulatedRing(
+            World(1), 4, parts=Parts(prepare=propose_here), agreement="rounds"
+        )
         self.world = self.ring.world
         self.ring.start_all()
         self.world.run(1_000)

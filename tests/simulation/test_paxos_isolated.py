@@ -28,7 +28,7 @@ def ask(node: Node, prefix: bytes, answers: list[bytes | AnelError]) -> None:
 @pytest.mark.parametrize("seed", range(3))
 def test_it_goes_on_within_a_second_when_the_proposer_is_isolated(seed: int) -> None:
     world = World(seed)
-    ring = SimulatedRing(world, 5, parts=Parts(prepare=taught))
+    ring = SimulatedRing(world, 5, parts=Parts(prepare=taught), agreement="rounds")
     ring.start_all()
     nodes = [machine.node for machine in ring.machines if machine.node is not None]
     prefix = ring.prefix(table_of(nodes[0]), b"cart")

@@ -107,7 +107,7 @@ def test_what_jepsen_found_is_not_there(name: str) -> None:
 @pytest.mark.parametrize("seed", MEMBERSHIP_SEEDS)
 def test_scylla_2020_no_split_brain_after_membership_changes(seed: int) -> None:
     """Nodes join, leave and are replaced while two clients compare and set one value."""
-    drawn = draw_conditional_script(seed, workloads=(Workload.REGISTER,))
+    drawn = draw_conditional_script(seed, workloads=(Workload.REGISTER,), agreement="rounds")
     run = any_scripted(with_changes(drawn))
     assert run.run().complaints == []
     first = run.ring.machines[: run.options.nodes]

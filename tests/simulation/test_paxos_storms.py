@@ -1,6 +1,6 @@
-"""Storms of conditional writes: what clients are told could have come from one copy.
+"""Storms of conditional writes by Paxos rounds: what clients are told could have come from one copy.
 
-`anel sim --seed N --conditional [--shrink]` plays a bad one again and makes it small.
+`anel sim --seed N --conditional --agreement rounds [--shrink]` plays a bad one again and makes it small.
 """
 
 import logging
@@ -29,13 +29,13 @@ def quiet() -> Iterator[None]:
 
 
 def verdict_of(seed: int, *, cql: bool = False) -> ConditionalVerdict:
-    verdict = any_scripted(draw_conditional_script(seed, cql=cql)).run()
+    verdict = any_scripted(draw_conditional_script(seed, cql=cql, agreement="rounds")).run()
     assert isinstance(verdict, ConditionalVerdict)
     return verdict
 
 
 def complaints(seed: int, *, cql: bool = False) -> list[str]:
-    command = f"anel sim --seed {seed}{' --cql' if cql else ''} --conditional --shrink"
+    command = f"anel sim --seed {seed}{' --cql' if cql else ''} --conditional --agreement rounds --shrink"
     return [f"{command}: {each}" for each in verdict_of(seed, cql=cql).complaints]
 
 

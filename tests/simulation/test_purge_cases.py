@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from anel.data import mutation, row
-from anel.data.consistency import ConsistencyLevel
+from anel.data.schema.schema import REDIS
 from anel.doors.resp.layout import expiring_row
 from anel.env import NodeId
 from anel.internode.messages import Origin, Status, pack_move
@@ -20,7 +20,6 @@ from anel.repair.batch_log import pack_batch
 from anel.repair.purge_bounds import PurgeBounds
 from anel.repair.purging import Phase, Purging
 from anel.simulation.ring import COLUMN, SimulatedRing, suffix_of, table_of
-from anel.simulation.workloads.clients import Clients
 from anel.simulation.world import World
 from anel.storage.sorted_map import SortedMap
 
@@ -46,7 +45,6 @@ class Case:
         self.ring.start_all()
         self.world.run(2_000)
         self.machines = self.ring.machines
-        self.clients = Clients(self.ring)
         self.written = self.stamp()
         self.value = row.encode([row.cell(COLUMN, b"old", self.written)])
         for index in range(3):
@@ -97,7 +95,7 @@ class Case:
 
     def seen(self) -> list[bytes | None]:
         """What each replica alone would answer."""
-        return [self.ring.held(machine, KEY) for machine in self.machines]
+        return [self.ring.held(machine, KEY, REDIS) for machine in self.machines]
 
     def send(self, index: int, change: bytes, origin: Origin) -> Status:
         """Deliver a late mutation to one replica."""
@@ -429,6 +427,8 @@ def test_deletions_of_after_the_instant_stay() -> None:
     node = case.machines[0].node
     assert node is not None
     assert case.world.run(ROUND_MS, lambda: node.purging.progress.phase != Phase.DROPPED)
-    case.clients.write(case.machines[0], KEY, ConsistencyLevel.ALL, delete=True)
+    stamp = case.stamp()
+    deletion = case.change(row.encode([row.row_deletion(stamp, stamp)]), stamp)
+    assert [case.send(index, deletion, Origin.CLIENT) for index in range(3)] == [Status.OK] * 3
     assert case.world.run(ROUND_MS, lambda: case.instant() > case.written)
     assert all(machine.store.get(_key(case)) for machine in case.machines)

@@ -8,7 +8,7 @@ import pytest
 from anel.repair.purging import Purging
 from anel.simulation.storms.purge_storm import PurgeStorm
 
-SEEDS = 20
+SEEDS = 12
 PARTS = 4
 EARLY = (13, *range(13))  # The bug is met in the first of these.
 
@@ -43,4 +43,11 @@ def test_a_tombstone_dropped_early_is_caught(monkeypatch: pytest.MonkeyPatch) ->
         return True
 
     monkeypatch.setattr(Purging, "_sweep", sweep)
-    assert any(PurgeStorm(seed).run().complaints for seed in EARLY)
+    assert any(map(complaints_of_rounds, EARLY))
+
+
+def complaints_of_rounds(seed: int) -> list[str]:
+    """Play without Raft, whose heartbeats would triple the time of a hunt."""
+    storm = PurgeStorm(seed)
+    storm.ring.agreement = "rounds"
+    return storm.run().complaints

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 import pytest
 from msgspec.structs import replace
 
+from anel.config import Agreement
 from anel.data.log_entry import Position
 from anel.errors import AnelError, RequestRefused, Unavailable
 from anel.internode.messages import Status
@@ -185,8 +186,8 @@ def test_a_planted_bug_is_caught(plant: Plant, monkeypatch: Patch) -> None:
 class Three(WholeRing):
     """Three nodes, and what their clients were told."""
 
-    def __init__(self, seed: int) -> None:
-        super().__init__(3, seed=seed, rows=0, settle_ms=0)
+    def __init__(self, seed: int, agreement: Agreement = "groups") -> None:
+        super().__init__(3, seed=seed, rows=0, settle_ms=0, agreement=agreement)
         self.outcomes: list[AnelError | None] = []
 
     def make(self, number: int, name: str) -> None:
@@ -214,7 +215,7 @@ def test_a_voter_without_its_disk_that_votes_on_forks_the_log(patch: Patch) -> N
 
 def is_forked() -> bool:
     """Decide with a voter that then loses its disk, and ask it and one that knows less."""
-    three = Three(11)
+    three = Three(11, "rounds")  # With groups the new disk would add an entry of its own.
     three.make(0, "a")
     three.cut((0, 2), (2, 0), (1, 2), (2, 1))
     three.make(0, "b")

@@ -24,6 +24,7 @@ from tests.simulation import test_planted_bugs as planted
 SEEDS = 100
 PAGE = Path(__file__).resolve().parents[2] / "docs/simulation.md"
 BLOCK = re.compile(r"(<!-- shrunk -->\n```\n)(.*?)(```\n)", re.DOTALL)
+TIME = re.compile(r" *[\d.]+ ms")  # Any new message between nodes shifts these.
 Plant = Callable[[pytest.MonkeyPatch], None]
 
 
@@ -67,8 +68,9 @@ def quiet() -> Iterator[None]:
     logging.disable(logging.NOTSET)
 
 
+# Hunts ask for rounds: these bugs are not in Raft, whose heartbeats would triple the time.
 def is_caught(seed: int, hunt: Hunt) -> bool:
-    script = draw_script(seed, cql=hunt.cql, faults=hunt.faults)
+    script = draw_script(seed, cql=hunt.cql, faults=hunt.faults, agreement="rounds")
     return bool(scripted(script).run().complaints)
 
 
@@ -110,7 +112,8 @@ def test_the_page_shows_a_bug_as_it_is_shrunk_and_played(
     words = found[2].splitlines()[0].split()
     steps = tuple(int(step) for step in words[-1].split(","))
     played = told(int(words[3]), steps)
-    assert found[2] == played, f"{played}\nANEL_REWRITE=1 writes the page anew"
+    is_same = TIME.sub("", found[2]) == TIME.sub("", played)
+    assert is_same, f"{played}\nANEL_REWRITE=1 writes the page anew"
     assert "BAD" in played
     for index in range(len(steps)):
         fewer = with_steps(draw_script(int(words[3])), steps[:index] + steps[index + 1 :])

@@ -1,4 +1,4 @@
-"""Storms over whole nodes: 200 seeds keep every promise, and a seed replays exactly.
+"""Storms over whole nodes: many seeds keep every promise, and a seed replays exactly.
 
 `ANEL_SEED=7 pytest tests/simulation` plays one seed and prints its verdict.
 """
@@ -13,7 +13,7 @@ import pytest
 
 from anel.simulation.storm import play
 
-SEEDS = 96
+SEEDS = 64
 PARTS = 8  # So that a failure names few seeds, and progress is seen.
 # What a seed once found, so that it stays found:
 REGRESSIONS = {

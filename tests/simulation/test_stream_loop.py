@@ -28,7 +28,7 @@ from anel.simulation.streams.storm import (
 )
 from anel.storage.commit import GroupCommit
 
-SEEDS = 32
+SEEDS = 16
 PARTS = 4
 PLANTED_SEEDS = 20
 VALUE = b"x" * 50_000

@@ -51,7 +51,9 @@ class Case:
     """Three replicas of a counter, whose first one will lead its group."""
 
     def __init__(self, seed: int = 1) -> None:
-        self.ring = SimulatedRing(World(seed), 3, parts=Parts(prepare=propose_here))
+        self.ring = SimulatedRing(
+            World(seed), 3, parts=Parts(prepare=propose_here), agreement="rounds"
+        )
         self.ring.anti_entropy = False
         self.world = self.ring.world
         self.ring.start_all()
@@ -227,7 +229,7 @@ def test_a_majority_in_each_datacenter_tells_of_rounds_that_one_decided() -> Non
     """LOCAL_SERIAL rounds of a plain table had the replicas of one datacenter as acceptors."""
     world = World(1)
     view = view_of(world, 6, locations=[Location("here"), Location("there")] * 3)
-    ring = SimulatedRing(world, 6, view=view)
+    ring = SimulatedRing(world, 6, view=view, agreement="rounds")
     ring.start_all()
     world.run(2_000)
     clients = CqlClients(ring, ConsistencyLevel.QUORUM)

@@ -105,6 +105,7 @@ class ImaginedRing:
             replication=replication,
             parts=Parts(prepare=_register),
             view=view_of(self.world, size, VNODES),
+            agreement="rounds",  # Experiments count messages, and heartbeats would drown them.
         )
         self.ring.start_all()
         self.world.run(3000)

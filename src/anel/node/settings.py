@@ -58,7 +58,7 @@ class NodeSettings:
     number: int | None = None
     encryption_keys: tuple[str, ...] = ()
     routing: Routing = "one-hop"
-    agreement: Agreement = "rounds"
+    agreement: Agreement = "groups"
     redis_database_0: RedisDatabase0 = "spread"
     timing: Timing = field(default_factory=Timing)
     requests_in_flight_max: int = REQUESTS_IN_FLIGHT_MAX

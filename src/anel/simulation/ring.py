@@ -18,9 +18,12 @@ from anel.data import mutation, row
 from anel.data.clustering import encode_bytes
 from anel.data.log_entry import decode_snapshot
 from anel.data.purging import purged
-from anel.data.schema.schema import REDIS, REDIS_TABLE, Table
+from anel.data.replication import simple
+from anel.data.schema.schema import REDIS, REDIS_TABLE, Schema, Table
+from anel.data.schema.schema_state import KeyspaceDefinition, Stamp, TableDefinition
 from anel.data.token import murmur3_token
 from anel.env import NodeId
+from anel.errors import AnelError
 from anel.limits import HINTS_BYTES_MAX_PER_NODE, PURGE_INTERVAL_S
 from anel.membership.timing import Timing
 from anel.metadata.log_store import INCARNATION, META
@@ -39,6 +42,8 @@ SYNC_MS_MIN = 0.1
 SYNC_MS_MAX = 4.0
 WORK_MS = 1000
 TIMING = Timing()
+SCHEMA_CHANGE_MS_MAX = 20_000
+PLAIN = "plain"  # The keyspace of plain writes in a ring of groups.
 COLUMN = b"value"
 SHARED_TAG = b"shared"
 PAGE_RECORDS = 3  # Small, so that pages end in the middle of things.
@@ -80,10 +85,11 @@ class SimulatedRing:
     Args:
         world: Where it lives.
         count: How many nodes.
-        replication: Replication factor of keyspace redis.
+        replication: Replication factor of its keyspaces.
         vnodes: Tokens of each node.
         parts: Planted bugs.
         view: Its members, instead of `count` nodes with allocated tokens.
+        agreement: How replicas agree on conditional writes.
 
     Attributes:
         sync_ms_max: How long the slowest sync takes.
@@ -95,7 +101,6 @@ class SimulatedRing:
         hints_bytes_max: What a node keeps for another.
         purge_interval_s: Between two purges.
         routing: How requests find replicas.
-        agreement: How they agree on keyspace redis.
         has_lost_a_disk: Some disk was damaged, so that its node was or will be refilled.
     """
 
@@ -108,6 +113,7 @@ class SimulatedRing:
         vnodes: int = 4,
         parts: Parts | None = None,
         view: RingView | None = None,
+        agreement: Agreement = "groups",
     ) -> None:
         self.world = world
         self.parts = parts or Parts()
@@ -115,7 +121,7 @@ class SimulatedRing:
         self.hints_bytes_max = HINTS_BYTES_MAX_PER_NODE
         self.purge_interval_s = PURGE_INTERVAL_S
         self.routing: Routing = "one-hop"
-        self.agreement: Agreement = "rounds"
+        self.agreement = agreement
         self.sync_ms_max = SYNC_MS_MAX
         self.complaints: list[str] = []
         self.has_lost_a_disk = False
@@ -318,6 +324,44 @@ class SimulatedRing:
         if machine.env is not None:
             machine.env.skew_us = skew_us
 
+    # ------------------------------------------------------------------ the plain table
+
+    @property
+    def plain_keyspace(self) -> str:
+        """The keyspace of clients that write and read without agreement.
+
+        Raft groups move the rows of keyspace redis from their leader alone, which is right only
+        for rows that they agreed on. In a ring of rounds these rows move as plain ones do.
+        """
+        return PLAIN if self.agreement == "groups" else REDIS
+
+    def plain_table(self, node: Node) -> Table:
+        """Return the table of `plain_keyspace`, which has the columns of Redis's."""
+        return table_of(node, self.plain_keyspace)
+
+    def knows_plain_table(self, machine: Machine) -> bool:
+        """Return whether a node knows the plain table, as one with an empty disk may not yet."""
+        node = machine.node
+        return node is not None and node.schema.keyspace(self.plain_keyspace) is not None
+
+    def create_plain_table(self) -> None:
+        """Create the plain table unless it exists, and wait until all running nodes know it."""
+        if any(map(self.knows_plain_table, self.machines)):
+            return
+        node = self.living()[0].node
+        assert node is not None
+        keyspace = KeyspaceDefinition(simple(self.replication))
+        table = TableDefinition(table_of(node).columns)
+
+        def create(schema: Schema, stamp: Stamp) -> Schema:
+            schema = schema.create_keyspace(PLAIN, keyspace, stamp)
+            return schema.create_table(PLAIN, REDIS_TABLE, table, stamp)
+
+        answers: list[AnelError | None] = []
+        node.schema.change(f"create keyspace {PLAIN}", create, answers.append)
+        self.world.run(SCHEMA_CHANGE_MS_MAX, lambda: bool(answers) and self.has_one_schema())
+        assert node.schema.keyspace(PLAIN) is not None, answers
+
     # ------------------------------------------------------------------ looking inside
 
     def prefix(self, table: Table, key: bytes) -> bytes:
@@ -374,23 +418,22 @@ class SimulatedRing:
             return True  # What replaced it, maybe unacknowledged, had expired or deleted it.
         return not purged(value, instant)
 
-    def held(self, machine: Machine, key: bytes) -> bytes | None:
-        """Return the value that one machine's store holds for a key."""
+    def held(self, machine: Machine, key: bytes, keyspace: str = "") -> bytes | None:
+        """Return what one machine's store holds for a key, by default in the plain table."""
         node = machine.node
         assert node is not None
-        table = table_of(node)
-        prefix = self.prefix(table, key)
+        prefix = self.prefix(table_of(node, keyspace or self.plain_keyspace), key)
         stored = machine.store.get(prefix + suffix_of(key)) or b""
         tombstones = machine.store.page(prefix, prefix + mutation.STATIC, 1000, 1 << 20).records
         suffixes = [(found[len(prefix) :], value) for found, value in tombstones]
         covered = mutation.covered_to(suffix_of(key), suffixes)
         return value_of(stored, self.now_ms(), covered)
 
-    def replicas(self, key: bytes) -> list[Machine]:
-        """List the machines that must hold a key."""
+    def replicas(self, key: bytes, keyspace_name: str = REDIS) -> list[Machine]:
+        """List the machines that must hold a key of a keyspace."""
         node = self.living()[0].node  # One that knows the schema.
         assert node is not None
-        keyspace = node.schema.keyspace(REDIS)
+        keyspace = node.schema.keyspace(keyspace_name)
         assert keyspace is not None
         tag = SHARED_TAG if self.shared else key
         nodes = node.ring.replicas(murmur3_token(tag), keyspace.replication)
@@ -453,9 +496,9 @@ class SimulatedRing:
         return sum(m.node.hints.count for m in self.machines if m.node is not None)
 
 
-def table_of(node: Node) -> Table:
-    """Return the table that simulated clients use."""
-    table = node.schema.table(REDIS, REDIS_TABLE)
+def table_of(node: Node, keyspace: str = REDIS) -> Table:
+    """Return the table of Redis's keys, or its plain counterpart in another keyspace."""
+    table = node.schema.table(keyspace, REDIS_TABLE)
     assert table is not None
     return table
 

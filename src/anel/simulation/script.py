@@ -177,7 +177,7 @@ class Script:
         racks: In how many of each datacenter.
         is_placed: Somebody moves copies between datacenters, by ALTER KEYSPACE.
         buckets: Clients use buckets.
-        agreement: How the ring agrees on keyspace redis.
+        agreement: How replicas agree on conditional writes.
         switches: It agrees by rounds at first, and by groups in the end.
     """
 
@@ -197,7 +197,7 @@ class Script:
     racks: int = 1
     is_placed: bool = False
     buckets: bool = False
-    agreement: Agreement = "rounds"
+    agreement: Agreement = "groups"
     switches: bool = False
 
     def locations(self) -> list[Location]:
@@ -245,6 +245,8 @@ class Script:
             parts.append("purges")
         if self.switches:
             parts.append("the ring switches from rounds to groups")
+        elif self.agreement == "rounds":
+            parts.append("replicas agree by rounds")
         return "; ".join(parts)
 
 
@@ -256,6 +258,7 @@ def draw_script(
     duration_ms: int | None = None,
     faults: tuple[Fault, ...] | None = None,
     level: ConsistencyLevel | None = None,
+    agreement: Agreement = "groups",
 ) -> Script:
     """Draw a run from its seed; what is given is not drawn.
 
@@ -266,6 +269,7 @@ def draw_script(
         duration_ms: How long the storm lasts.
         faults: Which kinds of trouble there may be; empty: a calm.
         level: The consistency level of the clients.
+        agreement: How replicas agree on conditional writes.
     """
     random = Random(seed ^ 0x5C817)
     drawn = draw_options(seed)
@@ -306,6 +310,7 @@ def draw_script(
         first_copy and level is ConsistencyLevel.ONE,
         cql,
         tuple(sorted(steps, key=lambda step: (step.at_ms, step.number))),
+        agreement=agreement,
     )
 
 
@@ -375,7 +380,7 @@ def with_switch(script: S) -> S:
         at_ms = max(0.0, random.choice(clients) - random.choice((0, 30, 100)))
     steps = [*script.steps, Step(at_ms, Kind.SWITCH, 4 << 32)]
     steps.sort(key=lambda step: (step.at_ms, step.number))
-    return replace(script, steps=tuple(steps), switches=True)
+    return replace(script, steps=tuple(steps), agreement="rounds", switches=True)
 
 
 def with_buckets(script: S) -> S:

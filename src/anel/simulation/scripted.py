@@ -14,7 +14,6 @@ from random import Random
 from typing import TypeAlias
 
 from anel.data.consistency import ConsistencyLevel
-from anel.data.schema.schema import REDIS
 from anel.errors import AnelError, DiskFailed, StorageError, Unconfirmed
 from anel.ring.ring_view import Location, RingView
 from anel.simulation.checkers.promises import Promises
@@ -130,9 +129,9 @@ class Scripted(Storm):
         for machine in ring.machines:
             ring.skew(machine.index, self._random.randint(-skew_us // 2, skew_us // 2))
         ring.start_all()
+        self._begin()
         if self.script.first_copy:
             self._use_first_copy()
-        self._begin()
         world.weather = options.weather
         self.began_ns = world.now_ns
         if self.script.changes:
@@ -151,7 +150,9 @@ class Scripted(Storm):
         answers: list[AnelError | None] = []
         node = self.ring.machines[0].node
         assert node is not None
-        node.schema.alter_keyspace(REDIS, first_copy=True, done=answers.append)
+        node.schema.alter_keyspace(
+            self.ring.plain_keyspace, first_copy=True, done=answers.append
+        )
         assert self.world.run(DDL_MS_MAX, lambda: bool(answers) and self.ring.has_one_schema())
         # Unconfirmed where a node was not known yet: it holds, and all have it by now.
         assert answers == [None] or isinstance(answers[0], Unconfirmed)

@@ -182,12 +182,15 @@ class Storm:
         return None
 
     def _begin(self) -> None:
-        """Prepare, while the weather is still good; for other workloads."""
+        """Create what the clients need, while the weather is still good."""
+        self.ring.create_plain_table()
 
     # ------------------------------------------------------------------ the storm
 
     def _client(self) -> None:
-        living = self.ring.living()
+        living = [
+            machine for machine in self.ring.living() if self.ring.knows_plain_table(machine)
+        ]
         if not living:
             return
         options, random = self.options, self._random
@@ -344,9 +347,10 @@ class Storm:
         if not self.ring.living():
             return []
         complaints = []
+        keyspace = self.ring.plain_keyspace
         held: dict[bytes, bytes | None] = {}
         for key in keys:
-            replicas = [m for m in self.ring.replicas(key) if m.node is not None]
+            replicas = [m for m in self.ring.replicas(key, keyspace) if m.node is not None]
             values = [self.ring.held(machine, key) for machine in replicas]
             held[key] = values[0]
             if any(value != values[0] for value in values):

@@ -127,7 +127,7 @@ def _held(run: Scripted, keys: list[bytes]) -> Iterator[str]:
     for key in keys:
         held = [
             f"node {machine.index} holds {_value(run.ring.held(machine, key))}"
-            for machine in run.ring.replicas(key)
+            for machine in run.ring.replicas(key, run.ring.plain_keyspace)
         ]
         yield f"of {_name(key)}: {', '.join(held)}"
 

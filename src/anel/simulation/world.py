@@ -32,6 +32,7 @@ from anel.errors import StorageError
 
 MS = 1_000_000
 EPOCH_US = 1_600_000_000_000_000  # The imagined wall clock begins in September 2020.
+DRAIN_NS = 20_000  # Between two messages that a clogged link releases.
 _draw = Struct(">IIII").unpack  # Looked up once: these run for every event.
 _pack = Struct(">Q").pack
 _hash = mmh3.hash_bytes
@@ -124,7 +125,7 @@ class World:
         self._envs: dict[NodeId, SimEnv] = {}
         self._by_address: dict[Address, NodeId] = {}
         self.cuts: dict[tuple[NodeId, NodeId], bool] = {}
-        self._clogged: dict[tuple[NodeId, NodeId], int] = {}
+        self._clogged: dict[tuple[NodeId, NodeId], int] = {}  # When the last message arrives.
         self._sites: dict[NodeId, int] = {}
         self._latency_ms: tuple[tuple[float, ...], ...] = ()
 
@@ -206,8 +207,12 @@ class World:
         self.cuts[source, destination] = cut
 
     def clog(self, source: NodeId, destination: NodeId, until_ns: int) -> None:
-        """Hold every message from one node to another until then: none is lost."""
-        self._clogged[source, destination] = until_ns
+        """Hold every message from one node to another until then, and release them in order.
+
+        That is what a TCP connection does whose packets are lost for a while.
+        """
+        link = source, destination
+        self._clogged[link] = max(until_ns, self._clogged.get(link, 0))
 
     def place(
         self, sites: dict[NodeId, int], latency_ms: tuple[tuple[float, ...], ...]
@@ -221,9 +226,8 @@ class World:
         self._sites, self._latency_ms = sites, latency_ms
 
     def heal(self) -> None:
-        """Mend every cut link, and let through what was held."""
+        """Mend every cut link; clogged links are released at their time."""
         self.cuts.clear()
-        self._clogged.clear()
 
     def env_of(self, node: NodeId) -> "SimEnv | None":
         """Return a living node's environment."""
@@ -290,17 +294,28 @@ class World:
         elif 1 - third < weather.reorder:
             delay_ms += second * weather.reorder_ms_max
         if self._latency_ms:
-            delay_ms += self._latency_ms[self._sites.get(name, 0)][self._sites.get(peer, 0)]
+            latency_ms = self._latency_ms[self._sites.get(name, 0)][self._sites.get(peer, 0)]
+            delay_ms += latency_ms
+            least_ms += latency_ms
         receiver = self._envs.get(peer)
         if receiver is None:
             return
         delay_ns = int(delay_ms * MS)
-        if self._clogged:
-            delay_ns += max(0, self._clogged.get((name, peer), 0) - self.now_ns)
+        if self._clogged and (name, peer) in self._clogged:
+            delay_ns = self._queue_behind((name, peer), int(least_ms * MS)) or delay_ns
         take = partial(receiver.take, name, message, source.node.clock_us())
         self.schedule(delay_ns, take, receiver)
         if 1 - first < weather.duplicate:
             self.schedule(delay_ns * 2 + MS, take, receiver)
+
+    def _queue_behind(self, link: tuple[NodeId, NodeId], least_ns: int) -> int:
+        """Return the delay of a message on a clogged link, or 0 if it cannot overtake any."""
+        backlog_ns = self._clogged[link] - self.now_ns
+        if backlog_ns < least_ns:
+            del self._clogged[link]
+            return 0
+        self._clogged[link] += DRAIN_NS
+        return backlog_ns + DRAIN_NS
 
 
 class SimEnv:

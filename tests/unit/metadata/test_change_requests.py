@@ -8,6 +8,7 @@ from anel.errors import AnelError, Overloaded
 from anel.metadata.change_requests import ASKERS_MAX
 from anel.ring.next_members import Newcomer
 from anel.ring.ring_view import Location
+from anel.simulation.ring import PLAIN
 from tests.kit.ring import WAIT_MS, WholeRing
 
 
@@ -15,12 +16,12 @@ def test_two_who_ask_for_the_same_both_get_an_answer() -> None:
     town = WholeRing(3, rows=1)
     place = town.node(0).change_requests.place
     answers: list[AnelError | None] = []
-    place("redis", simple(2), answers.append)
-    place("redis", simple(1), answers.append)
+    place(PLAIN, simple(2), answers.append)
+    place(PLAIN, simple(1), answers.append)
     assert town.world.run(WAIT_MS, lambda: len(answers) == 2)
     assert answers == [None, None]
     town.becomes(0, 1, 2)
-    assert town.node(1).schema.keyspaces()[0].replication == simple(1)
+    assert town.replication(1, PLAIN) == simple(1)
 
 
 def test_what_is_asked_for_without_end_is_bounded() -> None:
@@ -28,7 +29,7 @@ def test_what_is_asked_for_without_end_is_bounded() -> None:
     answers: dict[int, AnelError | None] = {}
     for number in range(ASKERS_MAX + 2):
         town.node(0).change_requests.place(
-            "redis", simple(2), partial(answers.__setitem__, number)
+            PLAIN, simple(2), partial(answers.__setitem__, number)
         )
     assert sorted(answers) == [0, 1]
     assert isinstance(answers[0], Overloaded)

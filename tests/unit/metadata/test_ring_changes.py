@@ -5,9 +5,8 @@ import pytest
 from anel.data.replication import simple
 from anel.errors import AnelError, NotReady
 from anel.metadata.ring_changes import PATIENCE_NS
-from anel.repair.range_transfer import RangeTransfer
 from anel.ring.ring_view import RingView
-from tests.kit.ring import WholeRing, much_to_move
+from tests.kit.ring import WholeRing, hold_up_changes
 
 DEAD_MS = (
     PATIENCE_NS // 1_000_000 + 10_000
@@ -20,7 +19,7 @@ class Held:
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.town = WholeRing(4)
         self._patch = monkeypatch
-        monkeypatch.setattr(RangeTransfer, "_merge_all", much_to_move)
+        hold_up_changes(monkeypatch)
         self.add()
 
     def view(self) -> RingView:
@@ -71,7 +70,7 @@ def test_a_member_leaves_and_copies_move_while_another_joins(
     town.ask(lambda done: town.node(1).schema.alter_keyspace("redis", 2, done=done))
     assert town.world.run(10_000, lambda: held.view().epoch == epoch + 1)
     held.ends_as(0, 1, 3, 4)
-    assert town.node(0).schema.keyspaces()[0].replication == simple(2)
+    assert town.replication(0, "redis") == simple(2)
 
 
 def test_nobody_puts_off_that_a_dead_member_is_replaced(
@@ -80,7 +79,7 @@ def test_nobody_puts_off_that_a_dead_member_is_replaced(
     town = WholeRing(5)
     leaver = town.ring.machines[2].settings.node
     town.ring.crash(4)
-    monkeypatch.setattr(RangeTransfer, "_merge_all", much_to_move)
+    hold_up_changes(monkeypatch)
     town.ring.add(replaces=4)
     assert town.world.run(20_000, lambda: town.node(0).ring.view.change is not None)
     newcomer = town.ring.add()

@@ -55,6 +55,11 @@ def single(
     return node
 
 
+def voters(node: Node) -> int:
+    position = node.log.position
+    return 0 if position is None else len(position.configuration.nodes)
+
+
 def test_a_node_without_seeds_forms_a_ring_of_one_and_is_ready_once_that_is_on_disk() -> None:
     world = World(1)
     node = single(world, 1)
@@ -87,8 +92,9 @@ def test_a_node_that_joins_takes_rows_over_and_serves() -> None:
     first = single(world, 1)
     first.start()
     assert world.run(100, lambda: first.is_ready)
-    ring = SimulatedRing(world, 1)
+    ring = SimulatedRing(world, 1, replication=2)
     ring.machines[0].node = first
+    ring.create_plain_table()
     clients = Clients(ring)
     for number in range(50):
         clients.write(ring.machines[0], b"k%d" % number, ConsistencyLevel.ONE)
@@ -115,6 +121,7 @@ def test_the_settings_timeout_is_how_long_a_write_waits() -> None:
     world = World(5)
     ring = SimulatedRing(world, 3)
     ring.start_all()
+    ring.create_plain_table()
     _started.extend(machine.node for machine in ring.machines if machine.node is not None)
     node = ring.machines[0].node
     assert node is not None
@@ -138,6 +145,7 @@ def test_a_founder_whose_store_was_damaged_asks_its_peers_for_the_ring() -> None
     for node in nodes:
         node.start()
     assert world.run(20_000, lambda: all(node.ring.epoch == 3 for node in nodes))
+    assert world.run(20_000, lambda: all(voters(node) == 3 for node in nodes))
     ring_id = nodes[1].ring.view.ring_id
     founder = nodes.pop(0)
     founder.stop()
@@ -166,7 +174,7 @@ def test_a_member_whose_store_was_damaged_is_let_in_at_another_address() -> None
     assert world.run(20_000, lambda: again.is_ready or again.refused is not None)
     assert again.refused is None
     assert world.run(20_000, lambda: not again.store.recovering)
-    assert nodes[1].ring.epoch == 3
+    assert nodes[1].ring.epoch == 4  # For its new disk alone: it did not join again.
     assert nodes[1].membership.is_alive(again.settings.node)
 
 

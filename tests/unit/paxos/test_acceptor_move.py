@@ -29,7 +29,7 @@ def count(town: WholeRing, asked: ConditionalClients, times: int) -> list[object
 
 def exchanged(*, is_idle: bool) -> list[object]:
     """Exchange every acceptor, and count before, after and perhaps meanwhile."""
-    town = WholeRing(3, rows=5)
+    town = WholeRing(3, rows=5, agreement="rounds")
     asked = ConditionalClients(town.ring)
     sums = count(town, asked, 10)
     for _ in range(3):

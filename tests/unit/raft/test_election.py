@@ -68,7 +68,6 @@ def test_of_two_that_ask_at_once_one_leads_at_once() -> None:
 def test_votes_of_four_far_sites_do_not_split_again_and_again(seed: int) -> None:
     world = World(seed)
     ring = SimulatedRing(world, 4, replication=4)
-    ring.agreement = "groups"
     world.place({each.settings.node: each.index for each in ring.machines}, WAN_MS)
     ring.start_all()
     groups = [each.node.groups for each in ring.machines if each.node is not None]

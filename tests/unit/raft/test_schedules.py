@@ -372,7 +372,6 @@ def only_copy_is_read_early(_: Patch) -> list[str]:
     """A key with one copy is read while what was written is not yet synced."""
     world = World(7)
     ring = SimulatedRing(world, 1)
-    ring.agreement = "groups"
     ring.start_all()
     world.run(1_000)
     clients, partition = ConditionalClients(ring), partition_of(0, Workload.COUNT)

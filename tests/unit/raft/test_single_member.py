@@ -24,7 +24,6 @@ class OneNode:
     def __init__(self) -> None:
         self.world = World(7)
         self.ring = SimulatedRing(self.world, 1, replication=1)
-        self.ring.agreement = "groups"
         self.ring.start_all()
         self.machine = self.ring.machines[0]
         assert self.world.run(1_000, lambda: self.machine.serves and bool(self.member.lead))

@@ -19,7 +19,7 @@ from anel.paxos.value import Change, pack_value
 from anel.repair.exchange import Exchange
 from anel.repair.leftovers import Leftovers
 from anel.simulation.checkers.inspection import strays
-from anel.simulation.ring import suffix_of, table_of
+from anel.simulation.ring import PLAIN, suffix_of
 from tests.kit.ring import WholeRing
 
 
@@ -28,21 +28,21 @@ def put_at_one(town: WholeRing, index: int, key: bytes) -> None:
     node = town.node(index)
     now = node.clock.now()
     value = row.encode([row.cell(b"value", b"alone", now)])
-    prefix = town.ring.prefix(table_of(node), key)
+    prefix = town.ring.prefix(town.ring.plain_table(node), key)
     node.store.apply(mutation.one_row(now, prefix, suffix_of(key), value))
 
 
 def given_up_key(town: WholeRing, index: int) -> bytes:
     """Find a key whose copy at a node goes to the newcomer; call it once the ring changes."""
     node = town.node(index)
-    redis = node.schema.keyspace("redis")
-    assert redis is not None
     for number in range(10_000):
         key = b"alone%d" % number
         token = mutation.token_of(
-            mutation.one_row(1, town.ring.prefix(table_of(node), key), suffix_of(key), b"")
+            mutation.one_row(
+                1, town.ring.prefix(town.ring.plain_table(node), key), suffix_of(key), b""
+            )
         )
-        sides = node.ring.token_map.sides(token, redis.replication)
+        sides = node.ring.token_map.sides(token, town.replication(index, PLAIN))
         if sides and node.settings.node in sides.old and node.settings.node not in sides.new:
             return key
     raise AssertionError("no range leaves this node")
@@ -136,7 +136,9 @@ def test_a_repair_under_way_leaves_no_rows_with_who_has_given_them_away(
 
     monkeypatch.setattr(Exchange, "_reconcile_page", slowly)
     town.world.run(3_000)
-    node.store.remove(table_of(node).id, 0, LEAVES - 1)  # So that it has much to repair.
+    node.store.remove(
+        town.ring.plain_table(node).id, 0, LEAVES - 1
+    )  # So that it has much to repair.
     town.world.run(4_000)
     town.becomes(0, 1, 2, town.ring.add())
     town.world.run(60_000)
@@ -179,7 +181,7 @@ def test_a_deleted_row_does_not_come_back_with_its_range() -> None:
 def accepts(town: WholeRing, index: int, key: bytes) -> Callable[[], bool]:
     """Have a node accept a change of a partition; give what tells whether it knows of it."""
     node = town.node(index)
-    prefix = town.ring.prefix(table_of(node), key)
+    prefix = town.ring.prefix(town.ring.plain_table(node), key)
     ballot = ballot_at(node.clock.now(), node.settings.node)
     value = pack_value([Change(ballot, [])])
     verdicts: list[Verdict] = []
@@ -204,7 +206,7 @@ def test_what_was_accepted_for_a_range_that_came_back_is_not_forgotten(
         return await clear(self, *args)
 
     monkeypatch.setattr(Leftovers, "_clear", slowly)
-    town = WholeRing(4, rows=0)
+    town = WholeRing(4, rows=0, agreement="rounds")
     machine = town.ring.machines[0]
     keys = [b"p%d" % number for number in range(20)]
     keys = [key for key in keys if machine not in town.ring.replicas(key)]
@@ -219,6 +221,7 @@ def test_what_was_accepted_for_a_range_that_came_back_is_not_forgotten(
 def test_who_is_about_to_leave_answers_for_no_hint_any_more() -> None:
     # It held nothing for others, and asked to be let go. The hint then went with it.
     town = WholeRing(4, replication=1, rows=0)
+    town.ring.create_plain_table()
     town.leave(3)
     assert town.world.run(10_000, lambda: town.node(0).ring.view.change is not None)
     assert town.world.run(10_000, lambda: town.node(0).ring.view.change is None)

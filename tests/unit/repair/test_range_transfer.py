@@ -5,8 +5,9 @@ import pytest
 from anel.data.replication import simple
 from anel.repair import range_transfer
 from anel.repair.range_transfer import RangeTransfer
+from anel.simulation.ring import PLAIN
 from anel.simulation.world import Weather
-from tests.kit.ring import WholeRing, much_to_move
+from tests.kit.ring import WholeRing, hold_up_changes, hold_up_handovers, hold_up_transfers
 
 
 def test_nodes_join_and_leave_and_every_row_is_there() -> None:
@@ -42,10 +43,8 @@ def test_a_dead_one_is_taken_out() -> None:
 @pytest.mark.parametrize("copies", [1, 2, 5])
 def test_a_keyspace_gets_other_copies(copies: int) -> None:
     town = WholeRing(5)
-    town.ask(lambda done: town.node(1).schema.alter_keyspace("redis", copies, done=done))
-    assert town.world.run(
-        30_000, lambda: town.node(3).schema.keyspaces()[0].replication == simple(copies)
-    )
+    town.ask(lambda done: town.node(1).schema.alter_keyspace(PLAIN, copies, done=done))
+    assert town.world.run(30_000, lambda: town.replication(3, PLAIN) == simple(copies))
     town.becomes(0, 1, 2, 3, 4)
     assert town.has_all()
     town.world.run(5_000)
@@ -104,7 +103,7 @@ def test_a_disk_that_is_refilled_while_the_ring_changes_gets_the_ranges_on_the_m
     """It counted in quorums without them, and what only one other replica had was not found."""
     town = WholeRing(4)
     machine = town.ring.machines[0]
-    monkeypatch.setattr(RangeTransfer, "_merge_all", much_to_move)
+    hold_up_transfers(monkeypatch)
     town.ring.add()
     assert town.world.run(10_000, lambda: town.node(0).ring.view.change is not None)
     town.ring.lose_disk(0)
@@ -119,8 +118,8 @@ def test_a_lost_disk_whose_rows_were_about_to_get_more_copies_is_told(
 ) -> None:
     """New replicas that still lacked the rows were taken for others that have them."""
     town = WholeRing(3, replication=1)
-    monkeypatch.setattr(RangeTransfer, "_merge_all", much_to_move)
-    town.ask(lambda done: town.node(1).schema.alter_keyspace("redis", 3, done=done))
+    hold_up_changes(monkeypatch)
+    town.ask(lambda done: town.node(1).schema.alter_keyspace(PLAIN, 3, done=done))
     town.ring.lose_disk(0)
     town.world.run(20_000)
     assert not is_refilled(town, 0)
@@ -148,3 +147,25 @@ def test_a_change_that_ends_before_the_rows_have_come_is_caught(
         town.ring.add()
     town.becomes(0, 1, 2, 3, 4, 5)
     assert not town.has_all()
+
+
+def test_a_change_waits_for_raft_groups_to_hand_over_their_ranges(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    town = WholeRing(3, rows=5)
+    hold_up_handovers(monkeypatch)
+    newcomer = town.ring.add()
+    town.world.run(10_000)
+    assert town.node(newcomer).transfer.is_done(town.node(0).ring.epoch)
+    assert town.node(0).ring.view.change is not None
+    monkeypatch.undo()
+    town.becomes(0, 1, 2, newcomer)
+
+
+def test_rows_of_keyspace_redis_follow_their_ranges_in_a_ring_of_rounds() -> None:
+    town = WholeRing(3, agreement="rounds")
+    town.becomes(0, 1, 2, town.ring.add(), town.ring.add())
+    assert town.has_all()
+    town.leave(0, 1)
+    town.becomes(2, 3, 4)
+    assert town.has_all()

@@ -5,7 +5,7 @@ import weakref
 
 from anel.env import Address, NodeId
 from anel.simulation.bare import Clockless
-from anel.simulation.world import MS, Event, SimEnv, World
+from anel.simulation.world import MS, Event, SimEnv, Weather, World
 
 ONE, OTHER = NodeId(b"one"), NodeId(b"other")
 
@@ -45,6 +45,25 @@ def test_a_node_that_stood_still_hears_of_a_broken_link_before_the_next_one() ->
     Recorder(world, OTHER)
     world.run(2_000)
     assert one.events == ["up", "down", "up"]
+
+
+def test_a_clogged_link_releases_its_messages_late_and_in_order() -> None:
+    world = World(1)
+    one, other = linked(world)
+    world.weather = Weather(delay_ms_max=20.0, reorder=0.5)
+    world.clog(ONE, OTHER, world.now_ns + 3_000 * MS)
+    held = [b"%d" % number for number in range(299)]
+    for message in held:
+        one.env.send(OTHER, message)
+        world.run(10)
+    other.env.send(ONE, b"back")
+    world.heal()
+    assert other.events == ["up"]
+    world.run(11)
+    one.env.send(OTHER, b"after")
+    world.run(100)
+    assert other.events == ["up", *held, b"after"]
+    assert one.events == ["up", b"back"]
 
 
 class Ticking:

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from tools import soak
+from tools.soak_courses import COURSES
 from tools.soak_state import BAD, HOURS, Played, State, load, save
 
 
@@ -17,14 +18,12 @@ def played(number: int, *, bad: bool = False) -> Played:
 @pytest.mark.parametrize(
     ("course", "number", "command"),
     [
-        ("plain", 6, "anel sim --seed 3"),
         ("plain", 7, "anel sim --seed 3 --cql"),
-        ("conditional", 8, "anel sim --seed 8 --conditional"),
         ("conditional", 9, "anel sim --seed 9 --cql --conditional"),
-        ("changes", 0, "anel sim --seed 0 --nodes 5 --changes"),
-        ("changes", 14, "anel sim --seed 2 --nodes 6 --conditional --changes"),
-        ("changes", 10, "anel sim --seed 1 --nodes 5 --cql --changes --purges"),
-        ("changes", 5, "anel sim --seed 0 --nodes 5 --changes --routing chord"),
+        ("changes", 10, "anel sim --seed 1 --nodes 5 --minutes 0.25 --cql --changes --purges"),
+        ("changes", 5, "anel sim --seed 0 --nodes 5 --minutes 0.25 --changes --routing chord"),
+        ("rounds", 8, "anel sim --seed 8 --conditional --agreement rounds"),
+        ("changing-rounds", 0, "anel sim --seed 0 --nodes 5 --changes --agreement rounds"),
     ],
 )
 def test_a_play_is_counted_and_can_be_played_again(
@@ -73,6 +72,23 @@ def test_a_soak_goes_on_where_the_last_one_ended(
     soak.soak("plain", path, 4, 1)
     assert asked == [0, 2]
     assert "BAD: anel sim --seed 3\n  a write was lost\n" in capsys.readouterr().out
+
+
+def test_a_sample_plays_as_many_of_each_course_and_fails_if_one_is_bad(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def batches(name: str, first: int, until: int, _: int) -> Iterator[list[Played]]:
+        yield [
+            played(number, bad=(name, number) == ("groups", 11))
+            for number in range(first, until)
+        ]
+
+    monkeypatch.setattr(soak, "batches", batches)
+    monkeypatch.setattr("sys.argv", ["soak", "--seeds", "4", "--first", "10"])
+    assert soak.main() == 1
+    printed = capsys.readouterr().out
+    assert printed.count(": 4 plays, 1.0 simulated hours") == len(COURSES)
+    assert printed.count("BAD: anel sim --seed 11\n") == printed.count("1 bad") == 1
 
 
 def test_a_commit_is_named() -> None:

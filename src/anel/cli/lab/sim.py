@@ -48,7 +48,7 @@ class SimOptions:
     cql: bool = False
     conditional: bool = False
     collections: bool = False
-    agreement: Agreement = "rounds"
+    agreement: Agreement = "groups"
     changes: bool = False
     routing: Routing = "one-hop"
     purges: bool = False
@@ -74,7 +74,7 @@ class SimOptions:
             words.append(f"--level {self.level.name}")
         flags = ("cql", "conditional", "collections", "buckets", "changes", "purges")
         words += [f"--{flag}" for flag in flags if getattr(self, flag)]
-        if self.agreement != "rounds":
+        if self.agreement != "groups":
             words.append(f"--agreement {self.agreement}")
         if self.routing != "one-hop":
             words.append(f"--routing {self.routing}")
@@ -110,6 +110,7 @@ class SimOptions:
             duration_ms=duration_ms,
             faults=self.faults,
             level=self.level,
+            agreement=self.agreement,
         )
 
 
@@ -169,12 +170,12 @@ def sim(options: SimOptions) -> int:
     if options.conditional and options.level is not None:
         click.echo("--conditional always uses SERIAL: omit --level", err=True)
         return EXIT_USAGE
-    if options.agreement == "groups" and not options.conditional:
-        click.echo("--agreement groups needs --conditional", err=True)
-        return EXIT_USAGE
-    if options.collections and (options.agreement != "groups" or options.cql):
+    is_redis_on_groups = (
+        options.conditional and options.agreement == "groups" and not options.cql
+    )
+    if options.collections and not is_redis_on_groups:
         click.echo(
-            "--collections needs --conditional --agreement groups, without --cql", err=True
+            "--collections needs --conditional, without --cql or --agreement rounds", err=True
         )
         return EXIT_USAGE
     if options.buckets and (options.cql or options.conditional or options.level is not None):

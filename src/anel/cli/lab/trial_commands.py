@@ -67,7 +67,7 @@ def _steps(_context: object, _option: object, text: str | None) -> tuple[int, ..
 @click.option(
     "--agreement",
     type=click.Choice(("rounds", "groups")),
-    default="rounds",
+    default="groups",
     show_default=True,
     help="How replicas agree on conditional writes: Paxos rounds or Raft groups.",
 )

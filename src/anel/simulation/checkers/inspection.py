@@ -26,7 +26,7 @@ ALLOWANCE = 12  # What may be under way at any time: callbacks, probes, news of 
 QUESTIONS_PER_S = 10  # Probes are two or three; comparisons with each peer come on top.
 EVENTS_PER_NODE = 20  # Timers, dead ones too, and messages under way.
 BEATS_PER_NODE = 20  # Of groups, under way between sites far apart.
-GROUPS_MAX = 60  # Of a node, beside what any may keep: each late change leaves some.
+GROUPS_MAX = 60  # More in a collection of `node.groups`: each late change leaves some groups.
 WALK_MAX = 200_000  # A node is some hundred objects; its schema some more.
 
 BOUNDED = {
@@ -66,6 +66,7 @@ BOUNDED = {
     "assignments": "by ranges of the ring",
     "starts": "by ranges of the ring, or tables",
     "last_opened": "by groups that gave ranges away",
+    "backlog": "by members of a group",
     "foreign": "by groups that others took this node for a member of",
 }
 _ATOMS = (int, float, str, bytes, bytearray, bool, type(None))
@@ -118,8 +119,6 @@ def leftovers(ring: SimulatedRing) -> list[str]:
     bound = ALLOWANCE + len(ring.present)
     nodes = [machine.node for machine in ring.present if machine.node is not None]
     has_groups = any(node.groups.is_on for node in nodes)
-    if has_groups:
-        bound += GROUPS_MAX
     per_node = EVENTS_PER_NODE + (BEATS_PER_NODE if has_groups else 0)
     events, events_max = ring.world.waiting, per_node * len(ring.present)
     complaints = (
@@ -128,11 +127,11 @@ def leftovers(ring: SimulatedRing) -> list[str]:
         else []
     )
     return complaints + [
-        f"node {machine.index} keeps {size} in {path} after calm, more than {bound}"
+        f"node {machine.index} keeps {size} in {path} after calm, more than {most}"
         for machine in ring.living()
         if machine.node is not None
         for path, size in sizes(machine.node).items()
-        if size > bound
+        if size > (most := bound + GROUPS_MAX * path.startswith("groups."))
     ]
 
 

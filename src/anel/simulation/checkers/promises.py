@@ -12,7 +12,6 @@ from collections.abc import Sequence
 
 from anel.data import mutation
 from anel.data.replication import Replication
-from anel.data.schema.schema import REDIS
 from anel.env import NodeId
 from anel.node.node import Node
 from anel.ring.token_map import TokenMap
@@ -61,17 +60,23 @@ class Promises:
 
     def _ring_changed(self, node: Node) -> None:
         view = node.ring.view
-        if view.epoch <= self._epoch or node.schema.keyspace(REDIS) is None:
+        if view.epoch <= self._epoch or node.schema.keyspace(self._ring.plain_keyspace) is None:
             return  # Who lost its disk may hear of the ring before it hears of the schema.
         self._epoch = view.epoch
-        self._latest = node.ring.token_map, _replication(node)
+        self._latest = node.ring.token_map, self._replication(node)
         if view.change is None:
             self.judge(node, f"the ring changed to epoch {view.epoch}")
 
     def judge(self, node: Node, when: str) -> None:
         """Look for all that is promised on the replicas that a node knows."""
         for key in self._kept:
-            self._judge(key, node.ring.replicas(_token(key), _replication(node)), when)
+            self._judge(key, node.ring.replicas(_token(key), self._replication(node)), when)
+
+    def _replication(self, node: Node) -> Replication:
+        """Return where copies are by the ring's view, which the schema may not have seen yet."""
+        keyspace = node.schema.keyspace(self._ring.plain_keyspace)
+        assert keyspace is not None
+        return node.schema.placement_of(keyspace)
 
     def _judge(self, key: bytes, replicas: Sequence[NodeId], when: str) -> None:
         holders = self._ring.holders(key, *self._kept[key], among=replicas)
@@ -84,10 +89,3 @@ class Promises:
 
 def _token(key: bytes) -> int:
     return int.from_bytes(key[TOKEN], "big") - mutation.TOKEN_BIAS
-
-
-def _replication(node: Node) -> Replication:
-    """Return where copies are by the ring's view, which the schema may be about to hear of."""
-    keyspace = node.schema.keyspace(REDIS)
-    assert keyspace is not None
-    return node.schema.placement_of(keyspace)

@@ -96,6 +96,9 @@ class BucketStorm(Purged, Scripted):
         self._places = [Place("carts", f"k{number}") for number in range(KEYS)]
         self._known: dict[tuple[int, Place], Seen] = {}
 
+    def _begin(self) -> None:
+        """Create nothing: the first write to a bucket creates its keyspace."""
+
     # ------------------------------------------------------------------ the storm
 
     def _client(self) -> None:

@@ -62,8 +62,7 @@ class ConditionalScript(Script):
             f"trouble: {', '.join(self.faults) or 'none'}",
             f"clocks off by {options.skew_ms} ms",
         ]
-        if self.agreement == "groups":
-            parts.append("replicas agree by groups")
+        parts.append(f"replicas agree by {self.agreement}")
         if self.duel:
             parts.append("every node proposes")
         return "; ".join(parts)
@@ -77,7 +76,7 @@ def draw_conditional_script(
     faults: tuple[Fault, ...] | None = None,
     workloads: tuple[Workload, ...] | None = None,
     cql: bool = False,
-    agreement: Agreement = "rounds",
+    agreement: Agreement = "groups",
     copies: int | None = None,
 ) -> ConditionalScript:
     """Draw a run from its seed; what is given is not drawn.

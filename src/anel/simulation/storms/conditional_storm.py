@@ -1,6 +1,6 @@
 """A long run whose clients write conditionally, judged by the linearizability checker.
 
-    ScriptedConditional   plays a script of `paxos_script.py`
+    ScriptedConditional   plays a script of `conditional_script.py`
     any_scripted          sets up whatever run a script is of
 
 After the calm every partition is read, written and read again through different nodes: all of

@@ -61,6 +61,11 @@ class StreamClient(asyncio.Protocol):
         return self._end is not None and self.speech.is_ready and len(self._asked) < 256
 
     @property
+    def is_connecting(self) -> bool:
+        """An attempt to connect has neither succeeded nor timed out."""
+        return self._connecting is not None
+
+    @property
     def is_greeted(self) -> bool:
         """Statements may be run."""
         speech = self.speech

@@ -320,7 +320,9 @@ class StreamStorm:
 
     def _connect_afresh(self) -> None:
         """Connections of the storm may be half open, and no client could know."""
-        for client in self._doors:
+        clients = self._doors
+        self.ring.loop.run(ANSWER_MS_MAX, lambda: not any(c.is_connecting for c in clients))
+        for client in clients:
             client.disconnect()
         self.ring.loop.run(SETTLE_MS)
         self._connect_all()

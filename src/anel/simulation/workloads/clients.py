@@ -12,7 +12,7 @@ from anel.data.consistency import ConsistencyLevel, required
 from anel.errors import AnelError, Overloaded, RequestFailed, Unavailable
 from anel.simulation.checkers.history import History, Read, Write
 from anel.simulation.checkers.promises import Promises
-from anel.simulation.ring import COLUMN, Machine, SimulatedRing, suffix_of, table_of, value_of
+from anel.simulation.ring import COLUMN, Machine, SimulatedRing, suffix_of, value_of
 
 PAGE_RECORDS = 3  # Small, so that pages end in the middle of things.
 
@@ -73,7 +73,7 @@ class Clients:
             )
         else:
             entry = row.cell(COLUMN, write.value, stamp)
-        table = table_of(node)
+        table = self._ring.plain_table(node)
         change = mutation.one_row(
             now, self._ring.prefix(table, key), suffix_of(key), row.encode([entry])
         )
@@ -92,7 +92,7 @@ class Clients:
         node = machine.node
         assert node is not None
         now = self._stamp(machine)
-        table = table_of(node)
+        table = self._ring.plain_table(node)
         suffix = mutation.range_deletion_suffix(
             suffix_of(keys[0])[1:], suffix_of(keys[-1])[1:] + b"\xff"
         )
@@ -145,7 +145,7 @@ class Clients:
                 self._failed(outcome)
 
         node.coordinator.write(
-            table_of(node), change, level, done, server_stamped=server_stamped
+            self._ring.plain_table(node), change, level, done, server_stamped=server_stamped
         )
 
     def _check_held(
@@ -184,7 +184,7 @@ class Clients:
         node = machine.node
         assert node is not None
         began = self._ring.world.now_ns
-        table = table_of(node)
+        table = self._ring.plain_table(node)
         prefix = self._ring.prefix(table, key)
 
         def done(outcome: bytes | AnelError) -> None:
@@ -206,7 +206,7 @@ class Clients:
         """Read the whole table page by page; the history hears what was seen of these keys."""
         node = machine.node
         assert node is not None
-        table = table_of(node)
+        table = self._ring.plain_table(node)
         began = self._ring.world.now_ns
         seen: dict[bytes, bytes] = {}
         wanted: list[bytes] = []

@@ -52,7 +52,7 @@ from anel.simulation.checkers.sequential import (
     State,
 )
 from anel.simulation.ring import Machine, SimulatedRing, table_of
-from anel.simulation.workloads import conditional_collections as paxos_collections
+from anel.simulation.workloads import conditional_collections
 from anel.simulation.workloads.conditional_actions import (
     Together,
     may_write,
@@ -92,9 +92,9 @@ TABLES = {Workload.PLAIN: "plain", Workload.SERIAL: "serial", Workload.COUNTER: 
 """The tables of the workloads that speak CQL."""
 
 COLLECTIONS = {
-    Workload.QUEUE: paxos_collections.QUEUE,
-    Workload.PRIORITY: paxos_collections.PRIORITY,
-    Workload.STREAM: paxos_collections.STREAM,
+    Workload.QUEUE: conditional_collections.QUEUE,
+    Workload.PRIORITY: conditional_collections.PRIORITY,
+    Workload.STREAM: conditional_collections.STREAM,
 }
 """The kinds of the workloads that use the Redis door."""
 
@@ -127,7 +127,7 @@ class Partition:
     def initial(self) -> State:
         """What it holds before anybody wrote."""
         if self.workload in COLLECTIONS:
-            return paxos_collections.initial_of(COLLECTIONS[self.workload])
+            return conditional_collections.initial_of(COLLECTIONS[self.workload])
         return (None,) * len(self.keys) if self.workload is Workload.GROUP else None
 
     @property
@@ -226,7 +226,7 @@ class ConditionalClients:
             self.cql.ask(machine, (table, partition.tag), action, partial(self._hear, request))
             return request
         if partition.workload in COLLECTIONS:
-            assert isinstance(action, paxos_collections.KINDS)
+            assert isinstance(action, conditional_collections.KINDS)
             self.door.ask(machine, partition.tag, action, partial(self._hear, request))
             return request
         writes = may_write(action)

@@ -12,8 +12,7 @@ from anel.simulation.checkers.sequential import (
     PutIfAbsent,
     PutIfPresent,
 )
-from anel.simulation.workloads import conditional_collections as paxos_collections
-from anel.simulation.workloads import conditional_cql as paxos_cql
+from anel.simulation.workloads import conditional_collections, conditional_cql
 from anel.simulation.workloads.conditional_actions import Step, Together
 from anel.simulation.workloads.conditional_clients import (
     COLLECTIONS,
@@ -33,10 +32,10 @@ def action_of(random: Random, asked: ConditionalClients, partition: Partition) -
     if table is not None:
         seen = asked.seen.get(partition.tag)
         assert seen is None or isinstance(seen, int)
-        return paxos_cql.action_of(random, table, seen, asked.new_number)
+        return conditional_cql.action_of(random, table, seen, asked.new_number)
     if partition.workload in COLLECTIONS:
         kind = COLLECTIONS[partition.workload]
-        return paxos_collections.action_of(kind, random, asked.new_value)
+        return conditional_collections.action_of(kind, random, asked.new_value)
     return _DRAWN[partition.workload](random, asked, partition)
 
 
@@ -98,7 +97,7 @@ def transaction_of(random: Random, asked: ConditionalClients) -> Together:
 def looking(partition: Partition) -> Action:
     """Return what reads a whole partition."""
     if partition.workload in COLLECTIONS:
-        return paxos_collections.Look(COLLECTIONS[partition.workload])
+        return conditional_collections.Look(COLLECTIONS[partition.workload])
     return Together(_BOTH) if partition.workload is Workload.GROUP else Get()
 
 
@@ -118,4 +117,4 @@ def writing(asked: ConditionalClients, partition: Partition) -> Action:
         case Workload.SERIAL:
             return Put(asked.new_number())
         case Workload.QUEUE | Workload.PRIORITY | Workload.STREAM:
-            return paxos_collections.Take(COLLECTIONS[partition.workload])
+            return conditional_collections.Take(COLLECTIONS[partition.workload])

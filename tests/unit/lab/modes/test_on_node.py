@@ -54,6 +54,7 @@ def test_a_key_of_no_keyspace_has_no_way() -> None:
 
 def test_requests_that_knew_their_replicas_are_told_from_those_that_asked() -> None:
     ring, node = ring_of("chord")
+    ring.create_plain_table()
     clients = Clients(ring)
     for _ in range(2):
         for number in range(40):

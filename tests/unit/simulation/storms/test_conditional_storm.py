@@ -1,5 +1,7 @@
 """A run of conditional writes is judged, counted, told, and never ends without an answer."""
 
+from dataclasses import replace
+
 from anel.node.node import Node
 from anel.paxos.proposer import Proposer
 from anel.simulation.ring import Parts
@@ -46,7 +48,9 @@ def test_a_request_that_is_never_answered_is_complained_of() -> None:
     def silence(node: Node) -> None:
         node.proposers.proposer = Silent
 
-    run = any_scripted(calm(Workload.COUNT), parts=Parts(prepare=silence))
+    run = any_scripted(
+        replace(calm(Workload.COUNT), agreement="rounds"), parts=Parts(prepare=silence)
+    )
     assert "after the calm" in " ".join(run.run().complaints)
 
 
@@ -54,7 +58,9 @@ def test_what_a_node_raises_is_a_complaint_with_counts() -> None:
     def broken(node: Node) -> None:
         node.proposers.proposer = lambda *_: 1 / 0  # type: ignore[assignment]
 
-    run = any_scripted(calm(Workload.COUNT), parts=Parts(prepare=broken))
+    run = any_scripted(
+        replace(calm(Workload.COUNT), agreement="rounds"), parts=Parts(prepare=broken)
+    )
     verdict = run.run()
     assert "ZeroDivisionError" in verdict.complaints[0]
     assert isinstance(verdict, ConditionalVerdict)
