@@ -189,10 +189,20 @@ register(
         evaluators={
             "DYNAMODB": "anel.doors.aws.dynamodb.evaluator:evaluate",
             "DYNAMODB_TOKEN": "anel.doors.aws.dynamodb.tokens:evaluate",
+            "DYNAMODB_STREAM": "anel.doors.aws.dynamodb.streams.shards:evaluate",
         },
-        due_rows={"dynamodb": LOCKS_ONLY, "anel_aws.transactions": LOCKS_ONLY},
+        due_rows={
+            "dynamodb": "anel.doors.aws.dynamodb.streams.relay:relay_overdue",
+            "anel_aws.transactions": LOCKS_ONLY,
+        },
         not_restored=("anel_aws.transactions",),
-        index_classes={"dynamodb": IndexClass("anel.doors.aws.dynamodb.indexes:sort_key_of")},
+        index_classes={
+            "dynamodb": IndexClass("anel.doors.aws.dynamodb.indexes:sort_key_of"),
+            "dynamodb_ttl": IndexClass(
+                "anel.doors.aws.dynamodb.time_to_live:sort_key_of",
+                on_due="anel.doors.aws.dynamodb.time_to_live:delete_expired",
+            ),
+        },
         samples="tests.promises.samples.aws",
     )
 )

@@ -134,6 +134,12 @@ def cell(name: bytes, value: bytes, timestamp: int, path: bytes = b"") -> Entry:
     return Entry(Kind.CELL, name, path, timestamp, value)
 
 
+def expiring_cell(name: bytes, value: bytes, timestamp: int, expiry_ms: int) -> Entry:
+    """Make a cell that is live until `expiry_ms`, and then leaves with a purge."""
+    ttl_s = max(1, (expiry_ms - timestamp // 1000) // 1000)
+    return Entry(Kind.EXPIRING, name, b"", timestamp, value, expiry_ms, ttl_s, timestamp)
+
+
 def tombstone(name: bytes, timestamp: int, issued: int, path: bytes = b"") -> Entry:
     """Make the tombstone of one cell."""
     return Entry(Kind.TOMBSTONE, name, path, timestamp, issued=issued)

@@ -30,6 +30,7 @@ class Language(IntEnum):
     FILES = 6  # File names; needs `Feature.FILES` on all nodes.
     RESTORE_KEYS = 7  # Redis keys of a backup; since `Feature.RESTORE_KEYS`.
     DYNAMODB = 8  # Items of DynamoDB tables; since `Feature.DYNAMODB`.
+    DYNAMODB_STREAM = 9  # Shards of DynamoDB's streams.
     DYNAMODB_TOKEN = 15  # Idempotency tokens of DynamoDB's transactions.
     TRANSACTION = 16  # The steps of a transaction over several partitions.
     EXTERNAL = 255  # Reserved for a door that is registered from outside this package.

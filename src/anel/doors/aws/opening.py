@@ -6,6 +6,7 @@ from typing import Protocol
 
 from anel.doors.aws.door import AwsDoor
 from anel.doors.aws.dynamodb.service import DynamoDb
+from anel.doors.aws.dynamodb.streams import service as streams
 from anel.doors.aws.ring import Ring
 from anel.doors.aws.service import Service
 from anel.doors.aws.sts import Sts
@@ -25,6 +26,7 @@ def open_door(host: AwsHost) -> OpenDoor:
     ring = Ring(host.backend)
     services: dict[str, Service] = {
         "DynamoDB_20120810": DynamoDb(ring),
+        "DynamoDBStreams_20120810": DynamoDb(ring, streams.OPERATIONS),
         "2011-06-15": Sts(),
     }
     door = AwsDoor(host.backend, services, Gate(host.names), host.draw)

@@ -12,6 +12,7 @@ from anel.doors.kit.backend import Backend, Page, Table
 from anel.doors.kit.schema_port import Change
 from anel.errors import AnelError, InvalidRequest
 from anel.flow import Signal
+from anel.programs.port import Ran
 from anel.programs.program import Program
 
 T = TypeVar("T")
@@ -32,6 +33,10 @@ class Ring:
         table = self.backend.table(keyspace, name)
         assert table is not None
         return table
+
+    def submit(self, table: Table, program: Program, done: Ran) -> None:
+        """Start a program, for callers that are no flow."""
+        self.backend.programs.run(table, program, _SERIAL, _QUORUM, done)
 
     async def run(self, table: Table, program: Program) -> bytes:
         """Run a program and return its answer."""
@@ -78,7 +83,7 @@ class Ring:
 
     def _start(self, table: Table, program: Program) -> Signal[bytes | AnelError]:
         done: Signal[bytes | AnelError] = Signal()
-        self.backend.programs.run(table, program, _SERIAL, _QUORUM, done.fire)
+        self.submit(table, program, done.fire)
         return done
 
 

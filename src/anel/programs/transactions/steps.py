@@ -32,7 +32,7 @@ from anel.storage.store import Record
 RECORD = b"\0record"  # On disk: never change.
 LEASE_MS = 1_000  # An attempt that was not renewed for this long may be aborted by the sweeper.
 COMMIT_WITHIN_MS = 30_000
-_RECORD_TTL_S = 2 * COMMIT_WITHIN_MS // 1000  # The other half allows for clocks that differ.
+_RECORD_LASTS_MS = 2 * COMMIT_WITHIN_MS  # The other half allows for clocks that differ.
 
 Call: TypeAlias = tuple[int, bytes]
 """The language and payload of a door's program."""
@@ -241,12 +241,10 @@ def next_status(step: RecordStep, status: Status, now_ms: int) -> Status:
 
 
 def _record_row(status: Status, moment: Moment) -> bytes:
-    now = moment.timestamp
-    cell = row.cell(RECORD, _encode(status), now)
+    now, value = moment.timestamp, _encode(status)
     if status.state is State.COMMITTED:
-        return row.encode([cell, due_cell(moment.now_ms + LEASE_MS, now)])
-    expiry_ms = max(moment.now_ms, status.attempt.began_ms) + _RECORD_TTL_S * 1000
-    expiring = cell._replace(
-        kind=row.Kind.EXPIRING, expiry_ms=expiry_ms, ttl_s=_RECORD_TTL_S, issued=now
-    )
-    return row.encode([expiring, due_cell(None, now)])
+        return row.encode(
+            [row.cell(RECORD, value, now), due_cell(moment.now_ms + LEASE_MS, now)]
+        )
+    expiry_ms = max(moment.now_ms, status.attempt.began_ms) + _RECORD_LASTS_MS
+    return row.encode([row.expiring_cell(RECORD, value, now, expiry_ms), due_cell(None, now)])

@@ -84,7 +84,7 @@ class Catalog:
             schema = _with_indexes(schema, stamp, name, added)
             return schema.set_options(KEYSPACE, table.stored.name, settings.options(), stamp)
 
-        await self._change("alter", name, change)
+        await self.change("alter", name, change)
         return self._require(name)
 
     async def drop(self, name: str, check: Callable[[ItemTable], None]) -> None:
@@ -94,11 +94,13 @@ class Catalog:
             check(table)
             return schema.drop_table(KEYSPACE, table.stored.name)
 
-        await self._change("drop", name, change)
+        await self.change("drop", name, change)
 
-    async def _change(
+    async def change(
         self, verb: str, name: str, change: Callable[[Schema, Stamp, ItemTable], Schema]
     ) -> None:
+        """Commit a change of the schema that is computed from a table's latest state."""
+
         def attempt(schema: Schema, stamp: Stamp) -> Schema:
             keyspace = schema.keyspace(KEYSPACE, self._schema.keyspace(KEYSPACE))
             stored = None if keyspace is None else keyspace.table(stored_name(name))

@@ -6,6 +6,7 @@ from typing import NamedTuple
 from anel.data.dynamodb_rows import KEYSPACE
 from anel.doors.aws.dynamodb.catalog import Catalog, not_found, table_name
 from anel.doors.aws.dynamodb.statistics import Statistics
+from anel.doors.aws.dynamodb.streams.relay import Relay
 from anel.doors.aws.dynamodb.table import ItemTable, stored_name
 from anel.doors.aws.ring import Ring
 from anel.doors.aws.service import Caller
@@ -19,6 +20,7 @@ class Context(NamedTuple):
     ring: Ring
     catalog: Catalog
     statistics: Statistics
+    relay: Relay
     caller: Caller
 
     def table(self, name_or_arn: str, *permissions: Permission) -> ItemTable:

@@ -9,11 +9,20 @@ from typing import TypeAlias
 
 import msgspec
 
+from anel.data import row
 from anel.data.dynamodb_rows import StoredItem, read_item, write_item
 from anel.doors.aws.dynamodb.expressions.conditions import holds
 from anel.doors.aws.dynamodb.expressions.tree import Action, Call
 from anel.doors.aws.dynamodb.expressions.updates import apply_update, check_updated_size
 from anel.doors.aws.dynamodb.keys import KeySchema
+from anel.doors.aws.dynamodb.streams.outbox import (
+    Feed,
+    ItemChange,
+    change_of,
+    is_full,
+    outbox_in,
+    outbox_row,
+)
 from anel.doors.aws.dynamodb.values import Item, decode_item, encode_item, item_size
 from anel.doors.aws.errors import ValidationError
 from anel.errors import CorruptData
@@ -62,12 +71,21 @@ class Write(msgspec.Struct, frozen=True, array_like=True, tag=1):
 
     Attributes:
         returns_items: The answer is to hold the item before and after the change.
+        feed: Set if the table has a stream.
     """
 
     suffix: bytes
     change: Change
     condition: Call | None = None
     returns_items: bool = False
+    feed: Feed | None = None
+
+
+class Clear(msgspec.Struct, frozen=True, array_like=True, tag=2):
+    """Removes the changes up to a stamp from the outbox of the row `suffix`."""
+
+    suffix: bytes
+    up_to: int
 
 
 class ItemResult(msgspec.Struct, frozen=True, array_like=True):
@@ -75,17 +93,21 @@ class ItemResult(msgspec.Struct, frozen=True, array_like=True):
 
     Attributes:
         refusal: The message of a validation error that depends on the stored item.
+        is_throttled: Nothing was written, because the item's outbox is full.
+        outbox: All changes of the item that its stream may lack; the caller relays them.
     """
 
     old: StoredItem | None = None
     new: StoredItem | None = None
     condition_failed: bool = False
     refusal: str = ""
+    is_throttled: bool = False
+    outbox: list[ItemChange] = []
 
 
 encode = msgspec.msgpack.Encoder().encode
 decode_result = msgspec.msgpack.Decoder(ItemResult).decode
-_decode_payload = msgspec.msgpack.Decoder(Read | Write).decode
+_decode_payload = msgspec.msgpack.Decoder(Read | Write | Clear).decode
 
 
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
@@ -95,28 +117,41 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     except msgspec.DecodeError as error:
         raise CorruptData(f"cannot decode a DynamoDB program: {error}") from error
     require_unlocked(rows)
-    old = read_item(rows[request.suffix])
+    raw = rows[request.suffix]
     if isinstance(request, Read):
-        return Outcome(encode(ItemResult(old)))
+        return Outcome(encode(ItemResult(read_item(raw))))
+    if isinstance(request, Clear):
+        return _clear(request, outbox_in(raw), moment)
+    return _write(request, raw, moment)
 
-    shown = old if request.returns_items else None
-    if request.condition is not None and not holds(request.condition, attributes_of(old)):
+
+def _write(write: Write, raw: bytes, moment: Moment) -> Outcome:
+    """Change an item. Every change of an item is made here, so its stream misses none."""
+    old = read_item(raw)
+    if write.condition is not None and not holds(write.condition, attributes_of(old)):
+        shown = old if write.returns_items else None
         return Outcome(encode(ItemResult(shown, condition_failed=True)))
     try:
-        new = _changed(request.change, old)
+        new = _changed(write.change, old)
     except ValidationError as error:
         return Outcome(encode(ItemResult(refusal=error.message)))
-    result = ItemResult(old, new) if request.returns_items else ItemResult()
-    return Outcome(encode(result), replace_item(request, old, new, moment))
-
-
-def replace_item(
-    write: Write, old: StoredItem | None, new: StoredItem | None, moment: Moment
-) -> tuple[tuple[bytes, bytes], ...]:
-    """Return the records that turn `old` into `new`. Every change of an item is made here."""
+    items = (old, new) if write.returns_items else (None, None)
     if new == old:
-        return ()
-    return ((write.suffix, write_item(new, moment.timestamp)),)
+        return Outcome(encode(ItemResult(*items)))
+    value, outbox = write_item(new, moment.timestamp), []
+    if write.feed is not None:
+        outbox = outbox_in(raw)
+        if is_full(outbox):
+            return Outcome(encode(ItemResult(is_throttled=True)))
+        outbox.append(change_of(write.feed, old, new, moment))
+        value = row.merge(value, outbox_row(outbox, moment))
+    return Outcome(encode(ItemResult(*items, outbox=outbox)), ((write.suffix, value),))
+
+
+def _clear(clear: Clear, outbox: list[ItemChange], moment: Moment) -> Outcome:
+    left = [change for change in outbox if change.stamp > clear.up_to]
+    records = ((clear.suffix, outbox_row(left, moment)),) if len(left) < len(outbox) else ()
+    return Outcome(encode(ItemResult(outbox=left)), records)
 
 
 def stored(item: Item) -> StoredItem:

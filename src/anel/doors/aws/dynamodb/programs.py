@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 
+from anel.data.mutation import PREFIX_HEAD_SIZE
 from anel.doors.aws.dynamodb.evaluator import (
     Change,
     Put,
@@ -12,6 +13,7 @@ from anel.doors.aws.dynamodb.evaluator import (
     stored,
 )
 from anel.doors.aws.dynamodb.expressions.tree import Action, Call, Constant, Path
+from anel.doors.aws.dynamodb.streams.outbox import Feed
 from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.dynamodb.values import Item
 from anel.doors.aws.errors import InvalidParameterError, ValidationError
@@ -32,11 +34,16 @@ def write_program(
     condition: Call | None = None,
     *,
     returns_items: bool = False,
+    by_service: bool = False,
 ) -> Program:
     """Return the program for one write; `key` may be the whole item."""
     suffix = table.suffix(key)
-    payload = encode(Write(suffix, change, condition, returns_items))
-    return Program(Language.DYNAMODB, table.prefix(key), (suffix,), payload, writes=True)
+    prefix, feed = table.prefix(key), None
+    if (stream := table.stream) is not None:
+        shard = stream.shard_of(prefix[PREFIX_HEAD_SIZE:])
+        feed = Feed(shard, stream.view_type, stored(table.key.key_of(key)), by_service)
+    payload = encode(Write(suffix, change, condition, returns_items, feed))
+    return Program(Language.DYNAMODB, prefix, (suffix,), payload, writes=True)
 
 
 def put_of(item: Item) -> Put:

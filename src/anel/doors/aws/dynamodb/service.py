@@ -1,6 +1,9 @@
 """The DynamoDB API: finds a request's operation, checks its shape, and runs it."""
 
+from collections.abc import Mapping
+
 from anel.data.dynamodb_rows import KEYSPACE
+from anel.doors.aws.dynamodb import time_to_live
 from anel.doors.aws.dynamodb.catalog import Catalog
 from anel.doors.aws.dynamodb.context import Context, Operation
 from anel.doors.aws.dynamodb.operations import (
@@ -12,6 +15,7 @@ from anel.doors.aws.dynamodb.operations import (
     transactions,
 )
 from anel.doors.aws.dynamodb.statistics import Statistics
+from anel.doors.aws.dynamodb.streams.relay import Relay
 from anel.doors.aws.errors import AwsError, ValidationError, shown
 from anel.doors.aws.ring import Ring
 from anel.doors.aws.service import Caller
@@ -24,19 +28,24 @@ OPERATIONS: dict[str, Operation] = {
     **batches.OPERATIONS,
     **queries.OPERATIONS,
     **transactions.OPERATIONS,
+    **time_to_live.OPERATIONS,
 }
 
 
 class DynamoDb:
+    """Serves the operations on tables and items, or with other `operations` those on streams."""
+
     namespace = "com.amazonaws.dynamodb.v20120810"
 
-    def __init__(self, ring: Ring) -> None:
+    def __init__(self, ring: Ring, operations: Mapping[str, Operation] = OPERATIONS) -> None:
+        self._operations = operations
+        self._relay = Relay(ring)
         self._ring = ring
         self.catalog = Catalog(ring)
         self._statistics = Statistics(ring)
 
     async def handle(self, operation: str, request: Json, caller: Caller) -> Json:
-        known = OPERATIONS.get(operation)
+        known = self._operations.get(operation)
         if known is None:
             raise AwsError(
                 "UnknownOperationException",
@@ -45,7 +54,7 @@ class DynamoDb:
         self._check_ring(operation)
         known.shape.validate(request)
         return await known.run(
-            Context(self._ring, self.catalog, self._statistics, caller), request
+            Context(self._ring, self.catalog, self._statistics, self._relay, caller), request
         )
 
     def _check_ring(self, operation: str) -> None:

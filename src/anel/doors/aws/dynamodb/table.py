@@ -12,6 +12,7 @@ from anel.data.schema.schema_state import Column, OptionValue, TableDefinition
 from anel.data.token import murmur3_token, prefix_of
 from anel.doors.aws.dynamodb.indexes import INDEX_CLASS, IndexSettings, settings_of
 from anel.doors.aws.dynamodb.keys import CQL_TYPES, KeyAttribute, KeySchema, sort_keys
+from anel.doors.aws.dynamodb.streams.outbox import Stream
 from anel.doors.aws.dynamodb.values import Item
 from anel.doors.aws.shapes import Json
 from anel.limits import KEYSPACE_NAME_MAX
@@ -26,6 +27,7 @@ class TableSettings(msgspec.Struct, frozen=True, omit_defaults=True):
         throughput: The members ProvisionedThroughput, OnDemandThroughput and WarmThroughput as
             they were given. They are reported back, and limit nothing.
         index_throughput: The same for each global index, by name.
+        streams: The oldest first; only the last one may still be enabled.
     """
 
     name: str
@@ -37,6 +39,7 @@ class TableSettings(msgspec.Struct, frozen=True, omit_defaults=True):
     table_class: str = ""
     is_protected: bool = False
     tags: dict[str, str] = {}
+    streams: tuple[Stream, ...] = ()
 
     def options(self) -> dict[str, OptionValue]:
         return {SETTINGS_OPTION: msgspec.json.encode(self).decode()}
@@ -58,6 +61,7 @@ class ItemTable:
         stored: The table of the ring that holds the items.
         indexes: The settings of its secondary indexes, by name.
         stored_indexes: The ring's indexes behind them, by the same names.
+        stream: The stream that is enabled, if any.
     """
 
     def __init__(self, stored: Table) -> None:
@@ -66,6 +70,7 @@ class ItemTable:
         self.settings = msgspec.json.decode(text, type=TableSettings)
         self.name = self.settings.name
         self.key = self.settings.key
+        self.stream = next((s for s in self.settings.streams if s.disabled_ms is None), None)
         pairs = [(settings_of(i), i) for i in stored.indexes if i.class_name == INDEX_CLASS]
         pairs.sort(key=lambda pair: pair[0].name)
         self.indexes = {settings.name: settings for settings, _ in pairs}

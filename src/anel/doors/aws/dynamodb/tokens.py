@@ -24,7 +24,7 @@ from anel.doors.kit.backend import Table
 from anel.programs.program import Language, Moment, Outcome, Program
 from anel.programs.transactions.locks import require_unlocked
 
-TOKEN_TTL_S = 600  # As at AWS.
+TOKEN_LASTS_MS = 10 * 60_000  # As at AWS.
 
 _TABLE = "transactions"
 _COLUMNS = (Column("token", "blob", "partition"), Column("attempt", "blob", "clustering"))
@@ -86,6 +86,5 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
             verdict = Verdict.SUPERSEDED
     if verdict is not Verdict.FREE:
         return Outcome(bytes([verdict]))
-    now, expiry_ms = moment.timestamp, moment.now_ms + TOKEN_TTL_S * 1000
-    cell = row.Entry(row.Kind.EXPIRING, _CELL, b"", now, payload, expiry_ms, TOKEN_TTL_S, now)
+    cell = row.expiring_cell(_CELL, payload, moment.timestamp, moment.now_ms + TOKEN_LASTS_MS)
     return Outcome(bytes([verdict]), ((_SUFFIX, row.encode([cell])),))

@@ -148,7 +148,15 @@ async def _run(context: Context, entries: Sequence[_Entry]) -> list[ItemResult |
             is_harmless = not entry.program.writes or isinstance(answer, _NOT_APPLIED)
             if not (has_success and is_harmless):
                 raise answer
-    return [decode_result(answer) if isinstance(answer, bytes) else None for answer in answers]
+    results = [
+        decode_result(answer) if isinstance(answer, bytes) else None for answer in answers
+    ]
+    await context.relay.publish(
+        (entry.program, result)
+        for entry, result in zip(entries, results, strict=True)
+        if result
+    )
+    return [None if result is None or result.is_throttled else result for result in results]
 
 
 def _consumed(request: Json, capacities: dict[str, Capacity]) -> Json:

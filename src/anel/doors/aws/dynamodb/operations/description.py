@@ -1,11 +1,13 @@
 """Writes the TableDescription that the operations on tables return."""
 
 from collections.abc import Container
+from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
 from anel.doors.aws.dynamodb.indexes import IndexSettings
 from anel.doors.aws.dynamodb.keys import KeySchema
 from anel.doors.aws.dynamodb.statistics import Census, Totals
+from anel.doors.aws.dynamodb.streams.outbox import Stream
 from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json
@@ -15,6 +17,15 @@ _WARM_ON_DEMAND = (12_000, 4_000)  # Reads and writes a second of a new on-deman
 
 def table_arn(table: ItemTable, caller: Caller) -> str:
     return caller.arn("dynamodb", f"table/{table.name}")
+
+
+def stream_label(stream: Stream) -> str:
+    enabled = datetime(1970, 1, 1, tzinfo=UTC) + timedelta(milliseconds=stream.enabled_ms)
+    return enabled.isoformat(timespec="milliseconds").removesuffix("+00:00")
+
+
+def stream_arn(table: ItemTable, stream: Stream, caller: Caller) -> str:
+    return f"{table_arn(table, caller)}/stream/{stream_label(stream)}"
 
 
 def describe(
@@ -49,6 +60,15 @@ def describe(
         description["BillingModeSummary"] = {"BillingMode": settings.billing_mode}
     if settings.table_class:
         description["TableClassSummary"] = {"TableClass": settings.table_class}
+    if settings.streams:
+        description["LatestStreamArn"] = stream_arn(table, settings.streams[-1], caller)
+        description["LatestStreamLabel"] = stream_label(settings.streams[-1])
+    if table.stream is not None:
+        view_type = table.stream.view_type
+        description["StreamSpecification"] = {
+            "StreamEnabled": True,
+            "StreamViewType": view_type,
+        }
     for index in table.indexes.values():
         described = _index(index, arn, census.indexes.get(index.name, Totals()))
         if not index.is_local:

@@ -35,6 +35,8 @@ from anel.doors.aws.errors import AwsError, NotBuiltError, ValidationError
 from anel.doors.aws.shapes import Json, MapOf, OneOf, Shape, Structure, Text
 from anel.security.permissions import Permission
 
+STREAM_IS_BEHIND = "The item has too many changes that its stream has not taken yet"
+
 
 async def get_item(context: Context, request: Json) -> Json:
     check_style(request, [PROJECTION])
@@ -123,7 +125,10 @@ async def _write(
     returns_items = shows_conflict or _returns_values(request) or wants_capacity(request)
     program = programs.write_program(table, key, change, condition, returns_items=returns_items)
     result = decode_result(await context.ring.run(table.stored, program))
+    await context.relay.publish([(program, result)])
 
+    if result.is_throttled:
+        raise AwsError("ThrottlingException", STREAM_IS_BEHIND)
     if result.condition_failed:
         fields = {"Item": render(result.old)} if shows_conflict and result.old else {}
         raise AwsError(

@@ -35,11 +35,6 @@ async def list_tags_of_resource(context: Context, request: Json) -> Json:
     return {"Tags": [{"Key": key, "Value": value} for key, value in tags.items()]}
 
 
-async def describe_time_to_live(context: Context, request: Json) -> Json:
-    context.managed_table(request["TableName"])
-    return {"TimeToLiveDescription": {"TimeToLiveStatus": "DISABLED"}}
-
-
 async def describe_continuous_backups(context: Context, request: Json) -> Json:
     context.managed_table(request["TableName"])
     return {
@@ -124,7 +119,6 @@ OPERATIONS = {
     "UntagResource": Operation(_resource_shape(TagKeys=ListOf(Text(1, 128))), untag_resource),
     "ListTagsOfResource": Operation(_resource_shape(), list_tags_of_resource),
     "GetResourcePolicy": Operation(_resource_shape(), get_resource_policy),
-    "DescribeTimeToLive": Operation(members.TABLE_ONLY, describe_time_to_live),
     "DescribeContinuousBackups": Operation(members.TABLE_ONLY, describe_continuous_backups),
     "DescribeContributorInsights": Operation(members.TABLE_ONLY, describe_contributor_insights),
     "DescribeKinesisStreamingDestination": Operation(

@@ -5,6 +5,8 @@ at once: the SDKs' waiters would otherwise sleep for 20 seconds.
 """
 
 from functools import partial
+from hashlib import blake2b
+from typing import get_args
 
 from msgspec.structs import replace
 
@@ -15,6 +17,7 @@ from anel.doors.aws.dynamodb.indexes import IndexSettings
 from anel.doors.aws.dynamodb.operations import definitions, members
 from anel.doors.aws.dynamodb.operations.description import describe
 from anel.doors.aws.dynamodb.statistics import Census
+from anel.doors.aws.dynamodb.streams.outbox import Stream, ViewType
 from anel.doors.aws.dynamodb.table import ItemTable, TableSettings
 from anel.doors.aws.errors import (
     AwsError,
@@ -33,6 +36,7 @@ from anel.doors.aws.shapes import (
     Structure,
     Text,
 )
+from anel.limits import DYNAMODB_STREAMS_MAX
 from anel.security.permissions import Permission, keyspace_path
 
 _TABLES_PER_PAGE = 100
@@ -63,6 +67,7 @@ async def create_table(context: Context, request: Json) -> Json:
     ]
     definitions.check_indexes(indexes)
     definitions.check_all_used(types, [key, *(index.key for index in indexes)])
+    stream = _new_stream(context, request)
     settings = TableSettings(
         name=table_name(request["TableName"]),
         key=key,
@@ -73,6 +78,7 @@ async def create_table(context: Context, request: Json) -> Json:
         table_class=request.get("TableClass", ""),
         is_protected=request.get("DeletionProtectionEnabled", False),
         tags=definitions.with_tags({}, request.get("Tags", [])),
+        streams=() if stream is None else (stream,),
     )
     context.caller.require(Permission.CREATE, keyspace_path(KEYSPACE))
     table = await context.catalog.create(settings, indexes)
@@ -92,7 +98,15 @@ async def update_table(context: Context, request: Json) -> Json:
         )
     _check_index_updates(request.get("GlobalSecondaryIndexUpdates", []))
     name = context.managed_table(request["TableName"], Permission.ALTER).name
-    table = await context.catalog.alter(name, partial(_updated, request))
+    stream, now_ms = _new_stream(context, request), context.ring.backend.now_ms()
+
+    def alter(table: ItemTable) -> tuple[TableSettings, list[IndexSettings]]:
+        settings, indexes = _updated(request, table)
+        if "StreamSpecification" in request:
+            settings = replace(settings, streams=_switched(table, stream, now_ms))
+        return settings, indexes
+
+    table = await context.catalog.alter(name, alter)
     return {"TableDescription": await _current(context, table)}
 
 
@@ -123,8 +137,39 @@ def _check_built(request: Json) -> None:
             raise NotBuiltError(name)
     if request.get("SSESpecification", {}).get("Enabled"):
         raise NotBuiltError("Encryption with a KMS key (SSESpecification)")
-    if request.get("StreamSpecification", {}).get("StreamEnabled"):
-        raise NotBuiltError("StreamSpecification")
+
+
+def _new_stream(context: Context, request: Json) -> Stream | None:
+    """Return the stream that a request enables, with a shard for every three nodes."""
+    wanted = request.get("StreamSpecification", {"StreamEnabled": False})
+    if not wanted["StreamEnabled"]:
+        return None
+    if "StreamViewType" not in wanted:
+        raise InvalidParameterError(
+            "StreamViewType must be specified when StreamEnabled is true"
+        )
+    backend = context.ring.backend
+    name = f"{table_name(request['TableName'])}/{backend.now()}".encode()
+    shards = max(1, len(backend.places("aws")) // 3)
+    id_ = blake2b(name, digest_size=16).hexdigest()
+    return Stream(id_, wanted["StreamViewType"], shards, backend.now_ms())
+
+
+def _switched(table: ItemTable, new: Stream | None, now_ms: int) -> tuple[Stream, ...]:
+    """Return a table's streams after a new one is enabled, or without one its own is disabled."""
+    kept = [stream for stream in table.settings.streams if stream.is_readable(now_ms)]
+    if new is None:
+        if table.stream is None:
+            raise ValidationError(f"Table has no stream to disable: TableName: {table.name}")
+        return (*kept[:-1], replace(table.stream, disabled_ms=now_ms))
+    if table.stream is not None:
+        raise ValidationError(f"Table already has an enabled stream: TableName: {table.name}")
+    if len(kept) >= DYNAMODB_STREAMS_MAX:
+        message = f"A table may enable at most {DYNAMODB_STREAMS_MAX} streams within 24 hours"
+        raise AwsError("LimitExceededException", message)
+    # The time of enabling is the stream's label, so it must differ from the earlier ones.
+    enabled_ms = max([new.enabled_ms, *(stream.enabled_ms + 1 for stream in kept)])
+    return (*kept, replace(new, enabled_ms=enabled_ms))
 
 
 def _check_billing(billing_mode: str, request: Json, *, is_provisioned: bool) -> None:
@@ -240,7 +285,10 @@ _SETTINGS: dict[str, Shape] = {
     "TableClass": OneOf("STANDARD", "STANDARD_INFREQUENT_ACCESS"),
     "DeletionProtectionEnabled": Boolean(),
     "SSESpecification": Structure({"Enabled": Boolean()}),
-    "StreamSpecification": Structure({"StreamEnabled": Boolean()}, required=("StreamEnabled",)),
+    "StreamSpecification": Structure(
+        {"StreamEnabled": Boolean(), "StreamViewType": OneOf(*get_args(ViewType))},
+        required=("StreamEnabled",),
+    ),
     **_NOT_BUILT,
 }
 _CREATE = Structure(

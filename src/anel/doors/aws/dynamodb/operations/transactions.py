@@ -29,7 +29,7 @@ from anel.doors.aws.dynamodb.expressions.request import (
     read_expressions,
 )
 from anel.doors.aws.dynamodb.operations import members
-from anel.doors.aws.dynamodb.operations.items import render, writable_table
+from anel.doors.aws.dynamodb.operations.items import STREAM_IS_BEHIND, render, writable_table
 from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.dynamodb.tokens import Use, Verdict
 from anel.doors.aws.dynamodb.values import item_size, parse_item
@@ -141,7 +141,9 @@ async def write_atomically(
 
     def should_commit(answers: list[bytes]) -> bool:
         results = map(decode_result, answers[:count])
-        is_accepted = not any(each.condition_failed or each.refusal for each in results)
+        is_accepted = not any(
+            each.condition_failed or each.refusal or each.is_throttled for each in results
+        )
         return is_accepted and (not token or answers[count][0] == Verdict.FREE)
 
     answers: list[bytes] = await call(
@@ -159,6 +161,7 @@ async def write_atomically(
         case Verdict.FREE:
             results = [decode_result(answer) for answer in answers[:count]]
     _cancel_for([_reason(part, result) for part, result in zip(parts, results, strict=True)])
+    await context.relay.publish(zip(writes[:count], results, strict=True))
     return results
 
 
@@ -216,6 +219,8 @@ def _programs_of(parts: Sequence[Part]) -> list[Program]:
 def _reason(part: Part, result: ItemResult) -> Json:
     if isinstance(part.program, ValidationError):
         return {"Code": "ValidationError", "Message": part.program.message}
+    if result.is_throttled:
+        return {"Code": "ThrottlingError", "Message": STREAM_IS_BEHIND}
     if result.refusal:
         return {"Code": "ValidationError", "Message": result.refusal}
     if not result.condition_failed:

@@ -1,0 +1,120 @@
+"""A table's streams, and the outbox in which an item keeps the changes that a stream may lack."""
+
+from typing import Literal, TypeAlias
+
+import mmh3
+import msgspec
+
+from anel.data import row
+from anel.data.dynamodb_rows import StoredItem
+from anel.derived.due_index import due_cell
+from anel.limits import DYNAMODB_OUTBOX_BYTES_MAX, DYNAMODB_OUTBOX_CHANGES_MAX
+from anel.programs.program import Moment
+
+ViewType: TypeAlias = Literal["KEYS_ONLY", "NEW_IMAGE", "OLD_IMAGE", "NEW_AND_OLD_IMAGES"]
+
+OUTBOX = b"\0outbox"  # On disk: never change.
+RETENTION_MS = 24 * 3_600_000  # Of a record, and of a stream that was disabled; as at AWS.
+_DUE_AFTER_MS = 1_000  # By then the node that took the write has relayed it, unless it died.
+
+
+class Shard(msgspec.Struct, frozen=True, array_like=True):
+    """One shard of a stream, which is one partition of the ring.
+
+    Attributes:
+        enabled_ms: When the stream was enabled. The shard's first number is this in microseconds.
+    """
+
+    stream_id: str
+    enabled_ms: int
+    index: int
+
+
+class Stream(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A stream in a table's settings. Stored as JSON: never rename a field.
+
+    Attributes:
+        shards: Fixed when it is enabled, so that ring changes neither split shards nor void
+            iterators.
+    """
+
+    id: str
+    view_type: ViewType
+    shards: int
+    enabled_ms: int
+    disabled_ms: int | None = None
+
+    def is_readable(self, now_ms: int) -> bool:
+        return self.disabled_ms is None or now_ms < self.disabled_ms + RETENTION_MS
+
+    def shard(self, index: int) -> Shard:
+        return Shard(self.id, self.enabled_ms, index)
+
+    def shard_of(self, partition_key: bytes) -> Shard:
+        return self.shard(mmh3.hash(partition_key, signed=False) % self.shards)
+
+
+class Feed(msgspec.Struct, frozen=True, array_like=True):
+    """What a write needs to record its change. `by_service` marks a deletion by TTL."""
+
+    shard: Shard
+    view_type: ViewType
+    key: StoredItem
+    by_service: bool = False
+
+
+class ItemChange(msgspec.Struct, frozen=True, array_like=True):
+    """One change, as the outbox and the shard store it.
+
+    Attributes:
+        stamp: Of the write. The stamps of one item only grow.
+        old, new: The images, as far as the stream's view type shows them.
+    """
+
+    feed: Feed
+    stamp: int
+    time_ms: int
+    event: Literal["INSERT", "MODIFY", "REMOVE"]
+    old: StoredItem | None
+    new: StoredItem | None
+
+    @property
+    def size_bytes(self) -> int:
+        return sum(each.size_bytes for each in (self.feed.key, self.old, self.new) if each)
+
+
+_decode = msgspec.msgpack.Decoder(list[ItemChange]).decode
+
+
+def change_of(
+    feed: Feed, old: StoredItem | None, new: StoredItem | None, moment: Moment
+) -> ItemChange:
+    return ItemChange(
+        feed,
+        moment.timestamp,
+        moment.now_ms,
+        "INSERT" if old is None else "REMOVE" if new is None else "MODIFY",
+        old if "OLD" in feed.view_type else None,
+        new if "NEW" in feed.view_type else None,
+    )
+
+
+def outbox_in(raw: bytes) -> list[ItemChange]:
+    """Return the changes that wait in an item's raw row, the oldest first."""
+    cell = row.live(row.decode(raw), now_ms=0).cells.get((OUTBOX, b""))
+    return [] if cell is None else _decode(cell.value)
+
+
+def is_full(outbox: list[ItemChange]) -> bool:
+    """Return whether the item has to be throttled until its stream has caught up."""
+    size_bytes = sum(change.size_bytes for change in outbox)
+    return len(outbox) >= DYNAMODB_OUTBOX_CHANGES_MAX or size_bytes >= DYNAMODB_OUTBOX_BYTES_MAX
+
+
+def outbox_row(outbox: list[ItemChange], moment: Moment) -> bytes:
+    """Return the row that stores an outbox, and is due unless the outbox is empty."""
+    now = moment.timestamp
+    if not outbox:
+        return row.encode([row.tombstone(OUTBOX, now, now), due_cell(None, now)])
+    cell = row.cell(OUTBOX, msgspec.msgpack.encode(outbox), now)
+    return row.encode([cell, due_cell(outbox[0].time_ms + _DUE_AFTER_MS, now)])

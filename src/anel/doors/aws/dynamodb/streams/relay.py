@@ -1,0 +1,103 @@
+"""Moves changes from the outboxes of items to the shards of their streams."""
+
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from functools import partial
+
+from anel.data.mutation import TABLE_SIZE, prefix_of_key, suffix_in
+from anel.doors.aws.dynamodb.evaluator import Clear, ItemResult, decode_result, encode
+from anel.doors.aws.dynamodb.streams.outbox import ItemChange, Shard
+from anel.doors.aws.dynamodb.streams.shards import Append, shard_program, streams_table
+from anel.doors.aws.ring import Ring, call
+from anel.doors.kit.backend import Backend, Table
+from anel.doors.kit.key_batcher import BatchDone, KeyBatcher, Request
+from anel.env import Callback
+from anel.errors import AnelError
+from anel.flow import Flow, Signal
+from anel.programs.port import Ran
+from anel.programs.program import Language, Program
+
+_WAIT_MS = (
+    500  # A client finds its record at once, unless the shard's leader is being replaced.
+)
+
+
+class Relay:
+    """The appends of one node; those to one shard share a program."""
+
+    def __init__(self, ring: Ring) -> None:
+        self._ring = ring
+        self._batcher = KeyBatcher[Shard, list[ItemChange]](ring.backend.post)
+
+    async def publish(self, written: Iterable[tuple[Program, ItemResult]]) -> None:
+        """Relay the outboxes that some writes have returned, and wait a little for the appends."""
+        outboxes = [(program, result.outbox) for program, result in written if result.outbox]
+        if not outboxes:
+            return
+        backend, left = self._ring.backend, len(outboxes)
+        ended: Signal[None] = Signal()
+
+        def appended() -> None:
+            nonlocal left
+            left -= 1
+            if not left:
+                ended.fire(None)
+
+        for program, outbox in outboxes:
+            key = program.prefix + program.suffixes[0]
+            Flow(backend, partial(self.relay, key, outbox, appended))
+        timer = backend.set_timer(_WAIT_MS, partial(ended.fire, None))
+        await ended
+        timer.cancel()
+
+    async def relay(self, key: bytes, outbox: list[ItemChange], appended: Callback) -> None:
+        """Append an item's outbox and clear it. After a failure the row stays due."""
+        by_shard: dict[Shard, list[ItemChange]] = {}  # Two, if the stream was enabled anew.
+        for change in outbox:
+            by_shard.setdefault(change.feed.shard, []).append(change)
+        with suppress(AnelError):
+            try:
+                for shard, changes in by_shard.items():
+                    await call(partial(self._submit, shard, changes))
+            finally:
+                appended()
+            await self.clear(key, outbox[-1].stamp)
+
+    async def clear(self, key: bytes, up_to: int) -> list[ItemChange]:
+        """Remove the changes up to a stamp from an item's outbox, and return the others."""
+        table = self._ring.backend.table_by_id(key[:TABLE_SIZE])
+        if table is None:
+            return []
+        suffix = suffix_in(key)
+        payload = encode(Clear(suffix, up_to))
+        program = Program(
+            Language.DYNAMODB, prefix_of_key(key), (suffix,), payload, writes=True
+        )
+        return decode_result(await self._ring.run(table, program)).outbox
+
+    def _submit(self, shard: Shard, changes: list[ItemChange], done: Ran) -> None:
+        size_bytes = sum(change.size_bytes for change in changes)
+        self._batcher.submit(shard, Request(changes, size_bytes, done), self._append)
+
+    def _append(self, shard: Shard, batch: Sequence[list[ItemChange]], done: BatchDone) -> None:
+        def ended(answer: bytes | AnelError) -> None:
+            done(answer if isinstance(answer, AnelError) else [answer] * len(batch))
+
+        table = streams_table(self._ring)
+        append = Append([change for changes in batch for change in changes])
+        self._ring.submit(table, shard_program(table, shard, append), ended)
+
+
+def relay_overdue(
+    backend: Backend, table: Table, key: bytes, value: bytes, done: Callback
+) -> None:
+    """Relay an outbox that its writer has not cleared; see `Door.due_rows`."""
+    relay = Relay(Ring(backend))
+
+    async def run() -> None:
+        # `value` may not be durable yet, so a program reads the outbox again.
+        with suppress(AnelError):  # The row stays due.
+            if outbox := await relay.clear(key, up_to=0):
+                await relay.relay(key, outbox, lambda: None)
+
+    Flow(backend, run, done)

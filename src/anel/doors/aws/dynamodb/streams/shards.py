@@ -1,0 +1,166 @@
+r"""The language DYNAMODB_STREAM: appends changes to a shard, and reads them by number.
+
+A shard is one partition of `anel_aws.streams`, with three kinds of row::
+
+    head             its first number, its next one, and the time of its last record
+    mark, item       the stamp of the item's last change that was appended
+    record, number   one change; numbers have no gaps
+
+All of them expire, so a stream that is gone leaves nothing behind. A shard whose head has expired
+starts again at the present time in microseconds, which is above all its earlier numbers.
+"""
+
+from bisect import bisect_left
+from collections.abc import Mapping
+from hashlib import blake2b
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from anel.data import row
+from anel.data.mutation import ROW
+from anel.data.schema.schema import AWS
+from anel.data.schema.schema_state import Column, TableDefinition
+from anel.data.token import murmur3_token, prefix_of
+from anel.data.types.scalars import BLOB
+from anel.doors.aws.dynamodb.streams.outbox import RETENTION_MS, ItemChange, Shard
+from anel.doors.aws.ring import Ring
+from anel.doors.kit.backend import Table
+from anel.limits import DYNAMODB_PAGE_BYTES_MAX
+from anel.programs.program import Language, Moment, Outcome, Program
+from anel.programs.rows import Rows
+from anel.storage.store import Record
+
+_COLUMNS = (Column("shard", "blob", "partition"), Column("entry", "blob", "clustering"))
+_CELL = b"\0entry"  # On disk, like the three kinds of row: never change.
+_HEAD, _MARK, _RECORD = b"h", b"m", b"r"
+_MARKS_LAST_MS = (
+    RETENTION_MS + 3_600_000
+)  # Longer than any change that could still be appended.
+
+
+class Append(msgspec.Struct, frozen=True, array_like=True, tag=0):
+    """Appends changes, of which those of one item are in order; the answer is empty."""
+
+    changes: list[ItemChange]
+
+
+class ReadRecords(msgspec.Struct, frozen=True, array_like=True, tag=1):
+    """Reads up to `count` records from a number on, or from the oldest one if that is later."""
+
+    shard: Shard
+    start: int
+    count: int
+
+
+class Records(msgspec.Struct, frozen=True, array_like=True):
+    """The answer to a read.
+
+    Attributes:
+        first: The number of the first change, and where to read on if there is none.
+        end: The number that the shard's next change will get, at least.
+    """
+
+    first: int
+    end: int
+    changes: list[ItemChange]
+
+
+class _Head(NamedTuple):
+    first: int
+    end: int
+    last_ms: int
+
+
+_encode = msgspec.msgpack.encode
+_decode_payload = msgspec.msgpack.Decoder(Append | ReadRecords).decode
+_decode_change = msgspec.msgpack.Decoder(ItemChange).decode
+decode_records = msgspec.msgpack.Decoder(Records).decode
+
+
+def streams_table(ring: Ring) -> Table:
+    return ring.own_table(AWS, "streams", TableDefinition(_COLUMNS, serial=True))
+
+
+def shard_program(table: Table, shard: Shard, request: Append | ReadRecords) -> Program:
+    key = f"{shard.stream_id}/{shard.index}".encode()
+    prefix = prefix_of(table.id, murmur3_token(key), key)
+    writes = isinstance(request, Append)
+    return Program(Language.DYNAMODB_STREAM, prefix, (), _encode(request), writes)
+
+
+def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
+    """Evaluate a program; see `anel.programs.program.Evaluator`."""
+    assert isinstance(rows, Rows)
+    request = _decode_payload(payload)
+    if isinstance(request, Append):
+        return Outcome(b"", _append(request.changes, rows, moment))
+    return Outcome(_encode(_read(request, rows, moment)))
+
+
+def _append(changes: list[ItemChange], rows: Rows, moment: Moment) -> tuple[Record, ...]:
+    first, end, last_ms = _head(changes[0].feed.shard, rows, moment)
+    marks: dict[bytes, int] = {}
+    records = []
+    for change in changes:
+        mark = _suffix(_MARK, blake2b(change.feed.key.json, digest_size=16).digest())
+        appended = marks.get(mark) or int.from_bytes(_value(rows.read(mark), moment), "big")
+        if change.stamp <= appended or change.time_ms + RETENTION_MS <= moment.now_ms:
+            continue
+        # Times never decrease, so records expire in the order of their numbers.
+        last_ms = max(last_ms, change.time_ms)
+        value = _encode(replace(change, time_ms=last_ms))
+        records.append((_record_suffix(end), _row(value, last_ms + RETENTION_MS, moment)))
+        marks[mark] = change.stamp
+        end += 1
+    if not records:
+        return ()
+    expiry_ms = max(last_ms, moment.now_ms) + _MARKS_LAST_MS
+    values = {mark: stamp.to_bytes(8, "big") for mark, stamp in marks.items()}
+    values[_suffix(_HEAD)] = _encode(_Head(first, end, last_ms))
+    return (*records, *((key, _row(value, expiry_ms, moment)) for key, value in values.items()))
+
+
+def _read(request: ReadRecords, rows: Rows, moment: Moment) -> Records:
+    def is_retained(number: int) -> bool:
+        return bool(_value(rows.read(_record_suffix(number)), moment))
+
+    head = _head(request.shard, rows, moment)
+    first = max(request.start, head.first)
+    if first < head.end and not is_retained(first):
+        first += bisect_left(range(first, head.end), True, key=is_retained)
+    changes: list[ItemChange] = []
+    size_bytes = 0
+    end = min(first + request.count, head.end)
+    for _, raw in rows.scan(_record_suffix(first), _record_suffix(max(first, end))):
+        changes.append(_decode_change(_value(raw, moment)))
+        if (size_bytes := size_bytes + len(raw)) >= DYNAMODB_PAGE_BYTES_MAX:
+            break
+    return Records(first, head.end, changes)
+
+
+def _head(shard: Shard, rows: Rows, moment: Moment) -> _Head:
+    if value := _value(rows.read(_suffix(_HEAD)), moment):
+        return msgspec.msgpack.decode(value, type=_Head)
+    # An hour back, so that a reader whose leader's clock is ahead cannot skip the next records.
+    is_new = moment.now_ms < shard.enabled_ms + RETENTION_MS
+    start = (shard.enabled_ms if is_new else moment.now_ms - 3_600_000) * 1000
+    return _Head(start, start, 0)
+
+
+def _suffix(kind: bytes, rest: bytes = b"") -> bytes:
+    return ROW + BLOB.sort_key(kind + rest)
+
+
+def _record_suffix(number: int) -> bytes:
+    return _suffix(_RECORD, number.to_bytes(8, "big"))
+
+
+def _value(raw: bytes, moment: Moment) -> bytes:
+    cell = row.live(row.decode(raw), moment.now_ms).cells.get((_CELL, b""))
+    return b"" if cell is None else cell.value
+
+
+def _row(value: bytes, expiry_ms: int, moment: Moment) -> bytes:
+    return row.encode([row.expiring_cell(_CELL, value, moment.timestamp, expiry_ms)])
