@@ -52,7 +52,7 @@ def test_a_message_that_was_refused_is_not_run_when_it_comes_again() -> None:
 
 def test_what_came_long_ago_is_forgotten() -> None:
     made = cluster()
-    came = repeats.Repeats(made.nodes[0].env)
+    came = repeats.DuplicateFilter(made.nodes[0].env)
     assert came.is_first(node_id(1), 7)
     assert not came.is_first(node_id(1), 7)
     assert came.is_first(node_id(2), 7)
