@@ -1,13 +1,16 @@
 """Under test: a new door is one folder (`echo_door`) and one registration."""
 
 import json
+import re
 import socket
 import tomllib
 from collections.abc import Iterator
+from pathlib import Path
 from urllib.request import urlopen
 
 import pytest
 
+from anel import doors
 from anel.cli.local.ports import port_of
 from anel.config import check, default_text
 from anel.registry import DOORS, Door, register
@@ -50,3 +53,12 @@ def test_a_registered_door_serves_and_is_told_of(echo: Door) -> None:
 def test_two_doors_share_neither_name_nor_port(taken: Door) -> None:
     with pytest.raises(ValueError, match="taken"):
         register(taken)
+
+
+def test_no_package_of_a_door_imports_its_own_modules() -> None:
+    # The event loop may import an evaluator while a thread imports its door. A package that
+    # imports its modules is a cycle, in which two threads can find each other's half-run modules.
+    packages = Path(doors.__file__).parent.rglob("__init__.py")
+    assert [
+        path for path in packages if re.search("^(from|import) ", path.read_text(), re.M)
+    ] == []

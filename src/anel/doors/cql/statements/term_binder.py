@@ -20,19 +20,17 @@ from anel.data.types.cql_type import CqlType
 from anel.data.types.scalars import BLOB, COUNTER
 from anel.doors.cql.call import UNSET, ColumnSpec, Value
 from anel.doors.cql.catalog import Catalog
-from anel.doors.cql.functions import (
+from anel.doors.cql.functions.arithmetic import NEGATION, Operation
+from anel.doors.cql.functions.casts import cast_name
+from anel.doors.cql.functions.catalog import find_function, is_aggregate
+from anel.doors.cql.functions.function import (
     IMPOSSIBLE,
-    NEGATION,
     POSSIBLE,
     Argument,
     Dependent,
     Function,
     Literal,
-    Operation,
-    cast_name,
-    find_function,
     fits,
-    is_aggregate,
     natural_type,
 )
 from anel.doors.cql.functions.tokens import token_function

@@ -17,7 +17,8 @@ from collections.abc import Callable, Mapping, Sequence
 from anel.data.schema.table_shape import TableShape
 from anel.data.types.cql_type import CqlType
 from anel.doors.cql.call import UNSET, Call, ColumnSpec, Value
-from anel.doors.cql.functions import Context, Function
+from anel.doors.cql.functions.context import Context
+from anel.doors.cql.functions.function import Function
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.select.row_sinks import RowView
 from anel.errors import InvalidRequest

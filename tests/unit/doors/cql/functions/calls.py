@@ -5,7 +5,9 @@ from collections.abc import Sequence
 from anel.data.types.cql_type import CqlType
 from anel.data.types.json_text import parse_json
 from anel.data.types.parse import parse_type
-from anel.doors.cql.functions import Argument, Context, Function, Literal, find_function
+from anel.doors.cql.functions.catalog import find_function
+from anel.doors.cql.functions.context import Context
+from anel.doors.cql.functions.function import Argument, Function, Literal
 from anel.env import NodeId
 
 KINDS = ("string", "integer", "fraction", "hex")

@@ -3,7 +3,10 @@
 import pytest
 
 from anel.data.types.parse import parse_type
-from anel.doors.cql.functions import NEGATION, Function, Operation, cast_name, find_function
+from anel.doors.cql.functions.arithmetic import NEGATION, Operation
+from anel.doors.cql.functions.casts import cast_name
+from anel.doors.cql.functions.catalog import find_function
+from anel.doors.cql.functions.function import Function
 from anel.errors import FunctionFailed, InvalidRequest, RequestRefused
 from tests.unit.doors.cql.functions.calls import KINDS, argument, run
 

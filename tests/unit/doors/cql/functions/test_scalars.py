@@ -4,7 +4,7 @@ import pytest
 
 from anel.data.types.parse import parse_type
 from anel.data.types.scalars import SCALARS
-from anel.doors.cql.functions import find_function
+from anel.doors.cql.functions.catalog import find_function
 from anel.errors import FunctionFailed, InvalidRequest, RequestRefused
 from tests.unit.doors.cql.functions.calls import call, context, find
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from anel.doors.cql.functions import Argument, Literal
+from anel.doors.cql.functions.function import Argument, Literal
 from anel.doors.cql.functions.tokens import token_function
 from anel.errors import InvalidRequest
 from tests.unit.doors.cql.functions.calls import run

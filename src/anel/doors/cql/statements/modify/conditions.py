@@ -23,7 +23,7 @@ from anel.data.types.scalars import INT
 from anel.doors.cql.call import UNSET, Call, Value
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.conditional.payload import Comparison, Operator, Wanted
-from anel.doors.cql.functions import Context
+from anel.doors.cql.functions.context import Context
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.ddl.table_columns import without_order
 from anel.doors.cql.statements.modify.assignment_binder import AssignmentBinder

@@ -14,7 +14,7 @@ from anel.data.types.json_text import name_of_key, parse_json
 from anel.data.types.scalars import BIGINT, BOOLEAN, DOUBLE, TEXT, VARINT
 from anel.doors.cql.call import UNSET, Call, Value
 from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog
-from anel.doors.cql.functions import Context
+from anel.doors.cql.functions.context import Context
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.modify.assignment_binder import AssignmentBinder
 from anel.doors.cql.statements.modify.assignments import Assignment, SetColumn, SetUndeclared

@@ -16,7 +16,7 @@ from anel.data.mutation import ROW, STATIC
 from anel.data.schema.table_shape import ShapeColumn, TableShape, after, check_key_size
 from anel.doors.cql.call import Call
 from anel.doors.cql.catalog import Catalog
-from anel.doors.cql.functions import Context
+from anel.doors.cql.functions.context import Context
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.select.key_ranges import KeyRange, between, encode_column
 from anel.doors.cql.statements.select.relations import RelationBinder, Restriction

@@ -11,7 +11,8 @@ from typing import TypeAlias
 
 from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.doors.cql.call import ColumnSpec
-from anel.doors.cql.functions import Aggregate, AggregateState, is_aggregate
+from anel.doors.cql.functions.catalog import is_aggregate
+from anel.doors.cql.functions.function import Aggregate, AggregateState
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.select.row_sinks import (
     Encode,

@@ -12,7 +12,7 @@ from typing import TypeAlias
 from anel.data.types.containers import ListType, MapType
 from anel.data.types.cql_type import CqlType
 from anel.doors.cql.call import Call
-from anel.doors.cql.functions import Context
+from anel.doors.cql.functions.context import Context
 from anel.doors.cql.statements.select.elements import element_of
 from anel.doors.cql.statements.select.relations import Refusals, Restriction
 from anel.doors.cql.statements.select.row_sinks import Evaluate, RowView

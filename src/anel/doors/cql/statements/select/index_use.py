@@ -14,7 +14,7 @@ from anel.derived.index_entries import VALUE_BYTES_MAX, cut
 from anel.derived.index_search import Lookup
 from anel.doors.cql.backend import RowSource
 from anel.doors.cql.call import Call
-from anel.doors.cql.functions import Context
+from anel.doors.cql.functions.context import Context
 from anel.doors.cql.statements.ddl.indexes import is_sai
 from anel.doors.cql.statements.select.relations import Refusals, Restriction
 from anel.doors.kit.backend import Page

@@ -16,7 +16,7 @@ from anel.data.types.parse import parse_type
 from anel.data.types.scalars import BIGINT, COUNTER
 from anel.doors.cql.call import UNSET, Call, ColumnSpec, Value
 from anel.doors.cql.catalog import Catalog
-from anel.doors.cql.functions import Context
+from anel.doors.cql.functions.context import Context
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.grammar.column_titles import title_of
 from anel.doors.cql.statements.ddl.table_columns import without_order

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from anel.data.mutation import ROW, STATIC
 from anel.data.schema.table_shape import ShapeColumn, TableShape, after, check_key_size
 from anel.doors.cql.call import Call
-from anel.doors.cql.functions import Context
+from anel.doors.cql.functions.context import Context
 from anel.doors.cql.statements.select.index_use import covers, uses_of
 from anel.doors.cql.statements.select.key_ranges import (
     KeyRange,

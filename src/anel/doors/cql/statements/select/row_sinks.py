@@ -12,7 +12,7 @@ from anel.data.types.cql_type import CqlType
 from anel.data.types.json_text import key_of_name
 from anel.data.types.parse import parse_type
 from anel.doors.cql.call import Call, ColumnSpec
-from anel.doors.cql.functions import Context
+from anel.doors.cql.functions.context import Context
 from anel.doors.cql.statements.select.row_reader import Cells, Values
 from anel.errors import InvalidRequest
 from anel.limits import CQL_RESULT_BYTES_MAX

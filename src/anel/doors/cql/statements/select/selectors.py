@@ -19,18 +19,16 @@ from anel.data.types.containers import ListType, MapType, SetType
 from anel.data.types.cql_type import CqlType
 from anel.doors.cql.call import UNSET, Call, ColumnSpec, Value
 from anel.doors.cql.catalog import Catalog
-from anel.doors.cql.functions import (
-    CASTS,
+from anel.doors.cql.functions.casts import CASTS, cast_name
+from anel.doors.cql.functions.catalog import find_aggregate, is_aggregate
+from anel.doors.cql.functions.context import Context
+from anel.doors.cql.functions.function import (
     IMPOSSIBLE,
     Aggregate,
     Argument,
-    Context,
     Function,
     Literal,
-    cast_name,
-    find_aggregate,
     fits,
-    is_aggregate,
 )
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.grammar.column_titles import title_of
