@@ -5,8 +5,8 @@
     python -m tools.soak --until 10000       until so many plays are counted, over all soaks
     python -m tools.soak --seeds 500         500 of each course, or of those named; keeps no state
 
-Plays at nice 19. Each bad verdict is printed as it comes, with the command that plays it again,
-and kept in the state file; exits 1 if there was any.
+Each bad verdict is printed as it comes, with the command that plays it again; exits 1 if there was
+any. Without --seeds it plays at nice 19, and keeps bad verdicts in the state file.
 """
 
 import argparse
@@ -35,10 +35,9 @@ CPU_S_MAX = 300.0  # A usual play takes less than one; more than this is a loop 
 
 
 def prepare() -> None:
-    """Make a playing process quiet, polite, and deaf to Ctrl-C: its parent hears it."""
+    """Make a playing process quiet, and deaf to Ctrl-C: its parent hears it."""
     logging.disable(logging.CRITICAL)
     gc.freeze()  # Modules never go: `play` collects what plays leave, a thousand times.
-    os.nice(19)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGPROF, give_up)
 
@@ -157,6 +156,7 @@ def main() -> int:
     if len(options.courses) > 1:
         parser.error("several courses need --seeds")
     (course,) = options.courses or ["plain"]
+    os.nice(19)
     path = options.state or ROOT / f".soak/{course}.json"
     try:
         state = soak(course, path, options.until, options.processes)

@@ -15,6 +15,7 @@ from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted
 from anel.simulation.workloads.conditional_clients import Workload
 from tests.simulation.test_long_storms import first_fresh_seed
+from tests.unit.raft.test_schedules import old_heartbeats_confirm_reads
 
 FRESH = 2
 REGRESSIONS = {
@@ -126,3 +127,15 @@ def test_a_planted_bug_is_caught(
         .complaints
         for seed in range(first, first + 60)
     )
+
+
+def test_a_read_confirmed_by_a_heartbeat_of_an_old_term_is_caught(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    likely = (15, 47, 49, 54, 85)  # These catch it today, as 9 of the first 200 do.
+    seeds = [*likely, *(seed for seed in range(200) if seed not in likely)]
+    old_heartbeats_confirm_reads(monkeypatch)
+    caught = next((seed for seed in seeds if complaints(seed)), None)
+    assert caught is not None, "200 seeds did not notice"
+    monkeypatch.undo()
+    assert complaints(caught) == []

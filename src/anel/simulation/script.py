@@ -47,6 +47,7 @@ class Kind(StrEnum):
     """What a step does."""
 
     CLIENT = "client"
+    PROBE = "probe"
     WEATHER = "weather"
     CUT = "cut"
     CUT_ONE_WAY = "cut one way"
@@ -122,6 +123,7 @@ class Step:
         node, others = f"node {self.node}", " and ".join(f"node {o}" for o in self.others)
         return {
             Kind.CLIENT: "a client",
+            Kind.PROBE: f"one client writes through {others}, another reads through {node}",
             Kind.WEATHER: f"for {self.ms} ms {_weather_words(self.weather)}",
             Kind.CUT: f"{node} and {others} lose each other's messages for {self.ms} ms",
             Kind.CUT_ONE_WAY: f"messages from {node} to {others} are lost for {self.ms} ms",

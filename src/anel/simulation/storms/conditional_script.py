@@ -1,7 +1,7 @@
 """What a storm of conditional writes is made of, drawn before it is played.
 
 Clients come in bursts, for only those that meet contend, and half of all trouble strikes within
-a burst or just after it, where rounds are under way. Everything else is `script.py`'s: each
+a burst or just after it, where requests are under way. Everything else is `script.py`'s: each
 step needs no other, so that a bad run can be made smaller.
 """
 
@@ -12,6 +12,7 @@ from anel.config import Agreement
 from anel.data.consistency import ConsistencyLevel
 from anel.simulation.script import TROUBLE, Fault, Kind, Script, Step, draw_step
 from anel.simulation.storm import Options, draw_options
+from anel.simulation.storms.link_stalls import with_link_stalls
 from anel.simulation.workloads.conditional_clients import (
     COLLECTIONS,
     TABLES,
@@ -32,6 +33,7 @@ AFTER_BURST_MS = 40.0
 CQL = tuple(TABLES)
 WORKLOADS = tuple(each for each in Workload if each not in CQL and each not in COLLECTIONS)
 PAUSES_MS = (0, 0, 0, 7_000, 16_000)  # In the middle: states are pruned after five seconds.
+STALLED = 0.5  # Share of storms with network faults that end with `link_stalls`.
 DAMAGE = (Kind.ROT, Kind.ROTTEN_LOG)
 DAMAGE_FROM = 3  # Replicas: what two lose one after the other, the third must have.
 
@@ -118,7 +120,7 @@ def draw_conditional_script(
     duration_ms += pause_ms
     clients = _clients(random, bursts_ms)
     steps = clients + _trouble(random, options, faults, (duration_ms, bursts_ms))
-    return ConditionalScript(
+    script = ConditionalScript(
         seed,
         options,
         faults,
@@ -133,6 +135,10 @@ def draw_conditional_script(
         home=random.choice((0.0, 0.5, 0.9)),
         agreement=agreement,
     )
+    has_followers = agreement == "groups" and options.replication > 1
+    if has_followers and Fault.NETWORK in faults and random.random() < STALLED:
+        return with_link_stalls(script, script.partitions[0].tag)
+    return script
 
 
 def _bursts(random: Random, duration_ms: int, pause_ms: int) -> list[float]:

@@ -10,11 +10,13 @@ end the history, so an acknowledged change that is gone is found even if nobody 
 Source: Herlihy and Wing, "Linearizability" (TOPLAS 1990); CORRECTNESS 15 to 19.
 """
 
+from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from functools import partial
 
 from anel.doors.resp.layout import lasting_head_of, prefix_of_tag, suffix_of
 from anel.doors.resp.protocol.reply import OK
+from anel.errors import StorageError
 from anel.node.node import Node
 from anel.paxos.proposers import Proposers
 from anel.ring.ring_view import RingView
@@ -24,7 +26,7 @@ from anel.simulation.checkers.conservation import unconserved
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.checkers.sequential import Outcome, Put
 from anel.simulation.ring import Machine, Parts, table_of, view_of
-from anel.simulation.script import Script
+from anel.simulation.script import Kind, Script, Step
 from anel.simulation.scripted import DDL_MS_MAX, Progress, Scripted, scripted
 from anel.simulation.storm import LONGEST_WAIT_MS, Verdict
 from anel.simulation.storms.bucket_storm import BucketStorm
@@ -103,6 +105,7 @@ class ScriptedConditional(Scripted):
         self.asked = ConditionalClients(self.ring)
         self.partitions = script.partitions
         self._home_chance = script.home
+        self._trouble_of[Kind.PROBE] = self._probe
 
     def _ring_view(self) -> RingView:
         # Few ranges: what they cost is anti-entropy's, and partitions are few anyhow.
@@ -151,6 +154,17 @@ class ScriptedConditional(Scripted):
             self.asked.watch_and(machine, partition, action)
         else:
             self.asked.ask(machine, partition, action)
+
+    def _probe(self, step: Step) -> None:
+        """Write the first partition through one node, and read it through another."""
+        partition, machines = self.partitions[0], self.ring.machines
+        for machine, action in (
+            (machines[step.others[0]], writing(self.asked, partition)),
+            (machines[step.node], looking(partition)),
+        ):
+            if machine.serves:
+                with suppress(StorageError):  # The door would close the connection.
+                    self.asked.ask(machine, partition, action)
 
     def _home(self, partition: Partition, living: list[Machine]) -> Machine:
         return next((m for m in self.ring.replicas(partition.tag) if m in living), living[0])

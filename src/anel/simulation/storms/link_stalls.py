@@ -1,0 +1,77 @@
+"""The last part of some storms: the links of a partition's leader stall, again and again.
+
+::
+
+    leader to followers     ....########..........      some stay stalled for seconds more
+    followers to leader     ..########............      one direction stalls before the other
+    clients                 ......w.w.w...........      write through the others
+                            ......r.r.r...........      and read through the old leader
+
+A stalled link loses nothing and keeps its order, as TCP does. A stall outlasts the followers'
+patience but not the leader's, so that two nodes believe that they lead. A link that is released
+late delivers messages of a term that is long over, often from a node that leads again by then.
+Faults drawn evenly over all nodes and durations seldom bring about either.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from itertools import count
+from random import Random
+
+from anel.data.token import murmur3_token
+from anel.raft.election import ELECTION_TIMEOUT_MS, ELECTION_TIMEOUT_MS_MAX
+from anel.ring.allocation import initial_tokens
+from anel.simulation.script import Kind, S, Step
+
+STALLS = 5  # Of one storm.
+HEAD_START_MS = (60, 150)  # Of the direction that stalls first: a heartbeat or more.
+LINGER_MS = (1_000, 2_500)  # How much longer the links to a minority stay stalled.
+REST_MS = (100, 1_000)  # From the end of one stall to the next.
+PROBE_EVERY_MS = 120
+FIRST_NUMBER = 5 << 32
+
+
+def with_link_stalls(script: S, tag: bytes) -> S:
+    """Append stalls to a run whose nodes have one token each; what was drawn before stays.
+
+    Args:
+        script: The run.
+        tag: The partition that probes go to.
+    """
+    random = Random(script.seed ^ 0x57A115)
+    replicas = _replicas(tag, script.options.nodes)[: script.options.replication]
+    steps: list[Step] = []
+    at_ms = script.duration_ms
+    for _ in range(STALLS):
+        stall = list(_stall(random, at_ms + random.randint(*REST_MS), replicas))
+        at_ms = max(round(step.at_ms) + step.ms for step in stall)
+        steps += sorted(stall, key=lambda step: step.at_ms)
+    numbered = (replace(step, number=n) for step, n in zip(steps, count(FIRST_NUMBER)))
+    every = sorted([*script.steps, *numbered], key=lambda step: (step.at_ms, step.number))
+    return replace(script, steps=tuple(every), duration_ms=at_ms)
+
+
+def _stall(random: Random, at_ms: int, replicas: list[int]) -> Iterator[Step]:
+    """Yield the steps of one stall, without their numbers."""
+    leader, *followers = replicas
+    stall_ms = random.randint(2 * ELECTION_TIMEOUT_MS, ELECTION_TIMEOUT_MS_MAX)
+    starts_ms = [at_ms, at_ms + random.randint(*HEAD_START_MS)]
+    random.shuffle(starts_ms)
+    outbound_ms, inbound_ms = starts_ms
+    yield Step(outbound_ms, Kind.CLOG, 0, leader, tuple(followers), stall_ms)
+    for follower in followers:
+        yield Step(inbound_ms, Kind.CLOG, 0, follower, (leader,), stall_ms)
+    lingering_ms = stall_ms + random.randint(*LINGER_MS)
+    # A minority, and those that campaign last: the others go on, and hand the lead back.
+    minority = tuple(sorted(followers)[len(followers) // 2 :])
+    yield Step(outbound_ms, Kind.CLOG, 0, leader, minority, lingering_ms)
+    for probe_ms in range(
+        outbound_ms + ELECTION_TIMEOUT_MS, inbound_ms + stall_ms, PROBE_EVERY_MS
+    ):
+        yield Step(probe_ms, Kind.PROBE, 0, leader, (random.choice(followers),))
+
+
+def _replicas(tag: bytes, nodes: int) -> list[int]:
+    """List all nodes in ring order from a partition's first replica, which leads if it can."""
+    token, tokens = murmur3_token(tag), initial_tokens(nodes, 1)
+    return sorted(range(nodes), key=lambda node: (tokens[node][0] - token) % 2**64)
