@@ -196,7 +196,10 @@ RESP_CURSORS_MAX = 256  # Whose places a node remembers: 50 MiB with the longest
 # The schema. All of it goes in one message to every node at each change.
 KEYSPACES_MAX = 1_000
 TABLES_MAX = 2_000  # Each keeps a summary of LEAVES leaves in memory once it holds data.
-SCHEMA_NAMES_MAX = 50_000  # Names ever used, dropped ones too: about 3 MB, far below a frame.
+DROPPED_TABLES_REMEMBERED = (
+    64  # Tables created after so many drops leave no trace when dropped.
+)
+SCHEMA_NAMES_MAX = 50_000  # Remembered names, as of dropped keyspaces: about 3 MB.
 KEYSPACE_NAME_MAX = 48  # Characters; of tables too. As in Cassandra.
 TYPE_NAME_MAX = 400  # Characters, any of them: each mention of a type in the schema has them.
 SCHEMA_BYTES_MAX = 16 * MIB  # All of it, columns and options too: a quarter of a frame.

@@ -47,7 +47,7 @@ from anel.errors import (
 from anel.internode.messages import REPLY, MessageType, body_of, pack_control, request_of
 from anel.internode.poll import Poll, Replies
 from anel.internode.requests import Requests
-from anel.limits import SCHEMA_BYTES_MAX
+from anel.limits import DROPPED_TABLES_REMEMBERED, SCHEMA_BYTES_MAX
 from anel.metadata.log import Decided, Make
 from anel.metadata.log_gossip import LogReport
 from anel.metadata.schema_changes import Change, Done, Place, SchemaChanges
@@ -114,6 +114,7 @@ class SchemaBook(SchemaChanges):
     Args:
         now: The node's hybrid logical clock.
         lacking_indexes: Lists the nodes whose release does not support indexes.
+        lacking_order: Likewise for `Schema.created_until`.
 
     Attributes:
         schema: The current schema.
@@ -131,6 +132,7 @@ class SchemaBook(SchemaChanges):
         is_alive: Callable[[NodeId], bool],
         now: Callable[[], int],
         lacking_indexes: Callable[[], list[NodeId]],
+        lacking_order: Callable[[], list[NodeId]],
     ) -> None:
         super().__init__(ring, lacking_indexes)
         self._env = env
@@ -138,6 +140,7 @@ class SchemaBook(SchemaChanges):
         self._requests = requests
         self._is_alive = is_alive
         self._now = now
+        self._lacking_order = lacking_order
         self._pulling: dict[NodeId, bool] = {}
         self._heard: dict[NodeId, str] = {}
         # The digest that each peer is known to have synced.
@@ -240,6 +243,7 @@ class SchemaBook(SchemaChanges):
             changed = change(self.schema, stamp)
             if changed == self.schema:
                 return None
+            changed = self._ordering_creations(changed, stamp)
             size = len(encode(changed))
             if SCHEMA_BYTES_MAX < size > len(self._encoded):
                 raise InvalidRequest(
@@ -255,6 +259,15 @@ class SchemaBook(SchemaChanges):
                 done(outcome)
 
         self._log.propose(EntryKind.SCHEMA, make, decided)
+
+    def _ordering_creations(self, schema: Schema, stamp: Stamp) -> Schema:
+        """Start to order creations once many drops are remembered: later ones then cost nothing.
+
+        It waits until then because earlier releases cannot read such a schema (CORRECTNESS 13).
+        """
+        if schema.created_until or len(schema.dropped_tables()) < DROPPED_TABLES_REMEMBERED:
+            return schema
+        return schema if self._lacking_order() else Schema(schema.states, stamp.at)
 
     def _spread(self, done: Done) -> None:
         """Sync the schema here and push it to all live nodes in parallel; then call `done`."""
@@ -410,7 +423,7 @@ class SchemaBook(SchemaChanges):
 
     def apply(self, body: bytes) -> None:
         """Merge a decided change. If a push or a pull brought it already, nothing changes."""
-        self._take(self.schema.merge(decode(body)))
+        self._take(self.schema.apply(decode(body)))
 
     def state(self) -> bytes:
         """Return the encoded schema, which includes all applied entries and perhaps later ones."""
@@ -431,7 +444,7 @@ class SchemaBook(SchemaChanges):
         for key, table in before.items():
             if key not in self._tables:
                 _log.info("table %s.%s was dropped", table.keyspace, table.name)
-                self._store.truncate(key)
+                self._store.drop(key)
         self._tell()
 
     def _tell(self) -> None:

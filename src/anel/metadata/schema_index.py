@@ -24,7 +24,7 @@ class SchemaIndex:
         self._keyspaces: dict[str, Keyspace] = {}
         self._tables: dict[bytes, Table] = {}
         self._named: dict[tuple[str, str], Table] = {}
-        self._dropped: dict[bytes, bool] = {}
+        self._was_dropped = self.schema.dropped_check()
         # These are called for every request, so bind the dictionaries' own methods.
         self.keyspace = self._keyspaces.get  # type: ignore[method-assign, assignment]
         self.table_by_id = self._tables.get  # type: ignore[method-assign, assignment]
@@ -45,7 +45,7 @@ class SchemaIndex:
 
     def is_dropped(self, table: bytes) -> bool:
         """Return whether a table is known to be dropped, so that its hints can be discarded."""
-        return table in self._dropped
+        return table not in self._tables and self._was_dropped(table)
 
     def drops_of(self, keyspace: str) -> int:
         """Return how often a keyspace name was dropped, which tells apart keyspaces of one name."""
@@ -66,7 +66,7 @@ class SchemaIndex:
         self._place()
         _refill(self._tables, {table.id: table for table in tables})
         _refill(self._named, {(table.keyspace, table.name): table for table in tables})
-        self._dropped = dict.fromkeys(schema.dropped_tables(), True)
+        self._was_dropped = schema.dropped_check()
 
     def _place(self) -> None:
         """Refresh the effective replication of all keyspaces."""

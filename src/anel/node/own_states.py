@@ -27,6 +27,7 @@ class Feature(IntEnum):
     GROUPS = 6  # Raft groups, and the switch to them from Paxos rounds.
     RESTORE_KEYS = 7  # Programs that restore Redis keys with their elements.
     DYNAMODB = 8  # Programs on DynamoDB's items, and its indexes.
+    ORDERED_CREATIONS = 9  # A schema that forgets dropped tables.
 
 
 def nodes_without(

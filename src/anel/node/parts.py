@@ -197,6 +197,7 @@ class NodeParts:
             is_alive=self.membership.is_alive,
             now=self.clock.now,
             lacking_indexes=partial(self._without, Feature.INDEXES),
+            lacking_order=partial(self._without, Feature.ORDERED_CREATIONS),
         )
         self.traces = SharedTraces(env, self.requests, self.membership)
         self.door_calls = DoorCalls(env, self.requests, self.membership)

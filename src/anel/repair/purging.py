@@ -474,8 +474,8 @@ class Purging:
         """Remove what a crash left of dropped tables."""
         store, tables = self._services.store, self._services.tables
         for table in list(store.tables()):
-            if tables.is_dropped(table) and store.summary(table).rows:
-                store.truncate(table)
+            if tables.is_dropped(table):
+                store.drop(table)
 
     # ------------------------------------------------------------------ keeping and telling
 

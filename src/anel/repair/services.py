@@ -53,7 +53,15 @@ class Tables:
         services: Tell where the ring has keyspaces.
     """
 
-    __slots__ = ("_by_id", "_digest", "_dropped", "_epoch", "_schema", "_services", "_source")
+    __slots__ = (
+        "_by_id",
+        "_digest",
+        "_epoch",
+        "_schema",
+        "_services",
+        "_source",
+        "_was_dropped",
+    )
 
     def __init__(self, source: SchemaSource, services: "RepairServices") -> None:
         self._source = source
@@ -61,7 +69,7 @@ class Tables:
         self._epoch = -1
         self._schema: Schema | None = None
         self._by_id: dict[bytes, RepairTable] = {}
-        self._dropped: dict[bytes, bool] = {}
+        self._was_dropped = Schema().dropped_check()
         self._digest = b""
 
     def all(self) -> list[RepairTable]:
@@ -74,8 +82,7 @@ class Tables:
 
     def is_dropped(self, table: bytes) -> bool:
         """Return whether a table is known to be gone; one never heard of is not."""
-        self._present()
-        return table in self._dropped
+        return table not in self._present() and self._was_dropped(table)
 
     def digest(self) -> bytes:
         """Return the schema's digest."""
@@ -89,7 +96,7 @@ class Tables:
             place = self._services.place
             self._schema, self._epoch = schema, epoch
             self._digest = schema.digest()
-            self._dropped = dict.fromkeys(schema.dropped_tables(), True)
+            self._was_dropped = schema.dropped_check()
             self._by_id = {
                 table.id: RepairTable(
                     table.id,

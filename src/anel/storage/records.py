@@ -359,13 +359,22 @@ class RecordStore(ABC):
     def truncate(self, table: bytes) -> None:
         """Remove every record of a table."""
         if table in self._tables:
-            self._drop(table, ((TABLE_STATE + table, b"\0"),))
-            self.commit.drop(table)
-            self.large.forget_between(table, after(table))
-            self.upkeep.forget(self._tables[table])
-            if self._tables[table].rows:
-                self.reclaim(table)
+            self._clear(table, b"\0")
             self._tables[table] = self._new_summary(table)
+
+    def drop(self, table: bytes) -> None:
+        """Remove a table with its summary."""
+        if table in self._tables:
+            self._clear(table, None)
+            del self._tables[table]
+
+    def _clear(self, table: bytes, flags: bytes | None) -> None:
+        self._drop(table, ((TABLE_STATE + table, flags),))
+        self.commit.drop(table)
+        self.large.forget_between(table, after(table))
+        self.upkeep.forget(self._tables[table])
+        if self._tables[table].rows:
+            self.reclaim(table)
 
     def remove(self, table: bytes, first: int, last: int) -> bool:
         """Remove the records of a run of leaves; see the port."""

@@ -200,6 +200,9 @@ class Store(Protocol):
     def truncate(self, table: bytes) -> None:
         """Remove every record of a table and zero its summary; the caller records when."""
 
+    def drop(self, table: bytes) -> None:
+        """Remove a table with its summary, so that it takes no memory any more."""
+
     def remove(self, table: bytes, first: int, last: int) -> bool:
         """Remove the records of leaves first..last: they are another node's now.
 

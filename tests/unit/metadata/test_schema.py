@@ -59,6 +59,7 @@ class SchemaNode(RingNode):
             self.ring,
             is_alive=lambda peer: peer not in self.away,
             now=self.env.wall_us,
+            lacking_order=list,
             lacking_indexes=list,
         )
         log = SharedLog(self.env, self.id, [] if entries is None else entries, self.book.apply)

@@ -249,7 +249,8 @@ class _Restore:
     def _begin(self) -> dict[str, dict[str, Any]]:
         """Have the ring make the tables, and see which are as an earlier run left them."""
         chosen = dict.fromkeys(table.keyspace for table in self._tables)
-        schema = Schema({name: self._backup.schema.states[name] for name in chosen})
+        whole = self._backup.schema
+        schema = Schema({name: whole.states[name] for name in chosen}, whole.created_until)
         known = self._progress.tables
         while True:
             begun_before = [name for name in known if name in self._counts]

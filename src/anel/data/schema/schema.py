@@ -6,7 +6,7 @@ is refused. What the rest of the node reads are the winning definitions: `anel.d
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from hashlib import blake2b
 
 import msgspec
@@ -26,9 +26,13 @@ from anel.data.schema.schema_state import (
     TableDefinition,
     TableState,
     TypeState,
+    created_at_in,
+    id_of,
     ids_of,
     merge_keyspaces,
     table_id,
+    without_dropped,
+    without_table,
 )
 from anel.data.schema.schema_view import keyspace_of
 from anel.errors import AlreadyExists, InvalidRequest, UnknownTable
@@ -87,27 +91,47 @@ RANK_CHOSEN = 1 << 40  # Above every epoch, below every clock: see `redis_schema
 
 _NAME = re.compile(rf"[A-Za-z0-9_]{{1,{KEYSPACE_NAME_MAX}}}", re.ASCII)
 _KEPT = ("system", "anel_views")  # Keyspaces of this beginning are the node's own.
+_UNKNOWN, _NO_TABLE = KeyspaceState(), TableState()
 
 
 class Schema(msgspec.Struct, frozen=True, array_like=True):
-    """Everything one node knows of keyspaces and tables, by keyspace name."""
+    """Everything one node knows of keyspaces and tables.
+
+    Attributes:
+        states: By keyspace name.
+        created_until: This schema has seen every table's creation up to this `created_at`. It is 0
+            until the ring starts to order creations; before that, dropped names are remembered.
+    """
 
     states: dict[str, KeyspaceState] = {}
+    created_until: int = 0
 
     # ------------------------------------------------------------------ reading
 
     def merge(self, other: "Schema") -> "Schema":
         """Take in what another node knows; commutative, associative, idempotent."""
-        return Schema(
-            {
-                name: (
-                    merge_keyspaces(name, self.states[name], other.states[name])
-                    if name in self.states and name in other.states
-                    else self.states.get(name) or other.states[name]
+        states = {}
+        for name in sorted({*self.states, *other.states}):
+            ours, theirs = (each.states.get(name, _UNKNOWN) for each in (self, other))
+            if ours != theirs:
+                ours, theirs = (
+                    without_dropped(ours, theirs, other.created_until),
+                    without_dropped(theirs, ours, self.created_until),
                 )
-                for name in sorted({*self.states, *other.states})
-            }
-        )
+                ours = merge_keyspaces(name, ours, theirs)
+            states[name] = ours
+        return Schema(states, max(self.created_until, other.created_until))
+
+    def apply(self, delta: "Schema") -> "Schema":
+        """Take in a `difference`, after all earlier ones. Unlike a whole schema, it names its drops."""
+        merged = self.merge(Schema(delta.states))
+        for keyspace, changed in delta.states.items():
+            for name, table in changed.tables.items():
+                state = merged.states[keyspace]
+                is_drop = table.created_at and table.creation is None
+                if is_drop and state.tables.get(name, _NO_TABLE).created_at == table.created_at:
+                    merged = merged._with(keyspace, without_table(state, name))
+        return Schema(merged.states, max(self.created_until, delta.created_until))
 
     def digest(self) -> bytes:
         """Return 16 bytes that are equal exactly when two nodes know the same."""
@@ -131,7 +155,7 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
         return [keyspace for keyspace in found if keyspace is not None]
 
     def dropped_tables(self) -> list[bytes]:
-        """List the ids of tables that are gone: mutations for them are discarded."""
+        """List the ids of tables that are remembered as dropped."""
         gone: list[bytes] = []
         for name, state in sorted(self.states.items()):
             gone += state.dropped
@@ -140,6 +164,14 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
                     table_id(name, state.drops, table, drop) for drop in range(known.drops)
                 ]
         return gone
+
+    def dropped_check(self) -> Callable[[bytes], bool]:
+        """Return a test of whether an id that is no present table's is that of a dropped one.
+
+        Mutations for a dropped table are discarded; an unknown one may be about to arrive.
+        """
+        remembered = dict.fromkeys(self.dropped_tables())
+        return lambda id_: id_ in remembered or 0 < created_at_in(id_) <= self.created_until
 
     # ------------------------------------------------------------------ keyspaces
 
@@ -230,9 +262,22 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
             raise AlreadyExists(f"table {keyspace}.{name} already exists", keyspace, name)
         if self._tables() >= TABLES_MAX:
             raise InvalidRequest(f"a ring has at most {TABLES_MAX} tables: drop one first")
-        self._check_room(known.drops > 0)
-        created = msgspec.structs.replace(known, creation=(stamp, definition))
-        return self._with_table(keyspace, name, created)
+        self._check_room(known.drops > 0 or self.created_until > 0)
+        return self.with_new_table(
+            keyspace, name, TableState(creation=(stamp, definition)), stamp.at
+        )
+
+    def with_new_table(
+        self, keyspace: str, name: str, state: TableState, at: int = 0
+    ) -> "Schema":
+        """Add a table under a new id, without any check; `at` is the hybrid clock, if known."""
+        drops = self.states[keyspace].tables.get(name, _NO_TABLE).drops
+        # Any node may found a built-in table by itself, so its id must depend on its name alone.
+        is_ordered = self.created_until > 0 and keyspace not in OWNERS
+        created_at = max(at, self.created_until + 1) if is_ordered else 0
+        created = msgspec.structs.replace(state, drops=drops, created_at=created_at)
+        states = self._with_table(keyspace, name, created).states
+        return Schema(states, max(self.created_until, created_at))
 
     def add_columns(
         self, keyspace: str, name: str, columns: Sequence[Column], stamp: Stamp
@@ -297,14 +342,14 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
             UnknownTable: There is no such table.
             InvalidRequest: It is the Redis door's own.
         """
-        _, state = self._living_table(keyspace, name)
-        return self._with_table(keyspace, name, TableState(drops=state.drops + 1))
+        self._living_table(keyspace, name)
+        return self._with(keyspace, without_table(self.states[keyspace], name))
 
     def truncated(self, table: Table, issued: int) -> "Schema":
         """Record that mutations of a table issued at or before `issued` are void."""
         state = self.states.get(table.keyspace, KeyspaceState())
         known = state.tables.get(table.name, TableState())
-        if table_id(table.keyspace, state.drops, table.name, known.drops) != table.id:
+        if id_of(table.keyspace, state.drops, table.name, known) != table.id:
             return self  # Dropped meanwhile: there is nothing to empty.
         later = msgspec.structs.replace(known, truncated_at=max(issued, known.truncated_at))
         return self._with_table(table.keyspace, table.name, later)
@@ -471,7 +516,7 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
             )
 
     def _with(self, name: str, state: KeyspaceState) -> "Schema":
-        return Schema({**self.states, name: state})
+        return Schema({**self.states, name: state}, self.created_until)
 
     def _with_table(self, keyspace: str, name: str, table: TableState) -> "Schema":
         state = self.states[keyspace]
@@ -541,7 +586,7 @@ def digest_of(encoded: bytes) -> bytes:
 
 def encode(schema: Schema) -> bytes:
     """Write a schema as canonical bytes, the format number first."""
-    return encode_states(schema.states)
+    return encode_states(schema.states, schema.created_until)
 
 
 def decode(data: bytes) -> Schema:
@@ -551,7 +596,7 @@ def decode(data: bytes) -> Schema:
         UnknownFormat: A newer release wrote it.
         CorruptData: The bytes are not a schema.
     """
-    return Schema(decode_states(data))
+    return Schema(*decode_states(data))
 
 
 def with_own_tables(
@@ -584,21 +629,21 @@ def with_own_tables(
             known = msgspec.structs.replace(known, creation=(always, definition_of_table))
         made[name] = known
     state = msgspec.structs.replace(state, tables=made)
-    return Schema({**schema.states, keyspace: state})
+    return Schema({**schema.states, keyspace: state}, schema.created_until)
 
 
 def difference(before: Schema, after: Schema) -> Schema:
-    """Return what `before` must merge with to become `after`, a change of it.
+    """Return the delta that `before` must `apply` to become `after`, a change of it.
 
-    A log entry carries this delta, so its size is that of the change. It is only ever merged,
-    so a node may apply it repeatedly, or after newer states (CORRECTNESS 13).
+    A log entry carries this delta, so its size is that of the change. A node may apply it
+    repeatedly, or after newer states (CORRECTNESS 13).
     """
     changed = {}
     for name, state in after.states.items():
         known = before.states.get(name, KeyspaceState())
         if state is not known and state != known:
             changed[name] = keyspace_difference(known, state)
-    return Schema(changed)
+    return Schema(changed, after.created_until)
 
 
 def keyspace_difference(before: KeyspaceState, after: KeyspaceState) -> KeyspaceState:
@@ -614,6 +659,11 @@ def keyspace_difference(before: KeyspaceState, after: KeyspaceState) -> Keyspace
             name: table
             for name, table in after.tables.items()
             if before.tables.get(name) != table
+        }
+        | {
+            name: TableState(table.drops, created_at=table.created_at)
+            for name, table in before.tables.items()
+            if table.created_at and not after.tables.get(name, _NO_TABLE).created_at
         },
         durable_writes=(
             None if before.durable_writes == after.durable_writes else after.durable_writes

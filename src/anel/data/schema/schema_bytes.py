@@ -1,11 +1,13 @@
 """A schema as bytes: on disk, between nodes, and what its digest is made of.
 
-    format 3    1 byte, then msgpack of one array with a map of keyspace names to states
-    format 2    the same without indexes; written as long as there has been none, so that
-                earlier releases read it
+    format 4    1 byte, then msgpack of one array: a map of keyspace names to states, and
+                `Schema.created_until`
+    format 3    the same without the order of creations
+    format 2    the same without indexes
     format 1    the same with a number instead of a placement, and without what came after:
                 durable_writes, types, options, added and dropped columns, renames
 
+The oldest of the formats 2 to 4 that can hold a schema is written, so that earlier releases read it.
 The bytes are canonical: equal schemas have equal bytes, whatever order things arrived in.
 """
 
@@ -15,30 +17,20 @@ import msgspec
 
 from anel.data.replication import simple
 from anel.data.schema.schema_state import (
-    ColumnState,
     KeyspaceDefinition,
     KeyspaceState,
-    OptionValue,
     Stamp,
-    TableDefinition,
     TableState,
 )
 from anel.errors import CorruptData, UnknownFormat
 
-FORMAT = 3  # On disk and between nodes: never renumber.
+FORMAT = 4  # On disk and between nodes: never renumber.
+_TABLE_FIELDS = {2: 6, 3: 7}  # How many fields of a `TableState` the older formats have.
 
 
 class _Body(msgspec.Struct, frozen=True, array_like=True):
     states: dict[str, KeyspaceState]
-
-
-class _TableState2(msgspec.Struct, frozen=True, array_like=True):
-    drops: int
-    creation: tuple[Stamp, TableDefinition] | None
-    truncated_at: int
-    columns: dict[str, ColumnState]
-    options: dict[str, tuple[Stamp, OptionValue]]
-    renames: dict[str, tuple[Stamp, str]]
+    created_until: int = 0
 
 
 class _KeyspaceState1(msgspec.Struct, frozen=True, array_like=True):
@@ -59,15 +51,19 @@ _decoder = msgspec.msgpack.Decoder(_Body)
 _decoder1 = msgspec.msgpack.Decoder(_Body1)
 
 
-def encode_states(states: dict[str, KeyspaceState]) -> bytes:
+def encode_states(states: dict[str, KeyspaceState], created_until: int) -> bytes:
     """Write what a node knows, by keyspace, as canonical bytes."""
-    if any(table.indexes for state in states.values() for table in state.tables.values()):
-        return bytes((FORMAT,)) + _encoder.encode(_Body(states))
-    states = {name: _as_format_2(state) for name, state in states.items()}
-    return b"\2" + _encoder.encode(_Body(states))
+    if created_until:
+        return bytes((FORMAT,)) + _encoder.encode(_Body(states, created_until))
+    has_indexes = any(
+        table.indexes for each in states.values() for table in each.tables.values()
+    )
+    written = 3 if has_indexes else 2
+    older = {name: _cut(state, _TABLE_FIELDS[written]) for name, state in states.items()}
+    return bytes((written,)) + _encoder.encode((older,))
 
 
-def decode_states(data: bytes) -> dict[str, KeyspaceState]:
+def decode_states(data: bytes) -> tuple[dict[str, KeyspaceState], int]:
     """Read what `encode_states` wrote, in this format or an earlier one.
 
     Raises:
@@ -76,11 +72,12 @@ def decode_states(data: bytes) -> dict[str, KeyspaceState]:
     """
     written = data[0] if data else 0
     try:
-        if written in {2, FORMAT}:
-            return _decoder.decode(data[1:]).states
+        if 2 <= written <= FORMAT:
+            body = _decoder.decode(data[1:])
+            return body.states, body.created_until
         if written == 1:
             states = _decoder1.decode(data[1:]).states
-            return {name: _of_format_1(state) for name, state in states.items()}
+            return {name: _of_format_1(state) for name, state in states.items()}, 0
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise CorruptData(f"schema cannot be read: {error}") from error
     raise UnknownFormat(
@@ -89,17 +86,10 @@ def decode_states(data: bytes) -> dict[str, KeyspaceState]:
     )
 
 
-def _as_format_2(state: KeyspaceState) -> KeyspaceState:
+def _cut(state: KeyspaceState, fields: int) -> KeyspaceState:
+    """Return a keyspace with only the first fields of each table, for an older format."""
     tables = {
-        name: _TableState2(
-            table.drops,
-            table.creation,
-            table.truncated_at,
-            table.columns,
-            table.options,
-            table.renames,
-        )
-        for name, table in state.tables.items()
+        name: msgspec.structs.astuple(each)[:fields] for name, each in state.tables.items()
     }
     return msgspec.structs.replace(state, tables=cast("dict[str, TableState]", tables))
 

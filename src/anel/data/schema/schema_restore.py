@@ -32,32 +32,29 @@ def with_missing(
         backup: The backup's.
         fit: Gives a placement that the ring has nodes for.
     """
-    states = dict(present.states)
     for name, wanted in backup.states.items():
         if wanted.creation is None:
             continue
-        known = states.get(name, KeyspaceState())
+        known = present.states.get(name, KeyspaceState())
         if known.creation is None:
             settings = msgspec.structs.replace(
                 wanted, drops=known.drops, dropped=known.dropped, tables={}, types={}
             )
             known = _fitting(settings, fit)
-        tables, types = dict(known.tables), dict(known.types)
-        for table, was in wanted.tables.items():
-            there = tables.get(table, TableState())
-            if was.creation is not None and there.creation is None:
-                tables[table] = msgspec.structs.replace(
-                    was,
-                    drops=there.drops,
-                    truncated_at=0,
-                    indexes=_named_apart(was.indexes, tables),
-                )
+        types = dict(known.types)
         for type_, was_type in wanted.types.items():
             there_type = types.get(type_, TypeState())
             if was_type.creation is not None and there_type.creation is None:
                 types[type_] = msgspec.structs.replace(was_type, drops=there_type.drops)
-        states[name] = msgspec.structs.replace(known, tables=tables, types=types)
-    return Schema(states)
+        states = {**present.states, name: msgspec.structs.replace(known, types=types)}
+        present = Schema(states, present.created_until)
+        for table, was in wanted.tables.items():
+            tables = present.states[name].tables
+            if was.creation is not None and tables.get(table, TableState()).creation is None:
+                indexes = _named_apart(was.indexes, tables)
+                made = msgspec.structs.replace(was, truncated_at=0, indexes=indexes)
+                present = present.with_new_table(name, table, made)
+    return present
 
 
 def _named_apart(

@@ -5,6 +5,8 @@
     creation     of two definitions under one count the one with the lowest stamp wins
     setting      of two changes of one setting the one with the greatest stamp wins: options,
                  replication, the new name of a key column or of a field
+    created_at   a table with one leaves no tombstone: it is gone if the other side has seen its
+                 creation and does not have it (`without_dropped`)
     truncated_at, dropped_at   the greatest
     added fields             of two that were added at one place the lowest stamp wins
 
@@ -25,6 +27,7 @@ import msgspec
 from anel.data.replication import Replication
 
 TABLE_ID_SIZE = 16
+_HAS_CREATION_TIME = b"anel"  # Ends the id of a table with `created_at`. On disk: never change.
 
 S = TypeVar("S")
 T = TypeVar("T")
@@ -143,6 +146,8 @@ class TableState(msgspec.Struct, frozen=True, array_like=True):
         options: The last change of each option.
         renames: The last name of each renamed key column, by its name in `creation`.
         indexes: Its indexes, by name.
+        created_at: Its place in the order of all creations, if the ring keeps one
+            (`Schema.created_until`); otherwise 0. Dropping such a table does not count in `drops`.
     """
 
     drops: int = 0
@@ -152,6 +157,7 @@ class TableState(msgspec.Struct, frozen=True, array_like=True):
     options: dict[str, tuple[Stamp, OptionValue]] = {}
     renames: dict[str, tuple[Stamp, str]] = {}
     indexes: dict[str, IndexState] = {}
+    created_at: int = 0
 
 
 class TypeState(msgspec.Struct, frozen=True, array_like=True):
@@ -205,6 +211,42 @@ def table_id(keyspace: str, keyspace_drops: int, table: str, table_drops: int) -
     return blake2b(identity.encode(), digest_size=TABLE_ID_SIZE).digest()
 
 
+def id_of(keyspace: str, keyspace_drops: int, table: str, state: TableState) -> bytes:
+    """Return the id of the table that has a name now. It contains `created_at`, if that is set."""
+    hashed = table_id(keyspace, keyspace_drops, table, state.drops)
+    if not state.created_at:
+        return hashed
+    return hashed[:4] + state.created_at.to_bytes(8, "big") + _HAS_CREATION_TIME
+
+
+def created_at_in(table: bytes) -> int:
+    """Return the `created_at` in a table id, or 0 if it has none."""
+    return int.from_bytes(table[4:12], "big") if table.endswith(_HAS_CREATION_TIME) else 0
+
+
+def without_table(state: KeyspaceState, name: str) -> KeyspaceState:
+    """Return a keyspace after a table was dropped; only drops that were counted are remembered."""
+    tables, known = dict(state.tables), state.tables[name]
+    drops = known.drops + (not known.created_at)
+    if drops:
+        tables[name] = TableState(drops)
+    else:
+        del tables[name]
+    return msgspec.structs.replace(state, tables=tables)
+
+
+def without_dropped(
+    state: KeyspaceState, other: KeyspaceState, seen_until: int
+) -> KeyspaceState:
+    """Remove the tables that `other` has dropped: it has seen their creation, and lacks them."""
+    for name, table in state.tables.items():
+        if 0 < table.created_at <= seen_until:
+            theirs = other.tables.get(name)
+            if theirs is None or theirs.created_at != table.created_at:
+                state = without_table(state, name)
+    return state
+
+
 def merge_keyspaces(name: str, one: KeyspaceState, other: KeyspaceState) -> KeyspaceState:
     """Reconcile what two nodes know of one keyspace."""
     if one.drops < other.drops:
@@ -227,10 +269,11 @@ def merge_keyspaces(name: str, one: KeyspaceState, other: KeyspaceState) -> Keys
 
 def merge_tables(one: TableState, other: TableState) -> TableState:
     """Reconcile what two nodes know of one table in one life of its keyspace."""
-    if one.drops != other.drops:
-        return one if one.drops > other.drops else other
+    if (one.drops, one.created_at) != (other.drops, other.created_at):
+        return max(one, other, key=lambda state: (state.drops, state.created_at))
     return TableState(
         drops=one.drops,
+        created_at=one.created_at,
         creation=_first(one.creation, other.creation),
         truncated_at=max(one.truncated_at, other.truncated_at),
         columns=_each(one.columns, other.columns, merge_columns),
@@ -284,10 +327,11 @@ def merge_types(one: TypeState, other: TypeState) -> TypeState:
 
 
 def ids_of(name: str, state: KeyspaceState) -> list[bytes]:
-    """List the ids of all tables, dropped ones too, that one life of a keyspace has known."""
+    """List the ids of all tables, dropped ones too, but for those with `created_at`."""
     return [
         table_id(name, state.drops, table, drops)
         for table, known in state.tables.items()
+        if known.drops or not known.created_at
         for drops in range(known.drops + 1)
     ]
 

@@ -25,7 +25,7 @@ from anel.data.schema.schema_state import (
     TableDefinition,
     TableState,
     TypeState,
-    table_id,
+    id_of,
 )
 
 INDEX_ID_SIZE = 8
@@ -54,7 +54,7 @@ def keyspace_of(
     if state.durable_writes is not None:
         durable_writes = state.durable_writes[1]
     tables = [
-        _table(name, table, known, table_id(name, state.drops, table, known.drops))
+        _table(name, table, known, id_of(name, state.drops, table, known))
         for table, known in sorted(state.tables.items())
         if known.creation is not None
     ]

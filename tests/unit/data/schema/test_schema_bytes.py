@@ -104,9 +104,9 @@ def test_earlier_releases_read_a_schema_that_never_had_an_index() -> None:
     assert encode(indexed.drop_index("k", "t_v_idx"))[:1] == b"\x03"
 
 
-@pytest.mark.parametrize("data", [b"", b"\x00", b"\x04", b"\xff"])
+@pytest.mark.parametrize("data", [b"", b"\x00", b"\x05", b"\xff"])
 def test_other_formats_are_refused(data: bytes) -> None:
-    with pytest.raises(UnknownFormat, match="reads formats up to 3"):
+    with pytest.raises(UnknownFormat, match="reads formats up to 4"):
         decode(data)
 
 
