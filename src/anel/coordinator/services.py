@@ -86,8 +86,6 @@ class Later:
 class Counters:
     """Event counts since the node started, for the metrics."""
 
-    unavailable: int = 0
-    overloaded: int = 0
     hints: int = 0
     reissues: int = 0
     differing_reads: int = 0

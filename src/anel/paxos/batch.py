@@ -31,7 +31,7 @@ from anel.programs.program import (
 from anel.programs.rows import Rows
 from anel.storage.store import Record
 
-Answers: TypeAlias = Sequence[bytes | AnelError]
+BatchResults: TypeAlias = Sequence[bytes | AnelError]
 
 PAUSE_MS_MAX = 1_000
 SHORT_TRIES = 4
@@ -108,7 +108,7 @@ class Evaluated(NamedTuple):
         newest: If not 0, a row has this later timestamp. Evaluate again with a greater one.
     """
 
-    answers: Answers
+    answers: BatchResults
     changed: Sequence[bool]
     records: Sequence[Record]
     missing: Sequence[bytes]

@@ -34,8 +34,8 @@ from anel.limits import (
 )
 from anel.paxos.ballot import NO_BALLOT, STEP_US, Ballot, ballot_at, time_of
 from anel.paxos.batch import (
-    Answers,
     Batch,
+    BatchResults,
     Evaluated,
     Instant,
     evaluate,
@@ -167,7 +167,7 @@ class Proposer:
         self._finish(batch, evaluated.answers, evaluated.changed)
 
     def _finish(
-        self, batch: Batch, answers: Answers, changed: Sequence[bool] | None = None
+        self, batch: Batch, answers: BatchResults, changed: Sequence[bool] | None = None
     ) -> None:
         if changed is not None:
             counters = self._context.counters

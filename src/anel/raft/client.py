@@ -109,7 +109,6 @@ class RaftClient:
         services, host = self._services, self._host
         if place is None:
             services.in_flight -= 1
-            services.counters.overloaded += 1
             request.done(Overloaded("too many conditional requests are queued on this node"))
             return
         stamp = host.clock.now()
@@ -196,7 +195,6 @@ class RaftClient:
             pending.tries_any_node = not pending.tries_any_node
             able = services.able(pending.nodes)
             if pending.nodes and len(able) < pending.majority and not pending.is_retry:
-                services.counters.unavailable += 1
                 level = pending.request.level
                 recovering = services.recovering_of(pending.nodes)
                 missing = Unavailable(level, pending.majority, len(able), recovering=recovering)

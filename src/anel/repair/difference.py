@@ -43,7 +43,7 @@ _PART_MAX = _HASH_SIZE - DIGEST_SIZE
 _TRIES = _HASH_SIZE // DIGEST_SIZE  # Each with bytes that the others did not take.
 
 
-class Held(Struct, array_like=True, frozen=True):
+class HeldRows(Struct, array_like=True, frozen=True):
     """The question: what the asker holds in a key range.
 
     Attributes:
@@ -106,7 +106,7 @@ class Difference(NamedTuple):
 
 def answer(services: RepairServices, peer: NodeId, message: bytes) -> None:
     """Serve DIFFERENCE as the node's pace allows: one page of the store is read."""
-    question, request = body_of(message, Held), request_of(message)
+    question, request = body_of(message, HeldRows), request_of(message)
 
     def look() -> None:
         found = _found(services, peer, question)
@@ -117,7 +117,7 @@ def answer(services: RepairServices, peer: NodeId, message: bytes) -> None:
     services.pace.take(0, ANSWER_MS_MAX).when_fired(look)
 
 
-def _found(services: RepairServices, peer: NodeId, question: Held) -> Lacking:
+def _found(services: RepairServices, peer: NodeId, question: HeldRows) -> Lacking:
     verdict = _verdict_on(services, peer, question)
     if verdict is not Verdict.COMPARED:
         return Lacking(verdict)
@@ -127,7 +127,7 @@ def _found(services: RepairServices, peer: NodeId, question: Held) -> Lacking:
         return Lacking(Verdict.DAMAGED)
 
 
-def _looked(services: RepairServices, question: Held) -> Lacking:
+def _looked(services: RepairServices, question: HeldRows) -> Lacking:
     start, end = question.start, question.end
     if question.xor:
         return _sum_compared(_page(services, start, end), question)
@@ -135,7 +135,7 @@ def _looked(services: RepairServices, question: Held) -> Lacking:
     return _compared(services.store.page(start, end, RANGE_RECORDS_MAX, size_bytes), question)
 
 
-def _verdict_on(services: RepairServices, peer: NodeId, question: Held) -> Verdict:
+def _verdict_on(services: RepairServices, peer: NodeId, question: HeldRows) -> Verdict:
     if question.epoch != services.ring.epoch:
         services.ring.pull(peer)
         return Verdict.WRONG_EPOCH
@@ -155,12 +155,12 @@ def _page(services: RepairServices, start: bytes, end: bytes) -> Page:
     return services.store.page(start, end, RANGE_RECORDS_MAX, RANGE_BYTES_MAX)
 
 
-def _sum_compared(page: Page, question: Held) -> Lacking:
+def _sum_compared(page: Page, question: HeldRows) -> Lacking:
     is_equal = not page.more and _xor_of(page.records) == question.xor
     return Lacking(Verdict.COMPARED, question.end if is_equal else question.start)
 
 
-def _compared(page: Page, question: Held) -> Lacking:
+def _compared(page: Page, question: HeldRows) -> Lacking:
     data = question.digests
     theirs = [data[at : at + DIGEST_SIZE] for at in range(0, len(data), DIGEST_SIZE)]
     hashes = _hashes(page.records)
@@ -252,7 +252,7 @@ class Finder:
         self, start: bytes, end: bytes, whole: bytes, digests: bytes = b"", *, part: int = 0
     ) -> _Told:
         services, table = self._services, self._table
-        question = Held(
+        question = HeldRows(
             services.ring.epoch, table.id, table.truncated_at, start, end, whole, digests, part
         )
         told = await services.ask(

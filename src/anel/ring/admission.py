@@ -96,7 +96,7 @@ class Admission:
         """Form a ring of one node.
 
         Args:
-            lives: Empty where it agrees by groups; see `RingView`.
+            incarnations: Empty where it agrees by groups; see `RingView`.
             is_database_0_single: See there, too.
 
         Raises:

@@ -23,7 +23,7 @@ from anel.data.mutation import token_of_key
 from anel.env import NodeId
 from anel.errors import OutcomeUnknown, ReadTimeout, Unavailable
 from anel.paxos.ballot import Ballot, time_of
-from anel.paxos.batch import Answers, Batch, Evaluated
+from anel.paxos.batch import Batch, BatchResults, Evaluated
 from anel.paxos.context import PaxosContext
 from anel.paxos.messages import Report
 from anel.paxos.proposal import Chosen, Lead, value_at
@@ -170,7 +170,7 @@ class PlainProposer(Proposer):
         failure = failures[0]
         required = getattr(failure, "required", 1)
         received = getattr(failure, "received", 0)
-        answers: Answers = [
+        answers: BatchResults = [
             OutcomeUnknown(level, required, received)
             if has_changed
             else ReadTimeout(level, required, received)

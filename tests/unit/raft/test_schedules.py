@@ -365,7 +365,7 @@ def new_leader_is_read_at_once(_: Patch) -> list[str]:
 
 
 def leaders_serve_before_their_first_entry(patch: Patch) -> None:
-    patch.setattr(Leader, "_is_ready", True)
+    patch.setattr(Leader, "is_ready", True)
 
 
 def only_copy_is_read_early(_: Patch) -> list[str]:

@@ -46,7 +46,7 @@ from anel.programs.transactions.steps import (
     status_in,
 )
 
-Answers: TypeAlias = list[bytes] | AnelError
+TransactionResult: TypeAlias = list[bytes] | AnelError
 """The programs' answers in their order, or the error. Only `OutcomeUnknown` may have written."""
 
 RENEW_MS = 300
@@ -108,7 +108,7 @@ class Transactions:
         home: bytes,
         programs: Sequence[Program],
         should_commit: Callable[[list[bytes]], bool],
-        done: Callable[[Answers], None],
+        done: Callable[[TransactionResult], None],
     ) -> None:
         """Run programs, and apply all their writes if `should_commit` accepts their answers.
 
@@ -118,7 +118,10 @@ class Transactions:
         self._start(programs, partial(self._transact, home, should_commit), done)
 
     def read(
-        self, home: bytes, programs: Sequence[Program], done: Callable[[Answers], None]
+        self,
+        home: bytes,
+        programs: Sequence[Program],
+        done: Callable[[TransactionResult], None],
     ) -> None:
         """Run programs that write nothing at one instant; it locks only if a row changes."""
         self._start(programs, partial(self._read, home), done)
@@ -126,8 +129,8 @@ class Transactions:
     def _start(
         self,
         programs: Sequence[Program],
-        work: Callable[[list[_Partition]], Coroutine[Signal[Any], None, Answers]],
-        done: Callable[[Answers], None],
+        work: Callable[[list[_Partition]], Coroutine[Signal[Any], None, TransactionResult]],
+        done: Callable[[TransactionResult], None],
     ) -> None:
         services, partitions = self._services, _by_partition(programs)
         writes = any(program.writes for program in programs)
@@ -155,7 +158,7 @@ class Transactions:
 
     # ------------------------------------------------------------------ reads without locks
 
-    async def _read(self, home: bytes, partitions: list[_Partition]) -> Answers:
+    async def _read(self, home: bytes, partitions: list[_Partition]) -> TransactionResult:
         """Read twice. If no version changed, the rows were all so between the two rounds."""
         deadline_ns = self._env.now_ns() + REREAD_WITHIN_MS * _NS
         first = await self._read_round(partitions)
@@ -190,7 +193,7 @@ class Transactions:
         home: bytes,
         should_commit: Callable[[list[bytes]], bool],
         partitions: list[_Partition],
-    ) -> Answers:
+    ) -> TransactionResult:
         services, env = self._services, self._env
         deadline_ns = env.now_ns() + TRANSACTION_TIMEOUT_MS * _NS
         age = services.clock.now()
@@ -208,7 +211,7 @@ class Transactions:
         running: _Running,
         should_commit: Callable[[list[bytes]], bool],
         partitions: list[_Partition],
-    ) -> Answers | None:
+    ) -> TransactionResult | None:
         """Make one attempt; None means that it was aborted, and another may succeed."""
         attempt = running.attempt
         self._renew_later(running)

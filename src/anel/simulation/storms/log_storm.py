@@ -32,7 +32,7 @@ SLOW_MS_MAX = 3_000
 
 
 @dataclass(slots=True)
-class Asked:
+class SchemaRequest:
     """One change that a client asked for, and what it was told."""
 
     number: int
@@ -102,7 +102,7 @@ class LogStorm(Storm):
     def __init__(
         self, seed: int, *, options: Options | None = None, parts: Parts | None = None
     ) -> None:
-        self.asked: list[Asked] = []
+        self.asked: list[SchemaRequest] = []
         self.record = Record()
         self._base: Schema | None = None
         self._may_lose_a_disk = self._is_slow = False
@@ -141,7 +141,7 @@ class LogStorm(Storm):
     def _ask(self, machine: Machine, what: str) -> None:
         node = machine.node
         assert node is not None
-        asked = Asked(len(self.asked), what, self.world.now_ns)
+        asked = SchemaRequest(len(self.asked), what, self.world.now_ns)
         self.asked.append(asked)
 
         def done(outcome: AnelError | None) -> None:
@@ -209,7 +209,7 @@ class LogStorm(Storm):
     def _misplaced(self, entries: list[LogEntry]) -> list[str]:
         """Compare what clients were told with the entries."""
         complaints = []
-        placed: list[tuple[Asked, int]] = []
+        placed: list[tuple[SchemaRequest, int]] = []
         for asked in self.asked[1:]:
             if asked.what.startswith("drop"):
                 continue
