@@ -64,9 +64,9 @@ class Sample:
         raise NotImplementedError
 
 
-def modules() -> list[ModuleType]:
-    """Import the samples of every registered door."""
-    return [import_module(door.samples) for door in DOORS.values()]
+def modules() -> dict[str, ModuleType]:
+    """Import the doors' samples, by door; a door without any fails `test_samples.py`."""
+    return {name: import_module(door.samples) for name, door in DOORS.items() if door.samples}
 
 
 def samples(operation: str = "") -> list[Sample]:
@@ -74,7 +74,7 @@ def samples(operation: str = "") -> list[Sample]:
     assert not operation or operation in OPERATIONS
     return [
         sample
-        for module in modules()
+        for module in modules().values()
         for sample in module.SAMPLES
         if operation not in sample.exempt and (operation != "upgrade" or sample.is_in_95f00597)
     ]

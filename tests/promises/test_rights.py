@@ -5,7 +5,6 @@ from functools import partial
 
 import pytest
 
-from anel.registry import DOORS
 from tests.promises.clients import Login
 from tests.promises.ring import Ring, change
 from tests.promises.sample import SECRET, modules, samples
@@ -35,7 +34,7 @@ def nobody(ring):
 
 @pytest.mark.promise("rights")
 def test_a_role_without_rights_is_refused(root, nobody, sample):
-    door = next(module for module in modules() if sample in module.SAMPLES)
+    door = next(module for module in modules().values() if sample in module.SAMPLES)
     before = sample.read(root)
     for attempt in (sample.read, partial(change, sample)):
         with pytest.raises(Exception, check=door.is_refusal):  # noqa: B017 - Checked by the door.
@@ -51,14 +50,14 @@ def overheard(ring, root, nobody):
         heard = {
             (clients.login.name, door): listening.enter_context(module.eavesdrop(clients))
             for clients in (root, nobody)
-            for door, module in zip(DOORS, modules(), strict=True)
+            for door, module in modules().items()
         }
         for node in ring.members:
             ring.change(samples("rights"), node)
     return {who: b"".join(pieces) for who, pieces in heard.items()}
 
 
-@pytest.mark.parametrize("door", DOORS)
+@pytest.mark.parametrize("door", modules())
 def test_a_role_without_rights_overhears_nothing_on_any_channel(overheard, door):
     assert SECRET.encode() in overheard["root", door], "the eavesdropper itself is deaf"
     assert SECRET.encode() not in overheard["nobody", door]

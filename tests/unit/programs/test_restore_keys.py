@@ -6,11 +6,16 @@ import pytest
 from anel.data import row
 from anel.data.mutation import ROW
 from anel.data.redis_rows import TYPE, VALUE
+from anel.doors.resp import layout
+from anel.doors.resp.element_rows import Element, State, element_row, life_start
 from anel.errors import CorruptData
 from anel.programs.program import Moment
 from anel.programs.restore_keys import Keys, RestoredKeys, evaluate
+from anel.programs.rows import Rows
 
 HEAD = ROW + b"key\0\0"
+LIST_HEAD = layout.suffix_of(b"key")
+NEW_LIFE = 4_000
 NOW = Moment(timestamp=9_000, now_ms=9, skew_ms=0)
 
 
@@ -41,3 +46,55 @@ def test_a_key_that_exists_is_kept() -> None:
 def test_a_malformed_payload_is_refused() -> None:
     with pytest.raises(CorruptData):
         evaluate(b"\xc1", {}, NOW)
+
+
+class Partition(Rows):
+    def _read(self, suffix):
+        return b""
+
+
+def list_rows(life, *values, timestamp=1, expire_at_ms=None):
+    head = layout.Head(
+        layout.KeyType.LIST, State(life, len(values)).pack(), timestamp, expire_at_ms
+    )
+    return [(LIST_HEAD, layout.head_row(head))] + [
+        (life_start(b"key", life) + b"p%d\0\0" % at, element_row(Element(value), timestamp))
+        for at, value in enumerate(values)
+    ]
+
+
+def restore_list(present):
+    payload = msgspec.msgpack.encode(Keys(list_rows(7, b"a", b"b"), NEW_LIFE))
+    outcome = evaluate(payload, Partition({LIST_HEAD: b"", **dict(present)}), NOW)
+    return msgspec.msgpack.decode(outcome.answer, type=RestoredKeys), list(outcome.records)
+
+
+@pytest.mark.parametrize(
+    "present",
+    [
+        [],
+        [(LIST_HEAD, row.encode([row.row_deletion(9, 9)])), *list_rows(7, b"left over")[1:]],
+        list_rows(8, b"expired", expire_at_ms=5),
+    ],
+    ids=["absent", "deleted", "expired"],
+)
+def test_a_list_that_the_ring_lacks_is_written_under_a_new_life(present):
+    written = list_rows(NEW_LIFE, b"a", b"b", timestamp=NOW.timestamp)
+    assert restore_list(present) == (RestoredKeys(written=3), written)
+
+
+def test_an_equal_list_is_recognised_in_any_life():
+    assert restore_list(list_rows(8, b"a", b"b", timestamp=70)) == (RestoredKeys(same=3), [])
+
+
+@pytest.mark.parametrize(
+    "present",
+    [
+        list_rows(7, b"a"),
+        list_rows(7, b"a", b"other"),
+        [(LIST_HEAD, layout.string_row(b"v", 70))],
+    ],
+    ids=["shorter", "equal head", "another type"],
+)
+def test_a_different_list_is_kept_and_gets_no_elements(present):
+    assert restore_list(present) == (RestoredKeys(kept=3), [])
