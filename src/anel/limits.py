@@ -25,7 +25,10 @@ BUCKET_ANSWER_BYTES_MAX = 8 * MIB  # Of siblings in one answer; what is left out
 FRAME_BYTES_MAX = 64 * MIB  # One message may carry one row of the greatest size, with room.
 FRAME_TARGET_BYTES = 256 * KIB  # Messages of one tick are packed up to about this size.
 PEER_QUEUE_BYTES_MAX = 64 * MIB  # Past it a peer counts as unreachable and gets hints.
-CLOCK_DRIFT_MS_MAX = 500  # CORRECTNESS 9: a peer further ahead is refused.
+CLOCK_DRIFT_MS_MAX = 500  # CORRECTNESS 9: a peer whose wall clock is further ahead is refused.
+# A ring follows timestamps that a corrected clock left this far in the future. That covers a wrong
+# time zone or day, and delays purges by twice as long; a wrong year would stop them for good.
+CLOCK_LEAD_DAYS_MAX = 7
 
 # Requests.
 REISSUES_MAX = 2  # Of one write, above what hides it: the second hides what came meanwhile.

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from anel.data.timestamp import FrameClock
 from anel.env import Address, Callback, NodeId
 from anel.internode.messages import REPLY, MessageType, request_of
 from anel.internode.requests import Requests
@@ -87,13 +88,13 @@ class BareNode:
         for listener in self.when_link_down:
             listener(peer)
 
-    def merge_clock(self, peer_us: int) -> bool:
+    def merge_clock(self, peer: FrameClock) -> bool:
         """Accept every frame."""
         return True
 
-    def clock_us(self) -> int:
+    def frame_clock(self) -> FrameClock:
         """Give the wall clock."""
-        return self.env.wall_us()
+        return self.env.wall_us(), 0
 
 
 class RingNode(BareNode):

@@ -166,10 +166,10 @@ def read_repair_lost(patch: Patch) -> None:
 
 
 def clock_reset_on_restart(patch: Patch) -> None:
-    real = HybridClock.__init__
+    original = HybridClock.__init__
 
-    def init(self: HybridClock, wall_us: Any, ceiling_us: int, raise_ceiling: Any) -> None:
-        real(self, wall_us, 0, raise_ceiling)
+    def init(self, wall_us, now_ns, _ceiling_us, raise_ceiling):
+        original(self, wall_us, now_ns, 0, raise_ceiling)
 
     patch.setattr(HybridClock, "__init__", init)
 

@@ -121,7 +121,7 @@ class TruncateOperation:
     def _choose(self) -> None:
         """Pick a time above the clocks of all fenced nodes, and send TRUNCATE."""
         services = self._services
-        services.clock.merge(self._clock)
+        services.clock.advance_to(self._clock)
         self._at = max(services.clock.now(), self._clock + 1)
         self._stage = Stage.TRUNCATE
         self._round = services.requests.again(self)

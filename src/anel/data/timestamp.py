@@ -1,18 +1,27 @@
 """The hybrid logical clock that stamps every mutation, in microseconds.
 
     now()      max(wall clock, last + 1): unique and increasing on this node
-    merge(t)   called for every frame between nodes: never fall behind a peer
+    merge()    called for every frame between nodes: never fall behind a peer
     ceiling    a durable bound above every timestamp given out, so that neither a restart nor a
                clock that jumps back can repeat one
 
+Timestamps never go back. So once a wall clock that was too far ahead has been corrected, they
+*lead* the wall clock, perhaps by days. Frames then carry the sender's wall clock too, and peers
+judge it by that: they follow the lead of a node whose clock is right. While timestamps lead, they
+advance at half speed, so that they still measure time and the wall clock catches up.
+
 Source: Kulkarni et al., "Logical Physical Clocks" (2014), here packed into one integer as
-microseconds; CORRECTNESS 9.
+microseconds; CORRECTNESS 9; decision 0051.
 """
 
 from collections import deque
 from collections.abc import Callable
+from typing import TypeAlias
 
-from anel.limits import CLOCK_DRIFT_MS_MAX
+from anel.limits import CLOCK_DRIFT_MS_MAX, CLOCK_LEAD_DAYS_MAX
+
+DRIFT_US = CLOCK_DRIFT_MS_MAX * 1000
+LEAD_US_MAX = CLOCK_LEAD_DAYS_MAX * 86_400_000_000
 
 # A restarted node begins at its ceiling, so the step is under the drift that peers accept. The
 # next one is asked for LEAD before the present one is reached, so that no write waits while the
@@ -20,12 +29,16 @@ from anel.limits import CLOCK_DRIFT_MS_MAX
 CEILING_STEP_US = 350_000
 CEILING_LEAD_US = 225_000
 
+FrameClock: TypeAlias = tuple[int, int]
+"""A node's latest timestamp, and its wall clock if the timestamp leads it, else 0."""
+
 
 class HybridClock:
     """Give out increasing timestamps.
 
     Args:
         wall_us: The wall clock, microseconds since the Unix epoch.
+        now_ns: The monotonic clock.
         ceiling_us: The ceiling kept by the previous process, 0 at a node's first start.
         raise_ceiling: Called with a new ceiling when the old one comes near. The caller must
             make it durable and then call `ceiling_is_durable`.
@@ -33,12 +46,21 @@ class HybridClock:
     Attributes:
         last_us: The greatest timestamp given out or merged so far.
         ceiling_us: The durable ceiling: no timestamp above it has left this node.
+        is_in_ring: False until the node has a ring; until then it follows a lead of any size.
     """
 
     def __init__(
-        self, wall_us: Callable[[], int], ceiling_us: int, raise_ceiling: Callable[[int], None]
+        self,
+        wall_us: Callable[[], int],
+        now_ns: Callable[[], int],
+        ceiling_us: int,
+        raise_ceiling: Callable[[int], None],
     ) -> None:
         self._wall_us = wall_us
+        self._now_ns = now_ns
+        self._pace_offset_us = 0
+        self._led_to_us = 0
+        self.is_in_ring = False
         self.last_us = ceiling_us
         self.ceiling_us = ceiling_us
         self._asked_us = ceiling_us
@@ -49,7 +71,12 @@ class HybridClock:
         """Return the next timestamp, greater than all before it on this node."""
         wall = self._wall_us()
         last = self.last_us
-        last = wall if wall > last else last + 1
+        if wall > last:
+            last = wall
+        elif last - wall <= DRIFT_US:
+            last += 1
+        else:
+            last = self._paced(last)
         self.last_us = last
         if last > self._asked_us - CEILING_LEAD_US:
             self._ask(last)
@@ -61,18 +88,66 @@ class HybridClock:
         self.last_us += count - 1
         return first
 
-    def merge(self, peer_us: int) -> bool:
-        """Take in a peer's clock; tell whether it was within the drift allowed.
+    def _paced(self, last_us: int) -> int:
+        """Return the timestamp after one that leads the wall clock: it runs at half speed."""
+        half_us = self._now_ns() // 2_000
+        self._pace_offset_us = max(self._pace_offset_us, last_us + 1 - half_us)
+        self._led_to_us = self._pace_offset_us + half_us
+        return self._led_to_us
 
-        False means the peer is more than CLOCK_DRIFT_MS_MAX ahead of this node's wall clock and
-        was not merged: refuse its frame, or one mad clock would drag the ring into the future.
+    @property
+    def lead_us(self) -> int:
+        """How far timestamps are ahead of the wall clock; 0 if they are not."""
+        return max(self.last_us - self._wall_us(), 0)
+
+    def is_leading(self) -> bool:
+        """Return whether stored timestamps may be later than the time on a client's clock.
+
+        That holds from when the lead exceeds the allowed drift until it is gone entirely.
         """
-        if peer_us <= self.last_us:
+        wall_us = self._wall_us()
+        return self.last_us - wall_us > DRIFT_US or wall_us <= self._led_to_us + DRIFT_US
+
+    def for_frame(self) -> FrameClock:
+        """Return what a frame tells of this clock, for the peer's `merge`."""
+        wall_us = self._wall_us()
+        # Half the drift, so that a fading lead and a small skew never add up to a refusal.
+        return self.last_us, wall_us if self.last_us - wall_us > DRIFT_US // 2 else 0
+
+    def merge(self, peer_us: int, peer_wall_us: int = 0) -> bool:
+        """Take in the clock of a frame; False means that the frame must be refused.
+
+        A peer is refused while its wall clock is more than CLOCK_DRIFT_MS_MAX ahead of this
+        node's, or one wrong clock would drag the ring into the future, and expire its locks.
+
+        Args:
+            peer_us: The peer's latest timestamp.
+            peer_wall_us: Its wall clock; 0 if its timestamps do not lead it.
+        """
+        if not peer_wall_us and peer_us <= self.last_us:
             return True
-        if peer_us > self._wall_us() + CLOCK_DRIFT_MS_MAX * 1000:
+        wall_us = self._wall_us()
+        if (peer_wall_us or peer_us) > wall_us + DRIFT_US:
             return False
-        self.last_us = peer_us
+        if not peer_wall_us:
+            self.last_us = peer_us
+            return True
+        if self.is_in_ring and peer_us > max(wall_us, self.last_us) + LEAD_US_MAX:
+            return False
+        self.advance_to(peer_us)
         return True
+
+    def advance_to(self, timestamp_us: int) -> None:
+        """Give out only later timestamps from now on; for one that the ring has accepted."""
+        if timestamp_us <= self.last_us:
+            return
+        self.last_us = timestamp_us
+        if timestamp_us - self._wall_us() > DRIFT_US:
+            self._paced(timestamp_us)
+            # A restart will not make up for so large a lead. The ceiling goes to the store's log
+            # now, before any row with such a timestamp does.
+            if timestamp_us > self._asked_us - CEILING_LEAD_US:
+                self._ask(timestamp_us)
 
     def is_covered(self, timestamp_us: int) -> bool:
         """Return whether a timestamp lies under the durable ceiling, so that it may leave."""

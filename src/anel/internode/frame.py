@@ -3,11 +3,13 @@
 Grammar, all numbers big-endian::
 
     frame    = version(1) flags(1) reserved(2) length(4) crc32(4) clock(8) body
-    body     = { size(4) message(size) }                 # length bytes in all
+    body     = [ wall(8) ] { size(4) message(size) }                 # length bytes in all
 
-The checksum covers the clock and the body. Flags and the reserved bytes are zero in format 1. A
-frame that breaks any of this is never repaired or skipped: the link is closed, for what follows
-cannot be trusted either. A frame holds at least one message.
+The checksum covers the clock and the body, and is seeded with the flags. The only flag, HAS_WALL,
+says that the body begins with the sender's wall clock (`anel.data.timestamp`); it is sent only to
+peers whose hello has one too.
+The reserved bytes are zero. A frame that breaks any of this is never repaired or skipped: the link
+is closed, for what follows cannot be trusted either. A frame holds at least one message.
 """
 
 from collections.abc import Sequence
@@ -18,6 +20,7 @@ from anel.errors import RemoteProtocolError
 from anel.limits import FRAME_BYTES_MAX, FRAME_TARGET_BYTES
 
 FRAME_VERSION = 0xA1  # On the wire between nodes since format 1: never renumber.
+HAS_WALL = 0x01
 _HEAD = Struct(">BBHIIQ")
 HEAD_BYTES = _HEAD.size
 _CLOCK_AT = 12  # The checksum begins here, at the clock.
@@ -26,12 +29,13 @@ _SIZE = Struct(">I")
 _MESSAGE_BYTES_MIN = 9  # A type and a request id: also bounds how many a frame can hold.
 
 
-def encode_frame(clock_us: int, messages: Sequence[bytes]) -> bytes:
+def encode_frame(clock_us: int, messages: Sequence[bytes], wall_us: int = 0) -> bytes:
     """Pack messages into one frame.
 
     Args:
         clock_us: The sender's hybrid clock, at least as great as any timestamp in the messages.
         messages: At least one; together with their sizes at most FRAME_BYTES_MAX.
+        wall_us: The sender's wall clock; 0 leaves it out.
     """
     pack_size = _SIZE.pack
     parts = [b""]
@@ -42,11 +46,16 @@ def encode_frame(clock_us: int, messages: Sequence[bytes]) -> bytes:
         parts.append(message)
         length += size + 4
     assert 0 < length <= FRAME_BYTES_MAX, length
-    clock = _CLOCK.pack(clock_us)
-    parts[0] = clock
+    parts[0] = _CLOCK.pack(clock_us)
+    flags = 0
+    if wall_us:
+        flags = HAS_WALL
+        parts[0] += _CLOCK.pack(wall_us)
+        length += _CLOCK.size
     covered = b"".join(parts)
     return (
-        _HEAD.pack(FRAME_VERSION, 0, 0, length, crc32(covered), clock_us)[:_CLOCK_AT] + covered
+        _HEAD.pack(FRAME_VERSION, flags, 0, length, crc32(covered, flags), clock_us)[:_CLOCK_AT]
+        + covered
     )
 
 
@@ -79,8 +88,8 @@ class FrameDecoder:
         self._have = 0
         self._need = HEAD_BYTES
 
-    def receive(self, data: bytes) -> list[tuple[int, list[bytes]]]:
-        """Take what the socket gave; return every whole frame as (clock, messages).
+    def receive(self, data: bytes) -> list[tuple[int, int, list[bytes]]]:
+        """Take what the socket gave; return every whole frame as (clock, wall or 0, messages).
 
         Raises:
             RemoteProtocolError: The bytes are no frames of this format. Close the link.
@@ -112,12 +121,13 @@ class FrameDecoder:
 
 def _body_length(data: bytes, at: int) -> int:
     version, flags, reserved, length, _, _ = _HEAD.unpack_from(data, at)
-    if version != FRAME_VERSION or flags or reserved:
+    if version != FRAME_VERSION or flags & ~HAS_WALL or reserved:
         raise RemoteProtocolError(
             f"a frame begins with {version:#x}, flags {flags:#x}, reserved {reserved:#x}, not "
             f"with {FRAME_VERSION:#x} and zeros; run releases that share a format on all nodes"
         )
-    if not 0 < length <= FRAME_BYTES_MAX:
+    wall_size = _CLOCK.size if flags else 0
+    if not 0 < length - wall_size <= FRAME_BYTES_MAX:
         raise RemoteProtocolError(
             f"a frame of {length} bytes, allowed are 1 to {FRAME_BYTES_MAX}; the link is closed"
         )
@@ -125,14 +135,18 @@ def _body_length(data: bytes, at: int) -> int:
     return length
 
 
-def _decode(data: bytes, at: int, end: int) -> tuple[int, list[bytes]]:
-    _, _, _, _, checksum, clock_us = _HEAD.unpack_from(data, at)
-    if crc32(data[at + _CLOCK_AT : end]) != checksum:
+def _decode(data: bytes, at: int, end: int) -> tuple[int, int, list[bytes]]:
+    _, flags, _, _, checksum, clock_us = _HEAD.unpack_from(data, at)
+    if crc32(data[at + _CLOCK_AT : end], flags) != checksum:
         raise RemoteProtocolError(
             "a frame's checksum does not fit its bytes; the link is closed"
         )
     messages = []
     at += HEAD_BYTES
+    wall_us = 0
+    if flags:
+        wall_us = _CLOCK.unpack_from(data, at)[0]
+        at += _CLOCK.size
     size_at = _SIZE.unpack_from
     while at < end - 3:
         message_at = at + 4
@@ -142,4 +156,4 @@ def _decode(data: bytes, at: int, end: int) -> tuple[int, list[bytes]]:
         messages.append(data[message_at:at])
     if at != end:
         raise RemoteProtocolError("a message does not fit its frame; the link is closed")
-    return clock_us, messages
+    return clock_us, wall_us, messages

@@ -15,13 +15,14 @@ import msgspec
 
 from anel.env import Address
 from anel.errors import PeerRefused, RemoteProtocolError
-from anel.limits import CLOCK_DRIFT_MS_MAX
+from anel.limits import CLOCK_DRIFT_MS_MAX, CLOCK_LEAD_DAYS_MAX
 
 MAGIC = b"ANEL"
 FORMAT = 1  # Of frames, messages and hellos. On the wire between nodes.
 GREETING_BYTES_MAX = 2048  # A hello has some 150 bytes; names are bounded by the configuration.
 _HEAD = Struct(">4sBBH")
 _REASON_CHARACTERS_MAX = 500
+_DAY_MS = 86_400_000
 
 
 class _Kind(IntEnum):
@@ -44,6 +45,7 @@ class Hello(msgspec.Struct, frozen=True):
         port: Where others reach it.
         clock_us: Its hybrid clock.
         release: Anel's version, for people.
+        wall_us: Its wall clock; 0 from releases that do not tell it.
     """
 
     cluster_name: str
@@ -55,6 +57,7 @@ class Hello(msgspec.Struct, frozen=True):
     port: int
     clock_us: int
     release: str
+    wall_us: int = 0
 
     @property
     def address(self) -> Address:
@@ -72,16 +75,34 @@ QUESTION = Hello("", b"", bytes(16), 0, b"", "", 1, 0, "")
 know it refuse it, as that of another cluster."""
 
 
+class ClockConflict(msgspec.Struct, frozen=True):
+    """One node refuses another one that is too far ahead of it.
+
+    Attributes:
+        ahead: The id of the node that is refused.
+        behind: The id of the node that refuses it.
+        by_ms: How far it is ahead.
+        is_lead: The wall clocks agree; its timestamps are too far ahead to be followed.
+    """
+
+    ahead: bytes
+    behind: bytes
+    by_ms: int
+    is_lead: bool = False
+
+
 class Refusal(msgspec.Struct, frozen=True):
     """Why a node will not talk.
 
     Attributes:
         reason: A sentence for people.
         own: The node has reached itself: nothing is wrong, and nothing is worth a log line.
+        clocks: Set if the clocks are the reason.
     """
 
     reason: str
     own: bool = False
+    clocks: ClockConflict | None = None
 
 
 def encode_hello(hello: Hello) -> bytes:
@@ -91,7 +112,7 @@ def encode_hello(hello: Hello) -> bytes:
 
 def encode_refusal(refusal: Refusal) -> bytes:
     """Build a refusal; a long reason is shortened."""
-    short = Refusal(refusal.reason[:_REASON_CHARACTERS_MAX], refusal.own)
+    short = msgspec.structs.replace(refusal, reason=refusal.reason[:_REASON_CHARACTERS_MAX])
     return _encode(_Kind.REFUSAL, msgspec.msgpack.encode(short))
 
 
@@ -156,12 +177,29 @@ def check_hello(own: Hello, peer: Hello) -> None:
             f"another ring: the peer at {_at(peer)} belongs to a ring of the same name that "
             "began separately; start one of them anew with the other's addresses as seeds"
         )
-    ahead_ms = (peer.clock_us - own.clock_us) // 1000
-    if ahead_ms > CLOCK_DRIFT_MS_MAX:
+    conflict = clock_conflict(own, peer)
+    if conflict is not None and conflict.is_lead:
         raise PeerRefused(
-            f"clocks differ: the peer at {_at(peer)} is {ahead_ms} ms ahead, allowed are "
+            f"clocks differ: the timestamps of the peer at {_at(peer)} are "
+            f"{conflict.by_ms // _DAY_MS} days ahead, at most {CLOCK_LEAD_DAYS_MAX} are followed; "
+            "replace the node (anel replace)"
+        )
+    if conflict is not None:
+        raise PeerRefused(
+            f"clocks differ: the peer at {_at(peer)} is {conflict.by_ms} ms ahead, allowed are "
             f"{CLOCK_DRIFT_MS_MAX}; synchronise both machines' clocks (NTP)"
         )
+
+
+def clock_conflict(own: Hello, peer: Hello) -> ClockConflict | None:
+    """Return how a peer is too far ahead, if it is; frames are judged likewise (CORRECTNESS 9)."""
+    lead_ms = (peer.clock_us - own.clock_us) // 1000
+    ahead_ms = (peer.wall_us - own.wall_us) // 1000 if peer.wall_us and own.wall_us else lead_ms
+    if ahead_ms > CLOCK_DRIFT_MS_MAX:
+        return ClockConflict(peer.node_id, own.node_id, ahead_ms)
+    if own.ring_id and lead_ms > CLOCK_LEAD_DAYS_MAX * _DAY_MS:
+        return ClockConflict(peer.node_id, own.node_id, lead_ms, is_lead=True)
+    return None
 
 
 def is_own(own: Hello, peer: Hello) -> bool:

@@ -17,6 +17,7 @@ from traceback import extract_tb
 
 import msgspec
 
+from anel.data.timestamp import FrameClock
 from anel.env import Address, Callback, Env, NodeId, Timer, short
 from anel.errors import ConfigurationError, CorruptData, ProtocolError, UnknownFormat
 from anel.internode.messages import REPLY, request_of
@@ -253,17 +254,18 @@ class Node(NodeParts):
         self.admission.link_down(peer)
         self.membership.link_down(peer)
 
-    def merge_clock(self, peer_us: int) -> bool:
+    def merge_clock(self, peer: FrameClock) -> bool:
         """Merge the hybrid clock of an incoming frame; return False if it is too far ahead."""
-        return self.clock.merge(peer_us)
+        return self.clock.merge(*peer)
 
-    def clock_us(self) -> int:
+    def frame_clock(self) -> FrameClock:
         """Return the hybrid clock to send with an outgoing frame."""
-        return self.clock.last_us
+        return self.clock.for_frame()
 
     # ------------------------------------------------------------------ listeners and timers
 
     def _ring_changed(self, view: RingView) -> None:
+        self.clock.is_in_ring = True
         self.membership.ring_changed(view)
         self.membership.update(ring_epoch=view.epoch)
         self.log_gossip.begin_if_first()

@@ -501,5 +501,7 @@ def durable_clock(env: Env, store: Store) -> HybridClock:
         store.when_durable(lambda: clock.ceiling_is_durable(ceiling_us), forced=True)
 
     kept = store.get_meta(CEILING_META)
-    clock = HybridClock(env.wall_us, int.from_bytes(kept or b"", "big"), raise_ceiling)
+    clock = HybridClock(
+        env.wall_us, env.now_ns, int.from_bytes(kept or b"", "big"), raise_ceiling
+    )
     return clock

@@ -440,7 +440,8 @@ class Acceptor:
         A client's future timestamp pushes one partition's ballots ahead of the clock. As the
         floor, such a ballot would push those of all other partitions too.
         """
-        latest_us = self._env.wall_us() + CLOCK_DRIFT_MS_MAX * 1000
+        now_us = max(self._env.wall_us(), self._replica.bounds.clock.last_us)
+        latest_us = now_us + CLOCK_DRIFT_MS_MAX * 1000
         return ballot is not None and time_of(ballot) > latest_us
 
     def _raise_floor(self, promised: Ballot) -> None:

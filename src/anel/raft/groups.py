@@ -488,14 +488,16 @@ class Groups(GroupHost):
         accepted_losses = self.accepted_losses
         accepted_losses.update(view.accepted_losses)
         self._ever_members.update(dict.fromkeys(self._ring.members))
-        if accepted_losses.get(own, -1) >= self.incarnation:
-            # Its loss was accepted while it was away.
+        recorded = dict(view.incarnations or ()).get(own, 0)
+        # Either its loss was accepted while it was away, or a wrong clock numbered its former disk.
+        if accepted_losses.get(own, -1) >= self.incarnation or recorded > self.incarnation:
+            self.clock.advance_to(recorded)
             self._begin_incarnation()
         for member in self.members.values():
             member.update_quorum()
         if self.incarnation <= accepted_losses.get(own, -1) + 1:
             self._accepts_loss = False
-        if self._accepts_loss or dict(view.incarnations or ()).get(own, 0) != self.incarnation:
+        if self._accepts_loss or recorded != self.incarnation:
             now_ns = self.env.now_ns()
             self._placed = None  # Check again until the ring has recorded it.
             if now_ns - self._announced_ns > ANNOUNCE_AGAIN_MS * _MS:

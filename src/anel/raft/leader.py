@@ -250,7 +250,9 @@ class Leader:
             else:
                 self.reads.queued.append(Read(peer, request, result, write_back))
         if items:
-            host.clock.merge(stamp)  # The node's later timestamps must exceed this entry's.
+            host.clock.advance_to(
+                stamp
+            )  # The node's later timestamps must exceed this entry's.
             host.counters.logged += len(items)
             parts[0] = ENTRY.pack(self._term, stamp)
             self.replicator.append(b"".join(parts), items)

@@ -3,8 +3,8 @@
 One instant, microseconds, goes round the ring. Each node says by gossip how far it is with it,
 and takes a step once every member has taken the step before::
 
-    CLEAR     nothing issued up to the instant is on its way from here: no request, no hint, no
-              logged batch, no conditional write
+    CLEAR     this node's wall clock has passed the instant, and nothing issued up to it is on
+              its way from here: no request, no hint, no logged batch, no conditional write
     CLOSED    nothing issued up to the instant is taken here any more
     SYNCED    all own ranges were compared with every replica since, and are on disk: whatever
               was issued up to the instant is here
@@ -172,8 +172,8 @@ class Purging:
         self.interval_s = interval_s
         self.calm_us = CALM_US
         self._is_held = is_held
-        self._begun_us = 0
-        self._changed_us = 0
+        self._begun_ns = 0
+        self._changed_ns: int | None = None
         self._is_new = True
         self._is_silent = False  # It lost all, went on without the others, and they may return.
         self._flow: Flow | None = None
@@ -207,7 +207,7 @@ class Purging:
 
     def start(self) -> None:
         """Begin to follow the ring."""
-        self._begun_us = self._now_us()
+        self._begun_ns = self._env.now_ns()
         if not self.progress.epoch:
             self.progress = self.progress._replace(epoch=self._services.ring.epoch)
         self._keep(self.progress)  # So that a copy of this disk is known for one.
@@ -327,9 +327,9 @@ class Purging:
         """Compare again after a change of the ring: other nodes are replicas now."""
         epoch = self._services.ring.epoch
         if self._is_held():
-            self._changed_us = self._now_us()
+            self._changed_ns = self._env.now_ns()
         if self.progress.epoch != epoch:
-            self._changed_us = self._now_us()
+            self._changed_ns = self._env.now_ns()
             phase = self.progress.phase
             if phase in (Phase.SYNCED, Phase.READY):
                 phase = Phase.CLOSED
@@ -340,7 +340,6 @@ class Purging:
         members = self._members()
         known = [progress for _, progress in members if progress is not None]
         greatest = max(progress.instant for progress in known)
-        now_us = self._now_us()
         if greatest > self.progress.instant:
             self._begin(greatest)
         elif (
@@ -348,13 +347,25 @@ class Purging:
             and members[0][0] == self._services.node
             and len(known) == len(members)
             and all(progress[:2] == (greatest, Phase.DROPPED) for progress in known)
-            and now_us - max(greatest, self._begun_us) >= self.interval_s * 1_000_000
-            and now_us - self._changed_us >= self.calm_us
+            and self._is_due(greatest)
         ):
-            self._begin(self._bounds.clock.now() - LAG_US)
+            self._begin(self._wall_us() - LAG_US)
 
-    def _now_us(self) -> int:
-        return max(self._env.wall_us(), self._bounds.clock.last_us)
+    def _is_due(self, last_instant: int) -> bool:
+        now_ns, interval_us = self._env.now_ns(), self.interval_s * 1_000_000
+        return (
+            self._env.wall_us() - last_instant > max(interval_us, LAG_US)
+            and now_ns - self._begun_ns >= interval_us * 1000
+            and (self._changed_ns is None or now_ns - self._changed_ns >= self.calm_us * 1000)
+        )
+
+    def _wall_us(self) -> int:
+        """Return the wall clock; all later timestamps of this node are above it.
+
+        Instants go by the wall clock, as expiry does. Timestamps may lead it by days, and an
+        instant taken from them would remove cells that have yet to expire.
+        """
+        return min(self._env.wall_us(), self._bounds.clock.now())
 
     def _begin(self, instant: int) -> None:
         self._keep(PurgeProgress(instant, Phase.BEGUN, self._services.ring.epoch, 0))
@@ -362,7 +373,10 @@ class Purging:
 
     async def _step(self) -> None:
         progress = self.progress
-        if progress.phase == Phase.BEGUN:
+        if progress.phase == Phase.BEGUN and self._wall_us() < progress.instant:
+            # The first member's clock was wrong when it named the instant.
+            self.waiting_for = "the clock of this node, to reach the time of the purge"
+        elif progress.phase == Phase.BEGUN:
             self.waiting_for = "this node: requests, hints or conditional writes are under way"
             await self._end_requests()
             await self._clearance.wait(progress.instant)

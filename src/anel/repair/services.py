@@ -121,7 +121,7 @@ def _as_defined(keyspace: Keyspace) -> Placement:
 
 
 def _no_bounds() -> PurgeBounds:
-    return PurgeBounds(HybridClock(lambda: 0, 0, lambda _: None))
+    return PurgeBounds(HybridClock(lambda: 0, lambda: 0, 0, lambda _: None))
 
 
 @dataclass(slots=True)

@@ -24,6 +24,7 @@ from functools import partial
 from typing import NamedTuple, TypeAlias
 
 from anel.data.mutation import token_of_key
+from anel.data.timestamp import DRIFT_US
 from anel.env import NodeId
 from anel.errors import CorruptData, UnknownFormat
 from anel.flow import Flow, Signal, pause
@@ -194,7 +195,9 @@ class Pruning:
         away = tuple(node for node in replicas if not self._is_able(node))
         if away:
             self._note_lag(prefix, replicas, away)
-        calm_ms = (self._env.wall_us() - state.changed_us) // 1000
+        clock = services.bounds.clock  # Ballots come from it; it may lead the wall clock.
+        now_us = clock.now() if clock.lead_us > DRIFT_US else self._env.wall_us()
+        calm_ms = (now_us - state.changed_us) // 1000
         waits_ms = CALM_MS + LATER_MS * replicas.index(services.node)
         if services.ring.token_map.is_moving:
             self._unpruned.put_off(prefix)

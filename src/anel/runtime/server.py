@@ -408,6 +408,7 @@ class NodeServer:
             port=port,
             clock_us=max(node.clock.last_us, self.env.wall_us()),
             release=__version__,
+            wall_us=self.env.wall_us(),
         )
 
     def _look_where_members_are(self) -> None:
@@ -438,6 +439,7 @@ class NodeServer:
     ) -> Callable[..., DoorHost]:
         """Make what the doors share; return what makes the host of one."""
         assert self._password_threads is not None
+        assert self.transport is not None
         self._logins = Logins(
             env,
             node.roles,
@@ -455,6 +457,7 @@ class NodeServer:
             waits_for=readiness.lacks,
             lag_ms=lambda: upkeep.lag_ms,
             own_measures=self._own_measures,
+            clock_conflicts=self.transport.clock_conflicts,
             faults_at=self._faults_at,
         )
         return partial(

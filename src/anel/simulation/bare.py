@@ -5,6 +5,7 @@ any of it is built into nodes. Weather, cuts, clogging, slow machines and the di
 the world.
 """
 
+from anel.data.timestamp import FrameClock
 from anel.env import Address, NodeId
 
 
@@ -19,13 +20,13 @@ class Clockless:
     def link_down(self, peer: NodeId) -> None:
         """Ignore it: silence tells of a death."""
 
-    def merge_clock(self, peer_us: int) -> bool:
+    def merge_clock(self, peer: FrameClock) -> bool:
         """Take any frame."""
         return True
 
-    def clock_us(self) -> int:
+    def frame_clock(self) -> FrameClock:
         """Return no time."""
-        return 0
+        return 0, 0
 
 
 def bare_id(index: int) -> NodeId:

@@ -62,6 +62,7 @@ class Kind(StrEnum):
     ROT = "rot"
     ROTTEN_LOG = "rotten log"
     CLOCK_JUMP = "clock jump"
+    CLOCK_STEP = "clock step"
     JOIN = "join"
     LEAVE = "leave"
     REPLACE = "replace"
@@ -91,6 +92,8 @@ LEVELS_APART = (
     ConsistencyLevel.LOCAL_QUORUM,
     ConsistencyLevel.EACH_QUORUM,
 )
+CLOCK_STEPS_MS = (86_400_000, 86_400_000, -86_400_000, 30_000, -30_000)
+PURGED_CLOCK_STEPS_MS = (15_000, -15_000)  # Purges wait for the wall clock; so must the run.
 PURGED_DELETE = 0.4  # Share of writes that delete.
 
 
@@ -139,6 +142,8 @@ class Step:
             Kind.ROTTEN_LOG: f"{node} is killed and its commit log damaged; after {self.ms} ms "
             "it starts",
             Kind.CLOCK_JUMP: f"the clock of {node} jumps to {self.ms:+} ms",
+            Kind.CLOCK_STEP: f"{'all clocks are' if others else f'the clock of {node} is'} off by "
+            f"{self.amount / 1000:+g} s for {self.ms} ms",
         }.get(self.kind, f"somebody wants a node to {self.kind}")
 
 
@@ -372,6 +377,31 @@ def with_purges(script: S) -> S:
         anti_entropy=True,
     )
     return replace(script, options=options, first_copy=False, purges=True)
+
+
+def with_clock_steps(script: S) -> S:
+    """Set one clock or all of them far off for a while, a few times; apply `with_purges` first."""
+    random = Random(script.seed ^ 0xC10C5)
+    steps = list(script.steps)
+    for number in range(random.choice((1, 2, 4))):
+        node = random.randrange(script.options.nodes)
+        others = [other for other in range(script.options.nodes) if other != node]
+        step = Step(
+            round(script.duration_ms * random.uniform(0, 0.8), 3),
+            Kind.CLOCK_STEP,
+            (6 << 32) + number,
+            node,
+            tuple(others) if random.random() < 0.5 else (),
+            ms=random.choice((50, 400, 3_000)),
+            amount=random.choice(PURGED_CLOCK_STEPS_MS if script.purges else CLOCK_STEPS_MS),
+        )
+        steps.append(step)
+    steps.sort(key=lambda step: (step.at_ms, step.number))
+    # Two things depend on luck once clocks differ: whether a range deletion covers a write, and
+    # whether a cell that has expired by every clock is purged before the clocks go back.
+    expiring = 0.0 if script.purges else script.options.expiring
+    options = replace(script.options, range_delete=0.0, expiring=expiring)
+    return replace(script, steps=tuple(steps), options=options)
 
 
 def with_switch(script: S) -> S:

@@ -9,6 +9,7 @@ Source: FoundationDB's and TigerBeetle's simulators for the method; DESIGN secti
 
 import traceback
 from collections.abc import Callable
+from functools import partial
 from pathlib import PurePath
 from random import Random
 from typing import TypeAlias
@@ -84,6 +85,7 @@ class Scripted(Storm):
             Kind.ROT: self._rot,
             Kind.ROTTEN_LOG: self._rot_log,
             Kind.CLOCK_JUMP: self._jump,
+            Kind.CLOCK_STEP: self._step_clocks,
             Kind.SWITCH: self._switch,
         }
 
@@ -319,6 +321,14 @@ class Scripted(Storm):
 
     def _jump(self, step: Step) -> None:
         self.ring.skew(step.node, step.ms * 1000)
+
+    def _step_clocks(self, step: Step) -> None:
+        machines = self.ring.machines if step.others else [self.ring.machines[step.node]]
+        for machine in machines:
+            self.ring.skew(machine.index, int(step.amount) * 1000)
+            # Each is corrected at a moment of its own.
+            ms = step.ms * self._random.uniform(1, 1.5)
+            self._later(ms, partial(self.ring.skew, machine.index, 0))
 
     def _switch(self, _: Step) -> None:
         """Ask any node again and again, until the ring agrees by groups."""

@@ -27,6 +27,7 @@ from zlib import crc32
 import mmh3
 import msgspec
 
+from anel.data.timestamp import FrameClock
 from anel.env import Address, NodeId, Timer
 from anel.errors import StorageError
 
@@ -52,10 +53,10 @@ class SimNode(Protocol):
     def link_down(self, peer: NodeId) -> None:
         """The link to this peer broke."""
 
-    def merge_clock(self, peer_us: int) -> bool:
+    def merge_clock(self, peer: FrameClock) -> bool:
         """Take in the clock of a frame; False refuses the frame."""
 
-    def clock_us(self) -> int:
+    def frame_clock(self) -> FrameClock:
         """Return the clock that a frame carries."""
 
 
@@ -303,7 +304,7 @@ class World:
         delay_ns = int(delay_ms * MS)
         if self._clogged and (name, peer) in self._clogged:
             delay_ns = self._queue_behind((name, peer), int(least_ms * MS)) or delay_ns
-        take = partial(receiver.take, name, message, source.node.clock_us())
+        take = partial(receiver.take, name, message, source.node.frame_clock())
         self.schedule(delay_ns, take, receiver)
         if 1 - first < weather.duplicate:
             self.schedule(delay_ns * 2 + MS, take, receiver)
@@ -469,7 +470,7 @@ class SimEnv:
         else:
             self.busy_until_ns = 0
 
-    def take(self, peer: NodeId, message: bytes, clock_us: int) -> None:
+    def take(self, peer: NodeId, message: bytes, clock: FrameClock) -> None:
         """Receive one message with the clock of its frame."""
         if peer not in self.known:
             return
@@ -478,5 +479,5 @@ class SimEnv:
         world.digest = crc32(
             message, crc32(self.node_id, world.digest ^ (world.now_ns & 0xFFFFFFFF))
         )
-        if self.node.merge_clock(clock_us):
+        if self.node.merge_clock(clock):
             self.node.receive(peer, message)

@@ -53,14 +53,15 @@ class _Env(RuntimeEnv):
 class _Shell:
     """What a transport asks of a node. These machines keep no clock."""
 
-    last_us = 0
-
     def __init__(self) -> None:
         self.clock = self
         self.machine: Machine | None = None
 
-    def merge(self, peer_us: int) -> bool:
-        del peer_us
+    def for_frame(self) -> tuple[int, int]:
+        return 0, 0
+
+    def merge(self, peer_us: int, peer_wall_us: int) -> bool:
+        del peer_us, peer_wall_us
         return True
 
     def receive(self, peer: NodeId, message: bytes) -> None:

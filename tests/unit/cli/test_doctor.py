@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
+from msgspec.structs import replace
 
 from anel.cli.commands import cli
 from anel.cli.doctor.command import examine
@@ -28,7 +29,7 @@ def found(folder: Path, settings: str, listen: str = ALL_FREE) -> list[Finding]:
 
 
 @contextmanager
-def peer(*, ahead_ms: int = 0, cluster_name: str = "anel") -> Iterator[str]:
+def peer(*, ahead_ms: int = 0, lead_ms: int = 0, cluster_name: str = "anel") -> Iterator[str]:
     """Answer one question as a node would whose clock is wrong."""
     with socket.create_server(("127.0.0.1", 0)) as server:
 
@@ -38,6 +39,8 @@ def peer(*, ahead_ms: int = 0, cluster_name: str = "anel") -> Iterator[str]:
                 link.recv(1000)
                 clock_us = time.time_ns() // 1000 + ahead_ms * 1000
                 own = Hello(cluster_name, b"", bytes(16), 1, b"", "host", 7000, clock_us, "9.9")
+                if lead_ms:
+                    own = replace(own, wall_us=clock_us, clock_us=clock_us + lead_ms * 1000)
                 link.sendall(encode_hello(own))
 
         thread = threading.Thread(target=answer, daemon=True)
@@ -88,6 +91,13 @@ def test_a_seed_is_asked_for_its_cluster_and_its_clock(
         finding = list(examine(path, {}))[-1]
     assert finding.level == level
     assert words in finding.text
+
+
+def test_timestamps_ahead_of_a_right_clock_are_explained_and_no_problem(tmp_path):
+    with peer(lead_ms=86_400_000) as address:
+        finding = found(tmp_path, f'seeds = ["{address}"]')[-1]
+    assert finding[:2] == ("warning", "clock")
+    assert "timestamps are 24 hours ahead because a clock was wrong" in finding.text
 
 
 def test_a_silent_seed_is_a_warning_for_one_living_seed_is_enough(tmp_path: Path) -> None:

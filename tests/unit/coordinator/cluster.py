@@ -197,7 +197,7 @@ class Node:
         self.batches.load()
         self.knows_recovering = True
         self.ceiling_is_durable = True
-        self.clock = HybridClock(self.env.wall_us, 0, self._raise_ceiling)
+        self.clock = HybridClock(self.env.wall_us, self.env.now_ns, 0, self._raise_ceiling)
         self.clock.now()
         indexes = Indexes(self.env, self.store, self.schema)
         self.replica = Replica(

@@ -15,8 +15,11 @@ class Wall:
 
     def __init__(self, ceiling_us: int = 0) -> None:
         self.now_us = NOON
+        self.monotonic_ns = 0
         self.asked: list[int] = []
-        self.clock = HybridClock(lambda: self.now_us, ceiling_us, self.asked.append)
+        self.clock = HybridClock(
+            lambda: self.now_us, lambda: self.monotonic_ns, ceiling_us, self.asked.append
+        )
 
 
 def test_the_clock_follows_the_wall() -> None:
@@ -109,3 +112,36 @@ def test_a_clock_merged_above_the_ceiling_asks_for_one_when_somebody_waits() -> 
     assert wall.asked[-1] > wall.clock.last_us
     wall.clock.ceiling_is_durable(wall.asked[-1])
     assert ran == [1]
+
+
+DAY_US = 86_400_000_000
+
+
+def test_a_peer_is_judged_by_its_wall_clock_if_it_tells_it():
+    wall = Wall()
+    assert not wall.clock.merge(NOON + 2 * DAY_US, NOON + DRIFT_US + 1)
+    assert wall.clock.merge(NOON + DAY_US, NOON + DRIFT_US)
+    assert wall.asked[-1] > NOON + DAY_US  # A restart does not forget it.
+    assert wall.clock.for_frame() == (NOON + DAY_US, NOON)
+    assert not wall.clock.merge(NOON + DAY_US - 1, NOON + DRIFT_US + 1)
+
+
+def test_only_a_node_without_a_ring_follows_a_lead_of_a_year():
+    for is_in_ring in (False, True):
+        wall = Wall()
+        wall.clock.is_in_ring = is_in_ring
+        assert wall.clock.merge(NOON + 365 * DAY_US, NOON) is not is_in_ring
+
+
+def test_a_lead_fades_as_timestamps_advance_at_half_speed():
+    wall = Wall(NOON + 10_000_000)
+    stamps = []
+    for _ in range(25):
+        stamps.append(wall.clock.now())
+        wall.now_us += 1_000_000
+        wall.monotonic_ns += 1_000_000_000
+        assert wall.clock.is_leading() or stamps[-1] < wall.now_us - DRIFT_US
+    assert stamps == sorted(set(stamps))
+    assert stamps[10] - stamps[0] == 5_000_000
+    assert wall.clock.for_frame() == (NOON + 24_000_000, 0)
+    assert not wall.clock.is_leading()

@@ -13,6 +13,7 @@ from anel.limits import FRAME_BYTES_MAX, FRAME_TARGET_BYTES
 MESSAGES = st.lists(st.binary(min_size=9, max_size=300), min_size=1, max_size=8)
 FRAMES = st.lists(st.tuples(st.integers(0, 2**63), MESSAGES), min_size=1, max_size=5)
 
+WALLS = st.just(0) | st.integers(1, 2**63)
 GOLDEN = bytes.fromhex(
     "a1000000"  # Version, flags, reserved.
     "0000000f"  # Fifteen bytes of body.
@@ -26,27 +27,28 @@ def test_a_frame_has_the_bytes_written_down() -> None:
     message = b"\x10" + (42).to_bytes(8, "big") + b"hi"
     frame = encode_frame(0x0006440DC4A2E300, [message])
     assert frame == GOLDEN
-    assert FrameDecoder().receive(GOLDEN) == [(0x0006440DC4A2E300, [message])]
+    assert FrameDecoder().receive(GOLDEN) == [(0x0006440DC4A2E300, 0, [message])]
 
 
 @given(FRAMES, st.data())
 def test_frames_come_out_whole_however_the_bytes_are_cut(
     frames: list[tuple[int, list[bytes]]], data: st.DataObject
 ) -> None:
-    stream = b"".join(encode_frame(clock, messages) for clock, messages in frames)
+    wall = data.draw(WALLS)
+    stream = b"".join(encode_frame(clock, messages, wall) for clock, messages in frames)
     cuts = data.draw(st.lists(st.integers(0, len(stream)), max_size=10).map(sorted))
     decoder = FrameDecoder()
     found = []
     for start, end in zip([0, *cuts], [*cuts, len(stream)], strict=True):
         found += decoder.receive(stream[start:end])
-    assert found == frames
+    assert found == [(clock, wall, messages) for clock, messages in frames]
 
 
 @given(MESSAGES, st.integers(0, 2**63), st.data())
 def test_a_flipped_bit_never_passes(
     messages: list[bytes], clock: int, data: st.DataObject
 ) -> None:
-    frame = bytearray(encode_frame(clock, messages))
+    frame = bytearray(encode_frame(clock, messages, data.draw(WALLS)))
     bit = data.draw(st.integers(0, len(frame) * 8 - 1))
     frame[bit // 8] ^= 1 << bit % 8
     decoder = FrameDecoder()
@@ -99,7 +101,7 @@ def test_a_large_frame_in_small_pieces_is_joined_once() -> None:
     found = []
     for at in range(0, len(frame), 4096):
         found += decoder.receive(frame[at : at + 4096])
-    assert [len(message) for _, messages in found for message in messages] == [1_000_000]
+    assert [len(message) for _, _, messages in found for message in messages] == [1_000_000]
 
 
 def test_messages_are_packed_up_to_the_target() -> None:

@@ -58,7 +58,7 @@ class RepairNode:
     def use(self, store: MemoryStore) -> None:
         """Put another store under the node."""
         self.store = store
-        clock = HybridClock(self.env.wall_us, 0, lambda _: None)
+        clock = HybridClock(self.env.wall_us, self.env.now_ns, 0, lambda _: None)
         indexes = Indexes(self.env, store, self.book)
         replica = Replica(self.env, store, self.ring, self.book, clock=clock, indexes=indexes)
         self.services = services = RepairServices(

@@ -473,7 +473,7 @@ def test_rows_move_together_with_the_tombstone_over_them(
 
 
 def test_who_has_removed_and_who_is_about_to_are_not_compared() -> None:
-    bounds = PurgeBounds(HybridClock(lambda: 0, 0, lambda _: None))
+    bounds = PurgeBounds(HybridClock(lambda: 0, lambda: 0, 0, lambda _: None))
     assert verdict_on_purge(bounds, (0, 0, 0, 0)) is Verdict.COMPARED
     assert verdict_on_purge(bounds, (5, 5, 0, 0)) is Verdict.INCOMPLETE  # It takes old rows.
     bounds.raise_to(5, 5)

@@ -24,10 +24,16 @@ class FakeClock:
     def __init__(self) -> None:
         self.last_us = WALL_US
         self.merged: list[int] = []
+        self.wall_us = 0
+        self.merged_walls: list[int] = []
         self.believes = True
 
-    def merge(self, peer_us: int) -> bool:
+    def for_frame(self) -> tuple[int, int]:
+        return self.last_us, self.wall_us
+
+    def merge(self, peer_us: int, peer_wall_us: int) -> bool:
         self.merged.append(peer_us)
+        self.merged_walls.append(peer_wall_us)
         return self.believes
 
 

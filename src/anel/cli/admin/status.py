@@ -15,12 +15,13 @@ from anel.cli.screen import (
     share_text,
     table_text,
 )
-from anel.printable import printable
+from anel.printable import duration_text, printable
 
 UP = "up"
 COUNTED = (UP, "suspect")  # What other nodes still count on.
 DOWN = ("stopped", "paused")  # What `anel up` knows before the other nodes do.
 UNKNOWN = -1
+LEAD_SHOWN_S = 2  # A restart or a small skew makes timestamps lead the clock by less.
 
 
 def status(contact: Contact, folder: DataFolder, *, as_json: bool) -> int:
@@ -50,6 +51,9 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
     report["chord"] = _added([own["chord"] for own in owns.values() if own.get("chord")])
     # Nodes of earlier releases report no problems.
     problems = dict.fromkeys(line for own in owns.values() for line in own.get("problems", ()))
+    report["clock_lead_seconds"] = max(
+        own.get("clock_lead_seconds", 0) for own in owns.values()
+    )
     report["asked_all"] = all(answers.values())  # Some may want another login.
     report["nodes"] = numbered(folder, report["nodes"])
     for node in report["nodes"]:
@@ -220,6 +224,8 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
     pairs = [("works now", _works(report["keyspaces"])), ("replication", "\n".join(behind))]
     if report.get("problems"):
         pairs.insert(0, ("problem", "\n".join(report["problems"])))
+    if report.get("clock_lead_seconds", 0) > LEAD_SHOWN_S:
+        pairs.append(("clock", lead_text(report["clock_lead_seconds"])))
     if report["change"]:
         pairs.append(("changing", change_text(report["change"], nodes)))
     if report["chord"]:
@@ -233,6 +239,13 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
         pairs.append(("damage", "\n".join(damage)))
     pairs.append(("next", report["next_step"] or "nothing to do"))
     return pairs
+
+
+def lead_text(seconds: float) -> str:
+    return (
+        f"timestamps are {duration_text(seconds)} ahead because a clock was wrong; this heals by "
+        f"itself within {duration_text(2 * seconds)}, and deleted rows stay on disk until then"
+    )
 
 
 def change_text(change: dict[str, Any], nodes: list[dict[str, Any]]) -> str:

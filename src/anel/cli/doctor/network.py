@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+from anel.cli.admin.status import LEAD_SHOWN_S, lead_text
 from anel.cli.doctor.finding import Finding
 from anel.cli.local.ports import holder
 from anel.config import NodeConfig
@@ -33,24 +34,32 @@ class Heard(NamedTuple):
 
 def look_at_network(config: NodeConfig) -> Iterator[Finding]:
     """Yield what is found of the node's addresses and its seeds."""
-    if _is_running(config):
+    if (own := _ask_own(config)) is not None:
         yield Finding("ok", "network", "the node is running and listens on its ports")
+        yield from _lead("this node", own.hello)
     else:
         yield from _ports(config)
     for seed in config.seed_addresses:
         if seed != config.advertised:
-            yield _seed(config, seed)
+            yield from _seed(config, seed)
 
 
-def _is_running(config: NodeConfig) -> bool:
-    """Return whether the node of these settings has its port already."""
+def _ask_own(config: NodeConfig) -> Heard | None:
+    """Return the answer of the node of these settings; None if it is not running."""
     own = node_of(Path(config.data))
     address = config.address("internode")
     assert address is not None
     try:
-        return own is not None and ask(config, address).hello.node_id == own
+        heard = None if own is None else ask(config, address)
     except (OSError, AnelError, OldRelease):
-        return False
+        return None
+    return heard if heard is not None and heard.hello.node_id == own else None
+
+
+def _lead(name: str, hello: Hello) -> Iterator[Finding]:
+    lead_s = (hello.clock_us - hello.wall_us) / 1e6 if hello.wall_us else 0
+    if lead_s > LEAD_SHOWN_S:
+        yield Finding("warning", "clock", f"{name}: {lead_text(lead_s)}")
 
 
 def _ports(config: NodeConfig) -> Iterator[Finding]:
@@ -69,22 +78,28 @@ def _ports(config: NodeConfig) -> Iterator[Finding]:
         yield Finding("ok", "network", "all ports are free")
 
 
-def _seed(config: NodeConfig, seed: Address) -> Finding:
+def _seed(config: NodeConfig, seed: Address) -> Iterator[Finding]:
     name = "seed {}:{}".format(*seed)
     try:
         heard = ask(config, seed)
     except OldRelease:
         text = f"{name} answers; its release does not report its clock"
-        return Finding("ok", "network", text)
+        yield Finding("ok", "network", text)
     except socket.gaierror as error:
         text = f"{name}: the name does not resolve ({error.strerror}): check DNS or /etc/hosts"
-        return Finding("problem", "network", text)
+        yield Finding("problem", "network", text)
     except (OSError, AnelError) as error:
         text = (
             f"{name} does not answer ({error}): check that the node is up and that firewalls "
             "allow its port; one reachable seed is enough"
         )
-        return Finding("warning", "network", text)
+        yield Finding("warning", "network", text)
+    else:
+        yield _answer_of(config, name, heard)
+        yield from _lead(name, heard.hello)
+
+
+def _answer_of(config: NodeConfig, name: str, heard: Heard) -> Finding:
     if heard.hello.cluster_name != config.cluster_name:
         text = (
             f"{name} belongs to cluster {heard.hello.cluster_name!r}, this node to "
@@ -135,4 +150,4 @@ def ask(config: NodeConfig, address: Address) -> Heard:
     greeting = found[0]
     if isinstance(greeting, Refusal):
         raise OldRelease
-    return Heard(greeting, (greeting.clock_us - halfway_us) // 1000)
+    return Heard(greeting, ((greeting.wall_us or greeting.clock_us) - halfway_us) // 1000)

@@ -23,6 +23,7 @@ from anel.simulation.script import (
     draw_script,
     with_buckets,
     with_changes,
+    with_clock_steps,
     with_purges,
 )
 from anel.simulation.shrinking import PLAYS_MAX, shrink, with_steps
@@ -52,6 +53,7 @@ class SimOptions:
     changes: bool = False
     routing: Routing = "one-hop"
     purges: bool = False
+    clock_steps: bool = False
     buckets: bool = False
     shrink: bool = False
     plays: int = PLAYS_MAX
@@ -74,6 +76,8 @@ class SimOptions:
             words.append(f"--level {self.level.name}")
         flags = ("cql", "conditional", "collections", "buckets", "changes", "purges")
         words += [f"--{flag}" for flag in flags if getattr(self, flag)]
+        if self.clock_steps:
+            words.append("--clock-steps")
         if self.agreement != "groups":
             words.append(f"--agreement {self.agreement}")
         if self.routing != "one-hop":
@@ -89,6 +93,8 @@ class SimOptions:
             script = with_buckets(script)
         elif self.purges:
             script = with_purges(script)
+        if self.clock_steps:
+            script = with_clock_steps(script)
         return with_changes(script) if self.changes else script
 
     def _drawn(self) -> Script:

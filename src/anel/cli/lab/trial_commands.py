@@ -90,6 +90,11 @@ def _steps(_context: object, _option: object, text: str | None) -> tuple[int, ..
     "--purges", is_flag=True, help=("Clients delete many rows, which are purged continuously.")
 )
 @click.option(
+    "--clock-steps",
+    is_flag=True,
+    help="One clock or all of them are wrong by up to a day for a while.",
+)
+@click.option(
     "--buckets",
     is_flag=True,
     help="Clients use buckets, whose replaced values are purged continuously.",

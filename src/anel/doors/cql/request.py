@@ -63,6 +63,7 @@ _unpack_v5 = _EXECUTE_V5.unpack_from
 _unpack = _EXECUTE.unpack_from
 _unpack_size = I32.unpack_from
 _I64_MIN: Final = -(1 << 63)
+_PRESENT_MS: Final = 60_000  # A timestamp further from the present was chosen on purpose.
 
 
 class Connection(Protocol):
@@ -291,6 +292,10 @@ class Request(Call):
                     f"Out of bound timestamp, must be in [{_I64_MIN + 1}, {-_I64_MIN - 1}] "
                     f"(got {_I64_MIN})"
                 )
+            backend = self.session.door.backend
+            if backend.timestamps_lead() and _is_about(self.timestamp, backend.now_ms()):
+                # A driver's "now" would lose against all that the ring has stamped itself.
+                self.timestamp = None
         if flags & _KEYSPACE:
             size = U16.unpack_from(body, at)[0]
             at += 2
@@ -456,3 +461,7 @@ class Request(Call):
     def found(self, columns: tuple[ColumnSpec, ...], content: bytes) -> None:
         """Send the one row of a result that has one."""
         self.session.answer_found(self, columns, content)
+
+
+def _is_about(timestamp_us: int, now_ms: int) -> bool:
+    return abs(timestamp_us // 1000 - now_ms) < _PRESENT_MS

@@ -140,6 +140,7 @@ class StatusReport(msgspec.Struct):
         chord: What look-ups cost; null where this node's requests know the whole ring.
         faults_at: The answering node's folder, where `anel chaos` reaches it; empty: the node
             takes no faults.
+        clock_lead_seconds: How far timestamps are ahead of the answering node's wall clock.
     """
 
     cluster_name: str
@@ -159,6 +160,7 @@ class StatusReport(msgspec.Struct):
     change: ChangeReport | None = None
     chord: LookupsReport | None = None
     faults_at: str = ""
+    clock_lead_seconds: float = 0.0
 
 
 class RangeReport(msgspec.Struct):

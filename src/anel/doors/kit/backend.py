@@ -140,7 +140,13 @@ class Backend(Protocol):
     # Time.
 
     def now(self) -> int:
-        """Return a write timestamp in microseconds, greater than all earlier ones of this node."""
+        """Return a write timestamp in microseconds, greater than all earlier ones of this node.
+
+        It is no time of day: after a clock was wrong it may be days ahead. Use `now_ms` for that.
+        """
+
+    def timestamps_lead(self) -> bool:
+        """Return whether `now` is ahead of the wall clock by more than clocks may differ."""
 
     def now_ms(self) -> int:
         """Return the wall clock in milliseconds since the Unix epoch; expiry is judged by it."""

@@ -30,6 +30,7 @@ from anel.doors.http.restore import RestorePort
 from anel.doors.resp.databases import SINGLE
 from anel.env import NodeId, address_text, short
 from anel.errors import InvalidRequest, NotReady, RequestFailed, RequestRefused, UnknownTable
+from anel.internode.handshake import ClockConflict
 from anel.membership.endpoint import Endpoint, Standing
 from anel.node.node import Node
 from anel.registry import DOORS
@@ -73,6 +74,7 @@ class NodeAdmin:
         waits_for: What keeps it from standing in for another; empty: nothing.
         lag_ms: How late the loop has been.
         own_measures: What the process measures beside the node.
+        clock_conflicts: Lists the peers that it cannot talk to because of a clock.
     """
 
     def __init__(
@@ -84,6 +86,7 @@ class NodeAdmin:
         waits_for: Callable[[], str],
         lag_ms: Callable[[], float],
         own_measures: Callable[[], Iterable[tuple[str, str, float]]],
+        clock_conflicts: Callable[[], Iterable[ClockConflict]] = tuple,
         faults_at: str = "",
     ) -> None:
         self._node = node
@@ -92,6 +95,7 @@ class NodeAdmin:
         self._waits_for = waits_for
         self._lag_ms = lag_ms
         self._own_measures = own_measures
+        self._clock_conflicts = clock_conflicts
         self._faults_at = faults_at
         self._partitioner = Murmur3Partitioner()
         self.restoring: RestorePort = Restoring(node)
@@ -129,9 +133,10 @@ class NodeAdmin:
             change=change_report(node),
             chord=node.chord.lookups_report() if node.settings.routing == "chord" else None,
             faults_at=self._faults_at,
+            clock_lead_seconds=round(node.clock.lead_us / 1e6, 3),
         )
         report.behind = list(self._behind(report))
-        problems = problems_of(node)
+        problems = problems_of(node, self._clock_conflicts())
         report.problems = [problem.text for problem in problems]
         remedy = problems[0].remedy if problems else ""
         report.next_step = remedy or _next_step(report, node.refill.waiting_for)

@@ -16,6 +16,7 @@ def node_measures(node: Node) -> Iterator[tuple[str, str, float]]:
     """Yield what the node's parts count, as (name, label's value, value)."""
     store = node.store
     yield "anel_ready", "", node.is_ready
+    yield "anel_clock_lead_seconds", "", node.clock.lead_us / 1e6
     yield "anel_ring_epoch", "", node.ring.epoch
     standings = [endpoint.standing for endpoint in node.membership.endpoints()]
     for standing in Standing:

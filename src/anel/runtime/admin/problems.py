@@ -3,10 +3,14 @@
 `/status`, the status page and `/readyz` all report them from here.
 """
 
+from collections.abc import Iterable
 from typing import NamedTuple
 
-from anel.env import short
+from anel.env import NodeId, short
+from anel.internode.handshake import ClockConflict
+from anel.limits import CLOCK_DRIFT_MS_MAX, CLOCK_LEAD_DAYS_MAX
 from anel.node.node import Node
+from anel.printable import duration_text
 
 
 class Problem(NamedTuple):
@@ -23,10 +27,28 @@ class Problem(NamedTuple):
     stops_service: bool
 
 
-def problems_of(node: Node) -> list[Problem]:
+def problems_of(node: Node, conflicts: Iterable[ClockConflict] = ()) -> list[Problem]:
     """List the problems that a node knows of, the most urgent first."""
-    found = [_log_without_majority(node)]
+    found = [*map(_clock_problem, conflicts), _log_without_majority(node)]
     return [problem for problem in found if problem is not None]
+
+
+def _clock_problem(conflict: ClockConflict) -> Problem:
+    ahead, behind = (f"node {short(NodeId(id_))}" for id_ in (conflict.ahead, conflict.behind))
+    gap = duration_text(conflict.by_ms / 1000)
+    if conflict.is_lead:
+        text = (
+            f"a wrong clock has left the timestamps of {ahead} {gap} ahead, so {behind} refuses "
+            f"it (at most {CLOCK_LEAD_DAYS_MAX} days are followed)"
+        )
+        remedy = "stop the nodes on the smaller side, and replace them: `anel replace`"
+    else:
+        text = (
+            f"the clock of {ahead} is {gap} ahead of that of {behind}, which refuses it "
+            f"(at most {CLOCK_DRIFT_MS_MAX} ms are allowed)"
+        )
+        remedy = "synchronise the clocks (NTP); the nodes then reconnect by themselves"
+    return Problem(text, remedy, stops_service=False)
 
 
 def _log_without_majority(node: Node) -> Problem | None:

@@ -52,6 +52,7 @@ class DoorBackend:
         self.read_page: Callable[..., None] = coordinator.read_page
         self.truncate: Callable[..., None] = coordinator.truncate
         self.now = coordinator.now
+        self.timestamps_lead = node.clock.is_leading
         self.now_ms = env.wall_ms
         self.now_ns = env.now_ns
         self.schema: SchemaPort = node.schema

@@ -44,7 +44,7 @@ class DialOwner(Protocol):
     def answered(self, connection: "Dialled", hello: Hello) -> None:
         """The other side said hello; raises PeerRefused to close the connection."""
 
-    def refused(self, connection: "Dialled", reason: str, *, own: bool) -> None:
+    def refused(self, connection: "Dialled", refusal: Refusal) -> None:
         """The greetings came to nothing; the connection is being closed."""
 
     def writable(self, connection: "Dialled") -> None:
@@ -63,6 +63,7 @@ class Dialled(asyncio.Protocol):
         self.address = address
         self.peer: NodeId | None = None
         self.process = b""
+        self.takes_wall = False  # The peer's release reads frames with a wall clock.
         self.transport: asyncio.Transport | None = None
         self._is_writable = True
         self._is_over = False
@@ -97,16 +98,16 @@ class Dialled(asyncio.Protocol):
                 return
             greeting, rest = found
             if isinstance(greeting, Refusal):
-                self._refuse(greeting.reason, own=greeting.own)
+                self._refuse(greeting)
                 return
             if rest:
-                self._refuse("bytes after the greeting", own=False)
+                self._refuse(Refusal("bytes after the greeting"))
                 return
             self._cancel_deadline()
             self._greeting = None
             self._owner.answered(self, greeting)
         except (RemoteProtocolError, PeerRefused) as error:
-            self._refuse(str(error), own=False)
+            self._refuse(Refusal(str(error)))
 
     def pause_writing(self) -> None:
         """Let messages wait in the peer's queue."""
@@ -148,10 +149,10 @@ class Dialled(asyncio.Protocol):
         self.connection_lost(None)
 
     def _give_up(self) -> None:
-        self._refuse("handshake timed out", own=False)
+        self._refuse(Refusal("handshake timed out"))
 
-    def _refuse(self, reason: str, *, own: bool) -> None:
-        self._owner.refused(self, reason, own=own)
+    def _refuse(self, refusal: Refusal) -> None:
+        self._owner.refused(self, refusal)
         self.abort()
 
     def _cancel_deadline(self) -> None:
@@ -186,7 +187,7 @@ class Accepted(asyncio.Protocol):
         self,
         owner: AcceptOwner,
         loop: asyncio.AbstractEventLoop,
-        merge: Callable[[int], bool],
+        merge: Callable[[int, int], bool],
         receive: Callable[[NodeId, bytes], None],
     ) -> None:
         self.hello: Hello | None = None
@@ -235,8 +236,8 @@ class Accepted(asyncio.Protocol):
                 data = self._greet(data)
                 if not data:
                     return
-            for clock_us, messages in self._frames.receive(data):
-                if not self._merge(clock_us):
+            for clock_us, wall_us, messages in self._frames.receive(data):
+                if not self._merge(clock_us, wall_us):
                     self._break(
                         "its clock is too far ahead; synchronise both machines' clocks (NTP)"
                     )

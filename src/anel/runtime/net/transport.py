@@ -20,10 +20,18 @@ from collections.abc import Callable
 from random import Random
 from typing import Protocol
 
+from anel.data.timestamp import FrameClock
 from anel.env import Address, NodeId, address_text, short
 from anel.errors import PeerRefused
 from anel.internode.frame import encode_frame, split_messages
-from anel.internode.handshake import Hello, Refusal, check_hello, is_own
+from anel.internode.handshake import (
+    ClockConflict,
+    Hello,
+    Refusal,
+    check_hello,
+    clock_conflict,
+    is_own,
+)
 from anel.internode.messages import REPLY, MessageType
 from anel.limits import FRAME_TARGET_BYTES, NODES_MAX, PEER_QUEUE_BYTES_MAX
 from anel.runtime.log_lines import Complaints
@@ -37,6 +45,7 @@ _log = logging.getLogger("anel.transport")
 DIAL_TIMEOUT_S = 2.0
 BACKOFF_MIN_S = 0.05
 BACKOFF_MAX_S = 1.0
+CONFLICT_S = 5 * BACKOFF_MAX_S  # A conflict of clocks that lasts is met again at every dial.
 ACCEPTED_MAX = 2 * NODES_MAX  # One from each peer, and as many again while they are replaced.
 ACCEPTED_PER_PEER_MAX = 4  # A peer whose link broke may dial before the old end is seen.
 KNOCK = bytes((MessageType.PING | REPLY,)) + bytes(8)  # An answer that nobody waits for.
@@ -47,11 +56,10 @@ STRANGERS_MAX = NODES_MAX  # Peers that dialled us and that the node has not lea
 class ClockPort(Protocol):
     """The part of `anel.data.timestamp.HybridClock` that links need."""
 
-    @property
-    def last_us(self) -> int:
-        """The greatest timestamp given out or merged so far."""
+    def for_frame(self) -> FrameClock:
+        """Return what a frame tells of the clock."""
 
-    def merge(self, peer_us: int) -> bool:
+    def merge(self, peer_us: int, peer_wall_us: int) -> bool:
         """Take in a peer's clock; False means it is too far ahead to be believed."""
 
 
@@ -143,6 +151,7 @@ class Transport:
         self.dialled: dict[Dialled, None] = {}
         self._dials: dict[asyncio.Task[None], None] = {}
         self._blocked: dict[NodeId, None] = {}
+        self._clock_conflicts: dict[NodeId, tuple[ClockConflict, float]] = {}  # And when.
         self._complaints = Complaints(_log, loop.time)
         self._listener: asyncio.Server | None = None
         self._log_buffer: LogBuffer | None = None
@@ -295,16 +304,18 @@ class Transport:
         dirty, self._dirty = self._dirty, []
         if self._node is None:
             return
-        clock_us = self._node.clock.last_us
+        clock = self._node.clock.for_frame()
         for peer in dirty:
-            self._flush_peer(peer, clock_us)
+            self._flush_peer(peer, clock)
 
-    def _flush_peer(self, peer: _Peer, clock_us: int) -> None:
+    def _flush_peer(self, peer: _Peer, clock: FrameClock) -> None:
         connection = peer.connection
         if connection is None or connection.transport is None or not connection.can_write():
             return  # Flushed by `answered` or `writable`, or dropped by `lost`.
         if self._log_buffer is not None and not self._log_buffer.write_out():
             return
+        if clock[1] and not connection.takes_wall:
+            clock = clock[0], 0
         messages, peer.queue = peer.queue, []
         if messages:
             is_small = peer.queued_bytes <= FRAME_TARGET_BYTES
@@ -313,14 +324,18 @@ class Transport:
                 if not connection.can_write():
                     peer.queue = [message for later in parts[index:] for message in later]
                     return
-                self._write(peer, connection.transport, clock_us, part)
+                self._write(peer, connection.transport, clock, part)
         while peer.large and connection.can_write():
-            self._write(peer, connection.transport, clock_us, [peer.large.popleft()])
+            self._write(peer, connection.transport, clock, [peer.large.popleft()])
 
     def _write(
-        self, peer: _Peer, transport: asyncio.Transport, clock_us: int, messages: list[bytes]
+        self,
+        peer: _Peer,
+        transport: asyncio.Transport,
+        clock: FrameClock,
+        messages: list[bytes],
     ) -> None:
-        frame = encode_frame(clock_us, messages)
+        frame = encode_frame(clock[0], messages, clock[1])
         transport.write(frame)
         peer.queued_bytes -= sum(map(len, messages)) + 4 * len(messages)
         self.frames_sent += 1
@@ -331,7 +346,7 @@ class Transport:
         """`DialOwner`: send what has waited."""
         peer = self._peers.get(connection.peer) if connection.peer else None
         if peer is not None and peer.connection is connection and self._node is not None:
-            self._flush_peer(peer, self._node.clock.last_us)
+            self._flush_peer(peer, self._node.clock.for_frame())
 
     # Dialling.
 
@@ -392,6 +407,7 @@ class Transport:
     def answered(self, connection: Dialled, hello: Hello) -> None:
         """`DialOwner`: the greetings are done; decide whether this link is wanted."""
         own = self.own_hello()
+        self._note_clocks(hello.node_id, clock_conflict(own, hello))
         check_hello(own, hello)
         expected, peer_id = connection.peer, NodeId(hello.node_id)
         if expected is not None and expected != peer_id:
@@ -412,6 +428,8 @@ class Transport:
             return
         connection.peer = peer_id
         connection.process = hello.process
+        connection.takes_wall = bool(hello.wall_us)
+        self._clock_conflicts.pop(peer_id, None)
         peer.cancel_retry()
         peer.connection = connection
         peer.address = hello.address
@@ -422,11 +440,23 @@ class Transport:
         assert self._node is not None
         _log.info("link up node=%s address=%s:%d", short(peer_id), *hello.address)
         self._node.link_up(peer_id, hello.address)
-        self._flush_peer(peer, self._node.clock.last_us)
+        self._flush_peer(peer, self._node.clock.for_frame())
 
-    def refused(self, connection: Dialled, reason: str, *, own: bool) -> None:
+    def _note_clocks(self, peer: bytes, conflict: ClockConflict | None) -> None:
+        if conflict is not None and peer in self._peers:
+            self._clock_conflicts[NodeId(peer)] = conflict, self._loop.time()
+
+    def clock_conflicts(self) -> list[ClockConflict]:
+        """List the peers that this node refuses, or is refused by, because of their clocks."""
+        since_s = self._loop.time() - CONFLICT_S
+        return [each for each, at_s in self._clock_conflicts.values() if at_s > since_s]
+
+    def refused(self, connection: Dialled, refusal: Refusal) -> None:
         """`DialOwner`: log why, unless the node has only met itself."""
-        if not own:
+        if refusal.clocks is not None:
+            self._note_clocks(refusal.clocks.behind, refusal.clocks)
+        if not refusal.own:
+            reason = refusal.reason
             host, port = connection.address
             who = f"refused by {host}:{port}"
             self._complaints.say(f"{who}: {reason}", about=who + _kind_of(reason))
@@ -482,6 +512,7 @@ class Transport:
     def _drop(self, peer: _Peer) -> None:
         if self._peers.get(peer.id) is peer:
             del self._peers[peer.id]
+            self._clock_conflicts.pop(peer.id, None)
 
     # Accepting.
 
@@ -514,7 +545,10 @@ class Transport:
             who = f"refused {hello.host}:{hello.port}"  # It dials from another port each time.
             about = who + _kind_of(str(error))
             self._complaints.say(f"refused {connection.address}: {error}", about=about)
-            return Refusal(str(error))
+            conflict = clock_conflict(own, hello)
+            self._note_clocks(hello.node_id, conflict)
+            return Refusal(str(error), clocks=conflict)
+        self._clock_conflicts.pop(NodeId(hello.node_id), None)
         self._dial_back(NodeId(hello.node_id), hello)
         return None
 

@@ -56,6 +56,9 @@ class FakeNode:
         self.time_us += 1
         return self.time_us
 
+    def timestamps_lead(self) -> bool:
+        return False
+
     def now_ms(self) -> int:
         return self.time_us // 1000
 

@@ -15,6 +15,7 @@ from anel.env import NodeId
 # From the start of the Gregorian calendar to the Unix epoch, in units of 100 ns.
 GREGORIAN = 0x01B21DD213814000
 _UNITS_PER_US = 10
+_LEAD_US_MAX = 60_000_000  # Up to here, order matters more than the exact time of day.
 
 
 class Node(Protocol):
@@ -27,6 +28,14 @@ class Node(Protocol):
         """Return the wall clock, milliseconds since the Unix epoch."""
 
 
+def _tail_of(seed: bytes) -> bytes:
+    """Return the clock sequence and the address of a timeuuid."""
+    tail = bytearray(blake2b(seed, digest_size=8).digest())
+    tail[0] = tail[0] & 0x3F | 0x80
+    tail[2] |= 1  # A multicast address: no network card has it.
+    return bytes(tail)
+
+
 class Context:
     """One node's time and identifiers.
 
@@ -35,20 +44,23 @@ class Context:
         node_id: Its id: makes its identifiers differ from those of all other nodes.
     """
 
-    __slots__ = ("_last_bytes", "_node_id", "_now", "now_ms")
+    __slots__ = ("_last_bytes", "_last_units", "_node_id", "_now", "now_ms")
 
     def __init__(self, node: Node, node_id: NodeId) -> None:
         self._now = node.now
         self.now_ms: Callable[[], int] = node.now_ms
         self._node_id = node_id
-        tail = bytearray(blake2b(node_id, digest_size=8).digest())
-        tail[0] = tail[0] & 0x3F | 0x80
-        tail[2] |= 1  # A multicast address: no network card has it.
-        self._last_bytes = bytes(tail)
+        self._last_bytes = _tail_of(node_id)
+        self._last_units = 0
 
     def timeuuid(self) -> bytes:
-        """Make a timeuuid of now, greater than all before on this node."""
-        return timeuuid_of(self._now() * _UNITS_PER_US, self._last_bytes)
+        """Make a timeuuid of now, greater than all before unless a wrong clock was corrected."""
+        stamp, wall_us = self._now(), self.now_ms() * 1000
+        if stamp - wall_us < _LEAD_US_MAX:
+            return timeuuid_of(stamp * _UNITS_PER_US, self._last_bytes)
+        # Applications read the time of day out of it. That may repeat, so the rest is the stamp's.
+        self._last_units = max(self._last_units + 1, wall_us * _UNITS_PER_US)
+        return timeuuid_of(self._last_units, _tail_of(self._node_id + stamp.to_bytes(8, "big")))
 
     def uuid(self) -> bytes:
         """Make a uuid of version 4."""

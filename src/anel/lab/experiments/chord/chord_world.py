@@ -10,6 +10,7 @@ from bisect import insort
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 
+from anel.data.timestamp import FrameClock
 from anel.env import NodeId
 from anel.lab.chord.core import Settings
 from anel.lab.chord.joining import Step
@@ -30,11 +31,11 @@ class ChordEnv(SimEnv):
         self.world.transmit(self, peer, message)
         return True
 
-    def take(self, peer: NodeId, message: bytes, clock_us: int) -> None:
+    def take(self, peer: NodeId, message: bytes, clock: FrameClock) -> None:
         """Receive one message from anybody."""
         if peer not in self.known:
             self.known[peer] = ("chord", 0)
-        super().take(peer, message, clock_us)
+        super().take(peer, message, clock)
 
 
 class _Shell(Clockless):

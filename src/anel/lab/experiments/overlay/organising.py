@@ -11,6 +11,7 @@ Source: DESIGN section 1.
 from collections.abc import Sequence
 from random import Random
 
+from anel.data.timestamp import FrameClock
 from anel.env import Address, NodeId
 from anel.lab.overlay.messages import Peer
 from anel.lab.overlay.organiser import Manner, Organiser
@@ -44,10 +45,10 @@ class OpenEnv(SimEnv):
             self.closed += 1
         self.known.pop(peer, None)
 
-    def take(self, peer: NodeId, message: bytes, clock_us: int) -> None:
+    def take(self, peer: NodeId, message: bytes, clock: FrameClock) -> None:
         """Receive from anyone: who writes has made the link."""
         self.known.setdefault(peer, ("", 0))
-        super().take(peer, message, clock_us)
+        super().take(peer, message, clock)
 
 
 class Machine(Clockless):
