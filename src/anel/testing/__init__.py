@@ -4,9 +4,9 @@
         redis.Redis(*ring.nodes[0].address("resp")).set("k", "v")
         ring.nodes[1].kill()
 
-The pytest plugin (fixtures `anel_ring`, `anel_keyspace`, `anel_cql`) is in anel.testing.plugin,
-a driver's session for CQL in anel.testing.cql. Nothing of a node is imported before a ring is
-asked for.
+The pytest plugin (fixtures `anel_ring`, `anel_keyspace`, `anel_cql`, `anel_aws`) is in
+anel.testing.plugin, a driver's session for CQL in anel.testing.cql, and a ring for AWS's clients in
+anel.testing.aws. Nothing of a node is imported before a ring is asked for.
 """
 
 from collections.abc import Mapping, Sequence

@@ -41,10 +41,12 @@ class WatchedServer(FaultyServer):
     Attributes:
         rules: The ring's.
         recording: The ring's.
+        on_door_open: Is given a door that is not watched here, before any client connects.
     """
 
     rules: Rules
     recording: Recording
+    on_door_open: Callable[[object], None] | None = None
 
     def _build(self) -> Node:
         node = super()._build()
@@ -95,6 +97,8 @@ class WatchedServer(FaultyServer):
             self._watch_http(asked.endpoints)
         elif isinstance(asked, DoorBackend):
             self._watch(door, asked)
+        elif self.on_door_open is not None:
+            self.on_door_open(asked)
 
     def _run(self, request: Request, start: Callable[[Done], None], done: Done) -> None:
         assert self.env is not None

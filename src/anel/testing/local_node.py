@@ -10,6 +10,7 @@ from anel.config import NodeConfig
 from anel.env import Address, NodeId
 from anel.errors import AnelError, NotReady
 from anel.registry import DOORS, INTERNODE
+from anel.runtime.machine import Machine
 from anel.runtime.net.faults import NO_FAULTS
 from anel.testing.between import WatchedServer
 from anel.testing.log_tap import LogTap
@@ -30,11 +31,21 @@ class LocalNode:
     """
 
     def __init__(
-        self, index: int, config: NodeConfig, thread: LoopThread, tap: LogTap, *, store: str
+        self,
+        index: int,
+        config: NodeConfig,
+        thread: LoopThread,
+        tap: LogTap,
+        *,
+        store: str,
+        machine: Machine,
     ) -> None:
         self.index = index
         self.server = WatchedServer(
-            config, thread.loop, store="memory" if store == "memory" else "rocks"
+            config,
+            thread.loop,
+            store="memory" if store == "memory" else "rocks",
+            machine=machine,
         )
         self.config = config
         self._thread = thread

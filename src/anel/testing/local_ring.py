@@ -21,6 +21,7 @@ from anel.node.node import Node
 from anel.registry import INTERNODE, base_ports
 from anel.ring.allocation import initial_tokens
 from anel.runtime.leaving import Departure
+from anel.runtime.machine import THIS_MACHINE, Machine
 from anel.security.password import SALT_SIZE, digest_of, hashed
 from anel.security.role import Role
 from anel.testing.free_ports import HOST, FreePorts
@@ -50,6 +51,13 @@ class Which(TypedDict, total=False):
 class LocalRing:
     """Nodes of one ring on one loop; stopped by `stop()` or at the end of a `with` block.
 
+    `anel.testing.cluster` documents most arguments.
+
+    Args:
+        machine: Whose clocks the nodes read.
+        first_ports: The ports of some doors of node 0, by door; all others are free ones.
+        on_door_open: See `WatchedServer`.
+
     Attributes:
         nodes: The nodes, by index.
     """
@@ -67,7 +75,12 @@ class LocalRing:
         redis_database_0: RedisDatabase0 = "spread",
         lease_pops: bool = False,
         roles: Mapping[str, str] | None = None,
+        machine: Machine = THIS_MACHINE,
+        first_ports: Mapping[str, int] | None = None,
+        on_door_open: Callable[[object], None] | None = None,
     ) -> None:
+        self._machine = machine
+        self._on_door_open = on_door_open
         self.nodes: list[LocalNode] = []
         self._store = store
         self._folder = Path(tempfile.mkdtemp(prefix="anel-ring-"))
@@ -86,6 +99,8 @@ class LocalRing:
                 durability=durability,
                 places=places,
             )
+            for door, port in (first_ports or {}).items():
+                configs[0].listen[door] = f"{HOST}:{port}"
             for config in configs:
                 passwords: Passwords = "required" if roles else "off"
                 changed = msgspec.structs.replace(
@@ -190,7 +205,15 @@ class LocalRing:
         return node
 
     def _make(self, config: NodeConfig) -> LocalNode:
-        node = LocalNode(len(self.nodes), config, self._thread, self._tap, store=self._store)
+        node = LocalNode(
+            len(self.nodes),
+            config,
+            self._thread,
+            self._tap,
+            store=self._store,
+            machine=self._machine,
+        )
+        node.server.on_door_open = self._on_door_open
         node.server.rules, node.server.recording = self._rules, self._recording
         self.nodes.append(node)
         return node

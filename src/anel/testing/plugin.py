@@ -3,6 +3,7 @@
     anel_ring        a ring that all tests of the run share; each finds it whole and empty
     anel_keyspace    the name of a fresh keyspace, dropped after the test
     anel_cql         a session of cassandra-driver in that keyspace
+    anel_aws         a fresh ring for one test, where the environment sends AWS's SDKs
     anel_services    starts the programs of a services.toml, to be broken one by one
     --anel-nodes N   how many nodes (or `anel_nodes = N` in the ini file); 3 unless given
     --anel-store S   where they keep their rows (or `anel_store = S`): memory, or rocksdb for
@@ -22,15 +23,21 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from anel.testing.aws.environment import exported, variables_for
+from anel.testing.free_ports import HOST, FreePorts
+
 if TYPE_CHECKING:
     from cassandra.cluster import Session
 
+    from anel.testing.aws.local_aws import LocalAws
     from anel.testing.local_ring import LocalRing
     from anel.testing.programs.running import Services
 
 NODES_DEFAULT = 3
 STORES = ("memory", "rocksdb")
 LINES_SHOWN = 20
+
+_AWS_PORT = pytest.StashKey[int]()
 
 
 class _PlainImporter:
@@ -48,14 +55,23 @@ class _PlainImporter:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
-    """Exempt Anel from assertion rewriting before a conftest.py can import it."""
-    importer = _PlainImporter()
+    """Prepare for what a conftest.py may do: import Anel, or create AWS clients."""
+    importer = _PlainImporter()  # Exempts Anel from assertion rewriting.
     sys.meta_path.insert(0, importer)
     early_config.add_cleanup(lambda: sys.meta_path.remove(importer))
+    if early_config.getini("anel_aws_at_import"):
+        url = f"http://{HOST}:{_aws_port(early_config)}"
+        environment = ExitStack()
+        environment.enter_context(exported(variables_for(url, _aws_services(early_config))))
+        early_config.add_cleanup(environment.close)
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "anel_aws(nodes): the size of this test's anel_aws ring")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Offer the number of nodes, and where they keep their rows."""
+    """Add the options and ini settings of the fixtures."""
     group = parser.getgroup("anel")
     text = "number of nodes of the anel_ring fixture"
     group.addoption("--anel-nodes", type=int, default=None, help=text)
@@ -63,6 +79,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     text = "storage of the anel_ring fixture: memory (the default) or rocksdb"
     group.addoption("--anel-store", choices=STORES, default=None, help=text)
     parser.addini("anel_store", text, default=STORES[0])
+    parser.addini("anel_aws_nodes", "number of nodes of the anel_aws fixture", default="1")
+    text = "set anel_aws's environment for the whole run, for clients created at import time"
+    parser.addini("anel_aws_at_import", text, type="bool", default=False)
+    text = "the only AWS services that go to anel_aws, such as dynamodb; by default all"
+    parser.addini("anel_aws_services", text, type="args")
 
 
 @pytest.fixture(scope="session")
@@ -120,6 +141,38 @@ def anel_cql(anel_ring: "LocalRing", anel_keyspace: str) -> "Iterator[Session]":
         anel_ring.restore()  # No paused node holds up the end of the session.
 
 
+@pytest.fixture
+def anel_aws(request: pytest.FixtureRequest) -> "Iterator[LocalAws]":
+    """Yield an empty ring that `boto3.client("dynamodb")` reaches without further arguments."""
+    from anel.testing.aws.local_aws import LocalAws
+
+    config, marker = request.config, request.node.get_closest_marker("anel_aws")
+    if marker is not None and (marker.args or marker.kwargs.keys() != {"nodes"}):
+        pytest.fail("write the marker as @pytest.mark.anel_aws(nodes=3)", pytrace=False)
+    nodes = marker.kwargs["nodes"] if marker else int(config.getini("anel_aws_nodes"))
+    with LocalAws(nodes, services=_aws_services(config), port=_aws_port(config)) as aws:
+        yield aws
+
+
+def _aws_port(config: pytest.Config) -> int:
+    """Return the endpoint's port. It is held for the whole run, since clients may outlive tests."""
+    if _AWS_PORT not in config.stash:
+        ports = FreePorts()
+        config.stash[_AWS_PORT] = ports.take()
+        ports.ready()
+        config.add_cleanup(ports.close)
+    return config.stash[_AWS_PORT]
+
+
+def _aws_services(config: pytest.Config) -> list[str]:
+    services: list[str] = config.getini("anel_aws_services")
+    try:
+        variables_for("", services)
+    except ValueError as error:
+        raise pytest.UsageError(f"anel_aws_services: {error}") from None
+    return services
+
+
 class ServicesStarter:
     """What `anel_services` is: called with a services.toml, it starts the programs.
 
@@ -158,14 +211,19 @@ def pytest_runtest_makereport(
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     """Add the last log lines of nodes and programs to the report of a test that failed."""
     report = yield
-    ring: LocalRing | None = getattr(item, "funcargs", {}).get("anel_ring")
-    if ring is not None and report.failed:
+    if not report.failed:
+        return report
+    fixtures = getattr(item, "funcargs", {})
+    rings: list[LocalRing] = [fixtures["anel_ring"]] if "anel_ring" in fixtures else []
+    if "anel_aws" in fixtures:
+        rings.append(fixtures["anel_aws"].ring)
+    for ring in rings:
         for node in ring.nodes:
             lines = node.log_lines()[-LINES_SHOWN:]
             title = f"Anel node {node.index} ({node.state}, {node.url('resp')})"
             report.sections.append((title, "\n".join(lines) or "it has said nothing"))
-    starter: ServicesStarter | None = getattr(item, "funcargs", {}).get("anel_services")
-    if starter is not None and report.failed:
+    starter: ServicesStarter | None = fixtures.get("anel_services")
+    if starter is not None:
         for place in [place for services in starter.started for place in services.places]:
             lines = place.last_lines(LINES_SHOWN)
             report.sections.append((place.name, "\n".join(lines) or "it has said nothing"))

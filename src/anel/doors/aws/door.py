@@ -42,7 +42,7 @@ class AwsDoor(HttpDoor):
     ) -> None:
         super().__init__(lambda: backend.now_ms() * 1_000)
         self.services = services
-        self._backend = backend
+        self.backend = backend
         self._gate = gate
         self._draw = draw
 
@@ -55,7 +55,7 @@ class AwsDoor(HttpDoor):
         return JsonExchange(self._request_id()).failure(error)
 
     def answer(self, request: Request, respond: Respond, *, is_secure: bool) -> None:
-        Flow(self._backend, partial(self._answer, request, respond))
+        Flow(self.backend, partial(self._answer, request, respond))
 
     async def _answer(self, request: Request, respond: Respond) -> None:
         exchange = exchange_for(request, self._request_id())
@@ -69,7 +69,7 @@ class AwsDoor(HttpDoor):
 
     async def _run(self, request: Request, exchange: Exchange) -> Json:
         caller = await self._identify(request)
-        if not self._backend.ready:
+        if not self.backend.ready:
             raise NotReady("the node is stopping; use another node")
         parameters = exchange.read(request)
         service = self.services.get(exchange.api)
@@ -91,7 +91,7 @@ class AwsDoor(HttpDoor):
             raise AwsError(
                 "MissingAuthenticationTokenException", "Request is missing Authentication Token"
             )
-        principal = self._backend.logins.at_first or await self._signer(request)
+        principal = self.backend.logins.at_first or await self._signer(request)
         region = _REGION.search(headers["authorization"])
         try_number = _TRY_NUMBER.search(headers.get("amz-sdk-request", ""))
         return Caller(
@@ -104,7 +104,7 @@ class AwsDoor(HttpDoor):
 
     async def _signer(self, request: Request) -> Principal:
         checked: Signal[Principal | LoginFailed] = Signal()
-        self._backend.logins.check_signature(request, checked.fire)
+        self.backend.logins.check_signature(request, checked.fire)
         outcome = await checked
         if isinstance(outcome, LoginFailed):
             raise AwsError("UnrecognizedClientException", outcome.text)
