@@ -200,10 +200,15 @@ class Election:
         votes = self._pre_votes if pre_vote else self._votes
         if votes.term != term or member.log.term != term - pre_vote:
             return  # The reply is for an earlier campaign, or the term has moved on.
+        if pre_vote and member.leader is not None and member.heard_ns > self._campaigned_ns:
+            return  # The leader has been heard since this pre-vote began.
         votes.voters.add(voter)
+        count = 1 + sum(
+            node in votes.voters for node in member.others
+        )  # A loss may remove voters.
         # Its own vote must be on disk, so that it leads at most once in a term.
         has_own = member.host.self_id in votes.voters
-        if len(votes.voters) < member.majority or not has_own or member.lead is not None:
+        if count < member.majority or not has_own or member.lead is not None:
             return
         if pre_vote:
             self._pre_votes = _Votes()

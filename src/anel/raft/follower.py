@@ -48,7 +48,8 @@ class Follower:
         _, _, term, prev_index, prev_term, committed = APPEND.unpack_from(message)
         log = self.member.log
         if not self.follow(peer, term):
-            self._reply(peer, log.term, 0, status=False)
+            # The sender may lead the present term too, and then takes the index as a hint.
+            self._reply(peer, log.term, log.last, status=False)
             return
         if prev_index > log.last:
             self._reply(peer, term, log.last, status=False)

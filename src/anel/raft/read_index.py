@@ -21,6 +21,7 @@ from typing import NamedTuple
 
 from anel.coordinator.fault import fault
 from anel.env import NodeId
+from anel.limits import GROUP_QUEUE_MAX
 from anel.programs.program import Language, UnsureError
 from anel.programs.transactions.locks import LockedError
 from anel.raft.evaluation import Evaluation
@@ -107,7 +108,10 @@ class ReadIndex:
                 host.route(peer, request)  # Its range was handed over during its quorum read.
                 continue
             if program.language is Language.NOTHING:
-                self._barriers.append((member.log.applied, read))
+                if len(self._barriers) < GROUP_QUEUE_MAX:
+                    self._barriers.append((member.log.applied, read))
+                else:  # The disks are stalled. The client retries until its deadline.
+                    host.respond(peer, request, Reply.NOT_LEADER, b"")
                 continue
             if result is None:
                 quorum_read = program.quorum_read

@@ -230,11 +230,13 @@ class SnapshotSender:
 
     def on_snapshot_reply(self, message: bytes) -> None:
         """Send the next page if the reply acknowledges the one in flight."""
-        self.heard_ns = self._host.env.now_ns()
         _, _, _, snapshot_id, number = SNAPSHOT_REPLY.unpack_from(message)
-        if snapshot_id == self._id and number == _LOST:
+        if snapshot_id != self._id:
+            return
+        self.heard_ns = self._host.env.now_ns()
+        if number == _LOST:
             self.is_lost = True
-        elif (snapshot_id, number) == (self._id, self._number) and not self._is_waiting:
+        elif number == self._number and not self._is_waiting:
             self._reply = message[SNAPSHOT_REPLY.size :]
             self.send_next()
 
@@ -258,7 +260,6 @@ def handover_end(opening: Open) -> LastPage:
 
 
 class _Transfer(NamedTuple):
-    snapshot_id: int
     number: int  # The latest page received.
     spans: tuple[Span, ...]
     heard_ns: int
@@ -276,6 +277,7 @@ class SnapshotReceiver:
 
     def __init__(self, host: GroupHost) -> None:
         self._host = host
+        # By sender and transfer id: a leader may send a snapshot and a handover at once.
         self._transfers: dict[tuple[NodeId, int], _Transfer] = {}
         self.staged: dict[tuple[int, int], Open] = {}
         stored = host.store.get_meta(_STAGED_META)
@@ -286,18 +288,21 @@ class SnapshotReceiver:
     def spans(self) -> list[Span]:
         """List the ranges being received or staged, whose rows must be kept; expire old ones."""
         now_ns = self._host.env.now_ns()
-        self._transfers = {
-            key: each
-            for key, each in self._transfers.items()
-            if now_ns - each.heard_ns < ABANDONED_MS * _MS
-        }
-        transfer = [span for each in self._transfers.values() for span in each.spans]
+        self._expire_transfers(now_ns)
+        arriving = [span for each in self._transfers.values() for span in each.spans]
         staged = [span for each in self.staged.values() for span in each.spans]
         # Expired ranges are returned once more, so that the expiry is on disk before their rows go.
         self._keep_only(
             [key for key in self.staged if now_ns - self._staged_ns[key] < STAGED_MS * _MS]
         )
-        return transfer + staged
+        return arriving + staged
+
+    def _expire_transfers(self, now_ns: int) -> None:
+        self._transfers = {
+            key: each
+            for key, each in self._transfers.items()
+            if now_ns - each.heard_ns < ABANDONED_MS * _MS
+        }
 
     def arrived(self) -> list[Span]:
         """List the ranges whose rows have arrived, approximately, for progress reports."""
@@ -339,13 +344,13 @@ class SnapshotReceiver:
         body = message[SNAPSHOT.size :]
         host = self._host
         now_ns = host.env.now_ns()
-        key = peer, group
+        key = peer, snapshot_id
         transfer = self._transfers.get(key)
-        if number == 1:
-            transfer = _Transfer(snapshot_id, 1, (), now_ns)
+        if number == 1 and transfer is None:
+            self._expire_transfers(now_ns)
+            transfer = _Transfer(1, (), now_ns)
         elif (
             transfer is None
-            or transfer.snapshot_id != snapshot_id
             or number > transfer.number + 1
             or (kind == ROWS and body and self._is_outdated(body))
         ):
@@ -364,10 +369,16 @@ class SnapshotReceiver:
             MessageType.GROUP_SNAPSHOT_REPLY, group, term, snapshot_id, number
         )
         if kind == TABLE:
-            number, spans = _spans_decoder.decode(body[TABLE_SIZE:])
+            keyspace, spans = _spans_decoder.decode(body[TABLE_SIZE:])
             self._transfers[key] = transfer._replace(spans=spans)
-            remote = [span for each, span in by_keyspace(spans) if each == number]
-            host.env.send(peer, packed + self._hashes(body[:TABLE_SIZE], remote))
+            leaves = [span for each, span in by_keyspace(spans) if each == keyspace]
+            packed += self._hashes(body[:TABLE_SIZE], leaves)
+            if number > 1:
+                host.env.send(peer, packed)
+            else:
+                # After a power loss a repeated first page continues the transfer, though the
+                # sender may hold this reply. It must not name rows that could be lost.
+                host.batch.when_synced(lambda: _send(host, peer, packed))
         elif kind == ROWS:
             if self._merge(body):
                 if first_key := body[_FIRST_KEY_AT : _FIRST_KEY_AT + KEY_TOKEN.stop]:

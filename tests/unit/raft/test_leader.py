@@ -433,3 +433,20 @@ def test_reads_that_wait_for_a_first_entry_are_bounded(monkeypatch) -> None:
     assert len(town.member(0).lead.reads.queued) == 8
     town.heal()
     town.get(1)
+
+
+def test_barriers_that_wait_for_stalled_disks_are_bounded(monkeypatch) -> None:
+    monkeypatch.setattr("anel.raft.read_index.GROUP_QUEUE_MAX", 8)
+    town = GroupRing()
+    town.add(0)
+    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_APPEND_REPLY
+    table, finished = table_of(town.node(0)), []
+    for _ in range(20):
+        town.node(0).programs.finish_pending(
+            table, town.prefix, ConsistencyLevel.SERIAL, finished.append
+        )
+        town.world.run(20)
+    assert len(town.member(0).lead.reads._barriers) == 8
+    town.get(0)
+    town.heal()
+    assert town.world.run(1_000, lambda: finished == [None] * 20)
