@@ -103,3 +103,17 @@ def test_who_was_given_up_and_returns_follows_what_was_decided_without_it() -> N
     town.becomes(0, 1)
     town.world.run(10_000)
     assert town.count(through=1) == [3] * len(COUNTERS)
+
+
+def test_a_removal_goes_on_without_a_dead_node_and_the_earlier_disk_of_a_live_one() -> None:
+    town = CountingRing(4)
+    assert town.count() == [1] * len(COUNTERS)
+    town.world.run(1_000)
+    (lost,) = lose(town, 3)
+    town.ring.lose_disk(0)
+    town.world.run(3_000)
+    town.ask(lambda done: town.node(1).change_requests.remove(lost, done))
+    assert town.world.run(WAIT_MS, lambda: waits(town))
+    town.ask(town.node(1).ring_changes.accept_loss)
+    town.becomes(0, 1, 2)
+    assert town.count() == [2] * len(COUNTERS)

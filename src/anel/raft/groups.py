@@ -70,10 +70,8 @@ from anel.storage.summary import LEAF_SHIFT
 
 INCARNATION = b"agreement-life"
 RECORD = b"agreement-group"
-# The latest epoch at which this node knew that the last ring change had completed.
-CHANGE_DONE = b"agreement-change-done"
 ANNOUNCE_AGAIN_MS = 2_000
-STRANDED_MS = 2_000  # A group without a leader for this long is checked by `_is_stranded`.
+STRANDED_MS = 2_000  # Without a leader for this long, a group may be stranded.
 IDLE_MS = 20_000
 _MS = 1_000_000
 
@@ -128,8 +126,6 @@ class Groups(GroupHost):
         self._placement = DesiredPlacement()
         self._is_in_place: bool | None = None  # Cached; None when out of date.
         self._ever_members: dict[NodeId, None] = {}  # Nodes in any view since the start.
-        self._view: RingView | None = None
-        self._saw_change_done = False  # The last ring change completed; it was not aborted.
         self._announced_ns = 0
         self._accepts_loss = False
         self._after_rounds: tuple[object, list[tuple[Group, tuple[Span, ...]]]] = (None, [])
@@ -152,11 +148,10 @@ class Groups(GroupHost):
         return self._ring.is_formed and self._ring.view.uses_raft
 
     def ring_changed(self, view: RingView, redis_copies: int | None) -> None:
-        """Note a new ring view; on the first that uses Raft, load or create the groups.
+        """Load or create the groups on the first ring view that uses Raft.
 
         `redis_copies` is the configured replication factor of Redis, used only for a new ring.
         """
-        self._note_view(view)
         if not view.uses_raft or self.members:
             return
         stored = self.store.get_meta(INCARNATION)
@@ -172,19 +167,6 @@ class Groups(GroupHost):
             if view.epoch == 1:
                 self._bootstrap(view, redis_copies or min(REDIS_COPIES, len(view.members)))
         batch.write()
-
-    def _note_view(self, view: RingView) -> None:
-        before, self._view = self._view, view
-        batch, epoch = self.batch, view.epoch.to_bytes(8, "big")
-        if before is None:
-            self._saw_change_done = batch.state(CHANGE_DONE) == epoch
-            return
-        if view.epoch > before.epoch + 1:
-            self._saw_change_done = False
-        elif before.change is not None:
-            self._saw_change_done = view == before.ended()
-        if self._saw_change_done and view.uses_raft:
-            batch.put(CHANGE_DONE, epoch)
 
     def _begin_incarnation(self) -> None:
         """Leave all groups and become a new member, because the Raft state is lost or stale."""
@@ -381,7 +363,8 @@ class Groups(GroupHost):
     def has_rows(self, opening: Open) -> bool:
         if opening.source < NUMBERS_MAX:  # Initial ranges have no rows to wait for.
             return True
-        if (opening.source, opening.sealed) in self.receiver.staged:
+        seal = opening.source, opening.sealed
+        if any((each.source, each.sealed) == seal for each in self.receiver.staged_openings()):
             return True
         source = self.members.get(opening.source)
         if source is None or opening.chosen is not None:
@@ -508,29 +491,34 @@ class Groups(GroupHost):
         incarnations = dict(self._ring.view.incarnations or ())
         return incarnation < incarnations.get(node, 0) or node not in self._ring.members
 
-    def _is_stranded(self, member: Member) -> bool:
-        """Return whether a group has lost its majority for good after handing over its ranges.
-
-        This member may then never learn from the log that the handover finished. Unless it is
-        dissolved, it blocks every purge of tombstones, and its node can never leave.
-        """
-        log, group = member.log, member.group
-        if log.opening or not (log.ownership.spans or log.last > log.applied):
-            return False
+    def stranded(self) -> list[Member]:
+        """List the members that hold ranges or entries in groups that can never have a quorum."""
         if self._ring.view.change is not None:
-            return False
-        # Only a completed change proves that ranges have reached groups without this node.
-        # After an aborted one, this may be their last copy.
-        if not (
-            self._saw_change_done or self._placement.includes(self.self_id, log.ownership.spans)
-        ):
-            return False
-        gone = sum(
-            node in self._ever_members
-            and self.is_gone(node, incarnation)  # A node never seen may still be joining.
+            return []
+        since_ns = self.env.now_ns() - STRANDED_MS * _MS
+        return [
+            member
+            for member in self.members.values()
+            if member.lead is None
+            and member.heard_ns < since_ns
+            and (member.log.ownership.spans or member.log.last > member.log.applied)
+            and not member.log.opening
+            and len(member.group.members) - len(self._departed(member.group)) < member.majority
+        ]
+
+    def _departed(self, group: Group) -> list[NodeId]:
+        """List a group's members that have lost their disk or left the ring."""
+        return [
+            node
             for node, incarnation in zip(group.members, group.incarnations, strict=True)
-        )
-        return len(group.members) - gone < member.majority and self.is_in_place()
+            # A node that this process has never seen in the ring may still be joining.
+            if node in self._ever_members and self.is_gone(node, incarnation)
+        ]
+
+    def assigned_to(self, group: int, span: Span) -> list[Span]:
+        """List the parts of `span` that the ring assigns to the group with this id."""
+        self._update_placement()
+        return self._placement.assigned_to(group, span)
 
     def accept_loss(self) -> None:
         """Let groups continue without this node's earlier disks, and what only they held."""
@@ -572,7 +560,8 @@ class Groups(GroupHost):
         missed: dict[NodeId, None] = {}
         for member in self.members.values():
             dead = [node for node in member.others if not is_alive(node)]
-            left = 1 + len(member.others) - len(dead)
+            absent = dead + self._departed(member.group) if dead else []
+            left = 1 + sum(node not in absent for node in member.others)
             if left < member.majority and member.log.ownership.spans:
                 missed.update(dict.fromkeys(dead))
         return list(missed)
@@ -768,8 +757,6 @@ class Groups(GroupHost):
             roles.backlog.update(now_ns, self._is_reachable)
             lead = member.lead
             if lead is None:
-                if now_ns - member.heard_ns > STRANDED_MS * _MS and self._is_stranded(member):
-                    member.dissolve()
                 if checks_timeouts:
                     roles.election.on_timer(now_ns)
                 if now_ns - member.heard_ns > IDLE_MS * _MS and self._is_idle(member):

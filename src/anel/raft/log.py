@@ -243,14 +243,14 @@ class GroupLog:
         self._batch.put(self._name + b"o", msgspec.msgpack.encode(ownership))
 
     @property
+    def pending_openings(self) -> list[Open]:
+        """The `Open` steps among the unapplied entries."""
+        return [each for each in self._steps.values() if isinstance(each, Open)]
+
+    @property
     def opening(self) -> list[Span]:
         """The ranges that unapplied entries will open if they are committed."""
-        return [
-            span
-            for each in self._steps.values()
-            if isinstance(each, Open)
-            for span in each.spans
-        ]
+        return [span for each in self.pending_openings for span in each.spans]
 
     @property
     def oldest(self) -> int:

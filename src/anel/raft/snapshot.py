@@ -314,6 +314,11 @@ class SnapshotReceiver:
         ]
         return copied + [span for each in self.staged.values() for span in each.spans]
 
+    def staged_openings(self) -> list[Open]:
+        """List the openings whose rows are here and have not expired."""
+        since_ns = self._host.env.now_ns() - STAGED_MS * _MS
+        return [each for key, each in self.staged.items() if self._staged_ns[key] > since_ns]
+
     def opened(self, last_opened: dict[int, int]) -> None:
         """Forget the staged openings that a group has applied, given its `last_opened`."""
         self._keep_only([key for key in self.staged if last_opened.get(key[0], 0) < key[1]])

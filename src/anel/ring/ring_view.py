@@ -191,7 +191,9 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
         if not self.uses_raft:
             return view
         incarnations = dict(self.incarnations or ())
-        return view._with_losses({node: incarnations.get(node, 0) for node in lost})
+        # A group may lack its majority through a dead node and an earlier disk of a live one.
+        earlier = {node: each - 1 for node, each in incarnations.items() if each}
+        return view._with_losses(earlier | {node: incarnations.get(node, 0) for node in lost})
 
     def _with_losses(self, incarnations: dict[NodeId, int]) -> "RingView":
         accepted_losses = dict(self.accepted_losses)

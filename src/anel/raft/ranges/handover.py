@@ -10,7 +10,8 @@ The leader of the source group X drives the handover to the target group Y::
     Drop    X logs that Y has them, and may begin its next handover
 
 Before the seal, a handover can be abandoned. After it, every leader of X carries it through, and
-if the ring has changed again, Y hands the ranges on.
+if the ring has changed again, Y hands the ranges on. If Y is lost altogether, X takes
+them back (`anel.raft.ranges.lost_ranges`).
 
 Safety never depends on the desired placement, which may be stale. Ownership is decided by each
 group's log alone, and no member accepts an `Open` without having its rows (`anel.raft.follower`).

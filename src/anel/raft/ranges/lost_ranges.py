@@ -1,12 +1,25 @@
-"""Finds ranges that no group holds any more, after an operator has accepted a loss of disks.
+"""Recovers ranges whose groups have lost too many members to finish their work.
 
-The first live node asks every remaining node which ranges its groups own or are about to open.
-Ranges that nobody claims get new groups through the ring's log (`Keyspaces.restart_ranges`).
+A group's log cannot resolve these cases, so a node polls the others for the ranges they hold::
 
-A poll can miss a range that moves from a node not yet asked to one that has answered. Within one
-epoch a range moves at most twice: once to finish a handover, and once to its desired group. A
-range that three polls in the same epoch all miss is therefore lost.
+    lost        no group claims a range after an accepted loss: the first live node gives it a
+                new group through the ring's log (`Keyspaces.restart_ranges`)
+    orphaned    a range is sealed for a group of which no member is left: the source reopens
+                whatever the target did not hand on, with the rows as of the seal
+    stranded    a group without a majority still lists ranges that are open in their desired
+                groups by now: each member dissolves its replica
+
+The first two rest on the absence of a claim. A poll can miss a range that moves from a node not
+yet asked to one that has answered. Within one epoch a range moves at most twice: once to finish a
+handover, and once to its desired group. Three complete polls in one epoch therefore find it.
+
+Opening a range takes a later stamp than the seal before it, so stamps order a range's owners.
+
+Source: CORRECTNESS 17; decision 0052.
 """
+
+import logging
+from collections.abc import Iterable
 
 import msgspec
 
@@ -19,9 +32,12 @@ from anel.internode.requests import Requests
 from anel.limits import LEAVES
 from anel.membership.membership import Membership
 from anel.raft.groups import Groups
+from anel.raft.member import Member
 from anel.raft.ranges.keyspaces import Keyspaces
-from anel.raft.ranges.ownership import Span, without
+from anel.raft.ranges.ownership import Drop, Group, Leaving, Open, Span, by_keyspace, without
 from anel.ring.ring import Ring
+
+_log = logging.getLogger("anel.ring")
 
 POLLS = 3
 _TIMEOUT_MS = 2_000
@@ -34,14 +50,24 @@ class RangesRequest(msgspec.Struct, frozen=True, array_like=True):
 
 
 class RangesReply(msgspec.Struct, frozen=True, array_like=True):
-    """A node's epoch, and its `Groups.claimed_spans`."""
+    """The ranges that a node's groups hold, at the node's epoch.
+
+    Attributes:
+        spans: See `Groups.claimed_spans`.
+        owned: (group id, first leaf, last leaf, stamp of the opening) for the ranges being served.
+            None from a node of an older release.
+        moving: (first leaf, last leaf, stamp of the seal) for the ranges that this node is handing
+            over, or could still open.
+    """
 
     epoch: int
     spans: tuple[Span, ...]
+    owned: tuple[tuple[int, int, int, int], ...] | None = None
+    moving: tuple[tuple[int, int, int], ...] = ()
 
 
 class LostRanges:
-    """Searches for lost ranges once in each epoch, in a ring that has accepted a loss."""
+    """Looks for lost, orphaned and stranded ranges, and answers other nodes' polls."""
 
     def __init__(
         self,
@@ -62,23 +88,25 @@ class LostRanges:
         self._searched = 0  # The last epoch at which a search found nothing lost.
 
     def on_timer(self) -> None:
-        """Start a search if one is due and this is the first live node."""
-        view = self._ring.view if self._ring.is_formed else None
-        if (
-            view is None
-            or not view.accepted_losses
-            or self._searched == view.epoch
-            or view.is_switching
-        ):
+        """Start a recovery if there is anything to recover and none is running."""
+        if not self._groups.is_on or not (self._flow is None or self._flow.done):
             return
-        is_idle = self._flow is None or self._flow.done
-        if is_idle and next(iter(self._alive()), None) == self._ring.self_id:
-            self._flow = Flow(self._env, self._search)
+        if self._is_search_due() or self._orphans() or self._groups.stranded():
+            self._flow = Flow(self._env, self._recover)
 
     def stop(self) -> None:
-        """Cancel the search."""
         if self._flow is not None:
             self._flow.close()
+
+    async def _recover(self) -> None:
+        if self._is_search_due():
+            await self._restart_lost()
+        if self._orphans():
+            await self._reopen_orphaned()
+        if self._groups.stranded():
+            await self._dissolve_stranded()
+
+    # ------------------------------------------------------------------ polls
 
     def _remaining(self) -> list[NodeId]:
         """List the ring's nodes, except those whose present disk has been accepted as lost."""
@@ -93,38 +121,77 @@ class LostRanges:
             if incarnations.get(member.node, 0) > accepted_losses.get(member.node, -1)
         ]
 
-    def _alive(self) -> list[NodeId]:
-        own, is_alive = self._ring.self_id, self._membership.is_alive
-        return [node for node in self._remaining() if node == own or is_alive(node)]
+    async def _poll(self, epoch: int) -> Replies[RangesReply]:
+        """Ask all remaining nodes; return the replies that came, and this node's own."""
+        own = self._ring.self_id
+        answered: Signal[Replies[RangesReply]] = Signal()
+        Poll(
+            self._env,
+            self._requests,
+            [node for node in self._remaining() if node != own],
+            (MessageType.GROUP_RANGES, RangesRequest(epoch)),
+            read=body(RangesReply),
+            timeout_ms=_TIMEOUT_MS,
+            done=answered.fire,
+        )
+        return await answered | {own: self._own_reply()}
 
-    async def _search(self) -> None:
+    async def _poll_everyone(self, epoch: int) -> list[RangesReply] | None:
+        """Return the replies of `POLLS` polls, or None if one is missing or of another epoch."""
+        found: list[RangesReply] = []
+        for _ in range(POLLS):
+            replies = await self._poll(epoch)
+            if any(each.epoch != epoch for each in replies.values()) or any(
+                node not in replies for node in self._remaining()
+            ):
+                return None
+            found += replies.values()
+        return found
+
+    def on_ranges_request(self, peer: NodeId, message: bytes) -> None:
+        """Reply with this node's ranges; fetch the sender's ring view if it is newer."""
+        if body_of(message, RangesRequest).epoch > self._ring.epoch:
+            self._ring.pull(peer)
+        kind = MessageType.GROUP_RANGES | REPLY
+        self._env.send(peer, pack_control(kind, request_of(message), self._own_reply()))
+
+    def _own_reply(self) -> RangesReply:
+        groups = self._groups
+        owned: list[tuple[int, int, int, int]] = []
+        moves: list[Open | Leaving] = [*groups.receiver.staged_openings()]
+        for id_, member in groups.members.items():
+            ownership = member.log.ownership
+            owned += [(id_, *run) for run in ownership.owned]
+            moves += member.log.pending_openings
+            if ownership.leaving is not None:
+                moves.append(ownership.leaving)
+        moving = tuple((*span, each.sealed) for each in moves for span in each.spans)
+        return RangesReply(
+            self._ring.epoch, tuple(groups.claimed_spans()), tuple(owned), moving
+        )
+
+    # ------------------------------------------------------------------ lost ranges
+
+    def _is_search_due(self) -> bool:
+        """Return whether this is the first live node, and has not searched in this epoch."""
+        view = self._ring.view
+        if not view.accepted_losses or self._searched == view.epoch or view.is_switching:
+            return False
+        own, is_alive = self._ring.self_id, self._membership.is_alive
+        alive = (node for node in self._remaining() if node == own or is_alive(node))
+        return next(alive, None) == own
+
+    async def _restart_lost(self) -> None:
         epoch = self._ring.epoch
         replications = {
             number: Replication(each.factors, each.strategy)  # Without a pending change.
             for number, each in self._groups.replications().items()
         }
         lost = tuple((number * LEAVES, (number + 1) * LEAVES - 1) for number in replications)
-        for _ in range(POLLS):
-            others = [node for node in self._remaining() if node != self._ring.self_id]
-            answered: Signal[Replies[RangesReply]] = Signal()
-            Poll(
-                self._env,
-                self._requests,
-                others,
-                (MessageType.GROUP_RANGES, RangesRequest(epoch)),
-                read=body(RangesReply),
-                timeout_ms=_TIMEOUT_MS,
-                done=answered.fire,
-            )
-            replies = await answered
-            is_one_epoch = all(each.epoch == epoch for each in replies.values())
-            if len(replies) < len(others) or not is_one_epoch or self._ring.epoch != epoch:
-                return
-            for spans in (
-                self._groups.claimed_spans(),
-                *(each.spans for each in replies.values()),
-            ):
-                lost = without(lost, spans)
+        replies = await self._poll_everyone(epoch)
+        if replies is None:
+            return
+        lost = without(lost, (span for each in replies for span in each.spans))
         if not lost:
             self._searched = epoch
             return
@@ -132,10 +199,80 @@ class LostRanges:
         self._keyspaces.restart_ranges(epoch, replications, lost, decided.fire)
         await decided
 
-    def on_ranges_request(self, peer: NodeId, message: bytes) -> None:
-        """Reply with this node's claimed ranges; fetch the sender's ring view if it is newer."""
-        if body_of(message, RangesRequest).epoch > self._ring.epoch:
-            self._ring.pull(peer)
-        answer = RangesReply(self._ring.epoch, tuple(self._groups.claimed_spans()))
-        kind = MessageType.GROUP_RANGES | REPLY
-        self._env.send(peer, pack_control(kind, request_of(message), answer))
+    # ------------------------------------------------------------------ orphaned ranges
+
+    def _orphans(self) -> list[tuple[Member, Leaving]]:
+        """List the local leaders whose handover has no target any more, with that handover."""
+        return [
+            (member, leaving)
+            for member in self._groups.members.values()
+            if member.lead is not None
+            and (leaving := member.log.ownership.leaving) is not None
+            and self._is_extinct(leaving.to)
+        ]
+
+    def _is_extinct(self, group: Group) -> bool:
+        """Return whether every member was removed from the ring, or its loss was accepted."""
+        view = self._ring.view
+        present, losses = [each.node for each in view.everyone], dict(view.accepted_losses)
+        return all(
+            node not in present or incarnation <= losses.get(node, -1)
+            for node, incarnation in zip(group.members, group.incarnations, strict=True)
+        )
+
+    async def _reopen_orphaned(self) -> None:
+        """Propose `Open` for the sealed ranges that no later group has, and after that `Drop`."""
+        orphans = self._orphans()
+        replies = await self._poll_everyone(self._ring.epoch)
+        if replies is None or any(each.owned is None for each in replies):
+            return
+        for member, leaving in orphans:
+            ownership, id_ = member.log.ownership, member.group.id
+            if member.lead is None or ownership.leaving != leaving:
+                continue
+            opened = (run[1:] for each in replies for run in each.owned or ())
+            unopened = without(leaving.spans, _after(leaving.sealed, opened))
+            moving = _after(leaving.sealed, (run for each in replies for run in each.moving))
+            if not unopened or ownership.last_opened.get(id_, 0) >= leaving.sealed:
+                member.lead.propose(Drop(leaving.sealed))
+            elif without(unopened, moving) == unopened:  # Otherwise wait for that handover.
+                _log.warning(
+                    "Raft group %016x takes back ranges from group %016x, which is lost; "
+                    "any writes that only that group had are lost with it",
+                    id_,
+                    leaving.to.id,
+                )
+                member.lead.propose(Open(id_, leaving.sealed, unopened))
+
+    # ------------------------------------------------------------------ stranded members
+
+    async def _dissolve_stranded(self) -> None:
+        """Dissolve the stranded members whose ranges have all been opened where they belong.
+
+        Such a member would block every purge of tombstones, and its node could never leave. One
+        whose ranges are not known to be elsewhere stays, since it may hold their last copy.
+        """
+        replies = await self._poll(self._ring.epoch)
+        groups = self._groups
+        in_place = [
+            (*span, since)
+            for each in replies.values()
+            for group, first, last, since in each.owned or ()
+            for span in groups.assigned_to(group, (first, last))
+        ]
+        for member in groups.stranded():
+            runs, leaving = [*member.log.ownership.owned], member.log.ownership.leaving
+            if leaving is not None:
+                runs += [(*span, leaving.sealed) for span in leaving.spans]
+            unclaimed = [
+                span
+                for first, last, since in runs
+                for span in without([(first, last)], _after(since, in_place))
+            ]
+            if all(self._keyspaces.is_gone(number) for number, _ in by_keyspace(unclaimed)):
+                member.dissolve()
+
+
+def _after(stamp: int, runs: Iterable[tuple[int, int, int]]) -> list[Span]:
+    """Return the spans of the (first leaf, last leaf, stamp) runs that are later than `stamp`."""
+    return [(first, last) for first, last, each in runs if each > stamp]

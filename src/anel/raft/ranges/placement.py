@@ -97,13 +97,13 @@ class DesiredPlacement:
                 yield self._assignments[at]
             at += 1
 
-    def includes(self, node: NodeId, spans: Iterable[Span]) -> bool:
-        """Return whether `node` is a member of every group to which `spans` are assigned."""
-        return all(
-            node in assignment.group.members
-            for span in spans
-            for assignment in self._between(*span)
-        )
+    def assigned_to(self, group: int, span: Span) -> list[Span]:
+        """List the parts of `span` that the group with this id should own."""
+        return [
+            (max(span[0], each.first), min(span[1], each.last))
+            for each in self._between(*span)
+            if each.group.id == group
+        ]
 
     def is_met_at(self, node: NodeId, owners: Owners) -> bool:
         """Return whether every group of `node` owns all the ranges assigned to it."""

@@ -557,6 +557,7 @@ def test_a_node_leaves_though_its_groups_lose_their_majority(starts_anew: bool) 
         town.ring.start(3)
     for machine in (0, 1):
         town.world.run(3_000)
+        assert town.world.run(30_000, lambda: not town.ring.machines[0].store.recovering)
         town.ring.lose_disk(machine)
         town.load(1_000)
         town.settle()
