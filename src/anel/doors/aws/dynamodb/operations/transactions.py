@@ -159,7 +159,8 @@ async def write_atomically(
             message = "The transaction with the given request token is already in progress"
             raise AwsError("TransactionInProgressException", message)
         case Verdict.FREE:
-            results = [decode_result(answer) for answer in answers[:count]]
+            pass
+    results = [decode_result(answer) for answer in answers[:count]]
     _cancel_for([_reason(part, result) for part, result in zip(parts, results, strict=True)])
     await context.relay.publish(zip(writes[:count], results, strict=True))
     return results
@@ -245,12 +246,12 @@ def _cancel_for(reasons: list[Json]) -> None:
 
 
 def _action(item_member: str, *required: str, **more: Shape) -> Structure:
-    shapes = {"TableName": members.TABLE, item_member: members.ITEM, **more}
+    shapes: dict[str, Shape] = {"TableName": members.TABLE, item_member: members.ITEM, **more}
     return Structure(shapes, required=(item_member, "TableName", *required))
 
 
 def _request(item: Structure, **more: Shape) -> Structure:
-    shapes = {
+    shapes: dict[str, Shape] = {
         "TransactItems": ListOf(item, 1, DYNAMODB_TRANSACTION_ITEMS_MAX),
         "ReturnConsumedCapacity": members.RETURN_CAPACITY,
         **more,
