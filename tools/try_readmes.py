@@ -74,7 +74,8 @@ RULES = {
     "make shop": Rule("make shop ARGS=steps"),
     'make ledger ARGS="-m btcd"': Rule("make ledger ARGS='-m btcd -k refuses_the_same'"),
     "anel chaos --(minutes|exec) .*": Rule(r"\g<0> --minutes 0.2"),
-    # A planted bug is found.
+    # An answer with an HTTP error is a failure; a planted bug that is found is none.
+    "curl .*": Rule(r"\g<0> --fail-with-body"),
     "FORGETS_NUMBERS=1 .*": Rule(exit_code=1),
     # A name in the text, and no whole command.
     "anel chaos( --exec)?": Rule(".venv/bin/anel chaos --help"),
