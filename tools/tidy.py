@@ -4,6 +4,7 @@
 * every module that does something has a test file of its name, or is imported by a test or by a
   tested module of its component (a top-level package, or a door);
 * no module imports itself through others, in the package or beside it;
+* no folder of the package has more than 25 modules, and no module more than 800 lines;
 * no text in the repository names a folder of somebody's machine, and none is very large.
 """
 
@@ -11,6 +12,7 @@ import ast
 import re
 import subprocess
 import sys
+from collections import Counter
 from collections.abc import Iterator
 from graphlib import CycleError, TopologicalSorter
 from pathlib import PurePosixPath
@@ -20,6 +22,9 @@ from tools.source import ROOT, Complaint, Source, sources
 
 CHECKED = ("src", "tests", "tools", "bench", "demo", "examples")
 FILE_BYTES_MAX = 200_000
+# Beyond these a folder holds more than one idea, and a module does more than one job.
+FOLDER_MODULES_MAX = 25
+MODULE_LINES_MAX = 800
 
 # Modules that tests reach without importing them.
 RUN_AS_PROGRAMS = {
@@ -45,6 +50,24 @@ def undescribed(source: Source) -> Iterator[Complaint]:
     """Yield the module if it has code and no docstring."""
     if source.text.strip() and ast.get_docstring(source.tree) is None:
         yield source.complain(1, "the module does not say what it is for")
+
+
+def too_long(source: Source) -> Iterator[Complaint]:
+    """Yield the module if it has too many lines."""
+    if (lines := len(source.text.splitlines())) > MODULE_LINES_MAX:
+        yield source.complain(
+            1, f"{lines} lines, more than {MODULE_LINES_MAX}: split it by idea"
+        )
+
+
+def crowded(package: list[Source]) -> Iterator[Complaint]:
+    """Yield the folders that have too many modules; `__init__.py` does not count."""
+    paths = (PurePosixPath(source.path) for source in package)
+    counts = Counter(path.parent for path in paths if path.name != "__init__.py")
+    for folder, count in counts.items():
+        if count > FOLDER_MODULES_MAX:
+            text = f"{count} modules, more than {FOLDER_MODULES_MAX}: group them by idea"
+            yield Complaint(str(folder), 1, text)
 
 
 def imported(source: Source) -> Iterator[str]:
@@ -158,6 +181,8 @@ def main() -> int:
     package = [s for s in everything if s.path.startswith("src/")]
     found += untested(package, [s for s in everything if s.path.startswith("tests/")])
     found += circles([s for s in everything if not s.path.startswith("tests/")])
+    found += crowded(package)
+    found += [complaint for source in everything for complaint in too_long(source)]
     found += texts()
     sys.stdout.writelines(f"{complaint}\n" for complaint in sorted(found))
     return 1 if found else 0

@@ -53,6 +53,18 @@ def test_a_circle_is_found_among_the_scripts_of_an_example() -> None:
     assert not list(tidy.circles([app, parsed("import app", "examples/cart/shell.py")]))
 
 
+def test_a_module_of_more_than_800_lines_is_named() -> None:
+    assert not list(tidy.too_long(parsed("x = 1\n" * 800)))
+    assert "801 lines" in next(tidy.too_long(parsed("x = 1\n" * 801))).text
+
+
+def test_a_folder_of_more_than_25_modules_is_named() -> None:
+    names = ["__init__", "inner/a", *(f"m{number}" for number in range(26))]
+    modules = [parsed("", f"src/anel/ring/{name}.py") for name in names]
+    assert not list(tidy.crowded(modules[:-1]))
+    assert [c.path for c in tidy.crowded(modules)] == ["src/anel/ring"]
+
+
 def test_a_protocol_needs_no_test() -> None:
     port = parsed(DOC + "class Port:\n def f(self) -> int:\n  ...", "src/anel/ring/port.py")
     assert list(tidy.untested([port], [])) == []
