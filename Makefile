@@ -33,7 +33,7 @@ run: $(VENV)/.runtime  ## Set up .venv and run a ring: NODES=3 processes, data u
 	@$(BIN)/python -m compileall -q src/anel  # Else each node compiles, where Python may leave no files.
 	@exec $(BIN)/anel up --nodes $(NODES) --data $(DATA) $(ARGS)
 
-tools: $(VENV)/.tools  ## Install cqlsh, redis-cli, and the Python clients of both into .venv
+tools: $(VENV)/.tools  ## Install cqlsh, redis-cli, and the Python clients of CQL, Redis and AWS into .venv
 	-@$(PROGRAMS) redis-cli
 
 demo: $(VENV)/.tools  ## Load real data through redis-py and CQL, kill a node in the middle, check all
@@ -146,7 +146,7 @@ $(VENV)/.runtime: $(VENV)/.made requirements/runtime.txt requirements/build.txt 
 	@touch $@
 
 $(VENV)/.tools: $(VENV)/.runtime requirements/tools.txt
-	@echo "Installing clients for Redis and CQL into $(VENV)"
+	@echo "Installing clients into $(VENV)"
 	@$(INSTALL) -r requirements/tools.txt
 	@touch $@
 

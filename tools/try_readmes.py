@@ -30,8 +30,10 @@ LINES_SHOWN = 30
 ACTIVATE = ". .venv/bin/activate"
 
 BLOCK_OR_SPAN = re.compile(r"^```(\w*)\n(.*?)^```|`([^`\n]+)`", re.MULTILINE | re.DOTALL)
-COMMAND = re.compile(r"(\.venv/bin/\S+|anel|cqlsh|curl|ledger|make|pip|python3?|redis-cli) .+")
-PORTS = (3002, 6379, 6380, 6381, 8500, 8501, 8502, 9042, 9043, 9044, 18444)
+COMMAND = re.compile(
+    r"(\.venv/bin/\S+|anel|aws|cqlsh|curl|ledger|make|pip|python3?|redis-cli) .+"
+)
+PORTS = (3002, 4566, 6379, 6380, 6381, 8500, 8501, 8502, 9042, 9043, 9044, 18444)
 PORT = re.compile(rf"\b({'|'.join(map(str, PORTS))})\b")
 
 
@@ -132,7 +134,7 @@ class Terminal:
         self._prefix = ""
         subprocess.run(["git", "clone", "--quiet", ROOT, self._clone], check=True)
         # Neither this checkout's environment nor the make that runs this tool may help.
-        own = re.compile("ANEL_|MAKE|MFLAGS|ARGS|PYTHONPATH|VIRTUAL_ENV")
+        own = re.compile("ANEL_|AWS_(?!EC2)|MAKE|MFLAGS|ARGS|PYTHONPATH|VIRTUAL_ENV")
         self._variables = {
             name: text for name, text in os.environ.items() if not own.match(name)
         }
