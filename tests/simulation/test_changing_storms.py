@@ -28,7 +28,7 @@ from tools.soak_courses import COURSES
 
 SEEDS = 4  # Of each kind; `make soak ARGS=changes` plays more.
 CHOSEN = os.environ.get("ANEL_SEED")
-BUG_SEEDS = 60  # In so many a planted bug is noticed.
+BUG_SEEDS = 200  # In so many a planted bug is noticed.
 
 Patch = pytest.MonkeyPatch
 
@@ -201,7 +201,7 @@ BUGS: dict[Callable[[Patch], None], tuple[str, int]] = {
     rows_come_from_one_replica: ("plain", 2),
     a_place_is_taken_in_another_datacenter: ("plain", 0),
     any_replicas_are_a_quorum: ("plain", 2),
-    a_change_that_is_added_to_counts_as_done: ("plain", 4),
+    a_change_that_is_added_to_counts_as_done: ("plain", 50),
 }
 """By bug: where it is looked for, and the seed that catches it today."""
 

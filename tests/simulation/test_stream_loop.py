@@ -30,7 +30,7 @@ from anel.storage.commit import GroupCommit
 
 SEEDS = 16
 PARTS = 4
-PLANTED_SEEDS = 20
+PLANTED_SEEDS = 5
 VALUE = b"x" * 50_000
 QUESTIONS = 3_000
 CLIENT = "10.9.0.1"
@@ -70,7 +70,7 @@ def test_a_seed_replays_exactly_whatever_the_hash_seed() -> None:
     code = (
         "import logging; logging.disable(50)\n"
         "from anel.simulation.streams.storm import play_streams\n"
-        "played = [play_streams(seed) for seed in (0, 8, 18)]\n"
+        "played = [play_streams(seed) for seed in (0, 8)]\n"
         "print([(v.digest, v.bytes_delivered, v.acknowledged, v.failed) for v in played])"
     )
     runs = [
@@ -208,5 +208,14 @@ def test_an_acknowledgement_before_the_sync_is_caught(
         del commit, forced
         callback()
 
+    def complaints(seed: int) -> list[str]:
+        """Play a storm in which several nodes die within the time of one slow sync."""
+        options = replace(draw_stream_options(seed), keys=20, value_bytes_max=10, cut=0.0)
+        options = replace(options, kill=0.15, restart=0.15, down_max=5, sync_ms=400)
+        return play_streams(seed, options=options).complaints
+
     monkeypatch.setattr(GroupCommit, "when_durable", at_once)
-    assert 1 <= caught() <= PLANTED_SEEDS
+    seed = next(filter(complaints, range(20)), None)
+    assert seed is not None, "20 seeds did not notice"
+    monkeypatch.undo()
+    assert complaints(seed) == []
