@@ -323,7 +323,7 @@ class Transactions:
             evict = partial(self._evict, lock.attempt, prefix_of_key(key), if_lapsed=True)
             Flow(self._env, evict, done)
         elif (status := status_in(value)) is not None and status.state is State.COMMITTED:
-            Flow(self._env, partial(self._complete, status), done)
+            Flow(self._env, partial(self._complete, status.attempt), done)
         else:
             done()
 
@@ -333,9 +333,16 @@ class Transactions:
         if isinstance(status, Status) and status.state is not State.OPEN:
             await self._step(Finish(holder, status.locks.get(prefix)), prefix)
 
-    async def _complete(self, status: Status) -> None:
-        if await self._finish_all(status.attempt, status.locks, commits=True):
-            await self._on_record(Close(status.attempt))
+    async def _complete(self, attempt: Attempt) -> None:
+        """Finish and close a committed attempt."""
+        # The sweeper's copy of the record may not be durable yet, so a program reads it again.
+        status = await self._on_record(Abort(attempt, if_lapsed=True))
+        if (
+            isinstance(status, Status)
+            and status.state is State.COMMITTED
+            and await self._finish_all(attempt, status.locks, commits=True)
+        ):
+            await self._on_record(Close(attempt))
 
     # ------------------------------------------------------------------ running steps
 
