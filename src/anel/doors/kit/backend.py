@@ -175,6 +175,10 @@ class Backend(Protocol):
         """Increases with every change of the ring's membership."""
 
     @property
+    def is_recovering(self) -> bool:
+        """This node has lost its data and is being refilled; at first it knows no tables."""
+
+    @property
     def uses_raft(self) -> bool:
         """Programs run on Raft groups; False on a ring that still uses Paxos rounds."""
 

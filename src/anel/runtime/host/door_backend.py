@@ -86,6 +86,11 @@ class DoorBackend:
         return self._node.ring.epoch
 
     @property
+    def is_recovering(self) -> bool:
+        """This node has lost its data, and is being refilled from the others."""
+        return bool(self._node.store.recovering)
+
+    @property
     def uses_raft(self) -> bool:
         """Programs run on Raft groups."""
         return self._node.ring.view.uses_raft

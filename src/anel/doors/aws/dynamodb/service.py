@@ -20,6 +20,7 @@ from anel.doors.aws.errors import AwsError, ValidationError, shown
 from anel.doors.aws.ring import Ring
 from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json
+from anel.errors import NotReady
 
 OPERATIONS: dict[str, Operation] = {
     **tables.OPERATIONS,
@@ -64,8 +65,11 @@ class DynamoDb:
                 "DynamoDB needs a ring that agrees by Raft groups, and this one uses Paxos "
                 "rounds; switch it with `anel ring --use-groups`"
             )
+        has_tables = backend.schema.keyspace(KEYSPACE) is not None
+        if not has_tables and backend.is_recovering:  # SDKs do not retry "table not found".
+            raise NotReady("the node has lost its data and is being refilled; retry")
         # Once tables exist they stay usable while a node is down and its release is unknown.
-        is_new_use = operation == "CreateTable" or backend.schema.keyspace(KEYSPACE) is None
+        is_new_use = operation == "CreateTable" or not has_tables
         if is_new_use and not backend.all_nodes_support("DYNAMODB"):
             raise ValidationError(
                 "DynamoDB is not available until all nodes run a release that has it; "
