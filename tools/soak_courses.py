@@ -12,6 +12,7 @@ from anel.simulation.scripted import Scripted
 from anel.simulation.storm import Verdict
 from anel.simulation.storms.bucket_storm import BucketStorm
 from anel.simulation.storms.conditional_storm import ConditionalVerdict
+from anel.simulation.storms.dynamodb_storm import DynamoDbVerdict
 from tools.soak_state import Counts
 
 # Mostly small rings: they cost less, and have more of their nodes in trouble.
@@ -174,12 +175,32 @@ def count_buckets(options: SimOptions, run: Scripted, verdict: Verdict) -> Count
     }
 
 
+def dynamodb(number: int) -> SimOptions:
+    """Run a bank on DynamoDB; of ten storms, one changes its ring and one purges."""
+    changes = number % 10 == 4
+    return SimOptions(
+        seed=number,
+        nodes=GROUP_SIZES[number % len(GROUP_SIZES)] + changes,
+        dynamodb=True,
+        changes=changes,
+        purges=number % 10 == 9,
+    )
+
+
+def count_dynamodb(options: SimOptions, _: Scripted, verdict: Verdict) -> Counts:
+    """Count requests by their result, and what their transactions went through."""
+    assert isinstance(verdict, DynamoDbVerdict)
+    kinds = {"seeds": 1, "changing": options.changes, "with purges": options.purges}
+    return {**kinds, **verdict.counts}
+
+
 COURSES = {
     "plain": Course(plain, count_plain),
     "conditional": Course(conditional, count_conditional),
     "changes": Course(changing, count_changing),
     "groups": Course(groups, count_groups),
     "buckets": Course(buckets, count_buckets),
+    "dynamodb": Course(dynamodb, count_dynamodb),
     "rounds": Course(rounds, count_rounds),
     "changing-rounds": Course(changing_rounds, count_changing),
 }

@@ -28,7 +28,9 @@ def connect(url, service="dynamodb", *, kind="client", key=("dummy", "dummy"), *
     assert urlsplit(url).hostname == "127.0.0.1"
     with mock.patch.dict(os.environ, ISOLATED):
         session = boto3.Session(*key, region_name="us-east-1")
-        return getattr(session, kind)(service, endpoint_url=url, config=CONFIG, **options)
+        return getattr(session, kind)(
+            service, endpoint_url=url, **{"config": CONFIG, **options}
+        )
 
 
 def key_schema(partition, sort=""):

@@ -30,6 +30,7 @@ from anel.simulation.shrinking import PLAYS_MAX, shrink, with_steps
 from anel.simulation.storm import Verdict
 from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import ConditionalVerdict, any_scripted
+from anel.simulation.storms.dynamodb_storm import DynamoDbVerdict, draw_dynamodb_script
 from anel.simulation.transcript import transcript
 from anel.simulation.workloads.conditional_clients import COLLECTIONS
 
@@ -55,6 +56,7 @@ class SimOptions:
     purges: bool = False
     clock_steps: bool = False
     buckets: bool = False
+    dynamodb: bool = False
     shrink: bool = False
     plays: int = PLAYS_MAX
     steps: tuple[int, ...] | None = None
@@ -74,7 +76,15 @@ class SimOptions:
             words.append(f"--faults {faults_text(self.faults)}")
         if self.level is not None:
             words.append(f"--level {self.level.name}")
-        flags = ("cql", "conditional", "collections", "buckets", "changes", "purges")
+        flags = (
+            "cql",
+            "conditional",
+            "collections",
+            "buckets",
+            "dynamodb",
+            "changes",
+            "purges",
+        )
         words += [f"--{flag}" for flag in flags if getattr(self, flag)]
         if self.clock_steps:
             words.append("--clock-steps")
@@ -99,6 +109,10 @@ class SimOptions:
 
     def _drawn(self) -> Script:
         duration_ms = None if self.minutes is None else round(self.minutes * 60_000)
+        if self.dynamodb:
+            return draw_dynamodb_script(
+                self.seed, nodes=self.nodes, duration_ms=duration_ms, faults=self.faults
+            )
         if self.conditional:
             return draw_conditional_script(
                 self.seed,
@@ -189,6 +203,16 @@ def sim(options: SimOptions) -> int:
             "--buckets cannot be combined with --cql, --conditional or --level", err=True
         )
         return EXIT_USAGE
+    has_other_clients = options.cql or options.conditional or options.buckets
+    if options.dynamodb and (
+        has_other_clients or options.level is not None or options.agreement != "groups"
+    ):
+        click.echo(
+            "--dynamodb cannot be combined with --cql, --conditional, --buckets, --level or "
+            "--agreement rounds",
+            err=True,
+        )
+        return EXIT_USAGE
     script = options.script()
     click.echo(f"seed {script.seed}: {script}")
     chosen = script
@@ -232,6 +256,9 @@ def tell(verdict: Verdict, command: str) -> None:
     if isinstance(verdict, ConditionalVerdict):
         told = (f"{number} {name.replace('_', ' ')}" for name, number in verdict.counts.items())
         click.echo(f"requests and rounds: {', '.join(told)}")
+    if isinstance(verdict, DynamoDbVerdict):
+        told = (f"{number} {name}" for name, number in verdict.counts.items())
+        click.echo(f"requests and transactions: {', '.join(told)}")
     for complaint in verdict.complaints:
         click.echo(f"  {complaint}")
     click.echo(f"again: {command}")

@@ -100,6 +100,11 @@ def _steps(_context: object, _option: object, text: str | None) -> tuple[int, ..
     help="Clients use buckets, whose replaced values are purged continuously.",
 )
 @click.option(
+    "--dynamodb",
+    is_flag=True,
+    help="Clients run DynamoDB transactions, which are checked for strict serializability.",
+)
+@click.option(
     "--shrink",
     is_flag=True,
     help=("Shrink a failing run to fewer steps and show what happens in it."),

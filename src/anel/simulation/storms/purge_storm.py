@@ -12,7 +12,7 @@ from anel.data import mutation
 from anel.data.consistency import ConsistencyLevel
 from anel.data.purging import is_purgeable
 from anel.node.node import Node
-from anel.simulation.ring import Parts
+from anel.simulation.ring import Machine, Parts
 from anel.simulation.storm import Options, Storm, Verdict, draw_options
 
 PURGED_MS_MAX = 120_000
@@ -91,11 +91,15 @@ class Purged(Storm):
             assert machine.node is not None
             machine.node.purging.interval_s = interval_s
 
+    def _purged_tables(self, machine: Machine) -> list[bytes]:
+        """List the tables in which nothing purgeable may be left at the end."""
+        return list(machine.store.tables())
+
     def _left(self) -> list[str]:
         """Return which machines hold something purgeable."""
         left = []
         for machine in self.ring.present:
-            for table in machine.store.tables():
+            for table in self._purged_tables(machine):
                 page = machine.store.page(table, table + b"\xff" * 9, 1 << 30, 1 << 30)
                 for key, value in page.records:
                     head = mutation.PREFIX_HEAD_SIZE + (key[24] << 8 | key[25])
