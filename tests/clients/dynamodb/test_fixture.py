@@ -125,6 +125,9 @@ def test_eventually_consistent_reads_see_a_frozen_copy(anel_aws, db):
             wanted = {"Keys": [item("a"), item("d")], "ConsistentRead": is_consistent}
             found = db.batch_get_item(RequestItems={table: wanted})["Responses"][table]
             assert keys(found) == expected
+        db.execute_statement(Statement=f"UPDATE {table} SET n = 1 WHERE p = 'd'")
+        selected = db.execute_statement(Statement=f"SELECT * FROM {table}")["Items"]
+        assert keys(selected) == ["a", "b", "c"]
         assert stored(db, table) == ["b", "c", "d"]
     assert by_index() == ["b", "c", "d"]
 

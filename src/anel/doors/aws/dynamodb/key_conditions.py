@@ -12,7 +12,7 @@ from anel.doors.aws.errors import InvalidParameterError, ValidationError
 from anel.limits import DYNAMODB_INDEX_KEY_ATTRIBUTES_MAX
 
 _MIRRORED = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
-_OPERATORS = (*_MIRRORED, "BETWEEN", "begins_with")
+KEY_OPERATORS = (*_MIRRORED, "BETWEEN", "begins_with")
 _UNSUPPORTED = "Query key condition not supported"
 _INVALID = "Invalid condition in KeyConditionExpression: "
 
@@ -27,14 +27,14 @@ class KeyTerm(NamedTuple):
 def key_terms(condition: Call | None, *, is_legacy: bool) -> dict[str, KeyTerm]:
     """Split a key condition by attribute; this is what can be checked without the table."""
     terms: dict[str, KeyTerm] = {}
-    for call in _conjuncts(condition):
-        if call.name not in _OPERATORS:
+    for call in conjuncts(condition):
+        if call.name not in KEY_OPERATORS:
             raise ValidationError(
                 "Attempted conditional constraint is not an indexable operation"
                 if is_legacy
                 else f"Invalid operator used in KeyConditionExpression: {call.name}"
             )
-        attribute, term = _term(call)
+        attribute, term = key_term(call)
         if terms.setdefault(attribute, term) is not term:
             raise ValidationError(
                 "KeyConditionExpressions must only contain one condition per key"
@@ -66,7 +66,7 @@ def span_of(source: Source, terms: dict[str, KeyTerm]) -> Span:
     return span
 
 
-def _conjuncts(condition: Call | None) -> Iterator[Call]:
+def conjuncts(condition: Call | None) -> Iterator[Call]:
     pending = [] if condition is None else [condition]
     while pending:
         call = pending.pop()
@@ -76,7 +76,7 @@ def _conjuncts(condition: Call | None) -> Iterator[Call]:
             yield call
 
 
-def _term(call: Call) -> tuple[str, KeyTerm]:
+def key_term(call: Call) -> tuple[str, KeyTerm]:
     paths = [operand for operand in call.operands if isinstance(operand, Path)]
     values = [operand.value for operand in call.operands if isinstance(operand, Constant)]
     is_path_first = isinstance(call.operands[0], Path)

@@ -14,6 +14,7 @@ from anel.doors.aws.dynamodb.operations import (
     tables,
     transactions,
 )
+from anel.doors.aws.dynamodb.partiql import operations as partiql
 from anel.doors.aws.dynamodb.statistics import Statistics
 from anel.doors.aws.dynamodb.streams.relay import Relay
 from anel.doors.aws.errors import AwsError, ValidationError, shown
@@ -29,6 +30,7 @@ OPERATIONS: dict[str, Operation] = {
     **batches.OPERATIONS,
     **queries.OPERATIONS,
     **transactions.OPERATIONS,
+    **partiql.OPERATIONS,
     **time_to_live.OPERATIONS,
 }
 

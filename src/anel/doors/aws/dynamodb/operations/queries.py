@@ -49,11 +49,11 @@ async def query(context: Context, request: Json) -> Json:
         )
     expressions = read_expressions(request)
     terms = key_terms(expressions.key_condition, is_legacy=KEY_CONDITION not in request)
-    source = _source(context, request, expressions)
+    source = source_of(context, request, expressions)
     span = span_of(source, terms)
     backward = not request.get("ScanIndexForward", True)
     if start_key is not None:
-        position = _start_position(source, start_key, _INVALID_START)
+        position = start_position(source, start_key, _INVALID_START)
         if not span.holds(position):
             raise ValidationError(
                 "The provided starting key does not match the range key predicate"
@@ -71,11 +71,11 @@ async def scan(context: Context, request: Json) -> Json:
     start_key = _start_key(request)
     segment, total = _segment(request)
     expressions = read_expressions(request)
-    source = _source(context, request, expressions)
+    source = source_of(context, request, expressions)
     span = source.segment(segment, total)
     if start_key is not None:
         mismatch = _INVALID_START if source.index else f"{_INVALID_START}: {KEY_MISMATCH}"
-        position = _start_position(source, start_key, mismatch)
+        position = start_position(source, start_key, mismatch)
         if not span.holds(position):
             raise ValidationError(
                 f"{_INVALID_START}: Invalid ExclusiveStartKey. Please use ExclusiveStartKey with "
@@ -90,23 +90,25 @@ async def read_page(
     request: Json,
     expressions: Expressions,
     source: Source,
-    span: Span,
-    *,
+    *spans: Span,
     backward: bool = False,
 ) -> Json:
-    """Read items until the span ends, `Limit` of them were looked at, or they fill a page."""
+    """Read items until the spans end, `Limit` of them were looked at, or they fill a page."""
     page = _Page(source, expressions, request)
-    cursor = Cursor(context.ring, source, span, backward=backward)
-    rows_max = min(page.limit, DYNAMODB_READ_ROWS_MAX)
-    while not cursor.is_at_end:
-        for raw in await cursor.next_rows(rows_max):
-            if (stored := read_item(raw)) is None:
-                continue
-            page.add(stored)
-            if page.is_full:
-                last_key = source.paging_key(attributes_of(stored))
-                return page.response() | {"LastEvaluatedKey": last_key}
-        rows_max = min(2 * rows_max, DYNAMODB_READ_ROWS_MAX)  # Deleted rows were in the way.
+    for span in spans:
+        cursor = Cursor(context.ring, source, span, backward=backward)
+        rows_max = min(page.limit, DYNAMODB_READ_ROWS_MAX)
+        while not cursor.is_at_end:
+            for raw in await cursor.next_rows(rows_max):
+                if (stored := read_item(raw)) is None:
+                    continue
+                page.add(stored)
+                if page.is_full:
+                    last_key = source.paging_key(attributes_of(stored))
+                    return page.response() | {"LastEvaluatedKey": last_key}
+            rows_max = min(
+                2 * rows_max, DYNAMODB_READ_ROWS_MAX
+            )  # Deleted rows were in the way.
     return page.response()
 
 
@@ -189,7 +191,7 @@ def _start_key(request: Json) -> Item | None:
         raise ValidationError(f"{_INVALID_START}: {error.message}") from None
 
 
-def _start_position(source: Source, key: Item, mismatch: str) -> bytes:
+def start_position(source: Source, key: Item, mismatch: str) -> bytes:
     """Return the position of ExclusiveStartKey; `mismatch` is the error for other attributes."""
     schemas = (source.key, source.table.key)
     names = {attribute.name: None for schema in schemas for attribute in schema.attributes}
@@ -225,7 +227,7 @@ def _segment(request: Json) -> tuple[int, int]:
     return segment, total
 
 
-def _source(context: Context, request: Json, expressions: Expressions) -> Source:
+def source_of(context: Context, request: Json, expressions: Expressions) -> Source:
     """Return the table or index to read, if it can give what the request selects."""
     _check_select(request, expressions)
     table = context.table(request["TableName"], Permission.SELECT)

@@ -40,6 +40,7 @@ from anel.limits import DYNAMODB_TRANSACTION_BYTES_MAX, DYNAMODB_TRANSACTION_ITE
 from anel.programs.program import Program
 from anel.security.permissions import Permission
 
+DUPLICATE_ITEM = "Duplicate primary key exists in table"
 _NO_REASON = {"Code": "None"}
 
 
@@ -49,17 +50,19 @@ class Part(NamedTuple):
     Attributes:
         program: Or why the item does not fit its table, which cancels the transaction.
         shows_conflict: If its condition fails, the cancellation includes the stored item.
+        is_insert: It is PartiQL's INSERT, whose failed condition has a code of its own.
     """
 
     table: ItemTable
     program: Program | ValidationError
     shows_conflict: bool = False
+    is_insert: bool = False
 
 
 async def transact_write_items(context: Context, request: Json) -> Json:
     actions = [_only_action(each) for each in request["TransactItems"]]
     keys = [parse_item(action.get("Item") or action.get("Key", {})) for _, action in actions]
-    _check_size(sum(map(item_size, keys)))
+    check_size(sum(map(item_size, keys)))
     parts = []
     for (kind, action), key in zip(actions, keys, strict=True):
         check_style(action, [UPDATE, CONDITION] if kind == "Update" else [CONDITION])
@@ -115,7 +118,7 @@ async def read_atomically(context: Context, parts: Sequence[Part]) -> list[ItemR
     read = context.ring.backend.transactions.read
     answers: list[bytes] = await call(partial(read, _home(context, ""), reads))
     results = [decode_result(answer) for answer in answers]
-    _check_size(sum(result.old.size_bytes for result in results if result.old))
+    check_size(sum(result.old.size_bytes for result in results if result.old))
     return results
 
 
@@ -196,7 +199,7 @@ def _only_action(item: Json) -> tuple[str, Json]:
     return next(iter(item.items()))
 
 
-def _check_size(size_bytes: int) -> None:
+def check_size(size_bytes: int) -> None:
     if size_bytes > DYNAMODB_TRANSACTION_BYTES_MAX:
         raise ValidationError("Transaction request cannot be larger than 4 MB")
 
@@ -227,6 +230,8 @@ def _reason(part: Part, result: ItemResult) -> Json:
     if not result.condition_failed:
         return _NO_REASON
     item = {"Item": render(result.old)} if part.shows_conflict and result.old else {}
+    if part.is_insert:
+        return {"Code": "DuplicateItem", "Message": DUPLICATE_ITEM, **item}
     return {
         "Code": "ConditionalCheckFailed",
         "Message": "The conditional request failed",
