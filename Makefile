@@ -39,7 +39,7 @@ tools: $(VENV)/.tools  ## Install cqlsh, redis-cli, and the Python clients of CQ
 demo: $(VENV)/.tools  ## Load real data through redis-py and CQL, kill a node in the middle, check all
 	@$(BIN)/python -m demo $(ARGS)
 
-example: $(VENV)/.tools  ## Run an example on a ring of its own: NAME=cart, twissandra or model_share
+example: $(VENV)/.tools  ## Run an example on a ring of its own: NAME=cart, twissandra, single_table or model_share
 	@exec $(BIN)/python -m examples.$(NAME) $(ARGS)
 
 test: $(VENV)/.test  ## Every quick test, in a minute or two, without root

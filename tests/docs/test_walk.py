@@ -12,6 +12,7 @@ from click.testing import CliRunner
 
 from anel.cli.commands import cli
 from anel.lab import catalogue
+from examples.single_table.__main__ import main as single_table
 
 ROOT = Path(__file__).resolve().parents[2]
 ENGLISH, PORTUGUESE = (ROOT / "docs/lab/lecture" / name for name in ("walk.md", "percurso.md"))
@@ -148,3 +149,14 @@ def test_what_needs_no_ring_shows_what_the_page_shows(command: str, shown: list[
     assert shown
     assert missing(shown, result.stdout) == []
     assert missing([*shown, "something else"], result.stdout) == ["something else"]
+
+
+def test_the_commands_for_dynamodb_print_what_the_page_shows(anel_aws, capsys) -> None:
+    commands = typed(ENGLISH.read_text(encoding="utf-8"))
+    alias = 'alias shop="python -m examples.single_table --endpoint http://127.0.0.1:4566"'
+    assert (alias, []) in commands
+    played = [(command, shown) for command, shown in commands if command.startswith("shop ")]
+    assert played
+    for command, shown in played:
+        single_table(["--endpoint", anel_aws.url, *shlex.split(command)[1:]])
+        assert (capsys.readouterr().out.splitlines() or ["(nothing)"]) == shown, command

@@ -1,0 +1,1 @@
+"""Single-table design on DynamoDB: a shop whose every question is one query."""
