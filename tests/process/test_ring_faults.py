@@ -76,6 +76,6 @@ def test_what_a_dead_node_lacks_is_in_the_debt_of_the_others_once(ring: LocalRin
     url = ring.nodes[0].url("http") + "/status"
     with urllib.request.urlopen(url) as answer:
         behind = json.load(answer)["behind"]
-    assert [line for line in behind if line.startswith("conditional writes of")]
+    assert [line for line in behind if line.endswith("writes of its Raft groups")]
     ring.nodes[2].start()
     wait_until(lambda: owed() == 0, within_ms=120_000)
