@@ -1,0 +1,38 @@
+"""Under test: a request that a foreign web page made a browser send is refused."""
+
+import pytest
+
+from anel.doors.kit.origin import Gate, refusal_of_origin
+
+
+@pytest.mark.parametrize(
+    ("host", "is_own"),
+    [
+        ("localhost:4566", True),
+        ("127.0.0.1:8500", True),
+        ("[::1]:8500", True),
+        ("Node.Example", True),
+        ("anel-0.ring.example:8500", True),
+        ("deeper.anel-0.ring.example", False),
+        ("other.example", False),
+        ("localhost:http", False),
+        ("", False),
+    ],
+)
+def test_the_host_must_be_an_address_or_a_name_of_the_node(host, is_own):
+    refusal = Gate(["node.example", "*.ring.example"]).refusal_of_host({"host": host})
+    assert (refusal == "") is is_own
+
+
+@pytest.mark.parametrize(
+    ("headers", "is_own"),
+    [
+        ({}, True),
+        ({"origin": "http://localhost:8500", "sec-fetch-site": "same-origin"}, True),
+        ({"origin": "http://localhost:3000"}, False),
+        ({"origin": "null"}, False),
+        ({"sec-fetch-site": "cross-site"}, False),
+    ],
+)
+def test_a_change_must_come_from_the_nodes_own_origin(headers, is_own):
+    assert (refusal_of_origin({"host": "localhost:8500", **headers}) == "") is is_own
