@@ -201,11 +201,12 @@ class Dispatcher:
             self._roles[request.to.id].election.campaign()
         if sealed is not None:
             reply = pack_control(
-                MessageType.GROUP_OPEN_REPLY, request.source, OpenReply(sealed)
+                MessageType.GROUP_OPEN_REPLY, request.source, OpenReply(sealed, request.to.id)
             )
             self.send(peer, reply)
 
     def on_open_reply(self, _: NodeId, message: bytes) -> None:
         member = self._member(request_of(message))
         if member is not None and member.lead is not None:
-            member.lead.on_open_reply(body_of(message, OpenReply).sealed)
+            reply = body_of(message, OpenReply)
+            member.lead.on_open_reply(reply.sealed, reply.target)

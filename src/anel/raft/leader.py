@@ -343,8 +343,8 @@ class Leader:
             self.heartbeats.send_to_all()
         self.handover.on_ownership_changed()
 
-    def on_open_reply(self, sealed: int) -> None:
-        self.handover.on_open_reply(sealed)
+    def on_open_reply(self, sealed: int, target: int | None) -> None:
+        self.handover.on_open_reply(sealed, target)
 
     # ------------------------------------------------------------------ followers' replies
 

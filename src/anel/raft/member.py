@@ -267,7 +267,7 @@ class LeaderPort(Protocol):
     def on_snapshot_reply(self, peer: NodeId, message: bytes) -> None:
         """Handle SNAPSHOT_REPLY from a follower or from a member of a handover's target group."""
 
-    def on_open_reply(self, sealed: int) -> None:
+    def on_open_reply(self, sealed: int, target: int | None) -> None:
         """Handle OPEN_REPLY from a handover's target group."""
 
     def on_ownership_changed(self) -> None:

@@ -294,3 +294,18 @@ def test_a_sealed_range_opens_once_the_loss_of_most_new_members_is_accepted(
     town.until(lambda: town.has(0, to))
     town.add(0)
     assert town.complaints() == []
+
+
+def test_nothing_is_sealed_on_the_word_of_an_earlier_target(monkeypatch: Patch) -> None:
+    town = MovingTown(monkeypatch)
+    town.add(0)
+    town.delays = lambda _, __, message: message[0] == MessageType.GROUP_OPEN_REPLY
+    town.wish(3, 1, 2)
+    town.world.run(1_000)
+    town.loses = lambda _, __, message: message[0] == MessageType.GROUP_OPEN
+    town.wish(4, 1, 2)  # This group never hears of it, and has no leader.
+    town.world.run(1_000)
+    town.deliver()
+    town.world.run(200)
+    assert town.member(0).log.ownership.leaving is None
+    town.add(0)

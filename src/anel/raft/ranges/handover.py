@@ -49,9 +49,15 @@ class OpenRequest(msgspec.Struct, frozen=True, array_like=True):
 
 
 class OpenReply(msgspec.Struct, frozen=True, array_like=True):
-    """The body of OPEN_REPLY: the stamp of the seal that was opened, or 0 for "ready"."""
+    """The body of OPEN_REPLY.
+
+    Attributes:
+        sealed: The stamp of the seal that was opened, or 0 for "ready".
+        target: The id of the group that replies; None from a node of an older release.
+    """
 
     sealed: int
+    target: int | None = None
 
 
 class Handover:
@@ -177,9 +183,9 @@ class Handover:
             if sender.is_done:
                 self._advance(self._host.env.now_ns())
 
-    def on_open_reply(self, sealed: int) -> None:
+    def on_open_reply(self, sealed: int, target: int | None) -> None:
         """Propose `Drop` if the target has opened the ranges, or note that it is ready."""
         if sealed:
             self._propose(Drop(sealed))
-        else:
+        elif self._move is not None and target in (None, self._move[0].id):
             self._ready_ns = self._host.env.now_ns()
