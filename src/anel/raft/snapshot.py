@@ -360,6 +360,7 @@ class SnapshotReceiver:
             or (kind == ROWS and body and self._is_outdated(body))
         ):
             # This node has restarted or expired the transfer, or the rows are out of date.
+            self._transfers.pop(key, None)  # The sender starts another, under a new id.
             host.env.send(
                 peer,
                 SNAPSHOT_REPLY.pack(

@@ -5,7 +5,7 @@ import pytest
 from anel.data.mutation import TABLE_SIZE
 from anel.limits import GROUP_LOG_MS
 from anel.raft.leader import Leader
-from anel.raft.snapshot import SnapshotSender
+from anel.raft.snapshot import SnapshotReceiver, SnapshotSender
 from anel.storage.memory import MemoryStore
 from tests.kit.groups import GroupRing
 
@@ -67,3 +67,14 @@ def test_the_log_does_not_wait_for_a_member_that_answers_but_takes_no_rows() -> 
     assert town.world.run(3 * GROUP_LOG_MS, lambda: log.compacted == log.last)
     store.is_slow = False
     assert town.world.run(3_000, lambda: town.member(2).log.applied == log.last)
+
+
+def test_transfers_that_are_refused_again_and_again_are_not_kept(monkeypatch) -> None:
+    town = GroupRing()
+    town.stop(2)
+    town.add(0)
+    town.world.run(GROUP_LOG_MS + 1_000)
+    monkeypatch.setattr(SnapshotReceiver, "_is_outdated", lambda *_: True)
+    town.start(2)
+    town.world.run(3_000)
+    assert len(town.groups(2).receiver._transfers) <= 1
