@@ -1,0 +1,118 @@
+"""AWS's other clients work unchanged: aioboto3, PynamoDB, the CLI, and those of Go and JavaScript.
+
+Each program in `sdks/` takes the endpoint and a table's definition, and prints the steps it passed.
+"""
+
+import json
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from tests.clients.installing import install, install_python
+from tests.kit.aws import ISOLATED
+
+SDKS = Path(__file__).parent / "sdks"
+TABLE = SDKS / "table.json"
+STEPS = ["table", "items", "condition", "batch", "pages", "index", "transaction", "deletion"]
+SECONDS_MAX = 300
+# Nothing else is inherited, so no profile, proxy or real key can reach a client.
+ENVIRONMENT = ISOLATED | {
+    "PATH": os.environ["PATH"],
+    "AWS_ACCESS_KEY_ID": "dummy",
+    "AWS_SECRET_ACCESS_KEY": "dummy",
+    "AWS_REGION": "us-east-1",
+    "AWS_DEFAULT_REGION": "us-east-1",
+}
+
+
+def run(*command):
+    return subprocess.run(
+        command,
+        env=ENVIRONMENT,
+        capture_output=True,
+        text=True,
+        check=False,
+        timeout=SECONDS_MAX,
+    )
+
+
+def check_steps(*command):
+    ended = run(*command)
+    assert (ended.returncode, ended.stdout.split()) == (0, STEPS), ended.stderr[-4000:]
+
+
+@pytest.fixture(scope="module")
+def programs(tmp_path_factory):
+    return install_python(SDKS / "python" / "requirements.txt", tmp_path_factory.mktemp("sdks"))
+
+
+def test_aioboto3_works(programs, url):
+    check_steps(programs / "python", SDKS / "python" / "with_aioboto3.py", url, TABLE)
+
+
+def test_pynamodb_works(programs, url):
+    check_steps(programs / "python", SDKS / "python" / "with_pynamodb.py", url)
+
+
+@pytest.mark.go
+def test_the_sdk_for_go_works(url, tmp_path):
+    # Without optimizations the SDK's generated code compiles sooner.
+    options = ["-mod=readonly", "-gcflags=github.com/aws/...=-N -l -dwarf=false"]
+    install(["go", "build", *options, "-o", str(tmp_path / "orders"), "."], SDKS / "go")
+    check_steps(tmp_path / "orders", url, TABLE)
+
+
+@pytest.mark.node
+def test_the_sdk_for_javascript_works_with_its_document_client(url, tmp_path):
+    shutil.copytree(SDKS / "nodejs", tmp_path, dirs_exist_ok=True)
+    options = ["--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline"]
+    install(["npm", "ci", *options], tmp_path)
+    check_steps("node", tmp_path / "orders.mjs", url, TABLE)
+
+
+def test_the_aws_cli_works(programs, url):
+    def aws(words, *more, error=None):
+        ended = run(programs / "aws", "--endpoint-url", url, "dynamodb", *words.split(), *more)
+        assert (ended.returncode == 0) == (error is None), ended.stderr
+        assert (error or "") in ended.stderr
+        return json.loads(ended.stdout or "null")
+
+    def key(number):
+        return {"customer": {"S": "ana"}, "id": {"N": str(number)}}
+
+    table = "--table-name cli"
+    aws(f"create-table {table} --cli-input-json", f"file://{TABLE}")
+    aws(f"wait table-exists {table}")
+
+    first = "customer={S=ana},id={N=0}"
+    aws(f"put-item {table} --item {first},price={{N=9.5}}")
+    assert aws(f"get-item {table} --key {first}") == {"Item": key(0) | {"price": {"N": "9.5"}}}
+    aws(
+        f"put-item {table} --item {first} --condition-expression attribute_not_exists(id)",
+        error="(ConditionalCheckFailedException)",
+    )
+
+    puts = [{"PutRequest": {"Item": key(n) | {"stage": {"S": "open"}}}} for n in range(1, 8)]
+    written = aws("batch-write-item --request-items", json.dumps({"cli": puts}))
+    assert written == {"UnprocessedItems": {}}
+    actions = [
+        {"Delete": {"TableName": "cli", "Key": key(7)}},
+        {"Put": {"TableName": "cli", "Item": key(6)}},
+    ]
+    aws("transact-write-items --transact-items", json.dumps(actions))
+
+    head = aws(f"scan {table} --page-size 2 --max-items 3")
+    rest = aws(f"scan {table} --page-size 2 --starting-token {head['NextToken']}")
+    assert [item["id"]["N"] for item in head["Items"] + rest["Items"]] == list("0123456")
+    still_open = aws(
+        f"query {table} --index-name by_stage --key-condition-expression stage=:s "
+        "--expression-attribute-values :s={S=open} --no-scan-index-forward --page-size 2 "
+        "--query Items[].id.N"
+    )
+    assert still_open == list("54321")
+
+    aws(f"delete-table {table}")
+    aws(f"wait table-not-exists {table}")
