@@ -20,6 +20,10 @@ _EMPTY = "The AttributeValue for a key attribute cannot contain an empty {} valu
 _EMPTY_VALUES = {"S": _EMPTY.format("string"), "B": _EMPTY.format("binary")}
 
 
+class EmptyKeyError(ValidationError):
+    """A key attribute is empty. This refuses a transaction, which other wrong keys only cancel."""
+
+
 class KeyAttribute(msgspec.Struct, frozen=True, array_like=True):
     """An attribute of a key, of type S, N or B."""
 
@@ -44,7 +48,7 @@ class KeyAttribute(msgspec.Struct, frozen=True, array_like=True):
 
     def check_not_empty(self, value: Value) -> None:
         if not value[self.type]:
-            raise ValidationError(
+            raise EmptyKeyError(
                 "One or more parameter values are not valid. "
                 f"{_EMPTY_VALUES[self.type]} Key: {self.name}"
             )
@@ -97,7 +101,7 @@ class KeySchema(msgspec.Struct, frozen=True, array_like=True):
                     f"Actual: {type_of(value)} IndexName: {index_name}"
                 )
             if not value[attribute.type]:
-                raise ValidationError(
+                raise EmptyKeyError(
                     "One or more parameter values are not valid. A value specified for a "
                     f"secondary index key is not supported. {_EMPTY_VALUES[attribute.type]} "
                     f"IndexName: {index_name}, IndexKey: {attribute.name}"

@@ -28,6 +28,7 @@ from anel.doors.aws.dynamodb.expressions.request import (
     check_style,
     read_expressions,
 )
+from anel.doors.aws.dynamodb.keys import EmptyKeyError
 from anel.doors.aws.dynamodb.operations import members
 from anel.doors.aws.dynamodb.operations.items import STREAM_IS_BEHIND, render, writable_table
 from anel.doors.aws.dynamodb.table import ItemTable
@@ -79,6 +80,8 @@ async def transact_write_items(context: Context, request: Json) -> Json:
             (table.check_item if kind == "Put" else table.key.check_key)(key)
             if kind == "Update":
                 change = programs.update_of(table, key, expressions.update)
+        except EmptyKeyError:
+            raise
         except ValidationError as error:
             parts.append(Part(table, error))
             continue
