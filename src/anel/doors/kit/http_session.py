@@ -7,7 +7,7 @@ breaks them, or the protocol, is answered and the connection closed.
 from collections import deque
 from collections.abc import Callable
 from email.utils import formatdate
-from functools import partial
+from functools import lru_cache, partial
 
 import httptools
 
@@ -68,9 +68,14 @@ class HttpDoor:
 
     def encode(self, response: Response, *, keep_alive: bool, with_body: bool) -> bytes:
         """Write a response, with the date that an origin server owes (RFC 9110, 6.6.1)."""
-        date = formatdate(self._wall_us() // 1_000_000, usegmt=True)
+        date = _http_date(self._wall_us() // 1_000_000)
         dated = response._replace(headers=(("Date", date), *response.headers))
         return encode(dated, keep_alive=keep_alive, with_body=with_body)
+
+
+@lru_cache(maxsize=1)  # Formatting would take 4 % of the CPU of DynamoDB's GetItem.
+def _http_date(seconds: int) -> str:
+    return formatdate(seconds, usegmt=True)
 
 
 class HttpSession(PacedSession):

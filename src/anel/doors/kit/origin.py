@@ -8,6 +8,7 @@ Source: CORRECTNESS 24.
 """
 
 from collections.abc import Iterable, Mapping
+from functools import lru_cache
 from ipaddress import ip_address
 
 
@@ -62,6 +63,7 @@ def _name_of(host: str) -> str:
     return "" if ":" in name else name
 
 
+@lru_cache(maxsize=16)  # Parsing would take 2 % of the CPU of DynamoDB's GetItem.
 def _is_address(name: str) -> bool:
     try:
         ip_address(name)
