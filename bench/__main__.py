@@ -19,6 +19,7 @@ from typing import Any, NamedTuple
 
 from bench import parts, report, sizes
 from bench.conditional import conditional
+from bench.dynamodb import dynamodb, dynamodb_sizes
 from bench.indexes import indexes
 from bench.nodes import by_nodes
 from bench.pops import pops
@@ -71,6 +72,16 @@ def index_line(result: dict[str, Any]) -> str:
     return (
         f"{result['rows']:10,} rows, one copy  {result['what']:26}{result['ops_per_s']:9,.0f} ops/s"
         f"  {result['cpu_us']:6.1f} us CPU an operation{ratio}"
+    )
+
+
+def dynamodb_line(result: dict[str, Any]) -> str:
+    """Return one line: what one of DynamoDB's operations costs."""
+    peer = result["peer"]
+    ratio = f", {peer['cpu_us'] / result['cpu_us']:.2f} of dynalite" if peer else ""
+    return (
+        f"RF {result['copies']}, {result['items']:9,} items  {result['what']:22}"
+        f"{result['ops_per_s']:9,.0f} ops/s  {result['cpu_us']:6.1f} us CPU an operation{ratio}"
     )
 
 
@@ -139,6 +150,8 @@ PARTS = {
     "pops": Part(pops, pops_line),
     "sizes": Part(sizes.by_keys, size_line),
     "sets": Part(sizes.by_sets, set_line),
+    "dynamodb": Part(dynamodb, dynamodb_line),
+    "dynamodb-sizes": Part(dynamodb_sizes, dynamodb_line),
     "nodes": Part(by_nodes, nodes_line),
 }
 

@@ -20,7 +20,7 @@ REPLY_WAIT_S = 10
 OK = b"+OK\r\n"
 
 Operation = Literal[
-    "GET", "SET", "CAS", "FILL", "FIND", "LPUSH+BRPOP", "HSET", "ZADD", "XADD"
+    "GET", "SET", "CAS", "FILL", "FIND", "TRANSACT", "LPUSH+BRPOP", "HSET", "ZADD", "XADD"
 ]  # fmt: skip
 
 
@@ -31,19 +31,19 @@ class Workload:
     addresses: list[tuple[str, int]]
     operation: Operation
     """FILL sets each key once, in order, and ends with the last; CAS sets keys that exist; FIND
-    reads the rows of a group by an index."""
+    reads the rows of a group by an index; TRANSACT writes two of DynamoDB's items atomically."""
     seconds: float = 2.0
     connections: int = 64
     pipeline: int = 1
     keys: int = 100_000
     value_bytes: int = 100
     seed: int = 1
-    protocol: Literal["resp", "cql", "collections"] = "resp"
+    protocol: Literal["resp", "cql", "collections", "dynamodb"] = "resp"
     """Of collections, too, are commands of the Redis door."""
     level: str = "ONE"
     """CQL's consistency level; with RESP it is a setting of the ring."""
     table: str = "bench.bench"
-    """CQL's table."""
+    """The table of CQL or DynamoDB."""
     elements: int = 1
     """Of CQL's table of sets: how many of the numbers below `keys` FILL adds to each."""
 

@@ -13,6 +13,7 @@ from statistics import fmean
 
 from bench.collection_load import CollectionGenerator
 from bench.cql_load import CqlGenerator
+from bench.dynamodb_load import DynamoDbGenerator
 from bench.load import Generator, Load, Workload
 from bench.processes import cpu_s
 from bench.servers import ROOT, Server
@@ -57,7 +58,11 @@ def main() -> None:
     """Run the workload given as JSON, and print what came of it."""
     workload = Workload(**json.loads(sys.argv[1]))
     workload.addresses[:] = [(host, port) for host, port in workload.addresses]
-    generators = {"cql": CqlGenerator, "collections": CollectionGenerator}
+    generators = {
+        "cql": CqlGenerator,
+        "collections": CollectionGenerator,
+        "dynamodb": DynamoDbGenerator,
+    }
     print(json.dumps(asdict(generators.get(workload.protocol, Generator)(workload).run())))
 
 

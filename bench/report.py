@@ -29,6 +29,8 @@ CQL_RATIOS = {"SET": 2.0, "GET": 3.5}  # Operations per CPU second, one copy, to
 REDIS_RATIO = 0.3  # Likewise to that of redis-server.
 GROUP_BOUNDS = {"SET, groups": 300, "GET, groups": 110}  # CPU us over three copies.
 CONDITIONAL_RATIO = 1.5  # CPU of one to that of a QUORUM write and a QUORUM read.
+DYNALITE_RATIO = 3.0  # PutItem and GetItem per CPU second, one copy, to dynalite's.
+GROWTH_MAX = 1.5  # Their CPU in a large table, to that with a thousand items.
 BEGIN, END = "<!-- made by `make bench`: begin -->", "<!-- made by `make bench`: end -->"
 
 
@@ -174,6 +176,23 @@ def index_table(results: list[dict[str, Any]]) -> str:
     return table(head, rows)
 
 
+def dynamodb_table(results: list[dict[str, Any]]) -> str:
+    """Write what DynamoDB's operations cost."""
+    rows = [
+        [
+            f"{each['what']}, RF {each['copies']}",
+            thousands(each["items"]),
+            thousands(each["ops_per_s"]),
+            f"{each['p50_us'] / 1000:.1f}",
+            f"{each['cpu_us']:.1f}",
+            f"{each['peer']['cpu_us'] / each['cpu_us']:.2f}" if each["peer"] else "-",
+        ]
+        for each in results
+    ]
+    head = ["32 connections, group", "items", "ops/s", "p50 ms", "CPU us/op", "to dynalite"]
+    return table(head, rows)
+
+
 def judged_table(loads: list[dict[str, Any]]) -> str:
     """Write what redis-benchmark found of one node and of redis-server."""
     rows = [
@@ -298,6 +317,7 @@ def aims(run: dict[str, Any]) -> Iterator[Aim]:
                 found,
                 each["cpu_us"] <= bound_us,
             )
+    yield from dynamodb_aims(run.get("dynamodb", []), run.get("dynamodb-sizes", []))
     yield from start_aims(run.get("starts", []))
 
 
@@ -339,6 +359,19 @@ def cql_aims(loads: list[dict[str, Any]]) -> Iterator[Aim]:
             yield what, f">= {least:.2f}", f"{ratio:.2f}", ratio >= least
 
 
+def dynamodb_aims(results: list[dict[str, Any]], sizes: list[dict[str, Any]]) -> Iterator[Aim]:
+    """Yield the aims of PutItem and GetItem; `sizes` has a small and a large table for each."""
+    for each in results:
+        if each["peer"] and each["what"] in {"PutItem", "GetItem"}:
+            ratio = each["peer"]["cpu_us"] / each["cpu_us"]
+            what = f"{each['what']}, RF 1: to dynalite"
+            yield what, f">= {DYNALITE_RATIO:.2f}", f"{ratio:.2f}", ratio >= DYNALITE_RATIO
+    for small, large in zip(sizes[::2], sizes[1::2], strict=True):
+        ratio = large["cpu_us"] / small["cpu_us"]
+        what = f"{large['what']}, {large['items']:,} items: CPU to that of {small['items']:,}"
+        yield what, f"<= {GROWTH_MAX:.2f}", f"{ratio:.2f}", ratio <= GROWTH_MAX
+
+
 def start_aims(starts: list[dict[str, Any]]) -> Iterator[Aim]:
     """Yield the aims of a start."""
     for what, bound in START_BOUNDS.items():
@@ -356,7 +389,10 @@ def start_aims(starts: list[dict[str, Any]]) -> Iterator[Aim]:
 def aims_lists(run: dict[str, Any]) -> str:
     """List the aims that were missed, then those that were reached."""
     lists: dict[bool, list[str]] = {
-        False: ["Missed (requests at durability `periodic`, IF and XX at `group`):", ""],
+        False: [
+            "Missed (requests at durability `periodic`, IF, XX and DynamoDB at `group`):",
+            "",
+        ],
         True: ["Reached:", ""],
     }
     for what, bound, found, is_reached in aims(run):
@@ -378,6 +414,8 @@ TABLES: dict[str, tuple[str, Callable[[list[dict[str, Any]]], str]]] = {
     "pops": ("Pushes and pops while a node is dead", pops_table),
     "sizes": ("From a thousand keys on", flat_table),
     "sets": ("Adding to CQL's sets", set_table),
+    "dynamodb": ("DynamoDB", dynamodb_table),
+    "dynamodb-sizes": ("DynamoDB from a thousand items on", dynamodb_table),
     "nodes": ("From three nodes on, simulated", nodes_table),
     "starts": ("Start and memory", start_table),
 }

@@ -1,4 +1,4 @@
-"""The servers under test: a ring started by `anel up`, and redis-server."""
+"""The servers under test: a ring started by `anel up`, and its peers."""
 
 import contextlib
 import json
@@ -17,9 +17,10 @@ from typing import Any, Literal
 ROOT = Path(__file__).resolve().parent.parent
 START_WAIT_S = 90
 STOP_WAIT_S = 10
-PORTS = (6379, 7000, 8000, 8500, 9042)  # What `anel up` adds its offset to.
+PORTS = (4566, 6379, 7000, 8000, 8500, 9042)  # What `anel up` adds its offset to.
 PING = b"*1\r\n$4\r\nPING\r\n"
 SET = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n"
+HTTP_GET = b"GET / HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"
 
 Durability = Literal["group", "periodic", "none"]
 
@@ -35,6 +36,7 @@ class Server:
     """From the start of the command to the first answer on its first door."""
     cql: list[tuple[str, int]] = field(default_factory=list)
     """Its CQL doors."""
+    aws: list[tuple[str, int]] = field(default_factory=list)
 
 
 def anel() -> str:
@@ -54,7 +56,7 @@ def free_offset(nodes: int) -> int:
     for offset in range(20_000, 30_000, 100):
         if all_free([base + offset + node for base in PORTS for node in range(nodes)]):
             return offset
-    raise OSError("no hundred free ports between 26379 and 39142")
+    raise OSError("no hundred free ports between 24566 and 39142")
 
 
 def all_free(ports: list[int]) -> bool:
@@ -142,6 +144,7 @@ def ring(
             [node["pid"] for node in told["nodes"]],
             answered - started,
             doors(told, "cql"),
+            doors(told, "aws"),
         )
     shutil.rmtree(data, ignore_errors=True)
 
@@ -172,6 +175,23 @@ def command_line(entry: Path) -> bytes:
         return entry.read_bytes()
     except OSError:
         return b""
+
+
+@contextlib.contextmanager
+def dynalite(folder: Path) -> Iterator[Server | None]:
+    """Run dynalite with its items in LevelDB; yields None unless it is on the PATH."""
+    program = shutil.which("dynalite")
+    if program is None:
+        yield None
+        return
+    address, data = ("127.0.0.1", free_port()), folder / "dynalite"
+    command = [program, "--host", address[0], "--port", str(address[1])]
+    command += ["--path", str(data), "--createTableMs", "0"]
+    started = time.perf_counter()
+    with running(command, folder / "dynalite.log") as child:
+        answered = first_answer(address, HTTP_GET, b"HTTP/1.1", started + START_WAIT_S)
+        yield Server("dynalite", [], [child.pid], answered - started, aws=[address])
+    shutil.rmtree(data, ignore_errors=True)
 
 
 @contextlib.contextmanager

@@ -93,6 +93,25 @@ def test_aims_that_are_just_reached_are_reached(run: dict[str, Any]) -> None:
     assert missed(run) == []
 
 
+def test_dynamodb_misses_its_aims_beside_dynalite_and_as_it_grows() -> None:
+    def result(what, items, cpu_us, peer=None):
+        figures = {"ops_per_s": 1, "p50_us": 1, "cpu_us": cpu_us, "peer": peer}
+        return {"what": what, "copies": 1, "items": items, **figures}
+
+    peer = {"cpu_us": 300}
+    run = {
+        "dynamodb": [result("PutItem", 10, 100, peer), result("GetItem", 10, 101, peer)],
+        "dynamodb-sizes": [result("PutItem", 10, 100), result("PutItem", 1_000, 151)],
+    }
+    assert missed(run) == [
+        "GetItem, RF 1: to dynalite",
+        "PutItem, 1,000 items: CPU to that of 10",
+    ]
+    assert "| PutItem, RF 1 | 10 | 1 | 0.0 | 100.0 | 3.00 |" in report.dynamodb_table(
+        run["dynamodb"]
+    )
+
+
 def test_a_slow_operation_misses_its_aim(run: dict[str, Any]) -> None:
     run["redis"][0]["cpu_us"] = 20.3
     (what,) = missed(run)
