@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from anel.config import Agreement
 from anel.env import NodeId
 from anel.errors import InvalidRequest
 from anel.simulation.checkers.sequential import Add
@@ -131,9 +132,12 @@ def test_who_went_on_without_its_disk_is_no_old_copy_when_others_return() -> Non
     assert all(town.ring.held(machine, key) for key in own)
 
 
-def test_a_lost_disk_is_refilled_without_the_dead_ones_that_were_given_up() -> None:
+@pytest.mark.parametrize("agreement", ["groups", "rounds"])
+def test_a_lost_disk_is_refilled_without_the_dead_ones_that_were_given_up(
+    agreement: Agreement,
+) -> None:
     # Its refill waited for the dead one, whose removal waited for the refill.
-    town = WholeRing(4, agreement="rounds")
+    town = WholeRing(4, agreement=agreement)
     (lost,) = lose(town, 3)
     town.ring.lose_disk(0)
     town.world.run(3_000)
