@@ -153,15 +153,13 @@ def returned_values(
     choice: str, change: Put | Delete | Update, result: ItemResult
 ) -> Item | Raw:
     """Return the attributes that a choice of ReturnValues selects, which may be none."""
-    is_old = choice.endswith("_OLD")
-    item = result.old if is_old else result.new
+    item = result.old if choice.endswith("_OLD") else result.new
     if choice == "NONE" or item is None:
         return {}
     if choice.startswith("ALL_"):
         return render(item)
     assert isinstance(change, Update)
-    actions = [action for action in change.actions if is_old or action.clause != "REMOVE"]
-    return render(item, Projection(action.path for action in actions))
+    return render(item, Projection(action.path for action in change.actions))
 
 
 def _returns_values(request: Json) -> bool:

@@ -1,0 +1,40 @@
+"""DynamoDB while nodes die and join."""
+
+from contextlib import closing
+
+from botocore.exceptions import ClientError
+
+from anel import testing
+from tests.kit import aws
+from tests.process.waiting import wait_until
+
+ITEMS = [{"p": {"S": str(number)}, "g": {"N": str(number)}} for number in range(20)]
+
+
+def test_items_and_indexes_follow_a_growing_ring_and_survive_their_first_node():
+    with testing.cluster(1, store="memory") as ring:
+        with closing(aws.connect(ring.nodes[0].url("aws"))) as db:
+            indexes = [aws.index("by_g", "g")]
+            table = aws.create_table(
+                db, types={"p": "S", "g": "N"}, GlobalSecondaryIndexes=indexes
+            )
+            aws.fill(db, table, ITEMS)
+        ring.add()
+        ring.add()
+        ring.nodes[0].kill()
+        with closing(aws.connect(ring.nodes[2].url("aws"))) as db:
+
+            def has_all():
+                try:
+                    found = aws.all_items(db.scan, TableName=table, IndexName="by_g")
+                except ClientError:  # A group is electing its leader.
+                    return False
+                assert sorted(found, key=lambda item: int(item["g"]["N"])) == ITEMS
+                return True
+
+            wait_until(has_all)
+            db.delete_item(TableName=table, Key={"p": ITEMS[0]["p"]})
+
+            ring.nodes[1].kill()
+            with aws.refused(code="InternalServerError"):
+                aws.fill(db, table, ITEMS[:2])
