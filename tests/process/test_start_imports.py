@@ -32,6 +32,7 @@ cluster_name = "imports"
 data = "node"
 [listen]
 cql = "off"
+aws = "127.0.0.1:0"
 resp = "127.0.0.1:{resp}"
 http = "127.0.0.1:{http}"
 internode = "127.0.0.1:{internode}"
@@ -68,3 +69,4 @@ def test_nothing_slow_is_loaded_before_the_first_answer(tmp_path: Path) -> None:
     assert "anel.node.node" in loaded, "the list of imports was not read"
     parts = {".".join(name.split(".")[:end]) for name in loaded for end in (1, 2)}
     assert not SLOW & parts
+    assert not [name for name in loaded if name.startswith("anel.doors.aws")]

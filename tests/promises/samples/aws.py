@@ -1,12 +1,14 @@
-"""DynamoDB's items and indexes, through boto3."""
+"""DynamoDB's items, indexes, transactions, streams and time to live, through boto3."""
 
 import json
+import time
 from contextlib import contextmanager
 from functools import cache
 
 from botocore.exceptions import ClientError
 
 from tests.kit import aws
+from tests.process.waiting import wait_until
 from tests.promises.sample import SECRET, Sample
 
 
@@ -96,7 +98,101 @@ class Indexes(Items):
         )
 
 
-SAMPLES = [Items(), Indexes()]
+class Transactions(Sample):
+    """Accounts in three partitions, which only transactions write and read."""
+
+    name = "dynamodb-transactions"
+    table = "promised.accounts"
+
+    def write(self, clients):
+        aws.create_table(client(clients), self.table, types={"p": "S", "s": "N"})
+        self.change(clients, 100)
+
+    def change(self, clients, number):
+        updates = [
+            {
+                "TableName": self.table,
+                "Key": key(account),
+                "UpdateExpression": "ADD balance :n",
+                "ExpressionAttributeValues": {":n": {"N": str(amount)}},
+            }
+            for account, amount in enumerate((-2 * number, number, number))
+        ]
+        client(clients).transact_write_items(TransactItems=[{"Update": u} for u in updates])
+
+    def read(self, clients):
+        gets = [{"Get": {"TableName": self.table, "Key": key(account)}} for account in range(3)]
+        return client(clients).transact_get_items(TransactItems=gets)["Responses"]
+
+
+class Stream(Items):
+    """The records of all changes to the items."""
+
+    name = "dynamodb-stream"
+    table = "promised.stream"
+
+    def definition(self):
+        stream = {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}
+        return {"types": {"p": "S", "s": "N"}, "StreamSpecification": stream}
+
+    def read(self, clients):
+        items = aws.all_items(client(clients).scan, TableName=self.table)
+
+        def replayed():
+            """Return the records once they lead to the table's items."""
+            records = self._records(clients)
+            images = {
+                repr(r["dynamodb"]["Keys"]): r["dynamodb"].get("NewImage") for r in records
+            }
+            latest = [image for image in images.values() if image]
+            return sorted(latest, key=repr) == sorted(items, key=repr) and records
+
+        return wait_until(replayed)
+
+    def _records(self, clients):
+        streams = client(clients, "dynamodbstreams")
+        arn = client(clients).describe_table(TableName=self.table)["Table"]["LatestStreamArn"]
+        records = []
+        for shard in streams.describe_stream(StreamArn=arn)["StreamDescription"]["Shards"]:
+            iterator = streams.get_shard_iterator(
+                StreamArn=arn, ShardId=shard["ShardId"], ShardIteratorType="TRIM_HORIZON"
+            )["ShardIterator"]
+            while (page := streams.get_records(ShardIterator=iterator))["Records"]:
+                records += page["Records"]
+                iterator = page["NextShardIterator"]
+        return records
+
+
+class TimeToLive(Items):
+    """An item that has expired, and one that expires in the year 2100."""
+
+    name = "dynamodb-ttl"
+    table = "promised.ttl"
+
+    def write(self, clients):
+        super().write(clients)
+        db = client(clients)
+        enabled = {"Enabled": True, "AttributeName": "expires"}
+        db.update_time_to_live(TableName=self.table, TimeToLiveSpecification=enabled)
+        db.put_item(TableName=self.table, Item=key(3) | {"expires": {"N": "4102444800"}})
+        self._let_expire(db, key(4))
+
+    def change(self, clients, number):
+        super().change(clients, number)
+        self._let_expire(client(clients), key(100 + number))
+
+    def read(self, clients):
+        described = client(clients).describe_time_to_live(TableName=self.table)
+        return super().read(clients), described["TimeToLiveDescription"]
+
+    def _let_expire(self, db, item_key):
+        db.put_item(
+            TableName=self.table, Item=item_key | {"expires": {"N": str(int(time.time()))}}
+        )
+        wait_until(lambda: "Item" not in db.get_item(TableName=self.table, Key=item_key))
+
+
+SAMPLES = [Items(), Indexes(), Transactions(), Stream(), TimeToLive()]
 
 
 def is_refusal(error):
