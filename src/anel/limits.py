@@ -284,7 +284,7 @@ AWS_IDLE_S_MAX = 120  # Longer than the SDKs keep an idle connection, so that th
 AWS_BODY_BYTES_MAX = 16 * MIB  # As at AWS; also of the items in a BatchGetItem's response.
 AWS_FORM_FIELDS_MAX = 1_000  # Of a request in the query protocol.
 
-# DynamoDB. All but the last two are AWS's own quotas.
+# DynamoDB. A number without a reason is AWS's own quota.
 DYNAMODB_ITEM_BYTES_MAX = 400 * KIB
 DYNAMODB_PARTITION_KEY_BYTES_MAX = 2 * KIB
 DYNAMODB_SORT_KEY_BYTES_MAX = 1 * KIB
@@ -311,6 +311,7 @@ DYNAMODB_INDEX_KEY_ATTRIBUTES_MAX = 4  # In a global index's partition key, and 
 DYNAMODB_INCLUDED_ATTRIBUTES_MAX = 100  # NonKeyAttributes of all indexes of a table.
 DYNAMODB_TAGS_MAX = 50
 DYNAMODB_READ_ROWS_MAX = 128  # Rows of a Query or Scan before others run: about 1 ms.
+DYNAMODB_SKIPPED_ROWS_MAX = 100_000  # Of deleted items; then the page ends: about a second.
 DYNAMODB_COUNTED_ROWS_MAX = 1_000  # DescribeTable counts a larger table in the background.
 
 # Chord machines (overlays and the lab; no node of a ring uses them for ownership).

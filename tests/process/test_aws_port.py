@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import re
 import socket
 from contextlib import closing
 
@@ -79,3 +80,15 @@ def test_with_passwords_a_request_needs_a_signature_and_its_role_a_permission(tm
             ):
                 with aws.refused("user/ana is not authorized", "AccessDeniedException"):
                     attempt()
+
+
+def test_items_get_more_copies_as_a_ring_grows(tmp_path):
+    where = ("--data", str(tmp_path / "data"))
+    with UpProcess(tmp_path / "data", "--nodes", "1") as up, client(up) as db:
+        table = aws.create_table(db)
+        db.put_item(TableName=table, Item=ITEM)
+        assert anel("add", *where).returncode == 0
+        listed = anel("keyspace", "list", *where).stdout
+        assert re.search(r"dynamodb +2\b", listed), listed
+        with closing(aws.connect(f"http://127.0.0.1:{up.port(1, 'aws')}")) as other_db:
+            assert other_db.get_item(TableName=table, Key=ITEM)["Item"] == ITEM

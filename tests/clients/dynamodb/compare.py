@@ -13,7 +13,8 @@ import json
 import re
 import sys
 from collections import Counter
-from decimal import Decimal
+from contextlib import suppress
+from decimal import Decimal, InvalidOperation
 
 from anel import testing
 from tests.clients.dynamodb.random_requests import DEFINITION, TABLE, RandomRequests
@@ -34,7 +35,8 @@ def canonical(document):
     if not isinstance(document, dict):
         return document
     if list(document) == ["N"]:
-        return {"N": format(Decimal(document["N"]).normalize() + 0, "f")}
+        with suppress(InvalidOperation):  # A peer may have let a string into a set of numbers.
+            return {"N": format(Decimal(document["N"]).normalize() + 0, "f")}
     if list(document) == ["NS"]:
         return {"NS": sorted(canonical({"N": each})["N"] for each in document["NS"])}
     if list(document) in (["SS"], ["BS"]):

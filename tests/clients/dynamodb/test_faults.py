@@ -1,4 +1,4 @@
-"""DynamoDB while nodes die and join."""
+"""DynamoDB while nodes die."""
 
 from contextlib import closing
 
@@ -11,16 +11,14 @@ from tests.process.waiting import wait_until
 ITEMS = [{"p": {"S": str(number)}, "g": {"N": str(number)}} for number in range(20)]
 
 
-def test_items_and_indexes_follow_a_growing_ring_and_survive_their_first_node():
-    with testing.cluster(1, store="memory") as ring:
+def test_items_and_indexes_outlive_one_node_and_a_write_without_a_majority_fails():
+    with testing.cluster(3, store="memory") as ring:
         with closing(aws.connect(ring.nodes[0].url("aws"))) as db:
             indexes = [aws.index("by_g", "g")]
             table = aws.create_table(
                 db, types={"p": "S", "g": "N"}, GlobalSecondaryIndexes=indexes
             )
             aws.fill(db, table, ITEMS)
-        ring.add()
-        ring.add()
         ring.nodes[0].kill()
         with closing(aws.connect(ring.nodes[2].url("aws"))) as db:
 

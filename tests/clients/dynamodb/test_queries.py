@@ -5,6 +5,7 @@ from decimal import Decimal
 
 import pytest
 
+from anel.doors.aws.dynamodb.operations import queries
 from tests.kit import aws
 from tests.kit.aws import all_items, fill, pages, refused
 
@@ -124,3 +125,15 @@ def test_invalid_queries_are_refused_in_the_words_of_aws(db):
                 ExpressionAttributeValues=HERE,
                 **more,
             )
+
+
+@pytest.mark.parametrize("kind", SORTED)
+def test_a_page_ends_among_many_deleted_items_and_the_next_goes_on(db, monkeypatch, kind):
+    monkeypatch.setattr(queries, "DYNAMODB_SKIPPED_ROWS_MAX", 3)
+    table = aws.create_table(db, types={"p": kind, "s": kind})
+    keys = [{"p": {kind: SORTED[kind][1]}, "s": {kind: value}} for value in SORTED[kind]]
+    fill(db, table, keys)
+    db.batch_write_item(RequestItems={table: [{"DeleteRequest": {"Key": k}} for k in keys[:7]]})
+    found = pages(db.scan, TableName=table)
+    assert [page.get("LastEvaluatedKey") for page in found] == [keys[2], keys[5], None]
+    assert [page["Items"] for page in found] == [[], [], keys[7:]]

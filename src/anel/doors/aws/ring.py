@@ -81,6 +81,11 @@ class Ring:
         self.backend.post(partial(resumed.fire, None))
         await resumed
 
+    async def sleep(self, delay_ms: int) -> None:
+        resumed: Signal[None] = Signal()
+        self.backend.set_timer(delay_ms, partial(resumed.fire, None))
+        await resumed
+
     def _start(self, table: Table, program: Program) -> Signal[bytes | AnelError]:
         done: Signal[bytes | AnelError] = Signal()
         self.submit(table, program, done.fire)

@@ -6,6 +6,7 @@ once; violated constraints are collected and reported together.
 
 import re
 from collections.abc import Mapping, Sequence
+from itertools import islice
 from typing import Any, Protocol, TypeAlias
 
 from anel.doors.aws.errors import SerializationError, ValidationError, shown
@@ -120,7 +121,7 @@ class ListOf:
     def check(self, value: Any, where: str, violations: Violations) -> None:
         expect(value, list, "List")
         violations.check_length(value, where, self._least, self._most)
-        for number, member in enumerate(value, 1):
+        for number, member in enumerate(islice(value, self._most), 1):
             self._member.check(member, f"{where}.{number}.member", violations)
 
 
@@ -136,7 +137,7 @@ class MapOf:
     def check(self, value: Any, where: str, violations: Violations) -> None:
         expect(value, dict, "Map")
         violations.check_length(value, where, self._least, self._most)
-        for key, member in value.items():
+        for key, member in islice(value.items(), self._most):
             self._key.check(key, where, violations)
             self._member.check(member, f"{where}.{key}.member", violations)
 

@@ -1,6 +1,6 @@
 """Key schemas of tables and indexes: which values they accept, and how those sort as bytes."""
 
-from base64 import b64decode
+from base64 import b64decode, b64encode
 from collections.abc import Iterable
 from decimal import Decimal
 
@@ -8,6 +8,7 @@ import msgspec
 
 from anel.data.clustering import encode_bytes
 from anel.data.types.real import DecimalType
+from anel.doors.aws.dynamodb.numbers import canonical
 from anel.doors.aws.dynamodb.values import Item, Value, type_of, value_size
 from anel.doors.aws.errors import InvalidParameterError, ValidationError
 from anel.limits import DYNAMODB_PARTITION_KEY_BYTES_MAX, DYNAMODB_SORT_KEY_BYTES_MAX
@@ -37,6 +38,11 @@ class KeyAttribute(msgspec.Struct, frozen=True, array_like=True):
         if self.type == "B":
             return b64decode(value["B"])
         return _DECIMAL.from_number(Decimal(value["N"]))
+
+    def from_cql_bytes(self, data: bytes) -> Value:
+        if self.type == "N":
+            return {"N": canonical(str(_DECIMAL.to_number(data)))}
+        return {self.type: (b64encode(data) if self.type == "B" else data).decode()}
 
     def sort_key(self, value: Value) -> bytes:
         """Return bytes that sort as the value does, and are no prefix of another value's."""

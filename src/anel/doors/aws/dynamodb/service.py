@@ -23,6 +23,9 @@ from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json
 from anel.errors import NotReady
 
+# Nodes that have just started tell their release within a second.
+_RELEASE_CHECKS, _RELEASE_PAUSE_MS = 40, 50
+
 OPERATIONS: dict[str, Operation] = {
     **tables.OPERATIONS,
     **table_details.OPERATIONS,
@@ -54,13 +57,13 @@ class DynamoDb:
                 "UnknownOperationException",
                 f"The DynamoDB operation '{shown(operation)}' is not supported by Anel",
             )
-        self._check_ring(operation)
+        await self._check_ring(operation)
         known.shape.validate(request)
         return await known.run(
             Context(self._ring, self.catalog, self._statistics, self._relay, caller), request
         )
 
-    def _check_ring(self, operation: str) -> None:
+    async def _check_ring(self, operation: str) -> None:
         backend = self._ring.backend
         if not backend.uses_raft:
             raise ValidationError(
@@ -71,9 +74,13 @@ class DynamoDb:
         if not has_tables and backend.is_recovering:  # SDKs do not retry "table not found".
             raise NotReady("the node has lost its data and is being refilled; retry")
         # Once tables exist they stay usable while a node is down and its release is unknown.
-        is_new_use = operation == "CreateTable" or not has_tables
-        if is_new_use and not backend.all_nodes_support("DYNAMODB"):
-            raise ValidationError(
-                "DynamoDB is not available until all nodes run a release that has it; "
-                "`anel status` shows each node's release"
-            )
+        if operation != "CreateTable" and has_tables:
+            return
+        for _ in range(_RELEASE_CHECKS):
+            if backend.all_nodes_support("DYNAMODB"):
+                return
+            await self._ring.sleep(_RELEASE_PAUSE_MS)
+        raise ValidationError(
+            "DynamoDB is not available until all nodes run a release that has it; "
+            "`anel status` shows each node's release"
+        )

@@ -6,13 +6,14 @@ their sort attributes, so a key condition and a scan's segment are both ranges o
 
 from typing import NamedTuple
 
-from anel.data.mutation import ROW
+from anel.data.mutation import ROW, suffix_in
 from anel.data.schema.table_shape import after
 from anel.derived.sorted_index import SortedRange, position_of, resume_after
 from anel.doors.aws.dynamodb.indexes import IndexSettings
 from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.dynamodb.values import Item
 from anel.doors.aws.ring import Ring
+from anel.storage.store import Record
 
 _HASH_BYTES = 8  # Those that segments divide.
 _END_OF_INDEX = b"\xff" * 32  # Longer than an entry's hash.
@@ -45,9 +46,9 @@ _EMPTY = Span(b"", b"")
 
 
 class Rows(NamedTuple):
-    """Raw rows, some of which may hold no item, and the bound at which reading resumes."""
+    """Store keys with raw rows, some of which hold no item, and where reading resumes."""
 
-    raw: list[bytes]
+    records: list[Record]
     resume: bytes | None
 
 
@@ -88,7 +89,7 @@ class Source:
         page = await ring.read_page(
             self.table.stored, span.start, span.end, backward=backward, rows_max=rows_max
         )
-        return Rows([raw for _, raw in page.rows], page.resume)
+        return Rows([row for row in page.rows if suffix_in(row[0])[:1] == ROW], page.resume)
 
 
 class IndexSource(Source):
@@ -112,7 +113,7 @@ class IndexSource(Source):
         wanted = SortedRange(span.start, span.end, rows_max, backward, span.partition)
         index = self.table.stored_indexes[self._settings.name]
         page = await ring.read_sorted(self.table.stored, index, wanted)
-        return Rows([row.value for row in page.rows], page.resume)
+        return Rows([(row.key, row.value) for row in page.rows], page.resume)
 
 
 class Cursor:
@@ -131,8 +132,8 @@ class Cursor:
     def is_at_end(self) -> bool:
         return self._span.start >= self._span.end
 
-    async def next_rows(self, rows_max: int) -> list[bytes]:
-        """Return up to `rows_max` raw rows, perhaps none; some may hold no item."""
+    async def next_rows(self, rows_max: int) -> list[Record]:
+        """Return up to `rows_max` rows with their keys, perhaps none; some may hold no item."""
         if self._has_read:
             await self._ring.let_others_run()
         self._has_read = True
@@ -141,4 +142,4 @@ class Cursor:
         self._span = (
             _EMPTY if rows.resume is None else span.resumed(rows.resume, backward=backward)
         )
-        return rows.raw
+        return rows.records

@@ -89,7 +89,7 @@ class Statistics:
         cursor = Cursor(self._ring, source, source.segment())
         rows = 0
         while not cursor.is_at_end and (rows_max is None or rows <= rows_max):
-            for raw in await cursor.next_rows(DYNAMODB_READ_ROWS_MAX):
+            for _, raw in await cursor.next_rows(DYNAMODB_READ_ROWS_MAX):
                 rows += 1
                 if stored := read_item(raw):
                     census.add(table, stored)

@@ -6,9 +6,10 @@ from hashlib import blake2b
 import msgspec
 
 from anel.data.dynamodb_rows import ITEM, SETTINGS_OPTION, SIZE
-from anel.data.mutation import ROW
+from anel.data.mutation import PREFIX_HEAD_SIZE, ROW, prefix_of_key
 from anel.data.schema.keyspace import Table
 from anel.data.schema.schema_state import Column, OptionValue, TableDefinition
+from anel.data.schema.table_shape import shape_of
 from anel.data.token import murmur3_token, prefix_of
 from anel.doors.aws.dynamodb.indexes import INDEX_CLASS, IndexSettings, settings_of
 from anel.doors.aws.dynamodb.keys import CQL_TYPES, KeyAttribute, KeySchema, sort_keys
@@ -91,6 +92,13 @@ class ItemTable:
     def suffix(self, key: Item) -> bytes:
         """Return the part of an item's store key that follows the prefix."""
         return ROW + sort_keys(self.key.sort, key)
+
+    def key_at(self, store_key: bytes) -> Item:
+        """Return the primary key that a store key stands for."""
+        prefix = prefix_of_key(store_key)
+        sort = shape_of(self.stored).clustering_values(store_key, len(prefix) + len(ROW))
+        parts = zip(self.key.attributes, (prefix[PREFIX_HEAD_SIZE:], *sort), strict=True)
+        return {attribute.name: attribute.from_cql_bytes(data) for attribute, data in parts}
 
     def check_item(self, item: Item) -> None:
         """Refuse an item whose attributes do not fit the keys of the table and its indexes."""

@@ -16,6 +16,13 @@ from anel.doors.aws.shapes import (
     Violations,
     expect,
 )
+from anel.limits import (
+    DYNAMODB_EXPRESSION_BYTES_MAX,
+    DYNAMODB_IN_OPERANDS_MAX,
+    DYNAMODB_OPERATORS_MAX,
+)
+
+_PATHS_MAX = DYNAMODB_EXPRESSION_BYTES_MAX // 2  # As many as a projection expression can have.
 
 NAME = Text(3, 255, "[a-zA-Z0-9_.-]+")  # Of a table or an index.
 
@@ -38,11 +45,13 @@ TAGS = ListOf(
 
 _NAMES = MapOf(Text(), ATTRIBUTE_NAME)
 _COMPARISON: dict[str, Shape] = {
-    "AttributeValueList": ListOf(VALUE),
+    "AttributeValueList": ListOf(VALUE, most=DYNAMODB_IN_OPERANDS_MAX),
     "ComparisonOperator": OneOf(*COMPARISON_OPERATORS),
 }
 LEGACY_CONDITIONS = MapOf(
-    ATTRIBUTE_NAME, Structure(_COMPARISON, required=("ComparisonOperator",))
+    ATTRIBUTE_NAME,
+    Structure(_COMPARISON, required=("ComparisonOperator",)),
+    most=DYNAMODB_OPERATORS_MAX,
 )
 EXPECTED = MapOf(
     ATTRIBUTE_NAME, Structure({**_COMPARISON, "Value": VALUE, "Exists": Boolean()})
@@ -54,7 +63,7 @@ PROJECTION_MEMBERS: dict[str, Shape] = {
 }
 READ_MEMBERS: dict[str, Shape] = {
     **PROJECTION_MEMBERS,
-    "AttributesToGet": ListOf(ATTRIBUTE_NAME, least=1),
+    "AttributesToGet": ListOf(ATTRIBUTE_NAME, 1, _PATHS_MAX),
     "ConsistentRead": Boolean(),
 }
 CONDITION_MEMBERS: dict[str, Shape] = {

@@ -33,7 +33,11 @@ from anel.doors.aws.shapes import (
     Structure,
     Text,
 )
-from anel.limits import DYNAMODB_PAGE_BYTES_MAX, DYNAMODB_READ_ROWS_MAX
+from anel.limits import (
+    DYNAMODB_PAGE_BYTES_MAX,
+    DYNAMODB_READ_ROWS_MAX,
+    DYNAMODB_SKIPPED_ROWS_MAX,
+)
 from anel.security.permissions import Permission
 
 _INVALID_START = "The provided starting key is invalid"
@@ -95,20 +99,23 @@ async def read_page(
 ) -> Json:
     """Read items until the spans end, `Limit` of them were looked at, or they fill a page."""
     page = _Page(source, expressions, request)
+    skipped = 0  # Rows of deleted items; only a table has them, never an index.
     for span in spans:
         cursor = Cursor(context.ring, source, span, backward=backward)
         rows_max = min(page.limit, DYNAMODB_READ_ROWS_MAX)
         while not cursor.is_at_end:
-            for raw in await cursor.next_rows(rows_max):
+            for key, raw in await cursor.next_rows(rows_max):
                 if (stored := read_item(raw)) is None:
+                    skipped += 1
+                    if skipped >= DYNAMODB_SKIPPED_ROWS_MAX:
+                        return page.response() | {"LastEvaluatedKey": source.table.key_at(key)}
                     continue
                 page.add(stored)
                 if page.is_full:
                     last_key = source.paging_key(attributes_of(stored))
                     return page.response() | {"LastEvaluatedKey": last_key}
-            rows_max = min(
-                2 * rows_max, DYNAMODB_READ_ROWS_MAX
-            )  # Deleted rows were in the way.
+            # Deleted rows were in the way.
+            rows_max = min(2 * rows_max, DYNAMODB_READ_ROWS_MAX)
     return page.response()
 
 
