@@ -7,6 +7,7 @@ from functools import cache
 
 from botocore.exceptions import ClientError
 
+from anel.limits import DROPPED_TABLES_REMEMBERED
 from tests.kit import aws
 from tests.process.waiting import wait_until
 from tests.promises.sample import SECRET, Sample
@@ -192,7 +193,20 @@ class TimeToLive(Items):
         wait_until(lambda: "Item" not in db.get_item(TableName=self.table, Key=item_key))
 
 
-SAMPLES = [Items(), Indexes(), Transactions(), Stream(), TimeToLive()]
+class AfterManyDrops(Items):
+    """A table whose creation is ordered, under the name of one that left no tombstone."""
+
+    name = "dynamodb-after-many-drops"
+    table = "promised.again"
+
+    def write(self, clients):
+        db = client(clients)
+        for _ in range(DROPPED_TABLES_REMEMBERED + 1):
+            db.delete_table(TableName=aws.create_table(db, self.table))
+        super().write(clients)
+
+
+SAMPLES = [Items(), Indexes(), Transactions(), Stream(), TimeToLive(), AfterManyDrops()]
 
 
 def is_refusal(error):
