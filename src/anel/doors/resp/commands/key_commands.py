@@ -22,6 +22,7 @@ _ONE_TAG = "Keys of one hash tag only."
 _ACROSS = "Atomic within a hash tag, not across tags."
 _FLAGS = "[NX | XX | GT | LT]"
 _PER_BYTE = "O(N) for N bytes of the string"
+_PER_VALUE_BYTE = "O(N) for N bytes of the value"
 
 _SORT = "[BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA]"
 
@@ -44,7 +45,21 @@ def _sorting(name: str, arguments: str, flags: tuple[str, ...], since: str) -> C
     return replace(command, is_barrier=True, extra_categories=categories)
 
 
+_RESTORE = data_command(
+    "generic",
+    "restore",
+    "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
+    -4,
+    WRITE,
+    "2.6.0",
+    "Create a key from a value that DUMP serialized.",
+    ONE_KEY,
+    "`IDLETIME` and `FREQ` are checked and have no effect, since no key is evicted.",
+    _PER_VALUE_BYTE,
+)
+
 COMMANDS = (
+    replace(_RESTORE, extra_categories=("@dangerous",)),
     _sorting("sort", f"key {_SORT} [STORE destination]", WRITE, "1.0.0"),
     _sorting("sort_ro", f"key {_SORT}", SLOW_READ, "7.0.0"),
     *(
@@ -99,6 +114,17 @@ COMMANDS = (
                 Spread.COUNTED,
             ),
             ("type", "key", 2, READ, "1.0.0", "Return the type of a key.", ONE_KEY),
+            (
+                "dump",
+                "key",
+                2,
+                SLOW_READ,
+                "2.6.0",
+                "Return a key's value, serialized in Redis's format.",
+                ONE_KEY,
+                "",
+                _PER_VALUE_BYTE,
+            ),
             (
                 "copy",
                 "source destination [DB 0] [REPLACE]",

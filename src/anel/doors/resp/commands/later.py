@@ -19,8 +19,8 @@ LATER: dict[str, str] = {
     f"is not supported; {DOCUMENTED}": "move swapdb",
     f"is for tests of redis-server itself; {DOCUMENTED}": "debug pfdebug pfselftest",
     f"is not supported yet; {DOCUMENTED}": "lolwut",
-    f"needs redis-server's own file format: read and write the keys instead; {DOCUMENTED}": (
-        "dump restore restore-asking"
+    f"moves slots between the nodes of a Redis Cluster: use RESTORE; {DOCUMENTED}": (
+        "restore-asking"
     ),
     f"loads libraries into redis-server, which this is not; {DOCUMENTED}": "module",
     f"applies to a Redis primary and its replicas: a ring has no primary; {DOCUMENTED}": (

@@ -15,6 +15,7 @@ from anel.doors.resp.programs import (
     leased_pops,
     whole_database,
 )
+from anel.doors.resp.programs.dumps import dump_and_restore
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
 from anel.doors.resp.programs.streams import claims, consumer_groups, stream_info, streams
 from anel.doors.resp.programs.types import (
@@ -68,6 +69,7 @@ _READS: dict[bytes, Run] = {
     b"exists": keys.exists,
     b"touch": keys.exists,
     b"type": keys.type_,
+    b"dump": dump_and_restore.dump,
     b"ttl": expire_and_ttl.ttl,
     b"pttl": expire_and_ttl.pttl,
     b"expiretime": expire_and_ttl.expiretime,
@@ -116,6 +118,7 @@ _WRITES: dict[bytes, Run] = {
     b"del": keys.delete,
     b"unlink": keys.delete,
     b"copy": keys.copy,
+    b"restore": dump_and_restore.restore,
     b"rename": keys.rename,
     b"renamenx": keys.renamenx,
     b"expire": expire_and_ttl.expire,

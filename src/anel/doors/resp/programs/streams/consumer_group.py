@@ -120,8 +120,12 @@ class Group:
     def make(cls, stream: Stream, name: bytes, last: Id, read: int, now: int) -> None:
         """Make a group; `now` is the moment of this program and of no other."""
         number = max([now, *(each._number + 1 for each in cls.all_of(stream))])
-        value = _GROUP_VALUE.pack(number, *last, read, *ZERO_ID, *ZERO_ID)
-        stream.elements.put(_GROUP, name, value)
+        cls.numbered(stream, name, last, read, number).save()
+
+    @classmethod
+    def numbered(cls, stream: Stream, name: bytes, last: Id, read: int, number: int) -> "Group":
+        """Return a new, unsaved group with a number that the stream has never used."""
+        return cls(stream, name, _GROUP_VALUE.pack(number, *last, read, *ZERO_ID, *ZERO_ID))
 
     def save(self) -> None:
         """Keep what has changed."""

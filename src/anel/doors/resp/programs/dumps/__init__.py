@@ -1,0 +1,1 @@
+"""DUMP and RESTORE: values in the format of Redis's RDB files."""
