@@ -17,7 +17,7 @@ from anel.doors.aws.dynamodb.evaluator import Clear
 from anel.doors.aws.dynamodb.streams import shards
 from anel.doors.aws.dynamodb.streams.relay import Relay
 from anel.doors.aws.dynamodb.streams.shards import Append
-from anel.errors import OutcomeUnknown
+from anel.errors import AnelError, OutcomeUnknown
 from anel.programs.transactions import coordinator, steps
 from anel.programs.transactions.coordinator import Transactions
 from anel.programs.transactions.locks import LockQueue
@@ -264,9 +264,12 @@ def write_queues_with_a_slow_transaction(run):
 
 
 def node_returns_with_an_empty_disk(run):
+    ids = [machine.settings.node for machine in run.ring.machines]
+    for other in ids[:2]:  # So that it does not learn the schema at once.
+        run.world.cut(other, ids[2])
     run.ring.lose_disk(2)
     assert run.world.run(1_000, lambda: run.ring.machines[2].serves)
-    run.send(TRANSFER, 2, 0)
+    run.expect_answer(run.send(TRANSFER, 2, 0), 5_000)
 
 
 # ---------------------------------------------------------------------- bugs
@@ -434,7 +437,10 @@ def earlier_try_may_commit(patch):
 
 def _versions_are(patch, version_of):
     async def read_round(real, self, partitions):
-        return [replace(each, stamp=version_of(each)) for each in await real(self, partitions)]
+        results = await real(self, partitions)
+        if isinstance(results, AnelError):
+            return results
+        return [replace(each, stamp=version_of(each)) for each in results]
 
     wrap(patch, Transactions, "_read_round", read_round)
 
