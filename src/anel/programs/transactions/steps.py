@@ -67,7 +67,7 @@ class Result(msgspec.Struct, frozen=True, array_like=True):
 
     Attributes:
         answers: Of the door's programs.
-        stamp: The new lock's; of READ, the greatest timestamp in the rows read.
+        stamp: The new lock's; of READ, the version of the rows read.
         younger: Set instead if a younger attempt holds the lock, which the caller should wound.
     """
 
@@ -162,13 +162,21 @@ def evaluate(
         case Read():
             require_unlocked(rows)
             answers, _ = _run(evaluators, step.calls, rows, moment)
-            return Outcome(_encode(Result(answers, rows.newest)))
+            return Outcome(_encode(Result(answers, version_of(rows))))
         case TakeLock():
             return _lock(evaluators, step, rows, moment)
         case Finish():
             return _finish(step, rows, moment)
         case _:
             return _update_record(step, rows, moment)
+
+
+def version_of(rows: Rows) -> int:
+    """Return a number that changes with any row that was read.
+
+    The greatest timestamp alone would not do: a row from the future would hide its neighbours.
+    """
+    return (rows.newest + sum(row.stamp_of(raw) for raw in rows.values() if raw)) % (1 << 63)
 
 
 def _run(
