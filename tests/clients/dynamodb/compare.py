@@ -23,6 +23,7 @@ from tests.clients.dynamodb.wire import Wire, error_code
 # Where both peers answer otherwise and AWS's documentation sides with Anel: the reason, and a
 # pattern for the request with Anel's response.
 EXPLAINED = {
+    "only scalars have an order": r"operator or function: ([<>]=?|BETWEEN), operand type",
     "Expected takes only the types that its operator lists": r'"Expected".*is not valid for',
     "two missing attributes are not equal": r"[a-z\]] (=|<>|<=|>=) #?o\b",
 }
