@@ -194,6 +194,9 @@ RESP_SCRIPTS_WAITING_MAX = 4_096  # Of one node, for one of its interpreters.
 RESP_SCRIPTS_BYTES_MAX = 64 * MIB  # Texts that EVALSHA finds; past it the oldest are forgotten.
 RESP_SCRIPT_KEYS_MAX = 20_000  # Listed by one call of a script: 0.1 s, while the node waits.
 RESP_LCS_BYTES_MAX = 16 * KIB  # Of both strings that LCS compares: about 30 ms.
+RESP_KEY_COUNT_REST_MS = 2_000  # Between two counts of keys for INFO, at least, and
+RESP_KEY_COUNT_REST_FACTOR = 10  # so many times as long as the last took: a tenth of the time.
+RESP_KEY_COUNT_WAIT_MS = 250  # Of a plain INFO for a count: clients send it as they connect.
 RESP_CURSORS_MAX = 256  # Whose places a node remembers: 50 MiB with the longest keys.
 
 # The schema. All of it goes in one message to every node at each change.

@@ -83,10 +83,16 @@ def contents(client: redis.Redis) -> dict[bytes, object]:
     return {key: (content(client, key), client.ttl(key) > 0) for key in client.scan_iter()}
 
 
+def counted(client: redis.Redis) -> tuple[int, int] | None:
+    line = client.info("keyspace").get(f"db{client.get_connection_kwargs()['db']}")
+    return line and (line["keys"], line["expires"])
+
+
 def copy(source: redis.Redis, target: redis.Redis) -> None:
     """Copy a database as migration tools do."""
-    for key in source.scan_iter():
-        target.restore(key, max(source.pttl(key), 0), source.dump(key))
+    if counted(source):
+        for key in source.scan_iter():
+            target.restore(key, max(source.pttl(key), 0), source.dump(key))
 
 
 @pytest.mark.parametrize("database", [0, 1])
@@ -102,6 +108,7 @@ def test_a_database_moves_into_the_ring_and_out_again(
         expected = contents(source)
         copy(source, anel)
         assert contents(anel) == expected
+        assert counted(anel) == (len(expected), 3)
         copy(anel, target)
         assert contents(target) == expected
         for client in (source, anel, target):  # The group goes on where it was.

@@ -19,6 +19,7 @@ from anel.doors.resp.pubsub.keyspace_events import KeyspaceEvents
 from anel.doors.resp.pubsub.subscriptions import Names, Subscriptions
 from anel.doors.resp.pubsub.tracking import Mode, Tracking
 from anel.doors.resp.server.cursors import Cursors
+from anel.doors.resp.server.key_counts import KeyCounts
 from anel.doors.resp.server.script_texts import ScriptTexts
 from anel.errors import AnelError
 from anel.security.logins import Logins
@@ -105,6 +106,7 @@ class RespDoor:
         batcher: Queues the commands that write a busy key (`batching.py`).
         leases: On elements that were popped; None: pops are not leased.
         cursors: Where this node's scans go on.
+        key_counts: What INFO says of the databases.
         scripts: Those that EVALSHA finds.
         commands: How many were run since start.
         protocol_errors: How many connections were closed because framing was lost.
@@ -169,6 +171,7 @@ class RespDoor:
             partitions = [each for each in self.databases if each.tag is not None]
             self.leases = Leases(backend, partitions, lease_id, self._requeued)
         self.cursors = Cursors()
+        self.key_counts = KeyCounts(backend, self.databases, self.read_level)
         self.scripts = scripts or ScriptTexts()
         self.calls.functions |= {
             "keep_script": self.scripts.keep,

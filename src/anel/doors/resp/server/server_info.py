@@ -5,21 +5,64 @@ from collections.abc import Iterable
 from anel.doors.resp.client import REDIS_VERSION, Client, Operation
 from anel.doors.resp.commands.command import ADMIN, ANY_TIME, Command, subcommand
 from anel.doors.resp.commands.subcommand import run_subcommand
-from anel.doors.resp.protocol.failure import wrong_arity
+from anel.doors.resp.protocol.failure import failure, wrong_arity
 from anel.doors.resp.protocol.glob import matcher
 from anel.doors.resp.protocol.reply import OK, Value, Verbatim, bulks, encode, error
 from anel.doors.resp.pubsub.event_classes import read_classes
 from anel.doors.resp.pubsub.subscriptions import Kind
-from anel.limits import RESP_BULK_BYTES_MAX, RESP_CONNECTIONS_MAX
+from anel.errors import NotReady
+from anel.limits import RESP_BULK_BYTES_MAX, RESP_CONNECTIONS_MAX, RESP_KEY_COUNT_WAIT_MS
 
 _EVENTS = "notify-keyspace-events"
+_KEYSPACE = b"keyspace"
 _DEFAULTS = (b"default", b"all", b"everything")
 
 
-def info(client: Client, words: list[bytes]) -> bytes:
+class _Counting(Operation):
+    """An INFO that waits for the count of keys.
+
+    Who names the section `keyspace` gets that count or its error: a migration tool would take
+    missing lines for empty databases. Any other INFO soon answers with the previous count.
+    """
+
+    def __init__(self, client: Client, wanted: list[bytes]) -> None:
+        super().__init__(client)
+        self._wanted = wanted
+        self._timer = None
+        client.door.key_counts.waiting[self._answer] = None
+        if _KEYSPACE not in wanted:
+            self._timer = client.backend.set_timer(RESP_KEY_COUNT_WAIT_MS, self._answer)
+
+    def _answer(self) -> None:
+        self.client.door.key_counts.waiting.pop(self._answer, None)
+        if self._timer is not None:
+            self._timer.cancel()
+        self.finish(_info(self.client, self._wanted))
+
+
+def info(client: Client, words: list[bytes]) -> bytes | Operation:
     """INFO [section ...]."""
     wanted = [word.lower() for word in words[1:]]
-    is_whole = not wanted or any(word in _DEFAULTS for word in wanted)
+    if _KEYSPACE in wanted or _is_whole(wanted):
+        counts = client.door.key_counts
+        if client.backend.ready and client.table is not client.door.no_table:
+            counts.refresh(client.table)
+        elif _KEYSPACE in wanted:
+            raise NotReady("this node is starting or stopping: retry, or use another node")
+        if counts.is_counting:
+            return _Counting(client, wanted)
+    return _info(client, wanted)
+
+
+def _is_whole(wanted: list[bytes]) -> bool:
+    return not wanted or any(word in _DEFAULTS for word in wanted)
+
+
+def _info(client: Client, wanted: list[bytes]) -> bytes:
+    reason = client.door.key_counts.failure
+    if reason is not None and _KEYSPACE in wanted:
+        return failure(reason)
+    is_whole = _is_whole(wanted)
     texts = [
         f"# {name}\r\n" + "".join(f"{key}:{value}\r\n" for key, value in lines)
         for name, lines in _sections(client)
@@ -87,9 +130,12 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
     yield "Replication", {"role": "master", "connected_slaves": 0}.items()
     yield "CPU", {"used_cpu_sys": usage.system_s, "used_cpu_user": usage.user_s}.items()
     yield "Cluster", {"cluster_enabled": 0}.items()
-    # Counting keys is a walk over the ring (DBSIZE): INFO must stay cheap, so no "db0" line.
-    yield "Keyspace", ()
-    yield "Anel", {"consistency": door.consistency.name, **door.facts()}.items()
+    keys = door.key_counts
+    yield "Keyspace", ((f"db{number}", count) for number, count in keys.counts.items())
+    facts: dict[str, object] = {"consistency": door.consistency.name, **door.facts()}
+    if keys.counted_ns is not None:
+        facts["keyspace_age_ms"] = (client.backend.now_ns() - keys.counted_ns) // 1_000_000
+    yield "Anel", facts.items()
 
 
 def _human(size: int) -> str:
@@ -238,7 +284,7 @@ COMMANDS = (
         "server",
         "1.0.0",
         "Return information about this node.",
-        note="Has no key count: use DBSIZE.",
+        note="The section `keyspace` counts the keys of the whole ring, and may be some seconds old.",
         extra_categories=("@dangerous",),
     ),
     Command(

@@ -24,14 +24,14 @@ def test_info_says_which_redis_it_is_like_and_what_it_is() -> None:
     assert lines["tcp_port"] == "6379"
     assert lines["uptime_in_days"] == "1"
     assert lines["connected_clients"] == "1"
-    assert lines["total_commands_processed"] == "2"
+    assert lines["total_commands_processed"] == "3"  # It has waited, and counts itself.
     assert lines["consistency"] == "QUORUM"
     assert lines["node"] == "n1"
 
 
 def test_info_gives_the_sections_asked_for() -> None:
     client = connect()
-    answer = client.send(b"INFO server REPLICATION")
+    answer = client.send(b"INFO server KEYSPACE")
     assert answer.count(b"# ") == 2
     assert client.send(b"INFO everything") == client.send(b"INFO").replace(
         b"processed:2", b"processed:1"
