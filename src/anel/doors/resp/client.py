@@ -270,6 +270,7 @@ class Client:
         is_readonly: READONLY was sent: as cluster clients do to replicas.
         is_restricted: It listens in version 2, where a reply could not be told from a message:
             it may run few commands.
+        muted: How many commands, from the present one on, get no reply (CLIENT REPLY).
         blocked: Its command that waits for a key, if any.
         has_ended: It has closed its side, and may be dead: no command waits for it.
         is_gone: The connection was cut: whatever goes on by itself may stop.
@@ -295,6 +296,7 @@ class Client:
         "last_ns",
         "library",
         "library_version",
+        "muted",
         "name",
         "null",
         "principal",
@@ -346,6 +348,7 @@ class Client:
         self.watched: dict[bytes, bytes] = {}
         self.read_level: ConsistencyLevel = self.door.read_level
         self.is_readonly = False
+        self.muted: float = 0
         self.enter(self.door.users.first())
 
     @property

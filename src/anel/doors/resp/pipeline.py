@@ -32,6 +32,7 @@ class Turn:
         blockers: How many turns, counted by key, must end before it starts.
         followers: Those that wait for it.
         is_batched: It is under way in its key's line.
+        is_muted: Its reply is dropped.
         ahead: The turn behind which it was let into a line.
     """
 
@@ -41,6 +42,7 @@ class Turn:
         "command",
         "followers",
         "is_batched",
+        "is_muted",
         "keys",
         "reply",
         "words",
@@ -53,7 +55,7 @@ class Turn:
         self.keys = keys
         self.blockers = 0
         self.followers: list[Turn] = []
-        self.is_batched = False
+        self.is_batched = self.is_muted = False
         self.ahead: Turn | None = None
 
 
@@ -120,7 +122,7 @@ class Pipeline:
 
     def end(self, turn: Turn, reply: bytes) -> list[Turn]:
         """End a turn; give those that were waiting for it and may start now."""
-        turn.reply = reply
+        turn.reply = b"" if turn.is_muted else reply
         ahead = turn.ahead
         if ahead is not None and ahead.reply is None:
             # It was refused before it entered the line: `ahead` takes its place.

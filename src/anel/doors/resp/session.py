@@ -244,6 +244,8 @@ class RespSession(PacedSession):
             waiting.popleft()
             refused = None if client.guard is None else client.guard.refusal(client, words)
             if unanswered and refused is None and self._must_wait(command, words):
+                if client.muted:
+                    self._mute_last_turn()
                 continue
             started += 1
             client.last_command = command.name
@@ -259,6 +261,10 @@ class RespSession(PacedSession):
                 reply = self._start(command, words, refusal)
             if not isinstance(reply, bytes):
                 self._begin(reply, command, words)
+                if client.muted:
+                    self._mute_last_turn()
+            elif client.muted:
+                client.muted -= 1
             elif unanswered:
                 self._pipeline.reply(reply)
             else:
@@ -270,6 +276,10 @@ class RespSession(PacedSession):
                 self._post()
                 break
         self._door.commands += started
+
+    def _mute_last_turn(self) -> None:
+        self._pipeline.queue[-1].is_muted = True
+        self._client.muted -= 1
 
     def _start(
         self, command: Command, words: list[bytes], refusal: bytes | None
@@ -398,7 +408,7 @@ class RespSession(PacedSession):
         ):  # As nearly always: one client waits for one reply.
             self._pipeline.clear()
             self._barrier = None
-            self._write(reply)
+            self._write(b"" if turn.is_muted else reply)
             return
         self._ready += self._pipeline.end(turn, reply)
         if turn is self._barrier:

@@ -94,6 +94,8 @@ def _step(
         raise NotSupported(
             f"{command.name.upper()} is not allowed in a transaction: send it before MULTI"
         )
+    if command.name == "client" and words[1].upper() == b"REPLY":
+        raise NotSupported("CLIENT REPLY is not allowed in a transaction: send it before MULTI")
     if command.needs_data:
         raise NotSupported(
             f"{command.name.upper()} affects the whole ring and is not allowed in a "

@@ -60,7 +60,65 @@ end
 ------------------------------------------------------------------------------------------ cjson
 
 local cjson = {null = newproxy()}
-local JSON_DEPTH_MAX = 1000
+local INT_MAX = 2 ^ 31 - 1
+local JSON_DEFAULTS = {__index = {
+  converts_sparse = false, sparse_ratio = 2, sparse_safe = 10, encode_depth = 1000,
+  decode_depth = 1000, precision = 14, keeps_buffer = true, encodes_invalid = false,
+  decodes_invalid = true,
+}}
+local setmetatable, lower = setmetatable, string.lower
+
+-- Returns the settings of the script that runs; redis.lua drops them before the next one.
+local function settings()
+  native.json_settings = native.json_settings or setmetatable({}, JSON_DEFAULTS)
+  return native.json_settings
+end
+
+local function switch(takes_null)
+  return function(value, at, name)
+    if type(value) == "boolean" then return value end
+    value = text_of(value, at, name)
+    if value == "on" or value == "off" then return value == "on" end
+    if value == "null" and takes_null then return value end
+    error(format("bad argument #%d to '%s' (invalid option '%s')", at, name, value))
+  end
+end
+
+local function between(low, high)
+  return function(value, at, name)
+    value = floor(number_of(value, at, name))
+    if value >= low and value <= high then return value end
+    error(format("bad argument #1 to '%s' (expected integer between %d and %d)", name, low, high))
+  end
+end
+
+-- Each of these functions sets what is not nil, and returns all of its settings.
+for name, fields in pairs({
+  encode_sparse_array = {
+    {"converts_sparse", switch()}, {"sparse_ratio", between(0, INT_MAX)},
+    {"sparse_safe", between(0, INT_MAX)},
+  },
+  encode_max_depth = {{"encode_depth", between(1, INT_MAX)}},
+  decode_max_depth = {{"decode_depth", between(1, INT_MAX)}},
+  encode_number_precision = {{"precision", between(1, 14)}},
+  encode_keep_buffer = {{"keeps_buffer", switch()}},
+  encode_invalid_numbers = {{"encodes_invalid", switch(true)}},
+  decode_invalid_numbers = {{"decodes_invalid", switch()}},
+}) do
+  cjson[name] = function(...)
+    if select("#", ...) > #fields then
+      error(format("bad argument #%d to '%s' (found too many arguments)", #fields + 1, name))
+    end
+    local set, found = settings(), {}
+    for at = 1, #fields do
+      local field, read, value = fields[at][1], fields[at][2], (select(at, ...))
+      if value ~= nil then set[field] = read(value, at, name) end
+      found[at] = set[field]
+    end
+    return unpack(found)
+  end
+end
+
 local ESCAPES = {
   ['"'] = '\\"', ["\\"] = "\\\\", ["/"] = "\\/", ["\b"] = "\\b", ["\f"] = "\\f",
   ["\n"] = "\\n", ["\r"] = "\\r", ["\t"] = "\\t", ["\127"] = "\\u007f",
@@ -73,15 +131,21 @@ local function put_string(parts, value)
   parts[#parts + 1] = '"' .. gsub(value, '[%z\1-\31"\\/\127]', ESCAPES) .. '"'
 end
 
-local function put_json(parts, value, depth)
+local function number_text(value, set)
+  if value ~= value or value == huge or value == -huge then
+    if not set.encodes_invalid then error("Cannot serialise number: must not be NaN or Inf") end
+    if set.encodes_invalid == "null" then return "null" end
+    if value ~= value then return "nan" end
+  end
+  return format(set.precision == 14 and "%.14g" or "%." .. set.precision .. "g", value)
+end
+
+local function put_json(parts, value, depth, set)
   local kind = type(value)
   if kind == "string" then
     put_string(parts, value)
   elseif kind == "number" then
-    if value ~= value or value == huge or value == -huge then
-      error("Cannot serialise number: must not be NaN or Inf")
-    end
-    parts[#parts + 1] = format("%.14g", value)
+    parts[#parts + 1] = number_text(value, set)
   elseif kind == "boolean" then
     parts[#parts + 1] = tostring(value)
   elseif value == nil or value == cjson.null then
@@ -89,17 +153,19 @@ local function put_json(parts, value, depth)
   elseif kind ~= "table" then
     error("Cannot serialise " .. kind .. ": type not supported")
   else
-    if depth >= JSON_DEPTH_MAX then
-      error(format("Cannot serialise, excessive depth (%d)", depth + 1))
+    if depth >= set.encode_depth then
+      error(format("Cannot serialise, excessive nesting (%d)", depth + 1))
     end
     local last, count = extent(value)
+    local ratio = set.sparse_ratio
+    if last and ratio > 0 and last > set.sparse_safe and last > ratio * count then
+      if not set.converts_sparse then error("Cannot serialise table: excessively sparse array") end
+      last = nil
+    end
     if last and last > 0 then
-      if last > 10 and last > 2 * count then
-        error("Cannot serialise table: excessively sparse array")
-      end
       for index = 1, last do
         parts[#parts + 1] = index == 1 and "[" or ","
-        put_json(parts, value[index], depth + 1)
+        put_json(parts, value[index], depth + 1, set)
       end
       parts[#parts + 1] = "]"
     else
@@ -108,14 +174,14 @@ local function put_json(parts, value, depth)
         parts[#parts + 1] = before
         before = ","
         if type(key) == "number" then
-          parts[#parts + 1] = format('"%.14g"', key)
+          parts[#parts + 1] = '"' .. number_text(key, set) .. '"'
         elseif type(key) == "string" then
           put_string(parts, key)
         else
           error("Cannot serialise " .. type(key) .. ": table key must be a number or string")
         end
         parts[#parts + 1] = ":"
-        put_json(parts, item, depth + 1)
+        put_json(parts, item, depth + 1, set)
       end
       parts[#parts + 1] = before == "{" and "{}" or "}"
     end
@@ -125,7 +191,7 @@ end
 function cjson.encode(...)
   if select("#", ...) ~= 1 then error("bad argument #1 to 'encode' (expected 1 argument)") end
   local parts = {}
-  put_json(parts, (...), 0)
+  put_json(parts, (...), 0, settings())
   return concat(parts)
 end
 
@@ -202,7 +268,16 @@ local function read_scalar(text, at, expected)
   for index = 1, find(mark, "[%d+%-iInN]") and #NUMBERS or 0 do
     local _, stop = find(text, NUMBERS[index], at)
     local number = stop and tonumber(sub(text, at, stop))
-    if number then return number, stop + 1 end
+    if number then
+      if not settings().decodes_invalid then
+        local written = lower(sub(text, at, stop))
+        if find(written, "^[in+]") then wrong(expected, "invalid token", at) end
+        if find(written, "^%-?0[%dx]") or find(written, "^%-[in]") then
+          wrong(expected, "invalid number", at)
+        end
+      end
+      return number, stop + 1
+    end
   end
   wrong(expected, MARKS[mark] or find(mark, "[+-]") and "invalid number" or "invalid token", at)
 end
@@ -215,7 +290,7 @@ local function read_json(text, at, depth)
   at = skip(text, at)
   local mark = sub(text, at, at)
   if mark ~= "{" and mark ~= "[" then return read_scalar(text, at, "value") end
-  if depth >= JSON_DEPTH_MAX then
+  if depth >= settings().decode_depth then
     error(format("Found too many nested data structures (%d) at character %d", depth + 1, at))
   end
   local found, count, close = {}, 0, mark == "{" and "}" or "]"

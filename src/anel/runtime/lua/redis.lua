@@ -358,6 +358,7 @@ return function(job)
   end
   if only_compiles then return "+OK\r\n" end
   native.tail_line = find(text, "\n", 1, true) and "?" or 1  -- A tail call leaves no trace of its line.
+  native.json_settings = nil
   null, is_resp3, calls_resp3, high = clients_null, clients_null == "_\r\n", false, nil
   local globals = new_globals(keys, arguments)
   local is_done, result = xpcall(setfenv(run, globals), located)

@@ -363,3 +363,20 @@ def test_why_a_connection_is_closed_is_no_reply_to_an_earlier_command(
     slow.session.give_up(Overloaded("buffers are full"))
     assert slow.take() == b""  # The number may be added to: nobody may say it was not.
     assert slow.is_closed
+
+
+def test_muted_commands_run_without_replies(slow: FakeConnection) -> None:
+    slow.send(
+        b"SET a 1", b"CLIENT REPLY OFF", b"INCR a", b"GET a", b"NONSENSE", b"CLIENT REPLY SKIP"
+    )
+    slow.send(b"PING", b"PING", b"CLIENT REPLY ON", b"CLIENT REPLY SKIP", b"INCR a", b"GET a")
+    slow.node.settle()
+    assert slow.take() == b"+OK\r\n+OK\r\n$1\r\n3\r\n"
+    assert slow.send(b"CLIENT REPLY OFF", b"INCR a") == b""
+    slow.node.settle()
+    assert slow.take() == b""
+    assert slow.send(b"RESET", b"PING") == b"+RESET\r\n+PONG\r\n"
+
+
+def test_replies_cannot_be_muted_within_a_transaction(client: FakeConnection) -> None:
+    assert b"-EXECABORT" in client.send(b"MULTI", b"CLIENT REPLY OFF", b"EXEC")

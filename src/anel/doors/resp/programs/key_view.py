@@ -232,7 +232,11 @@ class KeyView:
             self._resize(known, len(value))
         if key_type == KeyType.STRING:
             self._forget(key)
-        self.touches.append(Touch(key, known.head is not None, True, expire_at_ms))
+        # Only an event depends on this, so the write does not wait for every clock to agree.
+        was_there = known.head is not None and (
+            known.is_judged or not known.head.has_expired(self.now_ms)
+        )
+        self.touches.append(Touch(key, was_there, True, expire_at_ms))
         known.change = _Change.ALL
         known.is_judged = True
         known.head = Head(key_type, value, self._moment.timestamp, expire_at_ms)

@@ -1,5 +1,7 @@
 """CLIENT and its subcommands: who is connected, and what they call themselves."""
 
+from math import inf
+
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.command import ADMIN, Command, subcommand
 from anel.doors.resp.commands.subcommand import run_subcommand
@@ -82,6 +84,20 @@ def list_(client: Client, words: list[bytes]) -> bytes:
             "the client list is too long: use CLIENT LIST ID to select clients"
         )
     return encode(Verbatim(text), client.protocol)
+
+
+def reply(client: Client, words: list[bytes]) -> bytes:
+    """CLIENT REPLY ON | OFF | SKIP; the session drops this reply too, unless it is to ON."""
+    match words[2].upper():
+        case b"ON":
+            client.muted = 0
+        case b"OFF":
+            client.muted = inf
+        case b"SKIP":
+            client.muted = max(client.muted, 2)
+        case _:
+            return SYNTAX
+    return OK
 
 
 def _is_of_type(client: Client, name: bytes) -> bool:
@@ -228,6 +244,14 @@ SUBCOMMANDS = (
         "5.0.0",
         "End the wait of a blocked client of this node.",
         flags=ADMIN,
+    ),
+    subcommand(
+        "client|reply",
+        "ON | OFF | SKIP",
+        3,
+        reply,
+        "3.2.0",
+        "Turn replies on or off, or skip that of the next command.",
     ),
     subcommand(
         "client|no-evict",

@@ -92,7 +92,7 @@ class StreamOptions:
         else:
             ids = takewhile(self._is_before, ids)
         gone = list(islice(ids, limit))
-        if self._is_rough:
+        if self._is_rough and len(gone) < stream.length:  # The last node need not be full.
             gone = gone[: len(gone) // _NODE_SIZE * _NODE_SIZE]
         return stream.trim(gone)
 

@@ -11,7 +11,7 @@ from anel.doors.resp.layout import KeyType
 from anel.doors.resp.programs.collection import Collection
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
 from anel.doors.resp.programs.trimming import emptied
-from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
+from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX, wrong_arity
 from anel.doors.resp.protocol.numbers import INTEGER_MAX, integer_of
 from anel.doors.resp.protocol.reply import OK, ZERO, array, bulk, bulks, error
 
@@ -215,6 +215,8 @@ def rpop(view: KeyView, words: list[bytes]) -> bytes:
 
 
 def _pop(view: KeyView, words: list[bytes], side: bytes) -> bytes:
+    if len(words) > 3:
+        return wrong_arity(words[0].decode())
     count = None if len(words) == 2 else integer_of(words[2])
     if len(words) > 2 and (count is None or count < 0):
         return OUT_OF_RANGE
