@@ -286,6 +286,19 @@ AWS_CONNECTIONS_MAX = 10_000  # As the Redis door: an SDK opens one for each req
 AWS_IDLE_S_MAX = 120  # Longer than the SDKs keep an idle connection, so that they close first.
 AWS_BODY_BYTES_MAX = 16 * MIB  # As at AWS; also of the items in a BatchGetItem's response.
 AWS_FORM_FIELDS_MAX = 1_000  # Of a request in the query protocol.
+AWS_TAGS_MAX = 50  # Of a queue or a topic.
+AWS_POLICY_BYTES_MAX = 30 * KIB  # Of one policy of a queue or a topic.
+
+# SQS. All but the last two are AWS's own quotas.
+SQS_MESSAGE_BYTES_MAX = 1 * MIB  # With its attributes; also of a whole batch.
+SQS_ATTRIBUTES_MAX = 10
+SQS_BATCH_ENTRIES_MAX = 10
+SQS_DELAY_S_MAX = 900
+SQS_VISIBILITY_S_MAX = 43_200
+SQS_WAIT_S_MAX = 20
+SQS_LISTED_MAX = 1_000
+SQS_RECEIVED_BYTES_MAX = 2 * MIB  # A receive takes no further message once it has this much.
+SQS_SLICE_MESSAGES = 64  # That one program works through before others run.
 
 # DynamoDB. A number without a reason is AWS's own quota.
 DYNAMODB_ITEM_BYTES_MAX = 400 * KIB

@@ -190,9 +190,12 @@ register(
             "DYNAMODB": "anel.doors.aws.dynamodb.evaluator:evaluate",
             "DYNAMODB_TOKEN": "anel.doors.aws.dynamodb.tokens:evaluate",
             "DYNAMODB_STREAM": "anel.doors.aws.dynamodb.streams.shards:evaluate",
+            "QUEUE": "anel.doors.aws.sqs.evaluator:evaluate",
+            "AWS_DOCUMENT": "anel.doors.aws.documents:evaluate",
         },
         due_rows={
             "dynamodb": "anel.doors.aws.dynamodb.streams.relay:relay_overdue",
+            "anel_aws.queues": "anel.doors.aws.sqs.follow_ups:resume_overdue",
             "anel_aws.transactions": LOCKS_ONLY,
         },
         not_restored=("anel_aws.transactions",),

@@ -28,6 +28,7 @@ class Feature(IntEnum):
     RESTORE_KEYS = 7  # Programs that restore Redis keys with their elements.
     DYNAMODB = 8  # Programs on DynamoDB's items, and its indexes.
     ORDERED_CREATIONS = 9  # A schema that forgets dropped tables.
+    QUEUES = 10  # Programs on the queues of SQS and the topics of SNS.
 
 
 def nodes_without(

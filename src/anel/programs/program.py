@@ -31,6 +31,8 @@ class Language(IntEnum):
     RESTORE_KEYS = 7  # Redis keys of a backup; since `Feature.RESTORE_KEYS`.
     DYNAMODB = 8  # Items of DynamoDB tables; since `Feature.DYNAMODB`.
     DYNAMODB_STREAM = 9  # Shards of DynamoDB's streams.
+    QUEUE = 10  # The queues of SQS; since `Feature.QUEUES`, like the next.
+    AWS_DOCUMENT = 11  # The list of queues, and the topics of SNS.
     DYNAMODB_TOKEN = 15  # Idempotency tokens of DynamoDB's transactions.
     TRANSACTION = 16  # The steps of a transaction over several partitions.
     EXTERNAL = 255  # Reserved for a door that is registered from outside this package.

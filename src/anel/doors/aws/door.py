@@ -100,6 +100,8 @@ class AwsDoor(HttpDoor):
             headers.get("host", ""),
             headers.get("amz-sdk-invocation-id", "")[:_CALL_ID_CHARS_MAX],
             int(try_number[1]) if try_number else 1,
+            request.connection is not None and request.connection.is_secure(),
+            request.when_gone,
         )
 
     async def _signer(self, request: Request) -> Principal:

@@ -12,7 +12,10 @@ class AwsError(Exception):
 
     Attributes:
         fields: Further members of the error's JSON document.
+        query_code: Its code in the query protocol, for a service that has moved on to JSON.
     """
+
+    query_code = ""
 
     def __init__(self, code: str, message: str, status: int = 400, **fields: Any) -> None:
         super().__init__(message)

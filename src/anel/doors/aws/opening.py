@@ -9,6 +9,8 @@ from anel.doors.aws.dynamodb.service import DynamoDb
 from anel.doors.aws.dynamodb.streams import service as streams
 from anel.doors.aws.ring import Ring
 from anel.doors.aws.service import Service
+from anel.doors.aws.sqs.broker import Broker
+from anel.doors.aws.sqs.service import Sqs
 from anel.doors.aws.sts import Sts
 from anel.doors.kit.door import Host, OpenDoor
 from anel.doors.kit.http_session import HttpSession
@@ -24,9 +26,11 @@ class AwsHost(Host, Protocol):
 
 def open_door(host: AwsHost) -> OpenDoor:
     ring = Ring(host.backend)
+    broker = Broker(ring)
     services: dict[str, Service] = {
         "DynamoDB_20120810": DynamoDb(ring),
         "DynamoDBStreams_20120810": DynamoDb(ring, streams.OPERATIONS),
+        "AmazonSQS": Sqs(broker),
         "2011-06-15": Sts(),
     }
     door = AwsDoor(host.backend, services, Gate(host.names), host.draw)

@@ -78,7 +78,11 @@ class JsonExchange:
     def failure(self, error: AwsError) -> Response:
         name = f"{_NAMESPACES.get(error.code, self.namespace)}#{error.code}"
         document = {"__type": name, "message": error.message, **error.fields}
-        return self._response(error.status, document)
+        response = self._response(error.status, document)
+        if error.query_code:
+            header = ("x-amzn-query-error", f"{error.query_code};Sender")
+            return response._replace(headers=(*response.headers, header))
+        return response
 
     def _response(self, status: int, document: Json) -> Response:
         body = msgspec.json.encode(document)

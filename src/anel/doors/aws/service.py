@@ -1,9 +1,11 @@
 """What the AWS door expects of a service such as DynamoDB or STS."""
 
+from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
 from anel.doors.aws.errors import AwsError
 from anel.doors.aws.shapes import Json
+from anel.env import Callback
 from anel.security.permissions import Permission, shown
 from anel.security.roles import Principal
 
@@ -17,6 +19,8 @@ class Caller(NamedTuple):
         region: From the signature. It appears in ARNs, but all regions show the same data.
         host: The Host header.
         call_id, try_number: How an SDK names its call, and counts its tries of it from 1.
+        is_secure: The client uses TLS.
+        when_gone: See `anel.doors.kit.http.Request`.
     """
 
     principal: Principal
@@ -24,6 +28,8 @@ class Caller(NamedTuple):
     host: str
     call_id: str = ""
     try_number: int = 1
+    is_secure: bool = False
+    when_gone: Callable[[Callback], None] = lambda _: None
 
     @property
     def user_arn(self) -> str:

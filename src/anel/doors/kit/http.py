@@ -48,6 +48,7 @@ class Request(NamedTuple):
     Header names are in lower case; repeated ones are joined by commas, cookies by semicolons.
     `query` has all values of each name, and `raw_query` the undecoded text. `user` is the role
     that logged in on the page, or empty. A large body is in `incoming`, and `body` is empty.
+    A long poll passes `when_gone` a callback, which runs if the client leaves before the answer.
     """
 
     method: str
@@ -60,6 +61,7 @@ class Request(NamedTuple):
     incoming: Incoming | None = None
     raw_query: str = ""
     connection: Connection | None = None
+    when_gone: Callable[[Callable[[], None]], None] = lambda _: None
 
 
 class Response(NamedTuple):

@@ -16,6 +16,7 @@ from anel.doors.kit.body import Incoming, Source
 from anel.doors.kit.door import Connection
 from anel.doors.kit.http import Request, Respond, Response, encode, query_of, split_target
 from anel.doors.kit.session import PacedSession
+from anel.env import Callback
 from anel.errors import AnelError
 from anel.limits import HTTP_BODY_BYTES_MAX, HTTP_HEAD_BYTES_MAX, HTTP_PIPELINE_MAX
 
@@ -93,6 +94,8 @@ class HttpSession(PacedSession):
         self._source: Source | None = None  # The rest of the answer that is being sent.
         self._is_fetching = False  # The next piece of it is being read.
         self._keeps_alive = True  # After it.
+        self._on_gone: Callback | None = None  # Of the request that is being answered.
+        self._is_gone = False
         self._last = b""  # What ends the connection, once all before it was answered.
         self._begin()
 
@@ -101,7 +104,10 @@ class HttpSession(PacedSession):
     @property
     def paused(self) -> bool:
         """A request waits for the ring, or for the client to read."""
-        return (self._is_held or self._is_answering) and not self.is_receiving
+        # Only by reading does the listener learn that the client of a long poll has left.
+        is_watching = self._on_gone is not None and not self._waiting and not self._last
+        is_blocked = self._is_held or (self._is_answering and not is_watching)
+        return is_blocked and not self.is_receiving
 
     @property
     def is_idle(self) -> bool:
@@ -142,9 +148,17 @@ class HttpSession(PacedSession):
             else:
                 self._refuse(400, f"invalid HTTP request: {error}")
 
+    def input_ended(self) -> None:
+        """End a long poll: a client that has closed cannot be told from one that half closed."""
+        self._is_gone = True
+        on_gone, self._on_gone = self._on_gone, None
+        if on_gone is not None:
+            on_gone()
+
     def closed(self) -> None:
         """Forget everything: the connection is gone."""
         super().closed()
+        self.input_ended()
         self._waiting.clear()
         self._source = None
         self._end_body()
@@ -264,10 +278,20 @@ class HttpSession(PacedSession):
         )
         self._waiting.append(
             request._replace(
-                incoming=self._incoming, raw_query=self._query, connection=self.connection
+                incoming=self._incoming,
+                raw_query=self._query,
+                connection=self.connection,
+                when_gone=self._when_gone,
             )
         )
         self._advance()
+
+    def _when_gone(self, callback: Callback) -> None:
+        if self._is_gone:
+            callback()
+        else:
+            self._on_gone = callback
+            self._write(b"")  # The listener resumes reading only after a write.
 
     def _takes_no_more(self) -> bool:
         return self.is_over or bool(self._last)
@@ -355,7 +379,7 @@ class HttpSession(PacedSession):
         self._door.answer(request, respond, is_secure=self.connection.is_secure())
 
     def _answered(self, keep_alive: bool) -> None:
-        self._is_answering = False
+        self._is_answering, self._on_gone = False, None
         if not keep_alive:
             self._end()
         else:

@@ -83,3 +83,11 @@ class PeerCalls:
         name, *arguments = msgspec.msgpack.decode(request)
         function = self.functions.get(name)
         return b"" if function is None else msgspec.msgpack.encode(function(peer, *arguments))
+
+
+def broadcast(door: str, calls: DoorCalls, name: str, *arguments: object) -> None:
+    """Call a function on every live node whose door is open, even if this node's is not."""
+    message = msgspec.msgpack.encode((name, *arguments))
+    if answer := calls.answerers.get(door):
+        answer(SELF, message)
+    calls.ask(door, message, lambda _: None)

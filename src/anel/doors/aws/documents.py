@@ -1,0 +1,122 @@
+"""The language AWS_DOCUMENT: small versioned documents, listed in the order of their names.
+
+A collection is a table with one partition, and a document is one row. A deleted document keeps
+its version for an hour, so that a late write of an older version cannot bring it back.
+"""
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+import msgspec
+
+from anel.data import row
+from anel.data.mutation import ROW
+from anel.data.schema.schema import AWS
+from anel.data.schema.schema_state import Column, TableDefinition
+from anel.data.token import murmur3_token, prefix_of
+from anel.data.types.scalars import BLOB
+from anel.doors.aws.ring import Ring
+from anel.doors.kit.backend import Table
+from anel.programs.program import Language, Moment, Outcome, Program
+
+_COLUMNS = (Column("collection", "blob", "partition"), Column("name", "blob", "clustering"))
+_CELL = b"\0document"  # On disk: never change.
+_DELETED_KEPT_MS = 3_600_000
+_PAGE_ROWS = 128
+
+
+class Document(NamedTuple):
+    """A document; `content` is empty if it does not exist."""
+
+    name: str
+    version: int
+    content: bytes
+
+
+class _Request(NamedTuple):
+    """Reads a document, or stores `new` if the present version is below its own."""
+
+    name: str
+    new: Document | None = None
+    expected_version: int | None = None
+
+
+class Collection:
+    """The documents of one table of the door's keyspace."""
+
+    def __init__(self, ring: Ring, table_name: str) -> None:
+        self._ring = ring
+        self._table_name = table_name
+
+    async def get(self, name: str) -> Document:
+        answer = await self._run(_Request(name))
+        return msgspec.msgpack.decode(answer, type=Document)
+
+    async def put(self, document: Document) -> None:
+        """Store a document, unless this version or a later one is there."""
+        await self._run(_Request(document.name, document))
+
+    async def replace(self, old: Document, content: bytes) -> bool:
+        """Store the next version of a document; return False if `old` is out of date."""
+        new = Document(old.name, old.version + 1, content)
+        return bool(await self._run(_Request(old.name, new, old.version)))
+
+    async def page(self, first_name: str) -> tuple[list[Document], str | None]:
+        """Return some documents from a name on, and the name to go on with, if any."""
+        table, prefix = self._place()
+        start, end = prefix + _suffix(first_name), prefix + bytes([ROW[0] + 1])
+        found: list[Document] = []
+        while True:
+            page = await self._ring.read_page(
+                table, start, end, backward=False, rows_max=_PAGE_ROWS
+            )
+            now_ms = self._ring.backend.now_ms()
+            stored = (_document("", raw, now_ms) for _, raw in page.rows)
+            found += (document for document in stored if document.content)
+            if page.resume is None:
+                return found, None
+            if len(found) > 1:
+                return found[:-1], found[-1].name
+            start = page.resume
+
+    def _place(self) -> tuple[Table, bytes]:
+        definition = TableDefinition(_COLUMNS, serial=True)
+        table = self._ring.own_table(AWS, self._table_name, definition)
+        key = self._table_name.encode()
+        return table, prefix_of(table.id, murmur3_token(key), key)
+
+    async def _run(self, request: _Request) -> bytes:
+        table, prefix = self._place()
+        payload, writes = msgspec.msgpack.encode(request), request.new is not None
+        suffixes = (_suffix(request.name),)
+        program = Program(Language.AWS_DOCUMENT, prefix, suffixes, payload, writes)
+        return await self._ring.run(table, program)
+
+
+def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
+    """Evaluate a program; see `anel.programs.program.Evaluator`."""
+    name, new, expected_version = msgspec.msgpack.decode(payload, type=_Request)
+    suffix = _suffix(name)
+    old = _document(name, rows[suffix], moment.now_ms)
+    if new is None:
+        return Outcome(msgspec.msgpack.encode(old))
+    if new.version <= old.version or expected_version not in (None, old.version):
+        return Outcome(b"")
+    value = msgspec.msgpack.encode(new)
+    if new.content:
+        cell = row.cell(_CELL, value, moment.timestamp)
+    else:
+        expiry_ms = moment.now_ms + _DELETED_KEPT_MS
+        cell = row.expiring_cell(_CELL, value, moment.timestamp, expiry_ms)
+    return Outcome(b"stored", ((suffix, row.encode([cell])),))
+
+
+def _suffix(name: str) -> bytes:
+    return ROW + BLOB.sort_key(b"n" + name.encode())
+
+
+def _document(name: str, raw: bytes, now_ms: int) -> Document:
+    cell = row.live(row.decode(raw), now_ms).cells.get((_CELL, b""))
+    if cell is None:
+        return Document(name, 0, b"")
+    return msgspec.msgpack.decode(cell.value, type=Document)

@@ -1,0 +1,122 @@
+"""Checks the attributes of a queue, and writes each in its canonical form."""
+
+import re
+from collections.abc import Mapping
+
+import msgspec
+
+from anel.doors.aws.errors import shown
+from anel.doors.aws.shapes import Json
+from anel.doors.aws.sqs.commands import FIFO_ATTRIBUTES, is_fifo
+from anel.doors.aws.sqs.context import Context, queue_in_arn
+from anel.doors.aws.sqs.errors import SqsError, invalid_value, not_built
+from anel.limits import (
+    AWS_POLICY_BYTES_MAX,
+    SQS_DELAY_S_MAX,
+    SQS_MESSAGE_BYTES_MAX,
+    SQS_VISIBILITY_S_MAX,
+    SQS_WAIT_S_MAX,
+)
+
+_RANGES = {
+    "DelaySeconds": range(SQS_DELAY_S_MAX + 1),
+    "MaximumMessageSize": range(1_024, SQS_MESSAGE_BYTES_MAX + 1),
+    "MessageRetentionPeriod": range(60, 14 * 86_400 + 1),
+    "ReceiveMessageWaitTimeSeconds": range(SQS_WAIT_S_MAX + 1),
+    "VisibilityTimeout": range(SQS_VISIBILITY_S_MAX + 1),
+    "KmsDataKeyReusePeriodSeconds": range(60, 86_400 + 1),
+}
+_FLAGS = ("FifoQueue", "ContentBasedDeduplication", "SqsManagedSseEnabled")
+_CHOICES = {
+    "DeduplicationScope": ("queue", "messageGroup"),
+    "FifoThroughputLimit": ("perQueue", "perMessageGroupId"),
+}
+_POLICIES = ("Policy", "RedrivePolicy", "RedriveAllowPolicy")
+SETTABLE = frozenset({*_RANGES, *_FLAGS, *_CHOICES, *_POLICIES, "KmsMasterKeyId"})
+_DIGITS = re.compile(r"[0-9]{1,9}")
+
+
+def unknown_attribute(name: str) -> SqsError:
+    return SqsError("InvalidAttributeName", f"Unknown Attribute {shown(name)}.")
+
+
+async def checked(context: Context, queue: str, given: Mapping[str, str]) -> dict[str, str]:
+    """Return the attributes to store; an empty one is to be removed."""
+    attributes = {}
+    for name, value in given.items():
+        if name in FIFO_ATTRIBUTES and not is_fifo(queue):
+            if name in _FLAGS and value.lower() == "false":  # Terraform sends these.
+                continue
+            raise unknown_attribute(name)
+        attributes[name] = _canonical(name, value)
+    if attributes.get("FifoQueue") == "false":
+        raise _invalid("FifoQueue", "Modifying queue type is not supported")
+    if policy := attributes.get("RedrivePolicy"):
+        await _check_dead_letter_queue(context, queue, policy)
+    return attributes
+
+
+def _canonical(name: str, value: str) -> str:
+    if name not in SETTABLE:
+        raise unknown_attribute(name)
+    if name == "KmsMasterKeyId":
+        if value:
+            raise not_built("Encryption with a key of KMS")
+        return ""
+    if name == "SqsManagedSseEnabled" and value.lower() == "true":
+        raise not_built("Server-side encryption of a queue")
+    if name in _POLICIES:
+        return value and _policy(name, value)
+    if name in _RANGES and _DIGITS.fullmatch(value) and int(value) in _RANGES[name]:
+        return str(int(value))
+    if name in _FLAGS and value.lower() in ("true", "false"):
+        return value.lower()
+    if value in _CHOICES.get(name, ()):
+        return value
+    raise _invalid(name)
+
+
+def _policy(name: str, text: str) -> str:
+    if len(text.encode()) > AWS_POLICY_BYTES_MAX:
+        raise _invalid(name, f"It is longer than {AWS_POLICY_BYTES_MAX} bytes")
+    try:
+        policy: Json = msgspec.json.decode(text, type=dict)
+    except (msgspec.DecodeError, RecursionError):
+        raise _invalid(name, "It is not a JSON object") from None
+    if name == "RedrivePolicy":
+        arn, count = policy.get("deadLetterTargetArn"), str(policy.get("maxReceiveCount", 10))
+        if not queue_in_arn(arn):
+            raise invalid_value(name, text, "Invalid value for deadLetterTargetArn")
+        if not _DIGITS.fullmatch(count) or not 1 <= int(count) <= 1_000:
+            raise invalid_value(name, text, "maxReceiveCount must be from 1 to 1000")
+        policy = {"deadLetterTargetArn": arn, "maxReceiveCount": int(count)}
+    elif name == "RedriveAllowPolicy":
+        permission, sources = policy.get("redrivePermission"), policy.get("sourceQueueArns", [])
+        if permission not in ("allowAll", "denyAll", "byQueue"):
+            raise invalid_value(name, text, "Invalid value for redrivePermission")
+        if not isinstance(sources, list) or not all(map(queue_in_arn, sources)):
+            raise invalid_value(name, text, "Invalid value for sourceQueueArns")
+    return msgspec.json.encode(policy).decode()
+
+
+async def _check_dead_letter_queue(context: Context, queue: str, policy: str) -> None:
+    target = queue_in_arn(msgspec.json.decode(policy)["deadLetterTargetArn"])
+    found = await context.describe(target) if target != queue else None
+    if found is None:
+        raise invalid_value("RedrivePolicy", policy, "Dead letter target does not exist")
+    if is_fifo(target) != is_fifo(queue):
+        reason = "Dead-letter queue must be same type of queue as the source"
+        raise invalid_value("RedrivePolicy", policy, reason)
+    allowed = msgspec.json.decode(found.settings.attributes.get("RedriveAllowPolicy", "{}"))
+    permission = allowed.get("redrivePermission", "allowAll")
+    is_named = queue in map(queue_in_arn, allowed.get("sourceQueueArns", ()))
+    if permission == "denyAll" or (permission == "byQueue" and not is_named):
+        reason = "The RedriveAllowPolicy of the dead-letter queue does not allow this source"
+        raise invalid_value("RedrivePolicy", policy, reason)
+
+
+def _invalid(name: str, reason: str = "") -> SqsError:
+    message = f"Invalid value for the parameter {name}."
+    return SqsError(
+        "InvalidAttributeValue", f"{message} Reason: {reason}." if reason else message
+    )

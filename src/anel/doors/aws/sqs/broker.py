@@ -1,0 +1,177 @@
+"""One node's way to the queues: batches the commands on each, and keeps its long polls."""
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import partial
+
+from anel.coordinator.fault import fault
+from anel.data.schema.schema import AWS
+from anel.doors.aws.errors import AwsError, ValidationError
+from anel.doors.aws.ring import Ring, call
+from anel.doors.aws.sqs import commands
+from anel.doors.aws.sqs.commands import Command, Delivery, Receive, Reply
+from anel.doors.aws.sqs.errors import SqsError
+from anel.doors.aws.sqs.follow_ups import (
+    CALLS,
+    FILLED,
+    QUEUES,
+    announce,
+    follow_up,
+    queue_program,
+)
+from anel.doors.kit.key_batcher import BatchDone, KeyBatcher, Request
+from anel.doors.kit.peer_calls import PeerCalls
+from anel.doors.kit.watches import LongPoll, Watches
+from anel.env import Callback
+from anel.errors import AnelError, OutcomeUnknown
+from anel.flow import Flow, Signal
+from anel.limits import KEY_BATCH_BYTES_MAX, SQS_SLICE_MESSAGES
+
+_MESSAGE_WEIGHT = KEY_BATCH_BYTES_MAX // SQS_SLICE_MESSAGES  # Bounds the messages in a batch.
+_SLICES_MAX = 16  # Of dead letters and gaps that one attempt to receive works through.
+# The door opens for its first client, and other nodes subscribe to it only at their next renewal.
+_UNSUBSCRIBED_NS = 10_000_000_000
+
+Found = list[Delivery] | AwsError
+
+
+class Broker:
+    """Shared by SQS and SNS."""
+
+    def __init__(self, ring: Ring) -> None:
+        self.ring = ring
+        self._backend = backend = ring.backend
+        self._batcher = KeyBatcher[str, Command](backend.post)
+        calls = PeerCalls(CALLS, backend.door_calls)
+        self._watches = Watches(backend, calls)
+        calls.functions[FILLED] = lambda _, key: self._watches.notify([key])
+        self._opened_ns = backend.now_ns()
+
+    def check_ring(self, service: str) -> None:
+        """Refuse a request if some node could not evaluate its programs."""
+        if not self._backend.uses_raft:
+            raise ValidationError(
+                f"{service} needs a ring that agrees by Raft groups, and this one uses Paxos "
+                "rounds; switch it with `anel ring --use-groups`"
+            )
+        # Once the tables exist they stay usable while a node is down and its release is unknown.
+        is_in_use = any(self._backend.table(AWS, name) for name in (QUEUES, "topics"))
+        if not is_in_use and not self._backend.all_nodes_support("QUEUES"):
+            raise ValidationError(
+                f"{service} is not available until all nodes run a release that has it; "
+                "`anel status` shows each node's release"
+            )
+
+    async def ask(self, name: str, command: Command) -> Reply:
+        """Run a command and its follow-ups.
+
+        Raises:
+            SqsError: The queue refused it.
+        """
+        reply = await self.run(name, command)
+        if reply.refusal:
+            raise SqsError(reply.refusal.code, reply.refusal.message)
+        with suppress(AnelError):  # The command has succeeded, and the sweeper does the rest.
+            await follow_up(self.ring, self.run, name, reply)
+        return reply
+
+    async def run(self, name: str, command: Command) -> Reply:
+        def submit(done: Callable[[bytes | AnelError], None]) -> None:
+            self._batcher.submit(name, Request(command, _weight(command), done), self._execute)
+
+        try:
+            reply = commands.decode_reply(await call(submit))
+        except OutcomeUnknown:
+            self._notify(name)
+            raise
+        if reply.has_filled:
+            self._notify(name)
+        return reply
+
+    async def receive(
+        self,
+        name: str,
+        command: Receive,
+        wait_s: int | None,
+        when_gone: Callable[[Callback], None],
+    ) -> list[Delivery]:
+        """Receive messages, waiting for them up to `wait_s` or else the queue's default."""
+        reply = await self._receive_now(name, command)
+        wait_s = reply.wait_s if wait_s is None else wait_s
+        if reply.deliveries or not wait_s:
+            return reply.deliveries
+        ended: Signal[Found | AnelError | None] = Signal()
+        attempt = partial(self._attempt, name, command)
+        poll = LongPoll[Found](
+            self._watches, [name.encode()], attempt, ended.fire, timeout_ms=1000 * wait_s
+        )
+        is_gone = False
+
+        def leave() -> None:
+            nonlocal is_gone
+            is_gone = True
+            poll.cancel()
+
+        when_gone(leave)
+        poll.start()
+        found = await ended or []
+        if isinstance(found, Exception):
+            raise found
+        if found and is_gone:
+            await self._release(name, found)
+            return []
+        if found:  # More may be ready, and only the first message of a list wakes a poll.
+            self._watches.notify([name.encode()])
+        return found
+
+    async def _release(self, name: str, deliveries: list[Delivery]) -> None:
+        """Make messages visible again that were taken for a client who will not get them."""
+        await self.run(name, commands.ChangeVisibility([(d.receipt, 0) for d in deliveries]))
+
+    async def _receive_now(self, name: str, command: Receive) -> Reply:
+        for _ in range(_SLICES_MAX):
+            reply = await self.ask(name, command)
+            if not reply.is_unfinished:
+                return reply
+        self._notify(name)  # A long poll carries on.
+        return reply
+
+    def _attempt(
+        self, name: str, command: Receive, done: Callable[[Found | AnelError | None], None]
+    ) -> None:
+        async def attempt() -> None:
+            found: Found | AnelError | None
+            try:
+                found = (await self._receive_now(name, command)).deliveries or None
+            except AwsError as error:
+                found = error
+            except Exception as error:  # noqa: BLE001 - Whatever it is, it fails this poll alone.
+                found = fault(error)
+            done(found)
+
+        Flow(self._backend, attempt)
+
+    def _execute(self, name: str, batch: Sequence[Command], done: BatchDone) -> None:
+        def ended(answer: bytes | AnelError) -> None:
+            done(answer if isinstance(answer, AnelError) else commands.decode_replies(answer))
+
+        self.ring.submit(*queue_program(self.ring, name, batch), ended)
+
+    def _notify(self, name: str) -> None:
+        if self._backend.now_ns() - self._opened_ns < _UNSUBSCRIBED_NS:
+            announce(self._backend, name)
+        else:
+            self._watches.notify([name.encode()])
+
+
+def _weight(command: Command) -> int:
+    match command:
+        case commands.Send(sent):
+            return sum(max(entry.message.size_bytes, _MESSAGE_WEIGHT) for entry in sent)
+        case commands.Receive(count):
+            return count * _MESSAGE_WEIGHT
+        case commands.Delete(receipts):
+            return len(receipts) * _MESSAGE_WEIGHT
+        case commands.ChangeVisibility(timeouts_s):
+            return len(timeouts_s) * _MESSAGE_WEIGHT
+    return _MESSAGE_WEIGHT

@@ -1,0 +1,258 @@
+"""The language QUEUE: what a program asks of one queue, and what it is answered.
+
+These types travel between nodes, and some are stored: add fields only at the end, with defaults.
+"""
+
+from typing import NamedTuple, TypeAlias
+
+import msgspec
+
+DEFAULT_ATTRIBUTES = {
+    "DelaySeconds": "0",
+    "MaximumMessageSize": "1048576",
+    "MessageRetentionPeriod": "345600",
+    "ReceiveMessageWaitTimeSeconds": "0",
+    "VisibilityTimeout": "30",
+    "SqsManagedSseEnabled": "false",
+}
+FIFO_ATTRIBUTES = {
+    "FifoQueue": "true",
+    "ContentBasedDeduplication": "false",
+    "DeduplicationScope": "queue",
+    "FifoThroughputLimit": "perQueue",
+}
+
+
+def is_fifo(queue_name: str) -> bool:
+    return queue_name.endswith(".fifo")
+
+
+class _Record(msgspec.Struct, array_like=True):
+    pass
+
+
+class Attribute(NamedTuple):
+    """A message attribute; text and numbers are in UTF-8."""
+
+    data_type: str
+    value: bytes
+
+
+class Message(_Record):
+    """What a sender gave. The queue fills in `id` and `sent_ms` unless they are set.
+
+    Attributes:
+        source, earlier_receives: Of a dead letter: where it came from, and its receives there.
+    """
+
+    body: str
+    attributes: dict[str, Attribute]
+    sender: str
+    group: str = ""
+    deduplication_id: str = ""
+    trace_header: str = ""
+    id: str = ""
+    sent_ms: int = 0
+    source: str = ""
+    earlier_receives: int = 0
+
+    @property
+    def size_bytes(self) -> int:
+        """The size as AWS counts it."""
+        return len(self.body.encode()) + sum(
+            len(name) + len(data_type.encode()) + len(value)
+            for name, (data_type, value) in self.attributes.items()
+        )
+
+
+class Entry(_Record):
+    """A message to send; `move_id` deduplicates one that comes from another queue."""
+
+    message: Message
+    delay_s: int | None = None
+    move_id: str = ""
+
+
+class Receipt(NamedTuple):
+    """Names one delivery of a message."""
+
+    number: int
+    stamp: int
+
+
+class Settings(_Record):
+    """A queue's configuration; `attributes` are complete, and in their canonical form."""
+
+    attributes: dict[str, str]
+    tags: dict[str, str]
+    created_ms: int
+    modified_ms: int
+    first_number: int
+
+
+class MoveTask(_Record):
+    """A redrive of a dead-letter queue; without `destination`, to each message's source."""
+
+    destination: str
+    rate_per_s: int
+    id: int = 0
+    status: str = "RUNNING"
+    started_ms: int = 0
+    to_move: int = 0
+    moved: int = 0
+    next_ms: int = 0
+    failure: str = ""
+
+
+class Create(_Record, tag=0):
+    attributes: dict[str, str]
+    tags: dict[str, str]
+
+
+class Configure(_Record, tag=1):
+    """Changes attributes and tags. An empty attribute is removed, as is a tag that is None."""
+
+    attributes: dict[str, str]
+    tags: dict[str, str | None]
+
+
+class Describe(_Record, tag=2):
+    pass
+
+
+class Purge(_Record, tag=3):
+    deletes_queue: bool
+
+
+class Send(_Record, tag=4):
+    entries: list[Entry]
+
+
+class Receive(_Record, tag=5):
+    count: int
+    visibility_s: int | None
+    attempt_id: str
+
+
+class Delete(_Record, tag=6):
+    receipts: list[Receipt]
+
+
+class ChangeVisibility(_Record, tag=7):
+    timeouts_s: list[tuple[Receipt, int]]
+
+
+class StartRedrive(_Record, tag=8):
+    task: MoveTask
+
+
+class CancelRedrive(_Record, tag=9):
+    task_id: int
+
+
+class Resume(_Record, tag=10):
+    """Does whatever is due for a row."""
+
+    suffix: bytes
+
+
+class EndMove(_Record, tag=11):
+    """Deletes a message that its target has stored, or takes it back if there is no target."""
+
+    receipt: Receipt
+    has_arrived: bool
+
+
+class EndListing(_Record, tag=12):
+    version: int
+
+
+Command: TypeAlias = (
+    Create
+    | Configure
+    | Describe
+    | Purge
+    | Send
+    | Receive
+    | Delete
+    | ChangeVisibility
+    | StartRedrive
+    | CancelRedrive
+    | Resume
+    | EndMove
+    | EndListing
+)
+
+
+class Refusal(_Record, tag=0):
+    """An error of SQS, for a command or for one of its entries."""
+
+    code: str
+    message: str
+
+
+class Sent(_Record, tag=1):
+    id: str
+    number: int
+
+
+class Delivery(_Record):
+    message: Message
+    receipt: Receipt
+    receives: int
+    first_received_ms: int
+
+
+class Parcel(_Record):
+    """A message on its way to another queue."""
+
+    receipt: Receipt
+    target: str
+    entry: Entry
+
+
+class Listing(_Record):
+    """What the list of queues is to say about this one."""
+
+    version: int
+    exists: bool
+    dead_letter_queue: str
+
+
+class Description(_Record):
+    settings: Settings
+    waiting: int
+    delayed: int
+    in_flight: int
+    tasks: list[MoveTask]
+
+
+class Reply(msgspec.Struct, omit_defaults=True):
+    """The answer to any command.
+
+    Attributes:
+        results: One for each entry of the command; None is a plain success.
+        wait_s: After a receive, the queue's default length of a long poll.
+        moving, parcel, listing: Work that the caller should do now; see `follow_ups`.
+        is_unfinished: The command stopped after one slice of its work, and should be repeated.
+        has_filled: The command gave an empty ready list something to receive.
+    """
+
+    refusal: Refusal | None = None
+    results: list[Sent | Refusal | None] = []
+    deliveries: list[Delivery] = []
+    description: Description | None = None
+    wait_s: int = 0
+    moving: list[bytes] = []
+    parcel: Parcel | None = None
+    listing: Listing | None = None
+    is_unfinished: bool = False
+    has_filled: bool = False
+
+
+NO_QUEUE = Refusal("QueueDoesNotExist", "The specified queue does not exist.")
+
+encode = msgspec.msgpack.encode
+decode_commands = msgspec.msgpack.Decoder(tuple[str, list[Command]]).decode
+decode_replies = msgspec.msgpack.Decoder(list[bytes]).decode
+decode_reply = msgspec.msgpack.Decoder(Reply).decode

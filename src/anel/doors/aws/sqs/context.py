@@ -1,0 +1,90 @@
+"""What every operation of SQS works with: the caller, and the ways to name a queue."""
+
+import re
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any, NamedTuple
+
+from anel.data.schema.schema import AWS
+from anel.doors.aws.service import ACCOUNT, Caller
+from anel.doors.aws.shapes import Json, Shape, Structure, Text
+from anel.doors.aws.sqs.broker import Broker
+from anel.doors.aws.sqs.commands import NO_QUEUE, Command, Describe, Description, Reply
+from anel.doors.aws.sqs.errors import SqsError, invalid_value, missing
+from anel.doors.aws.sqs.follow_ups import QUEUES
+from anel.security.permissions import Permission, table_path
+
+RESOURCE = table_path(AWS, QUEUES)  # Permissions are on all queues together.
+_NAME = re.compile(r"[A-Za-z0-9_-]{1,80}|[A-Za-z0-9_-]{1,75}\.fifo")
+_ARN = re.compile(rf"arn:aws[a-z-]*:sqs:[a-z0-9-]*:[0-9]*:({_NAME.pattern})")
+
+
+class Context(NamedTuple):
+    broker: Broker
+    caller: Caller
+
+    def url(self, name: str) -> str:
+        scheme = "https" if self.caller.is_secure else "http"
+        return f"{scheme}://{self.caller.host}/{ACCOUNT}/{name}"
+
+    def arn(self, name: str) -> str:
+        return self.caller.arn("sqs", name)
+
+    async def ask(self, request: Json, command: Command) -> Reply:
+        """Run a command on the request's queue."""
+        return await self.broker.ask(queue_of(request), command)
+
+    async def describe(self, name: str) -> Description | None:
+        return (await self.broker.run(name, Describe())).description
+
+    async def existing(self, name: str) -> Description:
+        description = await self.describe(name) if is_queue_name(name) else None
+        if description is None:
+            raise SqsError(NO_QUEUE.code, NO_QUEUE.message)
+        return description
+
+
+class Operation(NamedTuple):
+    """An operation; its shape checks only JSON types, since SQS words its own errors."""
+
+    run: Callable[[Context, Json], Awaitable[Json]]
+    shape: Structure
+    permissions: tuple[Permission, ...]
+
+
+def operation(
+    run: Callable[[Context, Json], Awaitable[Json]],
+    members: Mapping[str, Shape],
+    *permissions: Permission,
+) -> Operation:
+    return Operation(run, Structure({"QueueUrl": Text(), **members}), permissions)
+
+
+def is_queue_name(name: str) -> bool:
+    return bool(_NAME.fullmatch(name))
+
+
+def queue_of(request: Json) -> str:
+    """Return the last part of the request's QueueUrl; its host and account do not matter."""
+    name: str = required(request, "QueueUrl").rstrip("/").rpartition("/")[2]
+    if not is_queue_name(name):
+        raise SqsError(NO_QUEUE.code, NO_QUEUE.message)
+    return name
+
+
+def queue_in_arn(arn: object) -> str:
+    """Return the name in a queue's ARN, or "" if it is none."""
+    found = _ARN.fullmatch(arn) if isinstance(arn, str) else None
+    return found[1] if found else ""
+
+
+def required(request: Json, member: str) -> Any:
+    if request.get(member) in (None, "", [], {}):
+        raise missing(member)
+    return request[member]
+
+
+def bounded(request: Json, member: str, least: int, most: int) -> int | None:
+    value: int | None = request.get(member)
+    if value is not None and not least <= value <= most:
+        raise invalid_value(member, value, f"Must be between {least} and {most}, if provided")
+    return value

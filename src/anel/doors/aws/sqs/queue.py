@@ -1,0 +1,218 @@
+"""The life of a queue's messages, within one program.
+
+::
+
+    DELAYED -> WAITING <-> IN_FLIGHT        any of them -> removed
+                      <-> MOVING
+
+A receive pops the ready list, and the sweeper pushes messages back when their time has come, so
+nothing ever scans. A standard queue lists every waiting message. A FIFO queue lists only the first
+message of each group that is not blocked. A message that is removed while it is listed leaves a
+gap, which is skipped once.
+"""
+
+from collections.abc import Iterator
+
+from anel.doors.aws.sqs.commands import Message, Settings, is_fifo
+from anel.doors.aws.sqs.rows import (
+    Group,
+    Head,
+    Phase,
+    QueueRows,
+    State,
+    body_row,
+    group_row,
+    ready_row,
+    state_row,
+)
+from anel.limits import SQS_SLICE_MESSAGES
+
+_TAKEN = (Phase.IN_FLIGHT, Phase.MOVING)
+
+
+class Queue:
+    """The messages of a queue that exists."""
+
+    def __init__(
+        self, name: str, rows: QueueRows, head: Head, settings: Settings, now_ms: int
+    ) -> None:
+        self.name = name
+        self.rows = rows
+        self.head = head
+        self.settings = settings
+        self.now_ms = now_ms
+
+    @property
+    def has_ready(self) -> bool:
+        return self.head.first < self.head.end
+
+    def setting(self, attribute: str) -> int:
+        return int(self.settings.attributes[attribute])
+
+    def state(self, number: int) -> State | None:
+        state = self.rows.get(state_row(number), State) if number else None
+        return state if state and state.generation == self.head.generation else None
+
+    def message(self, state: State) -> Message:
+        message = self.rows.get(body_row(state.number), Message)
+        assert message is not None
+        return message
+
+    def group(self, state: State) -> Group | None:
+        return self.rows.get(self._group_row(state), Group) if state.group else None
+
+    def has_expired(self, state: State) -> bool:
+        return self._expiry_ms(state) <= self.now_ms
+
+    def add(self, message: Message, delay_ms: int) -> int:
+        """Append a message, and return its number."""
+        number = self.head.next_number
+        self.head.next_number += 1
+        self.head.counts[Phase.WAITING] += 1
+        self.rows.put(body_row(number), message)
+        state = State(number, self.head.generation, message.sent_ms)
+        if is_fifo(self.name):
+            state.group = message.group
+            self._link(state)
+        self.enter(state, Phase.DELAYED if delay_ms else Phase.WAITING, self.now_ms + delay_ms)
+        return number
+
+    def enter(self, state: State, phase: Phase, until_ms: int = 0) -> None:
+        """Move a message into a phase, or change when its present phase ends."""
+        self._uncount(state)
+        self.head.counts[phase] += 1
+        state.phase, state.until_ms = phase, until_ms
+        self.save(state)
+        if group := self.group(state):
+            others = [number for number in group.taken if number != state.number]
+            group.taken = sorted([*others, state.number]) if phase in _TAKEN else others
+            self._save_group(state, group)
+        else:
+            self._offer(state)
+
+    def remove(self, state: State) -> None:
+        self._uncount(state)
+        _erase(self.rows, state)
+        if state.position == self.head.first:
+            self.head.first += 1
+        if group := self.group(state):
+            self._unlink(state, group)
+
+    def save(self, state: State) -> None:
+        due_ms = self._expiry_ms(state)
+        if state.phase is not Phase.WAITING:
+            due_ms = min(due_ms, state.until_ms)
+        self.rows.put(state_row(state.number), state, due_ms=due_ms)
+
+    def pop(self) -> Iterator[State]:
+        """Take messages off the ready list; the caller must move each into another phase."""
+        for _ in range(SQS_SLICE_MESSAGES):
+            if not self.has_ready:
+                return
+            position = self.head.first
+            self.head.first += 1
+            state = self.state(self.rows.get(ready_row(position), int) or 0)
+            self.rows.delete(ready_row(position))
+            if state is None or state.position != position:
+                continue
+            state.position = 0
+            if self.has_expired(state):
+                self.remove(state)
+            else:
+                yield state
+
+    def run_from(self, first: State) -> Iterator[State]:
+        """Yield a popped message, and those that wait right behind it in its FIFO group."""
+        state: State | None = first
+        while state and state.phase is Phase.WAITING and not self.has_expired(state):
+            yield state
+            state = self.state(state.next)
+
+    def _expiry_ms(self, state: State) -> int:
+        return state.sent_ms + 1000 * self.setting("MessageRetentionPeriod")
+
+    def _uncount(self, state: State) -> None:
+        # `anel restore --merge` can bring back a deleted message, which the head does not count.
+        self.head.counts[state.phase] = max(0, self.head.counts[state.phase] - 1)
+
+    def _offer(self, state: State) -> None:
+        if state.phase is Phase.WAITING and state.position < self.head.first:
+            state.position = self.head.end
+            self.head.end += 1
+            self.rows.put(ready_row(state.position), state.number)
+            self.save(state)
+
+    def _group_row(self, state: State) -> bytes:
+        return group_row(state.generation, state.group)
+
+    def _save_group(self, member: State, group: Group) -> None:
+        first = self.state(group.first)
+        self.rows.put(self._group_row(member), group if first else None)
+        if first and not group.taken:
+            self._offer(first)
+
+    def _link(self, state: State) -> None:
+        group = self.group(state)
+        if group and (last := self.state(group.last)):
+            state.previous = last.number
+            last.next = group.last = state.number
+            self.save(last)
+        else:
+            self.rows.put(self._group_row(state), Group(state.number, state.number))
+
+    def _unlink(self, state: State, group: Group) -> None:
+        before, after = self.state(state.previous), self.state(state.next)
+        if before and before.next == state.number:
+            before.next = state.next
+            self.save(before)
+        if after and after.previous == state.number:
+            after.previous = state.previous
+            self.save(after)
+        if group.first == state.number:
+            group.first = state.next
+        if group.last == state.number:
+            group.last = state.previous
+        group.taken = [number for number in group.taken if number != state.number]
+        self._save_group(state, group)
+
+
+def purge(head: Head) -> None:
+    """Disown all messages at once; their rows are removed later, a slice at a time."""
+    if head.purged_first == head.purged_end:
+        head.purged_first = head.first
+    head.purged_end = head.first = head.end
+    head.generation += 1
+    head.counts = [0] * len(Phase)
+
+
+def remove_purged(rows: QueueRows, head: Head, now_ms: int) -> None:
+    """Remove a slice of the purged ready list. Other messages go when they become due."""
+    end = min(head.purged_first + SQS_SLICE_MESSAGES, head.purged_end)
+    for position in range(head.purged_first, end):
+        if number := rows.get(ready_row(position), int):
+            rows.delete(ready_row(position))
+            state = rows.get(state_row(number), State)
+            if state and state.generation != head.generation:
+                remove_chain(rows, state, 1, now_ms)
+    head.purged_first = end
+
+
+def remove_chain(rows: QueueRows, first: State, count: int, now_ms: int) -> None:
+    """Remove `count` purged messages of a group from one on, and make the next one due."""
+    if first.group:
+        rows.delete(group_row(first.generation, first.group))
+    state = first
+    for _ in range(count):
+        _erase(rows, state)
+        following = rows.get(state_row(state.next), State) if state.next else None
+        if following is None:
+            return
+        state = following
+    rows.put(state_row(state.number), state, due_ms=now_ms)
+
+
+def _erase(rows: QueueRows, state: State) -> None:
+    rows.delete(state_row(state.number))
+    rows.delete(body_row(state.number))
+    if state.position:
+        rows.delete(ready_row(state.position))

@@ -1,0 +1,182 @@
+"""How a queue is stored: the rows of its partition, each with one value in MessagePack.
+
+::
+
+    body, number       a message; written once
+    state, number      where the message is in its life; always due at some time
+    ready, position    the number of a message that can be received
+    group, name        the ends of a FIFO group's chain of messages
+    memo, digest       a deduplication id or a receive attempt; expires
+    tasks              the latest redrives; due while one is running
+    settings           attributes and tags; missing once the queue is deleted
+    head               counters; due while purged rows or a new listing are left to handle
+
+The head sorts last, so that a restore brings it after the rows that it counts.
+"""
+
+from enum import IntEnum
+from hashlib import blake2b
+from typing import Any, TypeVar
+
+import msgspec
+
+from anel.data import row
+from anel.data.mutation import ROW
+from anel.data.types.scalars import BLOB
+from anel.derived.due_index import due_cell
+from anel.programs.program import Moment
+from anel.programs.rows import Rows
+from anel.storage.store import Record
+
+T = TypeVar("T")
+
+_CELL = b"\0entry"  # On disk, like the suffixes and the types below: never change.
+
+
+def _suffix(key: bytes) -> bytes:
+    return ROW + BLOB.sort_key(key)
+
+
+TASKS, SETTINGS, HEAD = _suffix(b"t"), _suffix(b"y"), _suffix(b"z")
+
+
+def body_row(number: int) -> bytes:
+    return _suffix(b"b%016x" % number)
+
+
+def state_row(number: int) -> bytes:
+    return _suffix(b"s%016x" % number)
+
+
+def ready_row(position: int) -> bytes:
+    return _suffix(b"r%016x" % position)
+
+
+def group_row(generation: int, name: str) -> bytes:
+    return _suffix(b"g%x/%s" % (generation, name.encode()))
+
+
+def memo_row(*parts: object) -> bytes:
+    return _suffix(b"m" + blake2b(msgspec.msgpack.encode(parts), digest_size=16).digest())
+
+
+class Phase(IntEnum):
+    WAITING = 0
+    DELAYED = 1
+    IN_FLIGHT = 2
+    MOVING = 3
+
+
+class State(msgspec.Struct, array_like=True):
+    """Everything about a message that changes.
+
+    Attributes:
+        group, previous, next: Its place in a FIFO group; 0 is the end of the chain.
+        until_ms: When its phase ends, unless it is waiting.
+        position: Its place in the ready list, or 0.
+        stamp: Of the program that last delivered it or began to move it.
+        target, task_id: While it is moving: where to, and for which redrive, if any.
+        is_returned: Its dead-letter queue was missing, so the next receive delivers it.
+    """
+
+    number: int
+    generation: int
+    sent_ms: int
+    group: str = ""
+    previous: int = 0
+    next: int = 0
+    phase: Phase = Phase.WAITING
+    until_ms: int = 0
+    position: int = 0
+    stamp: int = 0
+    receives: int = 0
+    first_received_ms: int = 0
+    received_ms: int = 0
+    target: str = ""
+    task_id: int = 0
+    is_returned: bool = False
+
+
+class Group(msgspec.Struct, array_like=True):
+    """A FIFO group that has messages; it is blocked while any is `taken`: in flight or moving."""
+
+    first: int
+    last: int
+    taken: list[int] = []
+
+
+class Head(msgspec.Struct, array_like=True):
+    """A queue's counters. It outlives the queue, so that no number is ever used twice.
+
+    Attributes:
+        generation: A purge starts a new one; messages of the others only await removal.
+        first, end: The bounds of the ready list.
+        purged_first, purged_end: The bounds of purged entries of the list that are still stored.
+        counts: Of messages, by phase.
+        version, listed_version: Of the queue's listing: the latest, and the latest published.
+    """
+
+    generation: int
+    next_number: int
+    first: int
+    end: int
+    purged_first: int = 0
+    purged_end: int = 0
+    counts: list[int] = msgspec.field(default_factory=lambda: [0] * len(Phase))
+    version: int = 0
+    listed_version: int = 0
+
+
+class QueueRows:
+    """The rows of one queue as objects; changes are collected until the program ends."""
+
+    def __init__(self, rows: Rows, moment: Moment) -> None:
+        self._rows = rows
+        self._moment = moment
+        self._values: dict[bytes, Any] = {}
+        self._changed: dict[bytes, tuple[int | None, int | None]] = {}
+
+    @property
+    def is_changed(self) -> bool:
+        return bool(self._changed)
+
+    def get(self, suffix: bytes, kind: type[T]) -> T | None:
+        if suffix not in self._values:
+            live = row.live(row.decode(self._rows.read(suffix)), self._moment.now_ms)
+            cell = live.cells.get((_CELL, b""))
+            self._values[suffix] = cell and msgspec.msgpack.decode(cell.value, type=kind)
+        value: T | None = self._values[suffix]
+        return value
+
+    def put(
+        self,
+        suffix: bytes,
+        value: object,
+        *,
+        due_ms: int | None = None,
+        expiry_ms: int | None = None,
+    ) -> None:
+        self._values[suffix] = value
+        self._changed[suffix] = due_ms, expiry_ms
+
+    def delete(self, suffix: bytes) -> None:
+        self.put(suffix, None)
+
+    def records(self) -> tuple[Record, ...]:
+        return tuple(
+            (suffix, row.encode(self._entries(suffix, *times)))
+            for suffix, times in self._changed.items()
+        )
+
+    def _entries(
+        self, suffix: bytes, due_ms: int | None, expiry_ms: int | None
+    ) -> list[row.Entry]:
+        now = self._moment.timestamp
+        if self._values[suffix] is None:
+            return [row.row_deletion(now, now)]
+        value = msgspec.msgpack.encode(self._values[suffix])
+        if expiry_ms is not None:
+            return [row.expiring_cell(_CELL, value, now, expiry_ms)]
+        if due_ms is None and suffix not in (HEAD, TASKS):
+            return [row.cell(_CELL, value, now)]
+        return [row.cell(_CELL, value, now), due_cell(due_ms, now)]
