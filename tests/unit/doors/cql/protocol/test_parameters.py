@@ -1,5 +1,7 @@
 """What comes with a statement: every combination is read back, every cut is refused."""
 
+from types import SimpleNamespace
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -16,7 +18,10 @@ VALUES = st.lists(st.one_of(st.none(), st.just(UNSET), st.binary(max_size=20)), 
 
 
 def parameters() -> Request:
-    return Request.__new__(Request)
+    """Return a request of a node whose clock is right, so that a driver's timestamp stands."""
+    request, backend = Request.__new__(Request), SimpleNamespace(timestamps_lead=lambda: False)
+    request.session = SimpleNamespace(door=SimpleNamespace(backend=backend))
+    return request
 
 
 def written_value(value: Value) -> bytes:

@@ -8,7 +8,7 @@ from anel.doors.aws.shapes import Json
 from anel.limits import DYNAMODB_PLACEHOLDER_BYTES_MAX, DYNAMODB_SUBSTITUTION_BYTES_MAX
 
 NAMES, VALUES = "ExpressionAttributeNames", "ExpressionAttributeValues"
-_KEY_PATTERNS = {NAMES: re.compile(r"#\w+", re.ASCII), VALUES: re.compile(r":\w+", re.ASCII)}
+_KEY_PATTERNS = {NAMES: re.compile(r"#\w++", re.ASCII), VALUES: re.compile(r":\w++", re.ASCII)}
 
 
 class Placeholders:

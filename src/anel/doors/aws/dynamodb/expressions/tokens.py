@@ -5,7 +5,7 @@ import re
 from anel.doors.aws.errors import ValidationError
 
 END = "<EOF>"
-_TOKEN = re.compile(r"[#:]\w+|[A-Za-z]\w*|[0-9]+|<>|<=|>=|\S", re.ASCII)
+_TOKEN = re.compile(r"[#:]\w++|[A-Za-z]\w*+|[0-9]++|<>|<=|>=|\S", re.ASCII)
 
 
 class Tokens:
