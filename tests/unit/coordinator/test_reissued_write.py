@@ -57,6 +57,7 @@ def test_a_partition_that_others_go_on_writing_is_deleted_all_the_same(
     assert outcome == [None]
     cluster.run()
     assert acked == [None]
+    monkeypatch.undo()  # Reads take turns by the same slice.
     assert node.get(suffix=suffixes[0]) == [None] or copies > 1
 
 

@@ -15,7 +15,7 @@ from anel.security.permissions import Permission, table_path
 
 RESOURCE = table_path(AWS, QUEUES)  # Permissions are on all queues together.
 _NAME = re.compile(r"[A-Za-z0-9_-]{1,80}|[A-Za-z0-9_-]{1,75}\.fifo")
-_ARN = re.compile(rf"arn:aws[a-z-]*:sqs:[a-z0-9-]*:[0-9]*:({_NAME.pattern})")
+_ARN = re.compile(rf"arn:aws[a-z-]*+:sqs:[a-z0-9-]*+:[0-9]*+:({_NAME.pattern})")
 
 
 class Context(NamedTuple):

@@ -22,7 +22,7 @@ from anel.doors.aws.sqs.follow_ups import queue_list
 from anel.limits import AWS_TAGS_MAX, SQS_LISTED_MAX
 from anel.security.permissions import Permission
 
-_TASK_HANDLE = re.compile(r"([0-9]{1,18})@(.+)")
+_TASK_HANDLE = re.compile(r"([0-9]{1,18})@(.++)")
 
 
 async def _create_queue(context: Context, request: Json) -> Json:
