@@ -117,7 +117,7 @@ def drained(steps: Generator[None, None, T]) -> T:
 
 
 async def gather(
-    env: Env, flows: Sequence[Callable[[], Coroutine[Signal[Any], None, T]]]
+    env: Scheduler, flows: Sequence[Callable[[], Coroutine[Signal[Any], None, T]]]
 ) -> list[T]:
     """Run flows concurrently and return their results in order; they end with whoever waits."""
     ends: list[Signal[T]] = [Signal() for _ in flows]

@@ -300,6 +300,14 @@ SQS_LISTED_MAX = 1_000
 SQS_RECEIVED_BYTES_MAX = 2 * MIB  # A receive takes no further message once it has this much.
 SQS_SLICE_MESSAGES = 64  # That one program works through before others run.
 
+# SNS. The first is AWS's own quota.
+SNS_MESSAGE_BYTES_MAX = 256 * KIB  # With its attributes; also of a whole batch.
+SNS_ATTRIBUTES_MAX = 100
+SNS_SUBSCRIPTIONS_MAX = 100  # Of one topic: a publish waits for all of them.
+SNS_TOPIC_BYTES_MAX = 256 * KIB  # With its subscriptions: each publish reads it all.
+SNS_FILTER_CONDITIONS_MAX = 150
+SNS_FILTER_STEPS_MAX = 20_000  # Comparisons of one policy with one message: about 10 ms.
+
 # DynamoDB. A number without a reason is AWS's own quota.
 DYNAMODB_ITEM_BYTES_MAX = 400 * KIB
 DYNAMODB_PARTITION_KEY_BYTES_MAX = 2 * KIB

@@ -9,6 +9,7 @@ from anel.doors.aws.dynamodb.service import DynamoDb
 from anel.doors.aws.dynamodb.streams import service as streams
 from anel.doors.aws.ring import Ring
 from anel.doors.aws.service import Service
+from anel.doors.aws.sns.service import Sns
 from anel.doors.aws.sqs.broker import Broker
 from anel.doors.aws.sqs.service import Sqs
 from anel.doors.aws.sts import Sts
@@ -31,6 +32,7 @@ def open_door(host: AwsHost) -> OpenDoor:
         "DynamoDB_20120810": DynamoDb(ring),
         "DynamoDBStreams_20120810": DynamoDb(ring, streams.OPERATIONS),
         "AmazonSQS": Sqs(broker),
+        "2010-03-31": Sns(broker, host.draw),
         "2011-06-15": Sts(),
     }
     door = AwsDoor(host.backend, services, Gate(host.names), host.draw)

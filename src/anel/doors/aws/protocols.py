@@ -138,6 +138,7 @@ class QueryExchange:
 def _fill(element: Element, content: Any) -> None:
     if isinstance(content, dict):
         for name, member in content.items():
-            _fill(SubElement(element, name), member)
+            for each in member if isinstance(member, list) else [member]:
+                _fill(SubElement(element, name), each)
     else:
         element.text = str(content)

@@ -27,6 +27,7 @@ from anel.errors import AnelError, OutcomeUnknown
 from anel.flow import Flow, Signal
 from anel.limits import KEY_BATCH_BYTES_MAX, SQS_SLICE_MESSAGES
 
+TOPICS = "topics"
 _MESSAGE_WEIGHT = KEY_BATCH_BYTES_MAX // SQS_SLICE_MESSAGES  # Bounds the messages in a batch.
 _SLICES_MAX = 16  # Of dead letters and gaps that one attempt to receive works through.
 # The door opens for its first client, and other nodes subscribe to it only at their next renewal.
@@ -55,7 +56,7 @@ class Broker:
                 "rounds; switch it with `anel ring --use-groups`"
             )
         # Once the tables exist they stay usable while a node is down and its release is unknown.
-        is_in_use = any(self._backend.table(AWS, name) for name in (QUEUES, "topics"))
+        is_in_use = any(self._backend.table(AWS, name) for name in (QUEUES, TOPICS))
         if not is_in_use and not self._backend.all_nodes_support("QUEUES"):
             raise ValidationError(
                 f"{service} is not available until all nodes run a release that has it; "
@@ -129,6 +130,7 @@ class Broker:
         await self.run(name, commands.ChangeVisibility([(d.receipt, 0) for d in deliveries]))
 
     async def _receive_now(self, name: str, command: Receive) -> Reply:
+        reply = Reply()
         for _ in range(_SLICES_MAX):
             reply = await self.ask(name, command)
             if not reply.is_unfinished:
@@ -174,4 +176,5 @@ def _weight(command: Command) -> int:
             return len(receipts) * _MESSAGE_WEIGHT
         case commands.ChangeVisibility(timeouts_s):
             return len(timeouts_s) * _MESSAGE_WEIGHT
-    return _MESSAGE_WEIGHT
+        case _:
+            return _MESSAGE_WEIGHT

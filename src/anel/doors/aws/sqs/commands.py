@@ -66,11 +66,15 @@ class Message(_Record):
 
 
 class Entry(_Record):
-    """A message to send; `move_id` deduplicates one that comes from another queue."""
+    """A message to send.
+
+    Attributes:
+        once: Deduplicates a message that a FIFO topic or another queue has already accepted.
+    """
 
     message: Message
     delay_s: int | None = None
-    move_id: str = ""
+    once: str = ""
 
 
 class Receipt(NamedTuple):

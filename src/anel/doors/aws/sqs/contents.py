@@ -34,20 +34,22 @@ def check_body(body: str) -> None:
         )
 
 
-def identifier(request: Json, member: str) -> str:
+def identifier(request: Mapping[str, str], member: str) -> str:
     """Return a group, deduplication or attempt id, or "" if the request has none."""
-    value: str = request.get(member, "")
+    value = request.get(member, "")
     if member in request and not _IDENTIFIER.fullmatch(value):
         reason = f"{member} can only include alphanumeric and punctuation characters. 1 to 128 in length"
         raise invalid_value(member, value, reason)
     return value
 
 
-def parse_attributes(given: Mapping[str, Json]) -> dict[str, Attribute]:
-    if len(given) > SQS_ATTRIBUTES_MAX:
+def parse_attributes(
+    given: Mapping[str, Json], count_max: int = SQS_ATTRIBUTES_MAX
+) -> dict[str, Attribute]:
+    if len(given) > count_max:
         raise invalid(
             f"Number of message attributes [{len(given)}] exceeds the allowed maximum "
-            f"[{SQS_ATTRIBUTES_MAX}]."
+            f"[{count_max}]."
         )
     return {name: _attribute(name, value) for name, value in given.items()}
 

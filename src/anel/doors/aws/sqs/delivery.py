@@ -26,8 +26,8 @@ _MEMO_MS = 300_000  # AWS's deduplication interval.
 def send(queue: Queue, entry: Entry) -> Sent | Refusal:
     message, attributes = replace(entry.message), queue.settings.attributes
     memo = b""
-    if entry.move_id:
-        memo = memo_row(queue.settings.first_number, "move", entry.move_id)
+    if entry.once:
+        memo = memo_row(queue.settings.first_number, "once", entry.once)
     elif message.size_bytes > (size_max := queue.setting("MaximumMessageSize")):
         return _invalid(
             "One or more parameters are invalid. "

@@ -46,7 +46,9 @@ class _Evaluation:
             return self._create(command, head, settings)
         if head is None:  # Due rows wait: a restore may be about to bring the head.
             return Reply(NO_QUEUE)
-        queue = settings and Queue(self._name, self._rows, head, settings, self._now_ms)
+        queue = (
+            Queue(self._name, self._rows, head, settings, self._now_ms) if settings else None
+        )
         was_empty = head.first == head.end
         if isinstance(command, commands.Resume):
             reply = self._resume(command.suffix, head, queue)

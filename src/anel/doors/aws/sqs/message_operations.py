@@ -39,7 +39,7 @@ from anel.security.permissions import Permission
 
 T = TypeVar("T")
 
-ENTRY_ID = re.compile(r"[A-Za-z0-9_-]{1,80}")
+_ENTRY_ID = re.compile(r"[A-Za-z0-9_-]{1,80}")
 _HANDLE = re.compile(r"([0-9a-f]{16})([0-9a-f]{16})[0-9a-f]{8}")
 _TRACE_HEADER = "AWSTraceHeader"
 _NAMES = ListOf(Text(), most=100)
@@ -149,7 +149,7 @@ class _Action(Generic[T]):
 
     async def batch(self, context: Context, request: Json) -> Json:
         entries = request.get("Entries", [])
-        _check_batch(entries)
+        check_batch(entries)
         successful, failed = [], []
         results = await self._run(context, queue_of(request), entries)
         for entry, result in zip(entries, results, strict=True):
@@ -188,7 +188,7 @@ class _Action(Generic[T]):
         }
 
 
-def _check_batch(entries: list[Json]) -> None:
+def check_batch(entries: list[Json]) -> None:
     if not entries:
         raise SqsError(
             "EmptyBatchRequest", "There should be at least one entry in the request."
@@ -201,7 +201,7 @@ def _check_batch(entries: list[Json]) -> None:
         )
     ids = [entry.get("Id", "") for entry in entries]
     for each in ids:
-        if not ENTRY_ID.fullmatch(each):
+        if not _ENTRY_ID.fullmatch(each):
             raise SqsError(
                 "InvalidBatchEntryId",
                 "A batch entry id can only contain alphanumeric characters, hyphens and "

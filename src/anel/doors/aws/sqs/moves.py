@@ -62,7 +62,7 @@ def parcel(queue: Queue, state: State) -> Parcel | None:
             source=queue.name,
             earlier_receives=message.earlier_receives + state.receives,
         )
-    entry = Entry(message, move_id=f"{queue.name}/{state.number}/{state.stamp}")
+    entry = Entry(message, once=f"{queue.name}/{state.number}/{state.stamp}")
     return Parcel(Receipt(state.number, state.stamp), state.target, entry)
 
 

@@ -1,0 +1,1 @@
+"""SNS: topics that publish to queues of SQS."""

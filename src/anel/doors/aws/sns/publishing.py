@@ -1,0 +1,228 @@
+"""Publish and PublishBatch: they answer once every subscribed queue has stored its messages."""
+
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from functools import cached_property, partial
+from hashlib import sha256
+from uuid import UUID
+
+import msgspec
+from msgspec.structs import replace
+
+from anel.coordinator.fault import fault, log
+from anel.doors.aws.errors import AwsError
+from anel.doors.aws.shapes import Json
+from anel.doors.aws.sns import filters
+from anel.doors.aws.sns.forms import Form, invalid, members
+from anel.doors.aws.sns.management import dead_letter_queue, filter_policy
+from anel.doors.aws.sns.topics import Context, Subscription, Topic, topic_in
+from anel.doors.aws.sqs import contents
+from anel.doors.aws.sqs.commands import Attribute, Entry, Message, Refusal, Send, is_fifo
+from anel.doors.aws.sqs.context import queue_in_arn
+from anel.doors.aws.sqs.errors import SqsError
+from anel.doors.aws.sqs.message_operations import check_batch, sequence_number
+from anel.errors import AnelError
+from anel.flow import gather
+from anel.limits import SNS_ATTRIBUTES_MAX, SNS_MESSAGE_BYTES_MAX
+from anel.printable import printable
+
+
+@dataclass
+class _Notification:
+    """One published message.
+
+    Attributes:
+        message: As a raw subscription gets it.
+        receipt: What the publisher is told.
+        once: In a FIFO topic, what makes it a duplicate of another.
+    """
+
+    message: Message
+    envelope: Json
+    receipt: Json
+    once: str
+
+    @cached_property
+    def wrapped(self) -> str:
+        return msgspec.json.encode(self.envelope).decode()
+
+    @cached_property
+    def parsed_body(self) -> object:
+        return _parsed(self.message.body)
+
+    @cached_property
+    def parsed_attributes(self) -> Json:
+        attributes = self.message.attributes.items()
+        return {name: _value(each) for name, each in attributes if not contents.is_binary(each)}
+
+    def is_wanted_by(self, subscription: Subscription) -> bool:
+        policy, is_for_body = filter_policy(subscription.attributes)
+        if not policy.size:
+            return True
+        document = self.parsed_body if is_for_body else self.parsed_attributes
+        return isinstance(document, dict) and filters.matches(policy, document)
+
+    def entry_for(self, subscription: Subscription) -> Entry:
+        message = self.message
+        if subscription.attributes.get("RawMessageDelivery") != "true":
+            message = replace(message, body=self.wrapped, attributes={})
+        if not is_fifo(subscription.endpoint):
+            message = replace(message, deduplication_id="")
+        return Entry(message, once=self.once)
+
+
+async def publish(context: Context, form: Form) -> Json:
+    if "PhoneNumber" in form:
+        raise invalid("Publishing to a PhoneNumber is not supported by Anel")
+    name = topic_in(form, "TargetArn" if "TargetArn" in form else "TopicArn")
+    topic = await context.topic(name)
+    notification = _notification(context, name, topic, form)
+    await _deliver(context, name, topic, [notification])
+    return notification.receipt
+
+
+async def publish_batch(context: Context, form: Form) -> Json:
+    name, entries = topic_in(form), members(form, "PublishBatchRequestEntries.member")
+    check_batch(entries)
+    topic = await context.topic(name)
+    accepted, failed = {}, []
+    for entry in entries:
+        try:
+            accepted[entry["Id"]] = _notification(context, name, topic, entry)
+        except AwsError as error:
+            reason = {"Code": error.code, "Message": printable(error.message)}
+            failed.append({"Id": entry["Id"], "SenderFault": "true", **reason})
+    if sum(each.message.size_bytes for each in accepted.values()) > SNS_MESSAGE_BYTES_MAX:
+        raise AwsError(
+            "BatchRequestTooLong",
+            "The length of all the messages put together is more than the limit.",
+        )
+    await _deliver(context, name, topic, list(accepted.values()))
+    successful = [{"Id": key, **each.receipt} for key, each in accepted.items()]
+    return {"Successful": {"member": successful}, "Failed": {"member": failed}}
+
+
+def _notification(context: Context, name: str, topic: Topic, form: Form) -> _Notification:
+    message, backend = _message(context, form), context.broker.ring.backend
+    receipt = {"MessageId": str(UUID(bytes=context.draw(16), version=4))}
+    once = ""
+    if is_fifo(name):
+        once = f"{name}:{_deduplicated(topic, message)}"
+        receipt["SequenceNumber"] = sequence_number(backend.now())
+    elif message.deduplication_id:
+        raise invalid("MessageDeduplicationId Reason: It is not valid for this topic type")
+    sent = datetime.fromtimestamp(backend.now_ms() / 1000, UTC)
+    envelope: Json = {
+        "Type": "Notification",
+        **receipt,
+        "TopicArn": context.arn(name),
+        "Message": message.body,
+        "Timestamp": sent.isoformat(timespec="milliseconds").replace("+00:00", "Z"),
+    }
+    if (subject := form.get("Subject")) is not None:
+        if not 0 < len(subject) <= 100 or not subject.isprintable():
+            raise invalid("Subject")
+        envelope["Subject"] = subject
+    if message.attributes:
+        envelope["MessageAttributes"] = {
+            key: {"Type": each.data_type, "Value": contents.text_of(each)}
+            for key, each in message.attributes.items()
+        }
+    return _Notification(message, envelope, receipt, once)
+
+
+def _message(context: Context, form: Form) -> Message:
+    if not form.get("Message"):
+        raise invalid("Empty message")
+    given = {
+        entry.get("Name", ""): {key.removeprefix("Value."): text for key, text in entry.items()}
+        for entry in members(form, "MessageAttributes.entry")
+    }
+    try:
+        message = Message(
+            form["Message"],
+            contents.parse_attributes(given, SNS_ATTRIBUTES_MAX),
+            context.caller.principal.name,
+            contents.identifier(form, "MessageGroupId"),
+            contents.identifier(form, "MessageDeduplicationId"),
+        )
+    except SqsError as error:
+        raise AwsError("ParameterValueInvalid", error.message) from None
+    if message.size_bytes > SNS_MESSAGE_BYTES_MAX:
+        raise invalid("Message too long")
+    if "MessageStructure" in form:
+        texts = _parsed(message.body) if form["MessageStructure"] == "json" else None
+        if not isinstance(texts, dict) or not isinstance(texts.get("default"), str):
+            raise invalid("Message Structure - No default entry in JSON message body")
+        own = texts.get("sqs")
+        message.body = own if isinstance(own, str) and own else texts["default"]
+    return message
+
+
+def _deduplicated(topic: Topic, message: Message) -> str:
+    """Give a message of a FIFO topic its deduplication id, and return that with its scope."""
+    if not message.group:
+        raise invalid("The MessageGroupId parameter is required for FIFO topics")
+    if not message.deduplication_id:
+        if topic.attributes.get("ContentBasedDeduplication") != "true":
+            raise invalid(
+                "The topic should either have ContentBasedDeduplication enabled or "
+                "MessageDeduplicationId provided explicitly"
+            )
+        message.deduplication_id = sha256(message.body.encode()).hexdigest()
+    is_by_group = topic.attributes.get("FifoThroughputScope") == "MessageGroup"
+    return f"{message.group if is_by_group else ''} {message.deduplication_id}"
+
+
+async def _deliver(
+    context: Context, name: str, topic: Topic, notifications: list[_Notification]
+) -> None:
+    sends = []
+    for (
+        subscription
+    ) in topic.subscriptions.values():  # All filters first, since one may refuse.
+        wanted = [each for each in notifications if each.is_wanted_by(subscription)]
+        if entries := [each.entry_for(subscription) for each in wanted]:
+            sends.append(partial(_send, context, name, subscription, entries))
+        if "FilterPolicy" in subscription.attributes:
+            await context.broker.ring.let_others_run()
+    for error in await gather(context.broker.ring.backend, sends):
+        if error:
+            raise error
+
+
+async def _send(
+    context: Context, name: str, subscription: Subscription, entries: list[Entry]
+) -> AnelError | None:
+    """Send to a subscription's queue, and what that refuses to its dead-letter queue."""
+    queues = queue_in_arn(subscription.endpoint), dead_letter_queue(subscription.attributes)
+    refused: list[tuple[Entry, Refusal]] = []
+    try:
+        for queue in filter(None, queues):
+            reply = await context.broker.run(queue, Send(entries))
+            results = zip(entries, reply.results or [reply.refusal] * len(entries), strict=True)
+            refused = [(entry, why) for entry, why in results if isinstance(why, Refusal)]
+            entries = [entry for entry, _ in refused]
+            if not refused:
+                return None
+    except Exception as error:  # noqa: BLE001 - Whatever it is, it fails this request alone.
+        return fault(error)
+    reason = refused[0][1].message
+    log.warning(
+        "topic %s dropped %d messages for queue %s: %s", name, len(refused), queues[0], reason
+    )
+    return None
+
+
+def _value(attribute: Attribute) -> object:
+    text = attribute.value.decode()
+    if attribute.data_type.startswith("Number"):
+        return float(text)
+    return _parsed(text) if attribute.data_type == "String.Array" else text
+
+
+def _parsed(text: str) -> object:
+    try:
+        return msgspec.json.decode(text)
+    except (msgspec.DecodeError, RecursionError):
+        return None

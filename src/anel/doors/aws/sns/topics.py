@@ -1,0 +1,96 @@
+"""Topics: each is one document with its attributes, tags and subscriptions."""
+
+import re
+from collections.abc import Callable
+from typing import NamedTuple
+
+import msgspec
+
+from anel.doors.aws.documents import Collection
+from anel.doors.aws.errors import AwsError, shown
+from anel.doors.aws.service import Caller
+from anel.doors.aws.sns.forms import Form, invalid, required
+from anel.doors.aws.sqs.broker import TOPICS, Broker
+from anel.errors import Overloaded
+from anel.limits import SNS_TOPIC_BYTES_MAX
+
+NAME = re.compile(r"[A-Za-z0-9_-]{1,256}|[A-Za-z0-9_-]{1,251}\.fifo")
+_ARN = re.compile(rf"arn:aws[a-z-]*:sns:[a-z0-9-]*:[0-9]*:({NAME.pattern})")
+_TRIES_MAX = 100  # Of a change; each try that fails has lost to one that succeeded.
+
+
+class Subscription(msgspec.Struct, array_like=True):
+    """Stored: add fields only at the end. `endpoint` is the ARN of a queue."""
+
+    endpoint: str
+    attributes: dict[str, str]
+
+
+class Topic(msgspec.Struct, array_like=True):
+    """Stored: add fields only at the end. Subscriptions are keyed by their ids."""
+
+    attributes: dict[str, str]
+    tags: dict[str, str]
+    subscriptions: dict[str, Subscription]
+
+
+decode_topic = msgspec.msgpack.Decoder(Topic).decode
+
+
+class Context(NamedTuple):
+    """What every operation of SNS works with; `draw` returns random bytes."""
+
+    broker: Broker
+    caller: Caller
+    draw: Callable[[int], bytes]
+
+    @property
+    def documents(self) -> Collection:
+        return Collection(self.broker.ring, TOPICS)
+
+    def arn(self, *names: str) -> str:
+        return self.caller.arn("sns", ":".join(names))
+
+    async def topic(self, name: str) -> Topic:
+        content = (await self.documents.get(name)).content
+        return _existing(decode_topic(content) if content else None)
+
+    async def update(self, name: str, change: Callable[[Topic], object]) -> None:
+        """Change a topic that exists in place, atomically; `change` may run several times."""
+
+        def changed(found: Topic | None) -> Topic:
+            topic = _existing(found)
+            change(topic)
+            return topic
+
+        await self.replace(name, changed)
+
+    async def replace(self, name: str, change: Callable[[Topic | None], Topic | None]) -> None:
+        for _ in range(_TRIES_MAX):
+            old = await self.documents.get(name)
+            topic = change(decode_topic(old.content) if old.content else None)
+            content = msgspec.msgpack.encode(topic) if topic else b""
+            if len(content) > SNS_TOPIC_BYTES_MAX:
+                raise invalid(
+                    f"A topic and its subscriptions may have {SNS_TOPIC_BYTES_MAX} bytes"
+                )
+            if content == old.content or await self.documents.replace(old, content):
+                return
+        raise Overloaded("too many requests change this topic at once; nothing was done")
+
+
+def topic_in(form: Form, member: str = "TopicArn") -> str:
+    found = _ARN.fullmatch(required(form, member))
+    if found is None:
+        raise invalid(f"{member} Reason: {shown(form[member])} is not the ARN of a topic")
+    return found[1]
+
+
+def not_found(what: str) -> AwsError:
+    return AwsError("NotFound", f"{what} does not exist", 404)
+
+
+def _existing(topic: Topic | None) -> Topic:
+    if topic is None:
+        raise not_found("Topic")
+    return topic

@@ -1,0 +1,205 @@
+"""SNS through boto3, and its filter policies by themselves."""
+
+import json
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from itertools import count
+
+import pytest
+
+from anel.doors.aws.errors import AwsError
+from anel.doors.aws.sns import filters
+from tests.kit import aws
+from tests.kit.aws import refused
+from tests.kit.queues import Queue
+
+_numbers = count()
+
+
+@pytest.fixture(scope="module")
+def sns(local):
+    with closing(aws.connect(local.ring.nodes[1].url("aws"), "sns")) as client:
+        yield client
+
+
+@pytest.fixture
+def topic(sns):
+    return sns.create_topic(Name=f"topic{next(_numbers)}")["TopicArn"]
+
+
+def subscribe(sns, topic, queue, **attributes):
+    answer = sns.subscribe(
+        TopicArn=topic, Protocol="sqs", Endpoint=queue.arn, Attributes=attributes
+    )
+    return answer["SubscriptionArn"]
+
+
+def test_a_raw_subscription_gets_the_bare_message_and_another_an_envelope(sns, sqs, topic):
+    raw, wrapped = Queue(sqs), Queue(sqs)
+    subscribe(sns, topic, raw, RawMessageDelivery="true")
+    subscribe(sns, topic, wrapped)
+    attributes = {"a.b": {"DataType": "Binary", "BinaryValue": b"\0"}}
+    sent = sns.publish(
+        TopicArn=topic, Message="olá", Subject="hi", MessageAttributes=attributes
+    )
+    (bare,), (other,) = raw.receive(), wrapped.receive()
+    assert (bare["Body"], bare["MessageAttributes"]) == ("olá", attributes)
+    assert "MessageAttributes" not in other
+    envelope = json.loads(other["Body"])
+    assert envelope.pop("Timestamp").endswith("Z")
+    assert envelope == {
+        "Type": "Notification",
+        "MessageId": sent["MessageId"],
+        "TopicArn": topic,
+        "Subject": "hi",
+        "Message": "olá",
+        "MessageAttributes": {"a.b": {"Type": "Binary", "Value": "AA=="}},
+    }
+
+
+def test_filters_choose_among_the_entries_of_a_batch(sns, sqs, topic):
+    by_attribute, by_body = Queue(sqs), Queue(sqs)
+    raw = {"RawMessageDelivery": "true"}
+    subscribe(sns, topic, by_attribute, **raw, FilterPolicy='{"n": [{"numeric": [">", 1]}]}')
+    policy = {"FilterPolicy": '{"a": {"b": [1]}}', "FilterPolicyScope": "MessageBody"}
+    subscribe(sns, topic, by_body, **raw, **policy)
+    bodies = {"1": '{"a": {"b": 1}}', "2": "plain", "3": ""}
+    entries = [
+        {
+            "Id": n,
+            "Message": body,
+            "MessageAttributes": {"n": {"DataType": "Number", "StringValue": n}},
+        }
+        for n, body in bodies.items()
+    ]
+    answer = sns.publish_batch(TopicArn=topic, PublishBatchRequestEntries=entries)
+    assert [entry["Id"] for entry in answer["Successful"]] == ["1", "2"]
+    assert [(entry["Id"], entry["SenderFault"]) for entry in answer["Failed"]] == [("3", True)]
+    assert (by_attribute.bodies(), by_body.bodies()) == (["plain"], [bodies["1"]])
+
+
+def test_a_fifo_topic_keeps_order_and_drops_duplicates(sns, sqs):
+    attributes = {"FifoTopic": "true", "ContentBasedDeduplication": "true"}
+    topic = sns.create_topic(Name="ordered.fifo", Attributes=attributes)["TopicArn"]
+    queues = [Queue(sqs, fifo=True), Queue(sqs)]
+    for queue in queues:
+        subscribe(sns, topic, queue, RawMessageDelivery="true")
+    for body in "abac":
+        sns.publish(TopicArn=topic, Message=body, MessageGroupId="g")
+    assert [queue.bodies() for queue in queues] == [list("abc")] * 2
+    with refused("MessageGroupId", "InvalidParameter"):
+        sns.publish(TopicArn=topic, Message="x")
+
+
+def test_what_a_queue_cannot_take_goes_to_the_dead_letter_queue(sns, sqs, topic):
+    gone, small, dead = Queue(sqs), Queue(sqs, MaximumMessageSize=1024), Queue(sqs)
+    policy = json.dumps({"deadLetterTargetArn": dead.arn})
+    for queue in (gone, small):
+        subscribe(sns, topic, queue, RedrivePolicy=policy)
+    gone.call("delete_queue")
+    sns.publish(TopicArn=topic, Message="x" * 2000)
+    assert (small.counts()[0], dead.counts()[0]) == (0, 2)
+
+
+def test_the_life_of_a_topic(sns, sqs, topic):
+    queues = [Queue(sqs) for _ in range(4)]
+    with ThreadPoolExecutor(4) as threads:  # No concurrent change may be lost.
+        arns = list(threads.map(lambda queue: subscribe(sns, topic, queue), queues))
+    assert subscribe(sns, topic, queues[0]) == arns[0]
+    sns.unsubscribe(SubscriptionArn=arns.pop())
+    listed = sns.list_subscriptions_by_topic(TopicArn=topic)["Subscriptions"]
+    assert {each["SubscriptionArn"] for each in listed} == set(arns)
+    assert all(each in sns.list_subscriptions()["Subscriptions"] for each in listed)
+    sns.set_subscription_attributes(
+        SubscriptionArn=arns[0], AttributeName="RawMessageDelivery", AttributeValue="True"
+    )
+    found = sns.get_subscription_attributes(SubscriptionArn=arns[0])["Attributes"]
+    assert found["RawMessageDelivery"] == "true"
+    sns.tag_resource(ResourceArn=topic, Tags=[{"Key": key, "Value": "<&>"} for key in "ab"])
+    sns.untag_resource(ResourceArn=topic, TagKeys=["a"])
+    assert sns.list_tags_for_resource(ResourceArn=topic)["Tags"] == [
+        {"Key": "b", "Value": "<&>"}
+    ]
+    sns.delete_topic(TopicArn=topic)
+    assert {"TopicArn": topic} not in sns.list_topics()["Topics"]
+    with pytest.raises(sns.exceptions.NotFoundException):
+        sns.publish(TopicArn=topic, Message="x")
+
+
+def test_topics_are_listed_in_pages(sns):
+    made = [sns.create_topic(Name=f"many{number:03}")["TopicArn"] for number in range(140)]
+    pages = list(sns.get_paginator("list_topics").paginate())
+    listed = [each["TopicArn"] for page in pages for each in page["Topics"]]
+    assert (len(pages), [arn for arn in listed if "many" in arn]) == (2, made)
+
+
+def test_bad_input_and_what_is_not_built_are_refused(sns, sqs, topic):
+    with refused("'email' is not supported", "InvalidParameter"):
+        sns.subscribe(TopicArn=topic, Protocol="email", Endpoint="ana@example.com")
+    with refused("FilterPolicy", "InvalidParameter"):
+        subscribe(sns, topic, Queue(sqs), FilterPolicy='{"a": {"b": [1]}}')
+    with refused("KmsMasterKeyId", "InvalidParameter"):
+        sns.create_topic(Name="secret", Attributes={"KmsMasterKeyId": "k"})
+    with refused("too long", "InvalidParameter"):
+        sns.publish(TopicArn=topic, Message="x" * (256 * 1024 + 1))
+    with refused(code="EmptyBatchRequest"):
+        sns.publish_batch(TopicArn=topic, PublishBatchRequestEntries=[])
+    with refused("ListPlatformApplications", "InvalidAction"):
+        sns.list_platform_applications()
+    assert sns.list_subscriptions_by_topic(TopicArn=topic)["Subscriptions"] == []
+
+
+def holds(policy, document):
+    return filters.matches(filters.parse(json.dumps(policy), is_for_body=True), document)
+
+
+@pytest.mark.parametrize(
+    ("condition", "wanted", "unwanted"),
+    [
+        ("a", ["b", "a"], "A"),
+        (1, 1.0, True),
+        (None, None, "null"),
+        ({"prefix": "ab"}, "abc", "cab"),
+        ({"suffix": "ab"}, "cab", 1),
+        ({"equals-ignore-case": "aB"}, "Ab", "abc"),
+        ({"wildcard": "a*b*ba"}, "abba", "aba"),
+        ({"cidr": "10.0.0.0/24"}, "10.0.0.9", "10.0.1.9"),
+        ({"numeric": [">", 0, "<=", 5]}, 5, "5"),
+        ({"anything-but": ["a", 1]}, ["a", "b"], 1),
+        ({"anything-but": {"prefix": "a"}}, "ba", "ab"),
+        ({"exists": True}, "", {"nested": 1}),
+    ],
+)
+def test_each_condition_of_a_filter(condition, wanted, unwanted):
+    documents = ({"k": wanted}, {"k": unwanted}, {})
+    assert [holds({"k": [condition]}, each) for each in documents] == [True, False, False]
+
+
+def test_all_keys_of_a_filter_must_match_and_one_alternative():
+    policy = {"a": [1], "$or": [{"b": [{"exists": False}]}, {"c": {"d": [2]}}]}
+    assert holds(policy, {"a": 1})
+    assert holds(policy, {"a": 1, "b": 0, "c": [{"d": 1}, {"d": 2}]})
+    assert not holds(policy, {"a": 1, "b": 0})
+    assert not holds(policy, {})
+
+
+@pytest.mark.parametrize(
+    "policy",
+    [
+        [],
+        {"a": 1},
+        {"a": []},
+        {"a": [[1]]},
+        {"a": [{"like": "x"}]},
+        {"a": [{"numeric": [[], 1]}]},
+        {"a": [0] * 151},
+    ],
+)
+def test_an_invalid_filter_is_refused(policy):
+    with pytest.raises(AwsError, match="FilterPolicy"):
+        holds(policy, {})
+
+
+def test_the_work_of_a_filter_is_bounded():
+    with pytest.raises(AwsError, match="too long"):
+        holds({"a": [1, 2, 3]}, {"a": [0] * 10_000})
