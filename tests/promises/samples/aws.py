@@ -1,4 +1,4 @@
-"""DynamoDB's items, indexes, transactions, streams and time to live, through boto3."""
+"""DynamoDB's items, indexes, transactions, streams and time to live, SQS and SNS, through boto3."""
 
 import json
 import time
@@ -9,6 +9,7 @@ from botocore.exceptions import ClientError
 
 from anel.limits import DROPPED_TABLES_REMEMBERED
 from tests.kit import aws
+from tests.kit.queues import Queue
 from tests.process.waiting import wait_until
 from tests.promises.sample import SECRET, Sample
 
@@ -206,7 +207,105 @@ class AfterManyDrops(Items):
         super().write(clients)
 
 
-SAMPLES = [Items(), Indexes(), Transactions(), Stream(), TimeToLive(), AfterManyDrops()]
+def peek(sqs, name):
+    """Return a queue's settings and all its waiting messages, and leave them there."""
+    url = sqs.get_queue_url(QueueName=name)["QueueUrl"]
+    attributes = sqs.get_queue_attributes(QueueUrl=url, AttributeNames=["All"])["Attributes"]
+    messages = {}
+    for _ in range(int(attributes["ApproximateNumberOfMessages"]) // 10 + 1):
+        answer = sqs.receive_message(
+            QueueUrl=url,
+            MaxNumberOfMessages=10,
+            VisibilityTimeout=0,
+            MessageAttributeNames=["All"],
+        )
+        for message in answer.get("Messages", ()):
+            messages[message["MessageId"]] = message["Body"], message.get("MessageAttributes")
+    return attributes, sqs.list_queue_tags(QueueUrl=url).get("Tags"), sorted(messages.items())
+
+
+class Queues(Sample):
+    """A standard and a FIFO queue, each with messages that wait, are in flight or are deleted."""
+
+    name = "sqs-queues"
+    queues = ("promised", "promised.fifo")
+
+    def write(self, clients):
+        attributes = {SECRET: {"DataType": "Binary", "BinaryValue": b"\0"}}
+        for fifo in (False, True):
+            queue = Queue(
+                client(clients, "sqs"), "promised", fifo=fifo, VisibilityTimeout=43_200
+            )
+            queue.call("tag_queue", Tags={"kept": "yes"})
+            for number in range(5):
+                queue.send(
+                    f"{SECRET} {number}", str(min(number, 2)), MessageAttributes=attributes
+                )
+            queue.delete(queue.receive(2)[0])
+
+    def change(self, clients, number):
+        for name in self.queues:
+            client(clients, "sqs").send_message(
+                QueueUrl=name,
+                MessageBody=f"{SECRET} change {number}",
+                MessageGroupId=f"c{number}",
+            )
+
+    def read(self, clients):
+        sqs = client(clients, "sqs")
+        urls = sqs.list_queues(QueueNamePrefix="promised")["QueueUrls"]
+        return [url.rpartition("/")[2] for url in urls], [
+            peek(sqs, name) for name in self.queues
+        ]
+
+
+class Topics(Sample):
+    """A topic with tags, a subscription with a filter, and one that was removed."""
+
+    name = "sns-topics"
+    arn = "arn:aws:sns:us-east-1:000000000000:promised"
+
+    def write(self, clients):
+        sns = client(clients, "sns")
+        sns.create_topic(Name="promised", Tags=[{"Key": "kept", "Value": "yes"}])
+        for queue in ("kept", "removed"):
+            subscription = sns.subscribe(
+                TopicArn=self.arn,
+                Protocol="sqs",
+                Endpoint=f"arn:aws:sqs:us-east-1:000000000000:{queue}",
+                Attributes={"FilterPolicy": json.dumps({SECRET: [SECRET]})},
+            )
+        sns.unsubscribe(SubscriptionArn=subscription["SubscriptionArn"])
+
+    def change(self, clients, number):
+        client(clients, "sns").set_topic_attributes(
+            TopicArn=self.arn, AttributeName="DisplayName", AttributeValue=f"{SECRET} {number}"
+        )
+
+    def read(self, clients):
+        sns = client(clients, "sns")
+        arns = [each["SubscriptionArn"] for each in sns.list_subscriptions()["Subscriptions"]]
+        return (
+            sns.list_topics()["Topics"],
+            sns.get_topic_attributes(TopicArn=self.arn)["Attributes"],
+            sns.list_tags_for_resource(ResourceArn=self.arn)["Tags"],
+            [
+                sns.get_subscription_attributes(SubscriptionArn=arn)["Attributes"]
+                for arn in arns
+            ],
+        )
+
+
+SAMPLES = [
+    Items(),
+    Indexes(),
+    Transactions(),
+    Stream(),
+    TimeToLive(),
+    AfterManyDrops(),
+    Queues(),
+    Topics(),
+]
 
 
 def is_refusal(error):
@@ -225,3 +324,8 @@ def eavesdrop(clients):
                 heard.append(json.dumps(ask(TableName=table), default=repr).encode())
             except ClientError as refusal:
                 heard.append(repr(refusal.response).encode())
+    for sample in (Queues(), Topics()):
+        try:
+            heard.append(repr(sample.read(clients)).encode())
+        except ClientError as refusal:
+            heard.append(repr(refusal.response).encode())
