@@ -164,3 +164,21 @@ def test_the_schema_and_the_node_do_not_grow_with_the_names_that_were_ever_used(
     assert later == [schema_bytes, tables]
     grown = {path: size for path, size in after.items() if size > before.get(path, 0) + 20}
     assert grown.keys() <= {"schema.past"}
+
+
+def test_a_restored_table_outlives_the_return_of_a_voter_of_the_old_log(monkeypatch):
+    monkeypatch.setattr(book, "DROPPED_TABLES_REMEMBERED", 0)
+    ring = WholeRing(1, replication=1, rows=0)
+    node = ring.node(0)
+    ring.ask(lambda done: node.schema.create_keyspace("k", 1, done=done))
+    create(ring, "saved")
+    backup = node.schema.schema
+    drop(ring, "saved")
+    ring.world.run(1_000)
+    # Only the lost voters heard of this creation before the log was begun anew.
+    stamp = Stamp(node.clock.now(), b"lost")
+    of_lost_voter = node.schema.schema.create_table("k", "unheard", DEFINITION, stamp)
+    ring.world.run(1_000)
+    ring.ask(lambda done: node.schema.restore(backup, done))
+    node.schema.install(encode(of_lost_voter))
+    assert node.schema.table("k", "saved") is not None

@@ -13,6 +13,8 @@ the item, so a row holds an item exactly when its `item` cell is live.
 
 from typing import NamedTuple
 
+import msgspec
+
 from anel.data import row
 from anel.data.schema.keyspace import Table
 
@@ -30,6 +32,15 @@ class StoredItem(NamedTuple):
 
 def is_dynamodb_table(table: Table) -> bool:
     return table.keyspace == KEYSPACE and SETTINGS_OPTION in table.options
+
+
+def key_attributes_of(table: Table) -> object:
+    """Return the key in a DynamoDB table's settings, or None; its columns do not name it."""
+    try:
+        settings = msgspec.json.decode(str(table.options.get(SETTINGS_OPTION, "{}")), type=dict)
+    except msgspec.DecodeError:
+        return None
+    return settings.get("key")
 
 
 def read_item(raw: bytes) -> StoredItem | None:

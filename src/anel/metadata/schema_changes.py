@@ -175,7 +175,7 @@ class SchemaChanges(SchemaIndex, ABC):
     def restore(self, backup: Schema, done: Done) -> None:
         """Create the keyspaces, tables and types of a backup that do not exist yet."""
 
-        def change(schema: Schema, _: Stamp) -> Schema:
+        def change(schema: Schema, stamp: Stamp) -> Schema:
             difference = conflict(schema, backup)
             if difference:
                 raise InvalidRequest(
@@ -184,7 +184,10 @@ class SchemaChanges(SchemaIndex, ABC):
                 )
             places = self._ring.view.places
             return with_missing(
-                schema, backup, lambda was: kept(was, min(was.total, len(places)), places)
+                schema,
+                backup,
+                lambda was: kept(was, min(was.total, len(places)), places),
+                stamp.at,
             )
 
         self.change("restore what a backup has", change, done)

@@ -267,10 +267,8 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
             keyspace, name, TableState(creation=(stamp, definition)), stamp.at
         )
 
-    def with_new_table(
-        self, keyspace: str, name: str, state: TableState, at: int = 0
-    ) -> "Schema":
-        """Add a table under a new id, without any check; `at` is the hybrid clock, if known."""
+    def with_new_table(self, keyspace: str, name: str, state: TableState, at: int) -> "Schema":
+        """Add a table under a new id, without any check; `at` is the hybrid clock."""
         drops = self.states[keyspace].tables.get(name, _NO_TABLE).drops
         # Any node may found a built-in table by itself, so its id must depend on its name alone.
         is_ordered = self.created_until > 0 and keyspace not in OWNERS

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
+from anel.data.dynamodb_rows import key_attributes_of
 from anel.data.replication import Replication
 from anel.data.schema.index_changes import free_name
 from anel.data.schema.keyspace import Keyspace, Table
@@ -23,7 +24,7 @@ from anel.data.schema.schema_state import (
 
 
 def with_missing(
-    present: Schema, backup: Schema, fit: Callable[[Replication], Replication]
+    present: Schema, backup: Schema, fit: Callable[[Replication], Replication], at: int
 ) -> Schema:
     """Return the ring's schema with what only the backup's has.
 
@@ -31,6 +32,7 @@ def with_missing(
         present: The ring's.
         backup: The backup's.
         fit: Gives a placement that the ring has nodes for.
+        at: The change's stamp, which orders the new tables among all creations (CORRECTNESS 13).
     """
     for name, wanted in backup.states.items():
         if wanted.creation is None:
@@ -53,7 +55,7 @@ def with_missing(
             if was.creation is not None and tables.get(table, TableState()).creation is None:
                 indexes = _named_apart(was.indexes, tables)
                 made = msgspec.structs.replace(was, truncated_at=0, indexes=indexes)
-                present = present.with_new_table(name, table, made)
+                present = present.with_new_table(name, table, made, at)
     return present
 
 
@@ -115,6 +117,8 @@ def _difference(known: Table, table: Table) -> str:
     ]
     if keys != [one.name for one in known.columns if one.kind in ("partition", "clustering")]:
         return "their keys differ"
+    if key_attributes_of(known) != key_attributes_of(table):
+        return "their keys differ in the names of their attributes"
     return ""
 
 

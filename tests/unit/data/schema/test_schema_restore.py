@@ -10,6 +10,8 @@ from anel.data.schema.schema_state import (
     KeyspaceDefinition,
     TableDefinition,
 )
+from anel.doors.aws.dynamodb.keys import KeyAttribute, KeySchema
+from anel.doors.aws.dynamodb.table import TableSettings
 
 STAMP = Stamp(5, bytes(16))
 KEY = Column("k", "text", "partition")
@@ -28,20 +30,20 @@ def two_at_most(was: Replication) -> Replication:
 
 def test_what_is_missing_is_made_as_it_was_with_its_dropped_columns() -> None:
     backup = shop().drop_columns("shop", "t", ["gone"], dropped_at=77)
-    made = with_missing(Schema(), backup, two_at_most)
+    made = with_missing(Schema(), backup, two_at_most, 9)
     keyspace = made.keyspace("shop")
     assert keyspace is not None
     assert keyspace.replication_factor == 2  # As many as there are nodes.
     assert [type_.name for type_ in keyspace.types] == ["place"]
     (table,) = keyspace.tables
     assert table.dropped["gone"].dropped_at == 77
-    assert with_missing(made, backup, two_at_most) == made
+    assert with_missing(made, backup, two_at_most, 9) == made
 
 
 def test_a_table_dropped_since_gets_a_new_id_and_others_stay() -> None:
     ring = shop().drop_table("shop", "t")
     ring = ring.create_table("shop", "other", TableDefinition((KEY,)), STAMP)
-    made = with_missing(ring, shop(), lambda was: was).keyspace("shop")
+    made = with_missing(ring, shop(), lambda was: was, 9).keyspace("shop")
     before = shop().keyspace("shop")
     assert made is not None
     assert before is not None
@@ -56,12 +58,12 @@ def test_an_index_whose_name_is_taken_gets_a_free_one() -> None:
     ring = shop().drop_table("shop", "t")
     ring = ring.create_table("shop", "other", TableDefinition(COLUMNS), STAMP)
     ring = ring.create_index("shop", "other", "by_v", of_v, STAMP)
-    made = with_missing(ring, backup, lambda was: was)
+    made = with_missing(ring, backup, lambda was: was, 9)
     keyspace = made.keyspace("shop")
     assert keyspace is not None
     names = {table.name: [index.name for index in table.indexes] for table in keyspace.tables}
     assert names == {"other": ["by_v"], "t": ["by_v_1"]}
-    assert with_missing(made, backup, lambda was: was) == made
+    assert with_missing(made, backup, lambda was: was, 9) == made
 
 
 def test_tables_that_cannot_take_each_others_rows_are_told() -> None:
@@ -77,3 +79,16 @@ def test_tables_that_cannot_take_each_others_rows_are_told() -> None:
     assert conflict(again, again) == ""
     longer = (KEY, Column("c", "int", "clustering"), *COLUMNS[1:])
     assert "keys differ" in conflict(shop(longer), shop())
+
+
+def dynamodb(attribute, **settings):
+    key = KeySchema((KeyAttribute(attribute, "S"),), ())
+    definition = TableSettings("orders", key, **{"created_ms": 1} | settings).definition()
+    stamp = Stamp(1, b"n")
+    schema = Schema().create_keyspace("dynamodb", KeyspaceDefinition(simple(1)), stamp)
+    return schema.create_table("dynamodb", "orders", definition, stamp)
+
+
+def test_items_do_not_go_into_a_dynamodb_table_whose_key_has_other_attributes():
+    assert "keys differ" in conflict(dynamodb("customer"), dynamodb("id"))
+    assert conflict(dynamodb("id", created_ms=2, tags={"a": "b"}), dynamodb("id")) == ""
