@@ -40,7 +40,7 @@ from anel.raft.messages import (
     Reply,
     unpack_request,
 )
-from anel.raft.ranges.keyspaces import NUMBERS_MAX, Keyspaces
+from anel.raft.ranges.keyspaces import Keyspaces
 from anel.raft.ranges.ownership import (
     Forget,
     Group,
@@ -361,7 +361,7 @@ class Groups(GroupHost):
             member.lead.on_ownership_changed()
 
     def has_rows(self, opening: Open) -> bool:
-        if opening.source < NUMBERS_MAX:  # Initial ranges have no rows to wait for.
+        if opening.is_initial:  # There are no rows to wait for.
             return True
         seal = opening.source, opening.sealed
         if any((each.source, each.sealed) == seal for each in self.receiver.staged_openings()):

@@ -28,8 +28,6 @@ from anel.ring.ring_view import RingView, decode, encode
 from anel.storage.store import Store
 
 META = b"agreement-keyspaces"  # On disk: never change.
-# Group ids are practically always greater, so a smaller `Open.source` is a keyspace number.
-NUMBERS_MAX = 1 << 32
 
 
 class KeyspaceStart(msgspec.Struct, frozen=True, array_like=True):

@@ -88,6 +88,11 @@ class Open(msgspec.Struct, frozen=True, array_like=True, tag=2):
     spans: tuple[Span, ...]
     chosen: tuple[Record, ...] | None = None
 
+    @property
+    def is_initial(self) -> bool:
+        """Whether the ranges start empty, with no previous owner."""
+        return self.source < 1 << 32  # A group's id is a hash, and practically always greater.
+
 
 class Drop(msgspec.Struct, frozen=True, array_like=True, tag=3):
     """The target has opened the ranges sealed at stamp `sealed`, so the source lets them go."""

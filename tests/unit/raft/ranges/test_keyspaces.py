@@ -3,6 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
+from anel.errors import AnelError
+from anel.internode.messages import MessageType
 from anel.limits import LEAVES
 from anel.raft import groups
 from anel.raft.ranges import placement as ranges
@@ -203,3 +205,25 @@ def test_a_node_that_was_given_up_hears_of_it_while_a_keyspace_begins(shop: Shop
     assert shop.world.run(20_000, shop.is_in_place)
     shop.sell(9)
     assert shop.stock(9) == [2] + [1] * 8
+
+
+def test_the_first_writes_of_a_keyspace_succeed_although_they_are_sent_again(
+    shop: Shop,
+) -> None:
+    """No other group can have run them, so opening the ranges must not forget their results."""
+    shop.ask(KEYSPACE)
+    shop.ask(TABLE)
+    transmit, until_ns = shop.world.transmit, shop.world.now_ns + 400_000_000
+
+    def stall(source, peer, message):
+        """Keep everything about the groups from the other nodes, as a busy process does."""
+        is_of_groups = message[0] in (MessageType.GROUP_REQUEST, MessageType.GROUP_APPEND)
+        if not is_of_groups or shop.world.now_ns > until_ns:
+            transmit(source, peer, message)
+
+    shop.world.transmit = stall
+    text = "UPDATE shop.stock SET count = count + 1 WHERE item = {}"
+    answers = [shop.begin(text.format(item)) for item in range(9)]
+    assert shop.world.run(10_000, lambda: all(answers))
+    assert not [answer for (answer,) in answers if isinstance(answer, AnelError)]
+    assert shop.stock(9) == [1] * 9
