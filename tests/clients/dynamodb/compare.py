@@ -4,8 +4,9 @@
     moto_server -H 127.0.0.1 -p 18002
     python -m tests.clients.dynamodb.compare --dynalite 18001 --moto 18002 --answers 50000
 
-Results and error codes are compared. An answer of Anel that neither peer gives needs a look at
-AWS's documentation; the exit code is 1 if there is one that `EXPLAINED` does not cover.
+Results, error codes and the items that writes leave behind are compared. An answer or an item of
+Anel that neither peer has needs a look at AWS's documentation; the exit code is 1 if there is one
+that `EXPLAINED` does not cover. Each group of differences is printed with its shortest example.
 """
 
 import argparse
@@ -20,12 +21,15 @@ from anel import testing
 from tests.clients.dynamodb.random_requests import DEFINITION, TABLE, RandomRequests
 from tests.clients.dynamodb.wire import Wire, error_code
 
-# Where both peers answer otherwise and AWS's documentation sides with Anel: the reason, and a
-# pattern for the request with Anel's response.
+# Where both peers may answer otherwise, each perhaps for a fault of its own: the reason, and a
+# pattern for the request with Anel's response. docs/reference/dynamodb.md lists the differences.
 EXPLAINED = {
     "only scalars have an order": r"operator or function: ([<>]=?|BETWEEN), operand type",
     "Expected takes only the types that its operator lists": r'"Expected".*is not valid for',
-    "two missing attributes are not equal": r"[a-z\]] (=|<>|<=|>=) #?o\b",
+    "two missing attributes are not equal": (
+        r'"(Condition|Filter)Expression": "[^"]*[a-z\]] (=|<>|<=|>=) #?o\b'
+    ),
+    "false is a value, which dynalite overlooks": r"\by IN |attribute_type\(#?y,",
 }
 
 
@@ -75,35 +79,46 @@ def written_keys(operation, request):
     return [{"p": item["p"], "s": item["s"]} for item in items if "N" in item["s"]]
 
 
+def gist_of(status, response):
+    if status >= 500:
+        return "crashed"
+    return re.sub(r"\d+", "#", message_of(response))[:70] or "ok"
+
+
 class Comparison:
     def __init__(self, anel, peers):
-        self._anel = anel
+        self._servers = {**peers, "anel": anel}
         self._peers = peers
         self.counts = Counter()
         self.differences = Counter()
         self.examples = {}
 
     def run(self, seed, answers):
-        for server in (self._anel, *self._peers.values()):
-            server.call("DeleteTable", {"TableName": TABLE})
-            assert server.call("CreateTable", DEFINITION)[0] == 200
+        self._ask_all("DeleteTable", {"TableName": TABLE})
+        created = self._ask_all("CreateTable", DEFINITION)
+        assert all(status == 200 for status, _ in created.values()), created
         requests = RandomRequests(seed)
         while self.counts["answers"] < answers:
             operation, request = requests.next()
-            agreed = self._compare(operation, request)
-            # An update's response shows only a part of what it did.
-            if not agreed or operation == "UpdateItem":
+            answered = self._ask_all(operation, request)
+            agreed = self._compare(operation, request, answered)
+            # An update's response shows only a part of what it did, unless it is the new item.
+            is_shown = request.get("ReturnValues") == "ALL_NEW" and answered["anel"][0] == 200
+            if not agreed or (operation == "UpdateItem" and not is_shown):
                 for key in written_keys(operation, request):
-                    self._align(key)
+                    self._align(key, operation, request, answered["anel"][1])
 
-    def _compare(self, operation, request):
-        """Ask all servers; return whether all agree."""
-        status, response = self._anel.call(operation, request)
-        own = outcome(operation, request, status, response)
-        theirs = {name: peer.call(operation, request) for name, peer in self._peers.items()}
-        others = [
-            n for n, answer in theirs.items() if outcome(operation, request, *answer) != own
-        ]
+    def _ask_all(self, operation, request):
+        """Return each server's status and response. The servers work at the same time."""
+        for server in self._servers.values():
+            server.ask(operation, request)
+        return {name: server.answer() for name, server in self._servers.items()}
+
+    def _compare(self, operation, request, answered):
+        """Count an answer, and return whether all servers agree on it."""
+        outcomes = {name: outcome(operation, request, *each) for name, each in answered.items()}
+        own, (status, response) = outcomes["anel"], answered["anel"]
+        others = [name for name in self._peers if outcomes[name] != own]
         has_content = any(own.get(name) for name in ("Item", "Attributes", "Count")) or any(
             own.get("Responses", {}).values()
         )
@@ -111,52 +126,44 @@ class Comparison:
             ["answers", "error" if status != 200 else "data" if has_content else "empty"]
         )
         if others:
-            kind = f"differs from {' and '.join(others)}"
-            if len(others) == len(self._peers):
-                text = json.dumps([operation, request, response])
-                reasons = [
-                    why for why, pattern in EXPLAINED.items() if re.search(pattern, text)
-                ]
-                kind = f"explained: {reasons[0]}" if reasons else "UNEXPLAINED"
-            self._note(kind, operation, request, response, {n: theirs[n][1] for n in others})
+            kind = self._kind(others, request, response)
+            self._note(kind, operation, request, {n: answered[n] for n in ("anel", *others)})
         elif status != 200 and all(
-            message_of(response) != message_of(r) for _, r in theirs.values()
+            message_of(response) != message_of(answered[name][1]) for name in self._peers
         ):
-            self._note("only the message differs", operation, request, response, theirs)
+            self._note("only the message differs", operation, request, answered)
         return not others
 
-    def _align(self, key):
+    def _align(self, key, operation, write, response):
         """Compare an item, and copy Anel's to the peers so that one difference is counted once."""
         request = {"TableName": TABLE, "Key": key}
-        item = self._anel.call("GetItem", request)[1].get("Item")
-        stale = [
-            peer
-            for peer in self._peers.values()
-            if canonical(peer.call("GetItem", request)[1].get("Item")) != canonical(item)
-        ]
+        held = self._ask_all("GetItem", request)
+        items = {name: canonical(found.get("Item")) for name, (_, found) in held.items()}
+        stale = [name for name in self._peers if items[name] != items["anel"]]
         self.counts["items compared after a write"] += 1
-        self.counts["items that both peers had otherwise"] += len(stale) == len(self._peers)
-        for peer in stale:
-            peer.call(
-                *(
-                    ("PutItem", {"TableName": TABLE, "Item": item})
-                    if item
-                    else ("DeleteItem", request)
-                )
-            )
+        if stale:
+            kind = f"item {self._kind(stale, write, response)}"
+            self._note(kind, operation, write, {name: held[name] for name in ("anel", *stale)})
+        for name in stale:
+            if item := held["anel"][1].get("Item"):
+                self._peers[name].call("PutItem", {"TableName": TABLE, "Item": item})
+            else:
+                self._peers[name].call("DeleteItem", request)
 
-    def _note(self, kind, operation, request, response, theirs):
+    def _kind(self, others, request, response):
+        """Classify a difference from the peers `others`."""
+        if len(others) < len(self._peers):
+            return f"differs from {' and '.join(others)}"
+        text = json.dumps([request, response])
+        reasons = [why for why, pattern in EXPLAINED.items() if re.search(pattern, text)]
+        return f"explained: {reasons[0]}" if reasons else "UNEXPLAINED"
+
+    def _note(self, kind, operation, request, answered):
         self.counts[kind] += 1
-        answers = [
-            response,
-            *(each[1] if isinstance(each, tuple) else each for each in theirs.values()),
-        ]
-        gist = " / ".join(
-            re.sub(r"\d+", "#", message_of(each))[:70] or "ok" for each in answers
-        )
-        group = (kind, operation, gist)
+        group = (kind, operation, " / ".join(gist_of(*each) for each in answered.values()))
         self.differences[group] += 1
-        example = json.dumps({"request": request, "anel": response, **theirs})
+        responses = {name: response for name, (_, response) in answered.items()}
+        example = json.dumps({"request": request, **responses})
         self.examples[group] = min(self.examples.get(group, example), example, key=len)
 
 
@@ -173,9 +180,9 @@ def main():
         comparison.run(options.seed, options.answers)
     for group, count in sorted(comparison.differences.items()):
         print(f"{count:6}  {': '.join(group)}\n        {comparison.examples[group]}")
-    for name, count in comparison.counts.items():
+    for name, count in sorted(comparison.counts.items()):
         print(f"{count:6}  {name}")
-    return int(comparison.counts["UNEXPLAINED"] > 0)
+    return int(any("UNEXPLAINED" in kind for kind in comparison.counts))
 
 
 if __name__ == "__main__":

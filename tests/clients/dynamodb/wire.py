@@ -21,10 +21,16 @@ class Wire(HTTPConnection):
 
     def call(self, operation, request, headers=HEADERS):
         """Send a document, or bytes as they are; return the status and the decoded response."""
+        self.ask(operation, request, headers)
+        return self.answer()
+
+    def ask(self, operation, request, headers=HEADERS):
         body = request if isinstance(request, bytes) else json.dumps(request).encode()
         self.request(
             "POST", "/", body, {"X-Amz-Target": f"DynamoDB_20120810.{operation}", **headers}
         )
+
+    def answer(self):
         response = self.getresponse()
         text = response.read()
         return response.status, json.loads(text) if text.startswith(b"{") else {}
