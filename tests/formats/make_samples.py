@@ -34,11 +34,13 @@ class Release(NamedTuple):
 
     Attributes:
         lacks: What the names of the samples start with that it could not hold.
+        gained: Likewise of the samples that it holds beyond those of 95f00597.
     """
 
     commit: str
     options: tuple[str, ...] = ()
     lacks: tuple[str, ...] = ()
+    gained: tuple[str, ...] = ()
     has_backup: bool = False
 
     @property
@@ -46,7 +48,12 @@ class Release(NamedTuple):
         return "roles" not in self.lacks
 
     def samples(self) -> list[Sample]:
-        return [each for each in samples("upgrade") if not each.name.startswith(self.lacks)]
+        known = [e for e in samples() if e.is_in_95f00597 or e.name.startswith(self.gained)]
+        return [
+            each
+            for each in known
+            if "upgrade" not in each.exempt and not each.name.startswith(self.lacks)
+        ]
 
 
 RELEASES = {
@@ -60,6 +67,15 @@ RELEASES = {
     ),
     "95f00597-rounds": Release("95f00597", ("--agreement", "rounds"), lacks=_NEED_GROUPS),
     "95f00597-groups": Release("95f00597", has_backup=True),
+    # Streams and queues would be empty by the time of a test: their contents expire within days.
+    "1ea672bc": Release(
+        "1ea672bc",
+        gained=tuple(
+            f"dynamodb-{kind}"
+            for kind in ("items", "indexes", "transactions", "ttl", "after-many-drops")
+        ),
+        has_backup=True,
+    ),
 }
 
 
