@@ -16,7 +16,7 @@ _PREFIXED = frozenset(
 _QUERY_CODES = {
     "QueueDoesNotExist": "AWS.SimpleQueueService.NonExistentQueue",
     "QueueNameExists": "QueueAlreadyExists",
-    **{code: f"AWS.SimpleQueueService.{code}" for code in _PREFIXED},
+    **{code: f"AWS.SimpleQueueService.{code}" for code in sorted(_PREFIXED)},
 }
 _JSON_CODES = {
     "InvalidParameterValue": "InvalidParameterValueException",
