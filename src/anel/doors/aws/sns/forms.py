@@ -11,7 +11,7 @@ from anel.doors.aws.errors import AwsError, shown
 
 Form: TypeAlias = Mapping[str, str]
 
-_NUMBERED = re.compile(r"([0-9]{1,9})(?:\.(.+))?")
+_NUMBERED = re.compile(r"([0-9]{1,9})(?:\.(.++))?")
 
 
 def invalid(what: str) -> AwsError:

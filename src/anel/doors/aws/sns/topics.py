@@ -15,7 +15,7 @@ from anel.errors import Overloaded
 from anel.limits import SNS_TOPIC_BYTES_MAX
 
 NAME = re.compile(r"[A-Za-z0-9_-]{1,256}|[A-Za-z0-9_-]{1,251}\.fifo")
-_ARN = re.compile(rf"arn:aws[a-z-]*:sns:[a-z0-9-]*:[0-9]*:({NAME.pattern})")
+_ARN = re.compile(rf"arn:aws[a-z-]*+:sns:[a-z0-9-]*+:[0-9]*+:({NAME.pattern})")
 _TRIES_MAX = 100  # Of a change; each try that fails has lost to one that succeeded.
 
 
