@@ -188,6 +188,13 @@ def test_a_global_index_has_only_its_projected_attributes(db, indexed):
         db.query(**by_g(indexed), ProjectionExpression="v")
 
 
+def test_a_query_cannot_filter_by_what_its_global_index_lacks(db, indexed):
+    """dynamodb-toolbox/dynamodb-toolbox#1195, sensedeep/dynamodb-onetable#93"""
+    assert db.query(**by_g(indexed), FilterExpression="p = :k")["Count"] == 4
+    with refused("Secondary index by_g does not project one or more filter attributes: [v]"):
+        db.query(**by_g(indexed), FilterExpression="v = :k")
+
+
 # Expressions
 
 

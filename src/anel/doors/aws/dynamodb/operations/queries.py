@@ -66,7 +66,7 @@ async def query(context: Context, request: Json) -> Json:
                 "conditions"
             )
         span = span.beyond(position, backward=backward)
-    _check_filter_avoids_keys(request, expressions, source)
+    _check_query_filter(request, expressions, source)
     return await read_page(context, request, expressions, source, span, backward=backward)
 
 
@@ -279,7 +279,8 @@ def _check_select(request: Json, expressions: Expressions) -> None:
         )
 
 
-def _check_filter_avoids_keys(request: Json, expressions: Expressions, source: Source) -> None:
+def _check_query_filter(request: Json, expressions: Expressions, source: Source) -> None:
+    """Refuse a filter on a key attribute, or on one that a global index does not project."""
     filtered = {path.attribute: None for path in paths_in(expressions.condition)}
     for attribute in source.key.attributes:
         if attribute.name in filtered:
@@ -287,6 +288,12 @@ def _check_filter_avoids_keys(request: Json, expressions: Expressions, source: S
                 f"{'Filter Expression' if FILTER in request else 'QueryFilter'} can only contain "
                 f"non-primary key attributes: Primary key attribute: {attribute.name}"
             )
+    is_global = source.index is not None and not source.index.is_local
+    if is_global and (missing := _unprojected(source, expressions)):
+        raise InvalidParameterError(
+            f"Secondary index {request['IndexName']} does not project one or more filter "
+            f"attributes: {shown(missing)}"
+        )
 
 
 def _unprojected(source: Source, expressions: Expressions) -> list[str]:
