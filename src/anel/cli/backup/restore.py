@@ -34,9 +34,10 @@ from anel.cli.screen import emit, table_text
 from anel.data.element_lives import head_suffix
 from anel.data.mutation import FIRST_ROW_KIND, PREFIX_HEAD_SIZE, TABLE_SIZE
 from anel.data.schema.keyspace import Table
-from anel.data.schema.schema import REDIS, Schema, encode
+from anel.data.schema.schema import FILES, REDIS, Schema, encode
 from anel.doors.resp.databases import database_of
 from anel.errors import AnelError
+from anel.files.rows import NAMES
 from anel.limits import KIB, MIB, RANGE_RECORDS_MAX
 from anel.security.role import Role
 from anel.storage.folder import write_durably
@@ -186,7 +187,8 @@ def _chosen(backup: BackupSet, options: RestoreOptions) -> list[Table]:
                 f"rows of {_name(table)} may be missing: the backup lacks nodes {gap}, or "
                 "they were being refilled; add --partial to restore what is available"
             )
-    return tables
+    # Files' names go first: the ring deletes the parts of a version that has no name for an hour.
+    return sorted(tables, key=lambda table: (table.keyspace, table.name) != (FILES, NAMES))
 
 
 def _name(table: Table) -> str:

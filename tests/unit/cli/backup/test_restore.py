@@ -21,10 +21,14 @@ from anel.data.mutation import (
     encode_deletion,
     prefix_of,
 )
+from anel.data.replication import simple
+from anel.data.schema.schema import FILES, Schema
+from anel.data.schema.schema_state import KeyspaceDefinition
 from anel.data.token import murmur3_token
 from anel.errors import InvalidRequest, Unavailable
+from anel.files import rows as files
 from anel.storage.store import Record
-from tests.unit.cli.backup.test_backup_set import PLAIN, SERIAL, Kept, made, put
+from tests.unit.cli.backup.test_backup_set import PLAIN, SERIAL, STAMP, Kept, made, put
 
 ROWS = 1_200
 TABLES = ("shop.plain", "shop.serial")
@@ -93,6 +97,21 @@ def test_the_same_command_goes_on_where_it_was_stopped(ring: FakeRing, backup: P
     assert not list(backup.glob("restoring-*"))
     with pytest.raises(InvalidRequest, match="holds rows"):
         restore(ring, options(backup), as_json=True)
+
+
+def test_an_interrupted_restore_leaves_no_file_without_its_name(ring: FakeRing, tmp_path: Path):
+    """The ring would take it for a broken upload, and delete its parts after an hour."""
+    known = Schema().create_keyspace(FILES, KeyspaceDefinition(simple(3)), STAMP)
+    for name, definition in files.TABLES.items():
+        known = known.create_table(FILES, name, definition, STAMP)
+    rows = [put(table, b"key", b"v", 1) for table in known.keyspace(FILES).tables]
+    made(tmp_path, *([Kept(rows, known=known)] * 2)).close()
+    ring.lives = {f"{FILES}.{name}": "first" for name in files.TABLES}
+    ring.rows = {name: {} for name in ring.lives}
+    ring.patience = 1
+    with pytest.raises(Unavailable):
+        restore(ring, options(tmp_path / "backup"), as_json=True)
+    assert [name for name, held in ring.rows.items() if held] == [f"{FILES}.names"]
 
 
 @pytest.mark.parametrize("puts", [1, 4])  # In the first table, and in the second.
