@@ -4,6 +4,7 @@ import json
 import shutil
 from pathlib import Path
 
+import pytest
 import redis
 from cassandra.cluster import Session
 
@@ -227,7 +228,10 @@ def test_a_whole_folder_put_back_from_an_earlier_start_is_refilled(tmp_path: Pat
         assert log.read_text().count("store damaged") == 2  # Met, and set aside; not again.
 
 
-def test_the_loss_of_an_only_copy_is_accepted_on_request(tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_voter", [False, True])
+def test_the_loss_of_an_only_copy_is_accepted_on_request(
+    tmp_path: Path, is_voter: bool
+) -> None:
     data = tmp_path / "data"
     names = [b"key:%d" % k for k in range(60)]
     with started(data, 2, "--replication", "1") as up:
@@ -236,13 +240,20 @@ def test_the_loss_of_an_only_copy_is_accepted_on_request(tmp_path: Path) -> None
             for name in names:
                 door.set(name, b"there")
         assert "no loss to accept" in accept_loss(up, "0")
-        stop_node(up, 1, AT_ONCE)
-        (data / "node1" / "store" / "live" / "synced").unlink()
-        start_node(up, 1)
-        wait_until(lambda: "accept the loss" in next_step(up, 1))
-        assert accept_loss(up, "1") == ""
+        # The log of a ring of two has one voter: the node with the smaller id.
+        by_id = sorted((0, 1), key=lambda node: get(up, node, "/status")["node"])
+        damaged = by_id[0 if is_voter else 1]
+        stop_node(up, damaged, AT_ONCE)
+        (data / f"node{damaged}" / "store" / "live" / "synced").unlink()
+        start_node(up, damaged)
+        if is_voter:
+            wait_until(lambda: "--begin-log-anew" in next_step(up, damaged))
+            begin = ("ring", "--begin-log-anew", "--data", str(data))
+            wait_until(lambda: anel(*begin).returncode == 0)
+        wait_until(lambda: "accept the loss" in next_step(up, damaged))
+        assert accept_loss(up, str(damaged)) == ""
         wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
-        with redis_client(up, 1) as door:
+        with redis_client(up, damaged) as door:
             kept = door.mget(names)
             assert 0 < kept.count(b"there") < len(names)
             assert all(door.set(name, b"again") for name in names)
