@@ -30,6 +30,9 @@ EXPLAINED = {
         r'"(Condition|Filter)Expression": "[^"]*[a-z\]] (=|<>|<=|>=) #?o\b'
     ),
     "false is a value, which dynalite overlooks": r"\by IN |attribute_type\(#?y,",
+    "a query cannot filter by what its global index lacks": r"one or more filter attributes",
+    "an unused default of an index key may have any type": r"#?g = if_not_exists\(#?g, ",
+    "list indexes refer to the item before the update": r'"REMOVE #?l\[\d\][^"]* SET #?l\[',
 }
 
 

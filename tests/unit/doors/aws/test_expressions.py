@@ -77,6 +77,7 @@ def test_a_condition_is_evaluated(text, expected):
         ("SET n = (if_not_exists(x, :one) - :two)", {"n": -1}),
         ("SET l = list_append(:list, l)", {"l": [9, 0, 1, 2]}),
         ("SET l[9] = :two, l[7] = :a REMOVE l[3]", {"l": [0, 1, 2, "a", 2]}),
+        ("REMOVE l[0] SET l[2] = :a", {"l": [1, "a"]}),
         ("REMOVE l[0], l[2], x, m.x SET l[1] = :a", {"l": ["a"]}),
         ("ADD n :two, x :two, u :set", {"n": 3, "x": 2, "u": {"a", "b", "z"}}),
         ("DELETE u :set, x :set", {"u": {"b"}}),
