@@ -80,7 +80,7 @@ class PasswordThreads:
         )
 
     def close(self) -> None:
-        """Let go of what has not begun."""
+        """Drop the jobs that have not started."""
         self._pool.shutdown(wait=False, cancel_futures=True)
 
 

@@ -249,7 +249,7 @@ class _Restore:
                     self._count(table, self._put(table, batch))
 
     def _begin(self) -> dict[str, dict[str, Any]]:
-        """Have the ring make the tables, and see which are as an earlier run left them."""
+        """Create missing tables, and drop the progress of those emptied since the last run."""
         chosen = dict.fromkeys(table.keyspace for table in self._tables)
         whole = self._backup.schema
         schema = Schema({name: whole.states[name] for name in chosen}, whole.created_until)

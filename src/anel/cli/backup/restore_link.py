@@ -35,7 +35,7 @@ class RestoreLink:
         self._connection: HTTPConnection | None = None
 
     def begin(self, schema: bytes, may_hold: Sequence[str]) -> dict[str, Any]:
-        """Have the ring make what it lacks of a schema."""
+        """Create the parts of a schema that the ring lacks."""
         text = base64.b64encode(schema).decode()
         return self._ask({"do": "begin", "schema": text, "may_hold": list(may_hold)})
 

@@ -370,7 +370,7 @@ def place(folder: DataFolder, ring: dict[str, Any], offset: int, options: UpOpti
 
 
 def give_addresses(ring: dict[str, Any], node: dict[str, Any]) -> None:
-    """Give a node its addresses for this run; a closed door has none."""
+    """Assign a node's addresses for this run. A disabled door gets none."""
     offsets = ring.get("door_offsets") or dict.fromkeys(required_ports(), ring["port_offset"])
     for door in base_ports():
         node.pop(door, None)

@@ -79,7 +79,7 @@ class Sdk:
         self._flows.append(Flow(self, run))
 
     def wait(self, client: Callable[[], Coroutine[Signal[Any], None, T]]) -> T:
-        """Let time pass until a client's flow has ended, and return its result."""
+        """Run the simulation until a client's flow ends, and return its result."""
         results: list[T] = []
 
         async def run() -> None:

@@ -160,7 +160,7 @@ def _message(context: Context, form: Form) -> Message:
 
 
 def _deduplicated(topic: Topic, message: Message) -> str:
-    """Give a message of a FIFO topic its deduplication id, and return that with its scope."""
+    """Set a FIFO message's deduplication id, and return it with its scope."""
     if not message.group:
         raise invalid("The MessageGroupId parameter is required for FIFO topics")
     if not message.deduplication_id:

@@ -362,7 +362,7 @@ def all_in_one(target: SystemTable, rows: Iterable[Row]) -> list[Chunk]:
 
 
 def role_rows(catalog: Catalog) -> Iterator[Row]:
-    """Tell which roles there are."""
+    """List the roles."""
     for role in catalog.backend.logins.roles:
         yield {
             "role": role.name,
@@ -373,14 +373,14 @@ def role_rows(catalog: Catalog) -> Iterator[Row]:
 
 
 def member_rows(catalog: Catalog) -> Iterator[Row]:
-    """Tell which roles were granted to which."""
+    """List the members of each role."""
     for role in catalog.backend.logins.roles:
         for group in role.member_of:
             yield {"role": group, "member": role.name}
 
 
 def permission_rows(catalog: Catalog) -> Iterator[Row]:
-    """Tell what was granted to which role."""
+    """List the permissions of each role."""
     for role in catalog.backend.logins.roles:
         for resource, held in role.permissions.items():
             yield {"role": role.name, "resource": resource, "permissions": list(held)}
