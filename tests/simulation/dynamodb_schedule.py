@@ -8,7 +8,7 @@ import msgspec
 from anel.doors.aws.dynamodb import evaluator
 from anel.doors.aws.dynamodb.catalog import Catalog
 from anel.doors.aws.dynamodb.streams import shards
-from anel.doors.aws.ring import Ring
+from anel.doors.kit.ring import Ring
 from anel.programs.program import Language
 from anel.programs.transactions import steps
 from anel.simulation.checkers.bank import Account, Expect, Result

@@ -7,7 +7,6 @@ from typing import Protocol
 from anel.doors.aws.door import AwsDoor
 from anel.doors.aws.dynamodb.service import DynamoDb
 from anel.doors.aws.dynamodb.streams import service as streams
-from anel.doors.aws.ring import Ring
 from anel.doors.aws.service import Service
 from anel.doors.aws.sns.service import Sns
 from anel.doors.aws.sqs.broker import Broker
@@ -16,6 +15,7 @@ from anel.doors.aws.sts import Sts
 from anel.doors.kit.door import Host, OpenDoor
 from anel.doors.kit.http_session import HttpSession
 from anel.doors.kit.origin import Gate
+from anel.doors.kit.ring import Ring
 from anel.limits import AWS_CONNECTIONS_MAX, AWS_IDLE_S_MAX
 
 

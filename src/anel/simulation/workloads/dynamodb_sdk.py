@@ -10,9 +10,9 @@ import msgspec
 from anel.doors.aws.dynamodb.service import OPERATIONS, DynamoDb
 from anel.doors.aws.dynamodb.streams import service as streams
 from anel.doors.aws.errors import AwsError, from_ring_error
-from anel.doors.aws.ring import Ring
 from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json
+from anel.doors.kit.ring import Ring
 from anel.env import Callback
 from anel.errors import AnelError
 from anel.flow import Flow, Signal

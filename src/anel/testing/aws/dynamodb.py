@@ -21,9 +21,9 @@ from anel.derived.sorted_index import (
 from anel.doors.aws.dynamodb.evaluator import ItemResult, encode
 from anel.doors.aws.dynamodb.indexes import sort_key_of
 from anel.doors.aws.dynamodb.service import DynamoDb
-from anel.doors.aws.ring import Ring
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.backend import Backend, Page
+from anel.doors.kit.ring import Ring
 from anel.errors import AnelError, Overloaded
 from anel.limits import RANGE_RECORDS_MAX
 from anel.node.node import Node

@@ -15,7 +15,7 @@ from anel.doors.aws.dynamodb.table import (
     stored_name,
 )
 from anel.doors.aws.errors import AwsError, shown
-from anel.doors.aws.ring import Ring
+from anel.doors.kit.ring import Ring
 from anel.errors import AlreadyExists
 from anel.limits import TABLES_MAX
 

@@ -8,9 +8,9 @@ from anel.doors.aws.dynamodb.catalog import Catalog, not_found, table_name
 from anel.doors.aws.dynamodb.statistics import Statistics
 from anel.doors.aws.dynamodb.streams.relay import Relay
 from anel.doors.aws.dynamodb.table import ItemTable, stored_name
-from anel.doors.aws.ring import Ring
 from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json, Structure
+from anel.doors.kit.ring import Ring
 from anel.security.permissions import Permission, table_path
 
 

@@ -18,9 +18,9 @@ from anel.doors.aws.dynamodb.partiql import operations as partiql
 from anel.doors.aws.dynamodb.statistics import Statistics
 from anel.doors.aws.dynamodb.streams.relay import Relay
 from anel.doors.aws.errors import AwsError, ValidationError, shown
-from anel.doors.aws.ring import Ring
 from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json
+from anel.doors.kit.ring import Ring
 from anel.errors import NotReady
 
 # Nodes that have just started tell their release within a second.

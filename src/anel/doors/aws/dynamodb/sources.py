@@ -12,7 +12,7 @@ from anel.derived.sorted_index import SortedRange, position_of, resume_after
 from anel.doors.aws.dynamodb.indexes import IndexSettings
 from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.dynamodb.values import Item
-from anel.doors.aws.ring import Ring
+from anel.doors.kit.ring import Ring
 from anel.storage.store import Record
 
 _HASH_BYTES = 8  # Those that segments divide.

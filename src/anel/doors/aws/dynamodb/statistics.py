@@ -15,7 +15,7 @@ from anel.doors.aws.dynamodb.evaluator import attributes_of
 from anel.doors.aws.dynamodb.sources import Cursor, Source
 from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.dynamodb.values import item_size
-from anel.doors.aws.ring import Ring
+from anel.doors.kit.ring import Ring
 from anel.errors import RequestFailed
 from anel.flow import Flow
 from anel.limits import DYNAMODB_COUNTED_ROWS_MAX, DYNAMODB_READ_ROWS_MAX

@@ -21,9 +21,9 @@ from anel.doors.aws.dynamodb.operations import members
 from anel.doors.aws.dynamodb.streams.relay import Relay
 from anel.doors.aws.dynamodb.table import ItemTable, stored_index_name
 from anel.doors.aws.errors import ValidationError
-from anel.doors.aws.ring import Ring
 from anel.doors.aws.shapes import Boolean, Json, Structure, Text
 from anel.doors.kit.backend import Backend
+from anel.doors.kit.ring import Ring
 from anel.env import Callback
 from anel.errors import AnelError
 from anel.flow import Flow

@@ -19,8 +19,8 @@ from anel.data.schema.schema import AWS
 from anel.data.schema.schema_state import Column, TableDefinition
 from anel.data.token import murmur3_token, prefix_of
 from anel.data.types.scalars import BLOB
-from anel.doors.aws.ring import Ring
 from anel.doors.kit.backend import Table
+from anel.doors.kit.ring import Ring
 from anel.programs.program import Language, Moment, Outcome, Program
 from anel.programs.transactions.locks import require_unlocked
 

@@ -7,7 +7,6 @@ from functools import partial
 from anel.coordinator.fault import fault
 from anel.data.schema.schema import AWS
 from anel.doors.aws.errors import AwsError, ValidationError
-from anel.doors.aws.ring import Ring, call
 from anel.doors.aws.sqs import commands
 from anel.doors.aws.sqs.commands import Command, Delivery, Receive, Reply
 from anel.doors.aws.sqs.errors import SqsError
@@ -21,6 +20,7 @@ from anel.doors.aws.sqs.follow_ups import (
 )
 from anel.doors.kit.key_batcher import BatchDone, KeyBatcher, Request
 from anel.doors.kit.peer_calls import PeerCalls
+from anel.doors.kit.ring import Ring, call
 from anel.doors.kit.watches import LongPoll, Watches
 from anel.env import Callback
 from anel.errors import AnelError, OutcomeUnknown

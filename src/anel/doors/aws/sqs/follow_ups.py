@@ -14,12 +14,12 @@ from anel.data.schema.schema import AWS
 from anel.data.schema.schema_state import Column, TableDefinition
 from anel.data.token import murmur3_token, prefix_of
 from anel.doors.aws.documents import Collection, Document
-from anel.doors.aws.ring import Ring
 from anel.doors.aws.sqs import commands
 from anel.doors.aws.sqs.commands import Command, Reply
 from anel.doors.aws.sqs.rows import HEAD, SETTINGS
 from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.peer_calls import broadcast
+from anel.doors.kit.ring import Ring
 from anel.env import Callback
 from anel.errors import AnelError, OutcomeUnknown
 from anel.flow import Flow

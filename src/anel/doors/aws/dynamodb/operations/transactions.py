@@ -35,8 +35,8 @@ from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.dynamodb.tokens import Use, Verdict
 from anel.doors.aws.dynamodb.values import item_size, parse_item
 from anel.doors.aws.errors import AwsError, ValidationError
-from anel.doors.aws.ring import call
 from anel.doors.aws.shapes import Json, ListOf, Shape, Structure, Text
+from anel.doors.kit.ring import call
 from anel.limits import DYNAMODB_TRANSACTION_BYTES_MAX, DYNAMODB_TRANSACTION_ITEMS_MAX
 from anel.programs.program import Program
 from anel.security.permissions import Permission

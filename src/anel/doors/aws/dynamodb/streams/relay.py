@@ -8,9 +8,9 @@ from anel.data.mutation import TABLE_SIZE, prefix_of_key, suffix_in
 from anel.doors.aws.dynamodb.evaluator import Clear, ItemResult, decode_result, encode
 from anel.doors.aws.dynamodb.streams.outbox import ItemChange, Shard
 from anel.doors.aws.dynamodb.streams.shards import Append, shard_program, streams_table
-from anel.doors.aws.ring import Ring, call
 from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.key_batcher import BatchDone, KeyBatcher, Request
+from anel.doors.kit.ring import Ring, call
 from anel.env import Callback
 from anel.errors import AnelError
 from anel.flow import Flow, Signal

@@ -21,7 +21,7 @@ _SERIAL, _QUORUM = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
 
 
 class Ring:
-    """Shared by all services of the AWS port."""
+    """Wraps a `Backend`; it has no state of its own."""
 
     def __init__(self, backend: Backend) -> None:
         self.backend = backend
