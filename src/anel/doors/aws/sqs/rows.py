@@ -16,48 +16,35 @@ The head sorts last, so that a restore brings it after the rows that it counts.
 
 from enum import IntEnum
 from hashlib import blake2b
-from typing import Any, TypeVar
 
 import msgspec
 
-from anel.data import row
-from anel.data.mutation import ROW
-from anel.data.types.scalars import BLOB
-from anel.derived.due_index import due_cell
+from anel.doors.kit.object_rows import ObjectRows, suffix_of
 from anel.programs.program import Moment
 from anel.programs.rows import Rows
-from anel.storage.store import Record
 
-T = TypeVar("T")
-
-_CELL = b"\0entry"  # On disk, like the suffixes and the types below: never change.
-
-
-def _suffix(key: bytes) -> bytes:
-    return ROW + BLOB.sort_key(key)
-
-
-TASKS, SETTINGS, HEAD = _suffix(b"t"), _suffix(b"y"), _suffix(b"z")
+# The suffixes and the types below are on disk: never change them.
+TASKS, SETTINGS, HEAD = suffix_of(b"t"), suffix_of(b"y"), suffix_of(b"z")
 
 
 def body_row(number: int) -> bytes:
-    return _suffix(b"b%016x" % number)
+    return suffix_of(b"b%016x" % number)
 
 
 def state_row(number: int) -> bytes:
-    return _suffix(b"s%016x" % number)
+    return suffix_of(b"s%016x" % number)
 
 
 def ready_row(position: int) -> bytes:
-    return _suffix(b"r%016x" % position)
+    return suffix_of(b"r%016x" % position)
 
 
 def group_row(generation: int, name: str) -> bytes:
-    return _suffix(b"g%x/%s" % (generation, name.encode()))
+    return suffix_of(b"g%x/%s" % (generation, name.encode()))
 
 
 def memo_row(*parts: object) -> bytes:
-    return _suffix(b"m" + blake2b(msgspec.msgpack.encode(parts), digest_size=16).digest())
+    return suffix_of(b"m" + blake2b(msgspec.msgpack.encode(parts), digest_size=16).digest())
 
 
 class Phase(IntEnum):
@@ -127,56 +114,8 @@ class Head(msgspec.Struct, array_like=True):
     listed_version: int = 0
 
 
-class QueueRows:
-    """The rows of one queue as objects; changes are collected until the program ends."""
+class QueueRows(ObjectRows):
+    """The rows of one queue as objects."""
 
     def __init__(self, rows: Rows, moment: Moment) -> None:
-        self._rows = rows
-        self._moment = moment
-        self._values: dict[bytes, Any] = {}
-        self._changed: dict[bytes, tuple[int | None, int | None]] = {}
-
-    @property
-    def is_changed(self) -> bool:
-        return bool(self._changed)
-
-    def get(self, suffix: bytes, kind: type[T]) -> T | None:
-        if suffix not in self._values:
-            live = row.live(row.decode(self._rows.read(suffix)), self._moment.now_ms)
-            cell = live.cells.get((_CELL, b""))
-            self._values[suffix] = cell and msgspec.msgpack.decode(cell.value, type=kind)
-        value: T | None = self._values[suffix]
-        return value
-
-    def put(
-        self,
-        suffix: bytes,
-        value: object,
-        *,
-        due_ms: int | None = None,
-        expiry_ms: int | None = None,
-    ) -> None:
-        self._values[suffix] = value
-        self._changed[suffix] = due_ms, expiry_ms
-
-    def delete(self, suffix: bytes) -> None:
-        self.put(suffix, None)
-
-    def records(self) -> tuple[Record, ...]:
-        return tuple(
-            (suffix, row.encode(self._entries(suffix, *times)))
-            for suffix, times in self._changed.items()
-        )
-
-    def _entries(
-        self, suffix: bytes, due_ms: int | None, expiry_ms: int | None
-    ) -> list[row.Entry]:
-        now = self._moment.timestamp
-        if self._values[suffix] is None:
-            return [row.row_deletion(now, now)]
-        value = msgspec.msgpack.encode(self._values[suffix])
-        if expiry_ms is not None:
-            return [row.expiring_cell(_CELL, value, now, expiry_ms)]
-        if due_ms is None and suffix not in (HEAD, TASKS):
-            return [row.cell(_CELL, value, now)]
-        return [row.cell(_CELL, value, now), due_cell(due_ms, now)]
+        super().__init__(rows, moment, sometimes_due=(HEAD, TASKS))
