@@ -5,6 +5,7 @@ Rings agree by Raft groups, except in the two courses that are named for rounds.
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import partial
 
 from anel.cli.lab.sim import SimOptions
 from anel.simulation.script import Fault
@@ -12,7 +13,8 @@ from anel.simulation.scripted import Scripted
 from anel.simulation.storm import Verdict
 from anel.simulation.storms.bucket_storm import BucketStorm
 from anel.simulation.storms.conditional_storm import ConditionalVerdict
-from anel.simulation.storms.dynamodb_storm import DynamoDbVerdict
+from anel.simulation.storms.service_storm import ServiceVerdict
+from anel.simulation.storms.services import SERVICES
 from tools.soak_state import Counts
 
 # Mostly small rings: they cost less, and have more of their nodes in trouble.
@@ -175,21 +177,22 @@ def count_buckets(options: SimOptions, run: Scripted, verdict: Verdict) -> Count
     }
 
 
-def dynamodb(number: int) -> SimOptions:
-    """Run a bank on DynamoDB; of ten storms, one changes its ring and one purges."""
-    changes = number % 10 == 4
-    return SimOptions(
+def service(name: str, number: int) -> SimOptions:
+    """Play a storm over a door's API; of ten storms, two change their ring and one purges."""
+    changes = number % 10 in (4, 7)
+    options = SimOptions(
         seed=number,
         nodes=GROUP_SIZES[number % len(GROUP_SIZES)] + changes,
-        dynamodb=True,
         changes=changes,
         purges=number % 10 == 9,
     )
+    setattr(options, name, True)
+    return options
 
 
-def count_dynamodb(options: SimOptions, _: Scripted, verdict: Verdict) -> Counts:
-    """Count requests by their result, and what their transactions went through."""
-    assert isinstance(verdict, DynamoDbVerdict)
+def count_service(options: SimOptions, _: Scripted, verdict: Verdict) -> Counts:
+    """Count what the requests went through."""
+    assert isinstance(verdict, ServiceVerdict)
     kinds = {"seeds": 1, "changing": options.changes, "with purges": options.purges}
     return {**kinds, **verdict.counts}
 
@@ -200,7 +203,7 @@ COURSES = {
     "changes": Course(changing, count_changing),
     "groups": Course(groups, count_groups),
     "buckets": Course(buckets, count_buckets),
-    "dynamodb": Course(dynamodb, count_dynamodb),
+    **{name: Course(partial(service, name), count_service) for name in SERVICES},
     "rounds": Course(rounds, count_rounds),
     "changing-rounds": Course(changing_rounds, count_changing),
 }

@@ -15,9 +15,9 @@ from anel.simulation.checkers.bank import Account, Expect, Result
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.script import Kind, Step
 from anel.simulation.storm import Verdict
-from anel.simulation.storms.dynamodb_storm import DynamoDbPurgeStorm, draw_dynamodb_script
+from anel.simulation.storms.dynamodb_storm import DynamoDbPurgeStorm
+from anel.simulation.workloads.aws_sdk import Try
 from anel.simulation.workloads.dynamodb_bank import read_parameters
-from anel.simulation.workloads.dynamodb_sdk import Try
 
 A, B, C = "checking/p0/0", "savings/p0/0", "checking/p1/0"  # In three partitions.
 SETTLE_MS = 80  # Whatever is not held has happened by then.
@@ -73,7 +73,7 @@ class Schedule(DynamoDbPurgeStorm):
     calm_ms_max = 10_000
 
     def __init__(self, story, copies=3):
-        script = draw_dynamodb_script(0, nodes=3, duration_ms=1, faults=())
+        script = self.draw_script(0, nodes=3, duration_ms=1, faults=())
         options = replace(script.options, keys=6, replication=copies)
         super().__init__(replace(script, options=options, steps=(Step(0, Kind.CLIENT, 0),)))
         self.ring.purge_interval_s = 0

@@ -10,12 +10,12 @@ import pytest
 from anel.cli.failures import EXIT_USAGE
 from anel.cli.lab.sim import SimOptions, sim
 from anel.simulation.storms.conditional_storm import any_scripted
-from tools.soak_courses import dynamodb
+from tools.soak_courses import COURSES
 
 
 def test_storms_keep_every_promise_while_transactions_conflict():
     counts = Counter()
-    for options in map(dynamodb, (2, 3, 9, 14)):  # The third purges; the last ring changes.
+    for options in map(COURSES["dynamodb"].options, (2, 3, 9, 14)):  # 9 purges; 14 changes.
         verdict = any_scripted(options.script()).run()
         assert verdict.complaints == [], options.command(None)
         counts.update(verdict.counts)

@@ -13,7 +13,7 @@ from anel.simulation.checkers.history import History, Read, Write
 from anel.simulation.scripted import Scripted, ScriptedCql
 from anel.simulation.storm import Verdict
 from anel.simulation.storms.conditional_storm import ScriptedConditional
-from anel.simulation.storms.dynamodb_storm import DynamoDbStorm
+from anel.simulation.storms.service_storm import ServiceStorm
 from anel.simulation.workloads.conditional_clients import ConditionalClients, Result
 from anel.simulation.workloads.cql_clients import CqlClients
 from anel.simulation.world import MS
@@ -38,10 +38,8 @@ def transcript(run: Scripted, verdict: Verdict) -> str:
         events += _batches(run.cql)
     if isinstance(run, ScriptedConditional):
         events += _requests(run.asked, keys)
-    if isinstance(run, DynamoDbStorm):
-        events += [
-            (each.began_ns, f"client at nodes {each.through}, {each}") for each in run.requests
-        ]
+    if isinstance(run, ServiceStorm):
+        events += run.events()
     events.append((run.began_ns, "the storm begins"))
     if run.calm_ns:
         events.append((run.calm_ns, "the calm begins: all is mended, and every node runs"))

@@ -30,7 +30,8 @@ from anel.simulation.shrinking import PLAYS_MAX, shrink, with_steps
 from anel.simulation.storm import Verdict
 from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import ConditionalVerdict, any_scripted
-from anel.simulation.storms.dynamodb_storm import DynamoDbVerdict, draw_dynamodb_script
+from anel.simulation.storms.service_storm import ServiceVerdict
+from anel.simulation.storms.services import SERVICES
 from anel.simulation.transcript import transcript
 from anel.simulation.workloads.conditional_clients import COLLECTIONS
 
@@ -57,9 +58,14 @@ class SimOptions:
     clock_steps: bool = False
     buckets: bool = False
     dynamodb: bool = False
+    queues: bool = False
     shrink: bool = False
     plays: int = PLAYS_MAX
     steps: tuple[int, ...] | None = None
+
+    @property
+    def services(self) -> list[str]:
+        return [name for name in SERVICES if getattr(self, name)]
 
     def command(self, steps: Sequence[int] | None) -> str:
         """Write the command that plays the same again.
@@ -81,7 +87,7 @@ class SimOptions:
             "conditional",
             "collections",
             "buckets",
-            "dynamodb",
+            *SERVICES,
             "changes",
             "purges",
         )
@@ -109,8 +115,8 @@ class SimOptions:
 
     def _drawn(self) -> Script:
         duration_ms = None if self.minutes is None else round(self.minutes * 60_000)
-        if self.dynamodb:
-            return draw_dynamodb_script(
+        if self.services:
+            return SERVICES[self.services[0]].plain.draw_script(
                 self.seed, nodes=self.nodes, duration_ms=duration_ms, faults=self.faults
             )
         if self.conditional:
@@ -204,12 +210,15 @@ def sim(options: SimOptions) -> int:
         )
         return EXIT_USAGE
     has_other_clients = options.cql or options.conditional or options.buckets
-    if options.dynamodb and (
-        has_other_clients or options.level is not None or options.agreement != "groups"
+    if options.services and (
+        has_other_clients
+        or len(options.services) > 1
+        or options.level is not None
+        or options.agreement != "groups"
     ):
         click.echo(
-            "--dynamodb cannot be combined with --cql, --conditional, --buckets, --level or "
-            "--agreement rounds",
+            f"--{options.services[0]} cannot be combined with another kind of clients, --level "
+            "or --agreement rounds",
             err=True,
         )
         return EXIT_USAGE
@@ -256,9 +265,9 @@ def tell(verdict: Verdict, command: str) -> None:
     if isinstance(verdict, ConditionalVerdict):
         told = (f"{number} {name.replace('_', ' ')}" for name, number in verdict.counts.items())
         click.echo(f"requests and rounds: {', '.join(told)}")
-    if isinstance(verdict, DynamoDbVerdict):
+    if isinstance(verdict, ServiceVerdict):
         told = (f"{number} {name}" for name, number in verdict.counts.items())
-        click.echo(f"requests and transactions: {', '.join(told)}")
+        click.echo(f"requests: {', '.join(told)}")
     for complaint in verdict.complaints:
         click.echo(f"  {complaint}")
     click.echo(f"again: {command}")

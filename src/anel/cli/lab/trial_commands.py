@@ -105,6 +105,11 @@ def _steps(_context: object, _option: object, text: str | None) -> tuple[int, ..
     help="Clients run DynamoDB transactions, which are checked for strict serializability.",
 )
 @click.option(
+    "--queues",
+    is_flag=True,
+    help="Clients use SQS and SNS, which must keep every message and the order of FIFO groups.",
+)
+@click.option(
     "--shrink",
     is_flag=True,
     help=("Shrink a failing run to fewer steps and show what happens in it."),

@@ -10,7 +10,7 @@ from anel.data.schema.schema import Schema, Stamp, TableDefinition
 from anel.derived.sorted_index import SortedPage, SortedRange
 from anel.doors.kit.backend import Backend, Page, Table
 from anel.doors.kit.schema_port import Change
-from anel.errors import AnelError, InvalidRequest
+from anel.errors import AnelError, InvalidRequest, NotReady
 from anel.flow import Signal
 from anel.programs.port import Ran
 from anel.programs.program import Program
@@ -18,6 +18,8 @@ from anel.programs.program import Program
 T = TypeVar("T")
 
 _SERIAL, _QUORUM = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
+# Nodes that have just started tell their release within a second.
+_RELEASE_CHECKS, _RELEASE_PAUSE_MS = 40, 50
 
 
 class Ring:
@@ -25,6 +27,35 @@ class Ring:
 
     def __init__(self, backend: Backend) -> None:
         self.backend = backend
+
+    async def require(
+        self, service: str, feature: str, *, has_tables: bool, is_new: bool = False
+    ) -> None:
+        """Refuse a request if some node could not evaluate the programs of its service.
+
+        Args:
+            has_tables: This node knows tables of the service. They stay usable while a node is
+                down and its release is unknown.
+            is_new: The request creates something that every node must understand.
+        """
+        backend = self.backend
+        if not backend.uses_raft:
+            raise InvalidRequest(
+                f"{service} needs a ring that agrees by Raft groups, and this one uses Paxos "
+                "rounds; switch it with `anel ring --use-groups`"
+            )
+        if not has_tables and backend.is_recovering:  # SDKs would not retry the other errors.
+            raise NotReady("the node has lost its data and is being refilled; retry")
+        if has_tables and not is_new:
+            return
+        for _ in range(_RELEASE_CHECKS):
+            if backend.all_nodes_support(feature):
+                return
+            await self.sleep(_RELEASE_PAUSE_MS)
+        raise InvalidRequest(
+            f"{service} is not available until all nodes run a release that has it; "
+            "`anel status` shows each node's release"
+        )
 
     def own_table(self, keyspace: str, name: str, definition: TableDefinition) -> Table:
         """Return a table that belongs to the door, and create it at its first use."""

@@ -31,12 +31,9 @@ from anel.simulation.scripted import DDL_MS_MAX, Progress, Scripted, scripted
 from anel.simulation.storm import LONGEST_WAIT_MS, Verdict
 from anel.simulation.storms.bucket_storm import BucketStorm
 from anel.simulation.storms.conditional_script import ConditionalScript
-from anel.simulation.storms.dynamodb_storm import (
-    DynamoDbPurgeStorm,
-    DynamoDbScript,
-    DynamoDbStorm,
-)
 from anel.simulation.storms.purge_storm import Purged
+from anel.simulation.storms.service_storm import ServiceScript
+from anel.simulation.storms.services import SERVICES
 from anel.simulation.workloads.conditional_actions import bulk
 from anel.simulation.workloads.conditional_clients import (
     COLLECTIONS,
@@ -290,8 +287,9 @@ def any_scripted(
     if isinstance(script, ConditionalScript):
         kind = ScriptedConditionalPurges if script.purges else ScriptedConditional
         return kind(script, parts=parts, progress=progress)
-    if isinstance(script, DynamoDbScript):
-        storm = DynamoDbPurgeStorm if script.purges else DynamoDbStorm
+    if isinstance(script, ServiceScript):
+        storms = SERVICES[script.service]
+        storm = storms.with_purges if script.purges else storms.plain
         return storm(script, parts=parts, progress=progress)
     if script.buckets:
         return BucketStorm(script, parts=parts, progress=progress)

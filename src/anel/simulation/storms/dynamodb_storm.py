@@ -1,19 +1,18 @@
 """Storms over DynamoDB: a bank whose transfers conflict, are retried, and lose their nodes.
 
-Clients come in bursts, so that they meet each other's locks, and most trouble strikes within a
-burst. The calm lasts until no lock, committed record or outbox is left on any disk. Then the
-tables, indexes and streams are read and checked against the history (`checkers.bank`).
+The calm lasts until no lock, committed record or outbox is left on any disk. Then the tables,
+indexes and streams are read and checked against the history (`checkers.bank`).
 
 Source: CORRECTNESS 19; decisions 0046, 0047 and 0049.
 """
 
 from collections import Counter
-from collections.abc import Sequence
-from dataclasses import asdict, dataclass, field, replace
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict
 from functools import partial
 from random import Random
+from typing import ClassVar
 
-from anel.data.consistency import ConsistencyLevel
 from anel.data.dynamodb_rows import KEYSPACE
 from anel.data.mutation import FIRST_ROW_KIND, STATIC, suffix_in
 from anel.data.schema.schema import AWS
@@ -21,121 +20,43 @@ from anel.doors.aws.dynamodb.streams.outbox import outbox_in
 from anel.doors.aws.errors import AwsError
 from anel.doors.aws.shapes import Json
 from anel.node.node import Node
-from anel.node.own_states import Feature, nodes_without
+from anel.node.own_states import Feature
 from anel.programs.transactions.coordinator import TransactionCounters
 from anel.programs.transactions.locks import lock_in
 from anel.programs.transactions.steps import State, status_in
-from anel.ring.ring_view import RingView
 from anel.simulation.checkers.bank import Action, Add, Key, Request, Result
 from anel.simulation.checkers.history import HistoryChecker
-from anel.simulation.ring import SYNC_MS_MAX, Machine, Parts, view_of
-from anel.simulation.script import TROUBLE, WHOLE, Fault, Kind, Script, Step, draw_step
-from anel.simulation.scripted import DDL_MS_MAX, Progress, Scripted
-from anel.simulation.storm import Verdict, draw_options
+from anel.simulation.ring import Machine, Parts
+from anel.simulation.script import Script
+from anel.simulation.scripted import DDL_MS_MAX, Progress
 from anel.simulation.storms.purge_storm import Purged
+from anel.simulation.storms.service_storm import ServiceStorm
 from anel.simulation.workloads import dynamodb_bank as bank
-from anel.simulation.workloads.dynamodb_sdk import THROTTLED, Response, Sdk, Try, is_final
-from anel.simulation.world import Weather
+from anel.simulation.workloads.aws_sdk import (
+    THROTTLED,
+    TRIES_MAX,
+    Response,
+    Sdk,
+    Try,
+    draw_tries,
+    is_final,
+)
 from anel.storage.summary import after
 
-DURATION_MS = 6_000
-BURST_EVERY_MS = 1_200
-BURST_MAX = 10  # Clients.
-TROUBLE_EVERY_MS = (1_000, 1_500, 3_000)
-TRIES_MAX = 6
-TIMEOUTS_MS = (30, 400, 3_000, 3_000, 3_000, 6_000)  # After a short one, tries overlap.
-LATE = 0.05  # The share of tries that take up to LATE_MS_MAX to reach their node.
-LATE_MS_MAX = 2_000
 _ALL = 1 << 30
 
 
-@dataclass(frozen=True, slots=True)
-class DynamoDbScript(Script):
-    """A storm over a bank with `options.keys` accounts, before it is played."""
-
-    def __str__(self) -> str:
-        options = self.options
-        sites = "one site" if self.sites == 1 else f"{self.sites} sites"
-        parts = [
-            f"{options.nodes} nodes at {sites}, replication {options.replication}",
-            f"{self.duration_ms / 1000:g} s, {self.clients_per_s:g} clients/s in bursts",
-            f"{options.keys} accounts in DynamoDB",
-            f"trouble: {', '.join(self.faults) or 'none'}",
-            f"clocks off by {options.skew_ms} ms",
-        ]
-        return "; ".join(
-            parts + ["nodes come and go"] * self.changes + ["purges"] * self.purges
-        )
-
-
-def draw_dynamodb_script(
-    seed: int,
-    *,
-    nodes: int | None = None,
-    duration_ms: int | None = None,
-    faults: tuple[Fault, ...] | None = None,
-) -> DynamoDbScript:
-    """Draw a run from its seed; what is given is not drawn."""
-    random, drawn = Random(seed ^ 0xD1A40), draw_options(seed)
-    if faults is None:
-        faults = tuple(fault for fault in Fault if random.random() < 0.6) or tuple(Fault)
-    nodes, duration_ms = nodes or drawn.nodes, duration_ms or DURATION_MS
-    # A transaction needs dozens of messages, and few would end if a tenth were always lost.
-    weather = replace(drawn.weather, drop=drawn.weather.drop / 10, late=drawn.weather.late / 10)
-    options = replace(
-        drawn,
-        nodes=nodes,
-        replication=min(random.choice((1, 3, 3, 3, 3)), nodes),
-        keys=random.choice((4, 10, 12)),
-        operations=0,
-        level=ConsistencyLevel.QUORUM,
-        skew_ms=drawn.skew_ms if Fault.CLOCKS in faults else 0,
-        shared=False,
-        weather=weather if Fault.NETWORK in faults else Weather(),
-        sync_ms=SYNC_MS_MAX,
-        anti_entropy=True,
-    )
-    sites = random.choice((1,) * 7 + (2,)) if Fault.NETWORK in faults else 1
-    spread_ms = random.choice((5, 50, 300))
-    clients = [
-        burst_ms + random.random() * spread_ms
-        for burst_ms in range(0, duration_ms, BURST_EVERY_MS)
-        for _ in range(random.randint(2, BURST_MAX))
-    ]
-    steps = [Step(round(at_ms, 3), Kind.CLIENT, number) for number, at_ms in enumerate(clients)]
-    kinds = [kind for fault in faults for kind in TROUBLE[fault]]
-    if options.replication < 3:  # No other replica could refill a damaged disk.
-        kinds = [WHOLE.get(kind, kind) for kind in kinds]
-    for number in range(duration_ms // random.choice(TROUBLE_EVERY_MS) if kinds else 0):
-        at_ms = round(random.choice(clients) + random.random() * 60, 3)
-        when = at_ms, (1 << 32) + number
-        steps.append(draw_step(random, when, random.choice(kinds), nodes))
-    return DynamoDbScript(
-        seed,
-        options,
-        faults,
-        duration_ms,
-        round(len(clients) * 1000 / duration_ms, 1),
-        min(sites, nodes),
-        first_copy=False,
-        cql=False,
-        steps=tuple(sorted(steps, key=lambda step: (step.at_ms, step.number))),
-    )
-
-
-@dataclass(slots=True)
-class DynamoDbVerdict(Verdict):
-    """How a run ended; `counts` has the requests by result, and the coordinators' counters."""
-
-    counts: dict[str, int] = field(default_factory=dict)
-
-
-class DynamoDbStorm(Scripted):
+class DynamoDbStorm(ServiceStorm):
     """One run. The arguments are those of `Scripted`.
 
     Attributes:
         requests: The history; a request's number is its index.
     """
+
+    service = "dynamodb"
+    subject = "accounts in DynamoDB"
+    key_counts: ClassVar[tuple[int, ...]] = (4, 10, 12)
+    feature = Feature.DYNAMODB
 
     def __init__(
         self, script: Script, *, parts: Parts | None = None, progress: Progress | None = None
@@ -152,31 +73,11 @@ class DynamoDbStorm(Scripted):
         self.accounts = bank.account_keys(script.options.keys)
         self.requests: list[Request] = []
 
-    def _ring_view(self) -> RingView:
-        # One token for each node: idle groups would be most of a storm's cost.
-        return view_of(self.world, self.options.nodes, 1, locations=self._locations())
-
     def _begin(self) -> None:
-        self.world.run(DDL_MS_MAX, self._knows_all_releases)
+        super()._begin()
         for table in bank.TABLES:
-            self._call("CreateTable", bank.table_definition(table))
+            self.sdk.succeed("CreateTable", bank.table_definition(table))
         self.world.run(DDL_MS_MAX, self.ring.has_one_schema)
-
-    def _knows_all_releases(self) -> bool:
-        ids = [machine.settings.node for machine in self.ring.machines]
-        return not any(
-            nodes_without(Feature.DYNAMODB, ids, machine.node.membership)
-            for machine in self.ring.machines
-            if machine.node is not None
-        )
-
-    def _call(self, operation: str, request: Json) -> Json:
-        """Send a request in good weather, where it must succeed."""
-        call = partial(self.sdk.call, operation, request, [Try()] * TRIES_MAX, [])
-        response = self.sdk.wait(call)[-1]
-        if not isinstance(response, dict):
-            raise response or TimeoutError(f"{operation} was not answered")
-        return response
 
     # ------------------------------------------------------------------ the storm
 
@@ -187,18 +88,18 @@ class DynamoDbStorm(Scripted):
         keys, key, share = self.accounts, random.choice(self.accounts), random.random()
         if share < 0.35:
             count = 1 if share < 0.04 else TRIES_MAX
-            await self.write(bank.draw_transfer(random, keys, {}), _draw_tries(random)[:count])
+            await self.write(bank.draw_transfer(random, keys, {}), draw_tries(random)[:count])
         elif share < 0.6:
-            read = await self.read("GetItem", [key], _draw_tries(random))
-            await self.write(bank.draw_transfer(random, keys, read.seen), _draw_tries(random))
+            read = await self.read("GetItem", [key], draw_tries(random))
+            await self.write(bank.draw_transfer(random, keys, read.seen), draw_tries(random))
         elif share < 0.75:  # A single write has no token, so a retry might be applied again.
-            await self.write({key: Add(0, random.choice((None, 0)))}, _draw_tries(random)[:1])
+            await self.write({key: Add(0, random.choice((None, 0)))}, draw_tries(random)[:1])
         else:
             some = keys if share < 0.93 else random.sample(keys, 2)
-            await self.read("TransactGetItems", some, _draw_tries(random))
+            await self.read("TransactGetItems", some, draw_tries(random))
         if share < 0.2:
             partition = [each for each in keys if each[:-1] == key[:-1]]
-            await self.read("Query", partition, _draw_tries(random))
+            await self.read("Query", partition, draw_tries(random))
 
     async def write(self, actions: dict[Key, Action], tries: Sequence[Try]) -> Request:
         """Send one action as an UpdateItem, or several as a transaction; retries need a token."""
@@ -255,15 +156,13 @@ class DynamoDbStorm(Scripted):
         complaints = self._unfinished()
         if not self.sdk.is_idle:
             complaints.append("a request was never answered")
-        return complaints + bank.audit(self._call, self.accounts, self.requests)
+        return complaints + bank.audit(self.sdk.succeed, self.accounts, self.requests)
 
-    def _judge(self, healed_ms: float) -> Verdict:
-        return self._counted(super()._judge(healed_ms))
+    def events(self) -> Iterator[tuple[int, str]]:
+        for request in self.requests:
+            yield request.began_ns, f"client at nodes {request.through}, {request}"
 
-    def _broken_off(self, error: Exception) -> Verdict:
-        return self._counted(super()._broken_off(error))
-
-    def _counted(self, verdict: Verdict) -> DynamoDbVerdict:
+    def counts(self) -> dict[str, int]:
         counts = Counter({result.value: 0 for result in Result})
         counts.update(request.result.value for request in self.requests)
         counts["retried"] = sum(len(request.through) > 1 for request in self.requests)
@@ -271,17 +170,7 @@ class DynamoDbStorm(Scripted):
             counts.update(asdict(counters))
         done = [request for request in self.requests if request.result is Result.DONE]
         writes = sum(bool(request.actions) for request in done)
-        return DynamoDbVerdict(
-            verdict.seed,
-            verdict.options,
-            verdict.complaints,
-            verdict.digest,
-            acknowledged=writes,
-            reads=len(done) - writes,
-            refused=counts[Result.REFUSED],
-            healed_ms=verdict.healed_ms,
-            counts=dict(counts),
-        )
+        return {"writes": writes, "reads": len(done) - writes, **counts}
 
 
 class DynamoDbPurgeStorm(Purged, DynamoDbStorm):
@@ -291,16 +180,6 @@ class DynamoDbPurgeStorm(Purged, DynamoDbStorm):
         """Leave out tokens and stream records, which expire long after the run."""
         keyspace = machine.node and machine.node.schema.keyspace(KEYSPACE)
         return [table.id for table in keyspace.tables] if keyspace else []
-
-
-def _draw_tries(random: Random) -> list[Try]:
-    return [
-        Try(
-            timeout_ms=random.choice(TIMEOUTS_MS),
-            delay_ms=random.random() * LATE_MS_MAX if random.random() < LATE else 0.0,
-        )
-        for _ in range(TRIES_MAX)
-    ]
 
 
 def _is_throttled(response: Response) -> bool:

@@ -49,7 +49,7 @@ class Sns:
             raise AwsError("InvalidAction", message)
         run, permission = OPERATIONS[operation]
         caller.require(permission, table_path(AWS, TOPICS))
-        self._broker.check_ring("SNS")
+        await self._broker.check_ring("SNS")
         if not all(isinstance(value, str) for value in request.values()):
             raise AwsError("InvalidAction", "SNS takes forms, not JSON")
         return await run(Context(self._broker, caller, self._draw), request)

@@ -6,7 +6,7 @@ from functools import partial
 
 from anel.coordinator.fault import fault
 from anel.data.schema.schema import AWS
-from anel.doors.aws.errors import AwsError, ValidationError
+from anel.doors.aws.errors import AwsError
 from anel.doors.aws.sqs import commands
 from anel.doors.aws.sqs.commands import Command, Delivery, Receive, Reply
 from anel.doors.aws.sqs.errors import SqsError
@@ -48,20 +48,11 @@ class Broker:
         calls.functions[FILLED] = lambda _, key: self._watches.notify([key])
         self._opened_ns = backend.now_ns()
 
-    def check_ring(self, service: str) -> None:
+    async def check_ring(self, service: str) -> None:
         """Refuse a request if some node could not evaluate its programs."""
-        if not self._backend.uses_raft:
-            raise ValidationError(
-                f"{service} needs a ring that agrees by Raft groups, and this one uses Paxos "
-                "rounds; switch it with `anel ring --use-groups`"
-            )
-        # Once the tables exist they stay usable while a node is down and its release is unknown.
-        is_in_use = any(self._backend.table(AWS, name) for name in (QUEUES, TOPICS))
-        if not is_in_use and not self._backend.all_nodes_support("QUEUES"):
-            raise ValidationError(
-                f"{service} is not available until all nodes run a release that has it; "
-                "`anel status` shows each node's release"
-            )
+        table = self._backend.table
+        has_tables = bool(table(AWS, QUEUES) or table(AWS, TOPICS))
+        await self.ring.require(service, "QUEUES", has_tables=has_tables)
 
     async def ask(self, name: str, command: Command) -> Reply:
         """Run a command and its follow-ups.

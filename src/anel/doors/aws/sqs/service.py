@@ -27,7 +27,7 @@ class Sqs:
         # Finding a queue's URL is part of both sending and reading.
         if not known.permissions and not caller.principal.may(Permission.MODIFY, RESOURCE):
             caller.require(Permission.SELECT, RESOURCE)
-        self._broker.check_ring("SQS")
+        await self._broker.check_ring("SQS")
         try:
             known.shape.validate(request)
         except ValidationError as error:

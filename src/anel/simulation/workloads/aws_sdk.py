@@ -1,4 +1,4 @@
-"""Calls the DynamoDB service of simulated nodes, and retries through other nodes as SDKs do."""
+"""Calls the AWS services of simulated nodes, and retries through other nodes as SDKs do."""
 
 from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
@@ -7,11 +7,14 @@ from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 import msgspec
 
-from anel.doors.aws.dynamodb.service import OPERATIONS, DynamoDb
+from anel.doors.aws.dynamodb import service as dynamodb
 from anel.doors.aws.dynamodb.streams import service as streams
 from anel.doors.aws.errors import AwsError, from_ring_error
-from anel.doors.aws.service import Caller
+from anel.doors.aws.service import Caller, Service
 from anel.doors.aws.shapes import Json
+from anel.doors.aws.sns import service as sns
+from anel.doors.aws.sqs import service as sqs
+from anel.doors.aws.sqs.broker import Broker
 from anel.doors.kit.ring import Ring
 from anel.env import Callback
 from anel.errors import AnelError
@@ -28,6 +31,10 @@ Response: TypeAlias = Json | AwsError | None
 
 PATIENCE_MS = 20_000  # Longer than any request takes.
 THROTTLED = "ThrottlingException"
+TRIES_MAX = 6
+TIMEOUTS_MS = (30, 400, 3_000, 3_000, 3_000, 6_000)  # After a short one, tries overlap.
+LATE = 0.05  # The share of tries that take up to LATE_MS_MAX to reach their node.
+LATE_MS_MAX = 2_000
 _WATCH_MS = 200
 _BACKOFF_MS = 100  # Doubled after each try.
 
@@ -46,13 +53,23 @@ class Try(NamedTuple):
     delay_ms: float = 0.0
 
 
+def draw_tries(random: Random) -> list[Try]:
+    return [
+        Try(
+            timeout_ms=random.choice(TIMEOUTS_MS),
+            delay_ms=random.random() * LATE_MS_MAX if random.random() < LATE else 0.0,
+        )
+        for _ in range(TRIES_MAX)
+    ]
+
+
 class Sdk:
     """The connections of all clients to the nodes of one ring."""
 
     def __init__(self, ring: SimulatedRing) -> None:
         self._ring = ring
         self._world = ring.world
-        self._services: dict[SimEnv, tuple[DynamoDb, Caller]] = {}
+        self._services: dict[SimEnv, tuple[dict[str, Service], Caller]] = {}
         self._flows: list[Flow] = []
         self._tries: list[tuple[SimEnv, Flow]] = []
         self._travelling = self._calls = 0
@@ -90,6 +107,20 @@ class Sdk:
             self._world.run(PATIENCE_MS, lambda: bool(results))
         return results[0]
 
+    def succeed(self, operation: str, request: Json) -> Json:
+        """Send a request in good weather, where it must succeed, and wait for its response."""
+        response = self.wait(partial(self.call, operation, request, [Try()] * TRIES_MAX, []))[
+            -1
+        ]
+        if not isinstance(response, dict):
+            raise response or TimeoutError(f"{operation} was not answered")
+        return response
+
+    async def sleep(self, delay_ms: float) -> None:
+        resumed: Signal[None] = Signal()
+        self._world.schedule(int(delay_ms * MS), partial(resumed.fire, None))
+        await resumed
+
     async def call(
         self, operation: str, request: Json, tries: Sequence[Try], through: list[int]
     ) -> list[Response]:
@@ -100,27 +131,30 @@ class Sdk:
         responses: list[Response] = []
         for number, (index, timeout_ms, delay_ms) in enumerate(tries, 1):
             if responses:
-                await self._timer(random.random() * (_BACKOFF_MS << number - 2))
+                await self.sleep(random.random() * (_BACKOFF_MS << number - 2))
             if index is None:
                 living = [machine.index for machine in self._ring.living()]
                 others = [each for each in living if each not in through[-1:]]
                 index = random.choice(others or living or [0])
             through.append(index)
-            response = self._timer(timeout_ms)
+            response: Signal[Response] = Signal()
+            timeout = self._world.schedule(int(timeout_ms * MS), partial(response.fire, None))
             self._travelling += 1
-            names = {"call_id": call_id, "try_number": number}
+            watchers: list[Callback] = []
+            names = {"call_id": call_id, "try_number": number, "when_gone": watchers.append}
             machine = self._ring.machines[index]
             arrive = partial(self._arrive, machine, operation, request, names, response.fire)
             self._world.schedule(int(delay_ms * MS), arrive)
             responses.append(await response)
+            timeout.cancel()
+            if (
+                responses[-1] is None
+            ):  # The client closes its connection, which ends a long poll.
+                for watcher in watchers:
+                    watcher()
             if is_final(responses[-1]):
                 break
         return responses
-
-    def _timer(self, delay_ms: float) -> Signal[Response]:
-        signal: Signal[Response] = Signal()
-        self._world.schedule(int(delay_ms * MS), partial(signal.fire, None))
-        return signal
 
     def _arrive(
         self,
@@ -136,8 +170,11 @@ class Sdk:
             respond(None)
             return
         if env not in self._services:
-            self._services[env] = _open_service(machine, env)
-        service, caller = self._services[env]
+            self._services[env] = _open_services(machine, env)
+        services, caller = self._services[env]
+        service = services[operation]
+        watch = names["when_gone"]
+        names = names | {"when_gone": lambda watcher: watch(partial(env.post, watcher))}
 
         async def handle() -> None:
             try:
@@ -171,13 +208,20 @@ def is_final(response: Response) -> bool:
     return response is not None
 
 
-def _open_service(machine: Machine, env: SimEnv) -> tuple[DynamoDb, Caller]:
-    node = machine.node
+def _open_services(machine: Machine, env: SimEnv) -> tuple[dict[str, Service], Caller]:
+    """Return a node's service for each operation; DynamoDB has those that SNS names alike."""
+    node, draw = machine.node, Random(machine.index << 48 ^ env.now_ns()).randbytes
     assert node is not None
-    logins = Logins(env, node.roles, ImmediateSyncer(), draw=Random(machine.index).randbytes)
-    service = DynamoDb(Ring(DoorBackend(node, env, logins)), OPERATIONS | streams.OPERATIONS)
+    logins = Logins(env, node.roles, ImmediateSyncer(), draw=draw)
+    ring = Ring(DoorBackend(node, env, logins))
+    broker, tables = Broker(ring), dynamodb.OPERATIONS | streams.OPERATIONS
+    services: dict[str, Service] = {
+        **dict.fromkeys(sqs.OPERATIONS, sqs.Sqs(broker)),
+        **dict.fromkeys(sns.OPERATIONS, sns.Sns(broker, draw)),
+        **dict.fromkeys(tables, dynamodb.DynamoDb(ring, tables)),
+    }
     assert logins.at_first is not None
-    return service, Caller(logins.at_first, "us-east-1", "localhost")
+    return services, Caller(logins.at_first, "us-east-1", "localhost")
 
 
 def _sent(document: Json) -> Json:

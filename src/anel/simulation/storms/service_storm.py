@@ -1,0 +1,178 @@
+"""What storms over a door's API share: their script, their start and their verdict.
+
+Clients come in bursts, so that they meet each other, and most trouble strikes within a burst. A
+subclass supplies the clients and the checker; `anel.simulation.storms.services` lists them all.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+from random import Random
+from typing import ClassVar
+
+from anel.data.consistency import ConsistencyLevel
+from anel.node.own_states import Feature, nodes_without
+from anel.ring.ring_view import RingView
+from anel.simulation.ring import SYNC_MS_MAX, view_of
+from anel.simulation.script import TROUBLE, WHOLE, Fault, Kind, Script, Step, draw_step
+from anel.simulation.scripted import DDL_MS_MAX, Scripted
+from anel.simulation.storm import Verdict, draw_options
+from anel.simulation.world import Weather
+
+DURATION_MS = 6_000
+BURST_EVERY_MS = 1_200
+BURST_MAX = 10  # Clients.
+TROUBLE_EVERY_MS = (1_000, 1_500, 3_000)
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceScript(Script):
+    """A storm over a service, before it is played.
+
+    Attributes:
+        service: Its name in `anel.simulation.storms.services`.
+        subject: What `options.keys` counts, in words.
+    """
+
+    service: str = ""
+    subject: str = ""
+
+    def __str__(self) -> str:
+        options = self.options
+        sites = "one site" if self.sites == 1 else f"{self.sites} sites"
+        parts = [
+            f"{options.nodes} nodes at {sites}, replication {options.replication}",
+            f"{self.duration_ms / 1000:g} s, {self.clients_per_s:g} clients/s in bursts",
+            f"{options.keys} {self.subject}",
+            f"trouble: {', '.join(self.faults) or 'none'}",
+            f"clocks off by {options.skew_ms} ms",
+        ]
+        return "; ".join(
+            parts + ["nodes come and go"] * self.changes + ["purges"] * self.purges
+        )
+
+
+@dataclass(slots=True)
+class ServiceVerdict(Verdict):
+    """How a run ended; `counts` says what its requests went through."""
+
+    counts: dict[str, int] = field(default_factory=dict)
+
+
+class ServiceStorm(Scripted):
+    """One run. The arguments are those of `Scripted`.
+
+    A subclass sets the class attributes, and overrides `_begin` to create what its clients use,
+    `_client` to start one of them, `_is_healed`, `judge_history`, `counts` and `events`.
+
+    Attributes:
+        service, subject: See `ServiceScript`.
+        key_counts: The values that `options.keys` is drawn from.
+        feature: Every node must know that all others have it before the first request.
+    """
+
+    service: ClassVar[str]
+    subject: ClassVar[str]
+    key_counts: ClassVar[tuple[int, ...]]
+    feature: ClassVar[Feature]
+
+    @classmethod
+    def draw_script(
+        cls,
+        seed: int,
+        *,
+        nodes: int | None = None,
+        duration_ms: int | None = None,
+        faults: tuple[Fault, ...] | None = None,
+    ) -> ServiceScript:
+        """Draw a run from its seed; what is given is not drawn."""
+        random, drawn = Random(seed ^ 0xD1A40), draw_options(seed)
+        if faults is None:
+            faults = tuple(fault for fault in Fault if random.random() < 0.6) or tuple(Fault)
+        nodes, duration_ms = nodes or drawn.nodes, duration_ms or DURATION_MS
+        # A request may need dozens of messages, and few would end if a tenth were always lost.
+        weather = drawn.weather
+        weather = replace(weather, drop=weather.drop / 10, late=weather.late / 10)
+        options = replace(
+            drawn,
+            nodes=nodes,
+            replication=min(random.choice((1, 3, 3, 3, 3)), nodes),
+            keys=random.choice(cls.key_counts),
+            operations=0,
+            level=ConsistencyLevel.QUORUM,
+            skew_ms=drawn.skew_ms if Fault.CLOCKS in faults else 0,
+            shared=False,
+            weather=weather if Fault.NETWORK in faults else Weather(),
+            sync_ms=SYNC_MS_MAX,
+            anti_entropy=True,
+        )
+        sites = random.choice((1,) * 7 + (2,)) if Fault.NETWORK in faults else 1
+        spread_ms = random.choice((5, 50, 300))
+        clients = [
+            burst_ms + random.random() * spread_ms
+            for burst_ms in range(0, duration_ms, BURST_EVERY_MS)
+            for _ in range(random.randint(2, BURST_MAX))
+        ]
+        steps = [Step(round(at_ms, 3), Kind.CLIENT, n) for n, at_ms in enumerate(clients)]
+        kinds = [kind for fault in faults for kind in TROUBLE[fault]]
+        if options.replication < 3:  # No other replica could refill a damaged disk.
+            kinds = [WHOLE.get(kind, kind) for kind in kinds]
+        for number in range(duration_ms // random.choice(TROUBLE_EVERY_MS) if kinds else 0):
+            at_ms = round(random.choice(clients) + random.random() * 60, 3)
+            when = at_ms, (1 << 32) + number
+            steps.append(draw_step(random, when, random.choice(kinds), nodes))
+        return ServiceScript(
+            seed,
+            options,
+            faults,
+            duration_ms,
+            round(len(clients) * 1000 / duration_ms, 1),
+            min(sites, nodes),
+            first_copy=False,
+            cql=False,
+            steps=tuple(sorted(steps, key=lambda step: (step.at_ms, step.number))),
+            service=cls.service,
+            subject=cls.subject,
+        )
+
+    def counts(self) -> dict[str, int]:
+        """Count what happened; `writes` and `reads` that succeeded, and `refused`, are required."""
+        raise NotImplementedError
+
+    def events(self) -> Iterator[tuple[int, str]]:
+        """Describe each request for the transcript, with the nanosecond at which it began."""
+        raise NotImplementedError
+
+    def _ring_view(self) -> RingView:
+        # One token for each node: idle groups would be most of a storm's cost.
+        return view_of(self.world, self.options.nodes, 1, locations=self._locations())
+
+    def _begin(self) -> None:
+        self.world.run(DDL_MS_MAX, self._knows_all_releases)
+
+    def _knows_all_releases(self) -> bool:
+        ids = [machine.settings.node for machine in self.ring.machines]
+        return not any(
+            nodes_without(self.feature, ids, machine.node.membership)
+            for machine in self.ring.machines
+            if machine.node is not None
+        )
+
+    def _judge(self, healed_ms: float) -> Verdict:
+        return self._counted(super()._judge(healed_ms))
+
+    def _broken_off(self, error: Exception) -> Verdict:
+        return self._counted(super()._broken_off(error))
+
+    def _counted(self, verdict: Verdict) -> ServiceVerdict:
+        counts = self.counts()
+        return ServiceVerdict(
+            verdict.seed,
+            verdict.options,
+            verdict.complaints,
+            verdict.digest,
+            acknowledged=counts.pop("writes"),
+            reads=counts.pop("reads"),
+            refused=counts["refused"],
+            healed_ms=verdict.healed_ms,
+            counts=counts,
+        )

@@ -1,0 +1,18 @@
+"""The storms over the APIs of doors, by the names of their flags in `anel sim`."""
+
+from typing import NamedTuple
+
+from anel.simulation.storms.dynamodb_storm import DynamoDbPurgeStorm, DynamoDbStorm
+from anel.simulation.storms.queue_storm import QueuePurgeStorm, QueueStorm
+from anel.simulation.storms.service_storm import ServiceStorm
+
+
+class Storms(NamedTuple):
+    plain: type[ServiceStorm]
+    with_purges: type[ServiceStorm]
+
+
+SERVICES = {
+    "dynamodb": Storms(DynamoDbStorm, DynamoDbPurgeStorm),
+    "queues": Storms(QueueStorm, QueuePurgeStorm),
+}
