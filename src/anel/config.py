@@ -59,6 +59,7 @@ class Resp(Strict, frozen=True):
     consistency: Level = "QUORUM"
     notify_keyspace_events: str = ""
     lease_pops: bool = False
+    cluster_commands: bool = True
 
 
 class Limits(Strict, frozen=True):

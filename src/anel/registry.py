@@ -146,7 +146,10 @@ register(
         "Redis",
         "anel.doors.resp.opening:open_door",
         scheme="redis",
-        evaluators={"RESP": "anel.doors.resp.programs.evaluator:evaluate"},
+        evaluators={
+            "RESP": "anel.doors.resp.programs.evaluator:evaluate",
+            "RESP_FUNCTIONS": "anel.doors.resp.functions.libraries:evaluate",
+        },
         samples="tests.promises.samples.resp",
     )
 )

@@ -266,8 +266,8 @@ def end_of_reply(data: bytes) -> int:
         kind, rest = data[at : at + 1], data[at + 1 : end]
         at = end + 2
         missing -= 1
-        if kind in (b"*", b"%"):
-            missing += max(int(rest), 0) * (1 if kind == b"*" else 2)
+        if kind in (b"*", b"~", b"%"):
+            missing += max(int(rest), 0) * (2 if kind == b"%" else 1)
         elif kind == b"$" and rest != b"-1":
             at += int(rest) + 2
     return at if at <= len(data) else 0

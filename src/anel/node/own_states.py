@@ -29,6 +29,7 @@ class Feature(IntEnum):
     DYNAMODB = 8  # Programs on DynamoDB's items, and its indexes.
     ORDERED_CREATIONS = 9  # A schema that forgets dropped tables.
     QUEUES = 10  # Programs on the queues of SQS and the topics of SNS.
+    RESP_FUNCTIONS = 11  # Redis's libraries of functions, and CLIENT PAUSE.
 
 
 def nodes_without(

@@ -35,6 +35,7 @@ class Language(IntEnum):
     AWS_DOCUMENT = 11  # The list of queues, and the topics of SNS.
     DYNAMODB_TOKEN = 15  # Idempotency tokens of DynamoDB's transactions.
     TRANSACTION = 16  # The steps of a transaction over several partitions.
+    RESP_FUNCTIONS = 18  # Redis's libraries of functions; since `Feature.RESP_FUNCTIONS`.
     EXTERNAL = 255  # Reserved for a door that is registered from outside this package.
 
 

@@ -1,4 +1,4 @@
-"""Every Redis type, in the spread database 0 and in database 1; loaded scripts; roles."""
+"""Every Redis type, in the spread database 0 and in database 1; scripts and functions; roles."""
 
 import socket
 from collections.abc import Iterator
@@ -248,6 +248,29 @@ class Scripts(Sample):
         return door.evalsha(first, 1, f"{SECRET}:script"), known
 
 
+class Functions(Sample):
+    """Libraries of functions; a change replaces one and deletes another."""
+
+    name = "redis-functions"
+
+    def write(self, clients: Clients) -> None:
+        for name in ("kept", "replaced", "deleted"):
+            self._load(clients, name, 0)
+
+    def change(self, clients: Clients, number: int) -> None:
+        self._load(clients, "replaced", number + 1)
+        if clients.redis().function_list("deleted"):
+            clients.redis().function_delete("deleted")
+
+    def read(self, clients: Clients) -> object:
+        door = clients.redis()
+        return door.fcall("kept", 0), door.fcall("replaced", 0), door.function_dump()
+
+    def _load(self, clients: Clients, name: str, number: int) -> None:
+        body = f"redis.register_function('{name}', function() return '{SECRET} {number}' end)"
+        clients.redis().function_load(f"#!lua name={name}\n{body}", replace=True)
+
+
 class Roles(Sample):
     """A user with ACL rules, and one that may read because it is a member of another role."""
 
@@ -305,7 +328,12 @@ _TYPES = (
     Geo,
     Stream,
 )
-SAMPLES = [*(kind(database) for database in (0, 1) for kind in _TYPES), Scripts(), Roles()]
+SAMPLES = [
+    *(kind(database) for database in (0, 1) for kind in _TYPES),
+    Scripts(),
+    Functions(),
+    Roles(),
+]
 
 _LISTENING = (
     "CLIENT TRACKING ON BCAST",
@@ -315,7 +343,15 @@ _LISTENING = (
 )
 _LISTING = (
     *("KEYS *", "SCAN 0 COUNT 1000", "RANDOMKEY", "SELECT 1", "KEYS *", "SCAN 0 COUNT 1000"),
-    *("ACL LIST", "ACL LOG", "CLIENT LIST", "SLOWLOG GET", "INFO everything"),
+    *(
+        "ACL LIST",
+        "ACL LOG",
+        "CLIENT LIST",
+        "SLOWLOG GET",
+        "INFO everything",
+        "FUNCTION LIST WITHCODE",
+        "FUNCTION DUMP",
+    ),
 )
 _LAST = "NO-SUCH-COMMAND"  # Its error ends the replies, whatever the role may do.
 

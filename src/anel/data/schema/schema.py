@@ -53,6 +53,7 @@ __all__ = [
     "FORMAT",
     "OWNERS",
     "REDIS",
+    "REDIS_SERVER",
     "REDIS_TABLE",
     "REDIS_TABLE_ID",
     "Column",
@@ -78,12 +79,20 @@ BUCKETS = "anel_buckets"
 BUCKETS_TABLE = "versions"
 FILES = "anel_files"
 REDIS = "redis"
+REDIS_SERVER = "anel_redis"  # What a Redis server keeps beside its keys.
 REDIS_TABLE = "data"
 REDIS_TABLE_ID = table_id(REDIS, 0, REDIS_TABLE, 0)
 # Keyspaces that nodes make by themselves.
-OWNERS = {REDIS: "the Redis port", BUCKETS: "buckets", FILES: "files", AWS: "the AWS port"}
+OWNERS = {
+    REDIS: "the Redis port",
+    REDIS_SERVER: "the Redis port",
+    BUCKETS: "buckets",
+    FILES: "files",
+    AWS: "the AWS port",
+}
 _OWNED = (
     (REDIS, REDIS_TABLE),
+    (REDIS_SERVER, "functions"),
     (BUCKETS, BUCKETS_TABLE),
     *((FILES, name) for name in ("lists", "names", "parts", "peers")),
 )

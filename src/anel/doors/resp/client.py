@@ -10,6 +10,7 @@ from anel.doors.kit.key_batcher import KeyBatcher
 from anel.doors.kit.peer_calls import PeerCalls
 from anel.doors.kit.watches import Watches
 from anel.doors.resp.databases import DATABASES, SINGLE, Database
+from anel.doors.resp.functions.cache import LibraryCache
 from anel.doors.resp.leases import Leases
 from anel.doors.resp.plan import Plan
 from anel.doors.resp.protocol.failure import failure
@@ -20,6 +21,7 @@ from anel.doors.resp.pubsub.subscriptions import Names, Subscriptions
 from anel.doors.resp.pubsub.tracking import Mode, Tracking
 from anel.doors.resp.server.cursors import Cursors
 from anel.doors.resp.server.key_counts import KeyCounts
+from anel.doors.resp.server.pause import Pause
 from anel.doors.resp.server.script_texts import ScriptTexts
 from anel.errors import AnelError
 from anel.security.logins import Logins
@@ -93,6 +95,7 @@ class RespDoor:
         version: Anel's own.
         event_classes: Which keyspace events are told until CONFIG SET says otherwise.
         lease_id: Eight random bytes, where pops are leased (setting `resp.lease_pops`).
+        has_cluster_commands: The setting `resp.cluster_commands`.
         usage: What the node's process uses, asked for each time.
         facts: More lines for INFO's section `anel`, asked for each time.
 
@@ -108,6 +111,8 @@ class RespDoor:
         cursors: Where this node's scans go on.
         key_counts: What INFO says of the databases.
         scripts: Those that EVALSHA finds.
+        libraries: The functions that FCALL finds.
+        pause: What CLIENT PAUSE holds back.
         commands: How many were run since start.
         protocol_errors: How many connections were closed because framing was lost.
         monitors: Clients that are shown every command.
@@ -128,6 +133,7 @@ class RespDoor:
         version: str = "",
         event_classes: str = "",
         lease_id: bytes | None = None,
+        has_cluster_commands: bool = True,
         usage: Callable[[], Usage] = Usage,
         facts: Callable[[], Mapping[str, str]] = dict,
         scripts: ScriptTexts | None = None,
@@ -139,6 +145,7 @@ class RespDoor:
         # The setting may be ANY, a level of writes: a read asks at least one replica.
         is_any = consistency is ConsistencyLevel.ANY
         self.read_level = ConsistencyLevel.ONE if is_any else consistency
+        self.has_cluster_commands = has_cluster_commands
         self.port = port
         self.version = version
         self.usage = usage
@@ -178,6 +185,8 @@ class RespDoor:
             "save_script": self.scripts.save,
             "forget_scripts": self.scripts.forget,
         }
+        self.libraries = LibraryCache(backend, self.calls)
+        self.pause = Pause(backend, self.calls)
         self.connections = 0
         self.commands = 0
         self.protocol_errors = 0

@@ -38,6 +38,7 @@ def open_door(host: RespHost) -> OpenDoor:
         version=host.release,
         event_classes=host.config.resp.notify_keyspace_events,
         lease_id=host.draw(8) if host.config.resp.lease_pops else None,
+        has_cluster_commands=host.config.resp.cluster_commands,
         usage=host.usage,
         scripts=ScriptTexts(host.store),
         facts=lambda: {

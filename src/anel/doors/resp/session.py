@@ -16,7 +16,7 @@ Source: the promise of Redis's pipelines: replies in order, each command after t
 from collections import deque
 from functools import partial
 
-from anel.coordinator.fault import fault
+from anel.coordinator.fault import fault, guarded
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.kit.door import Connection
 from anel.doors.kit.session import PacedSession
@@ -25,6 +25,7 @@ from anel.doors.resp.commands.command import Command
 from anel.doors.resp.commands.command_table import TABLE
 from anel.doors.resp.commands.subcommand import find_subcommand
 from anel.doors.resp.pipeline import Pipeline, Turn
+from anel.doors.resp.plan import Plan
 from anel.doors.resp.protocol.failure import failure, wrong_arity
 from anel.doors.resp.protocol.parser import RequestParser
 from anel.doors.resp.protocol.reply import error
@@ -41,6 +42,7 @@ from anel.limits import (
 )
 
 _NEVER_KEPT = ("multi", "exec", "discard", "watch", "quit", "reset")
+_MAY_WRITE = ("publish", "spublish", "function")  # Without the flag `write`.
 _WHILE_SUBSCRIBED = (
     "subscribe",
     "unsubscribe",
@@ -69,6 +71,7 @@ class RespSession(PacedSession):
 
     __slots__ = (
         "_barrier",
+        "_cleared",
         "_client",
         "_connection",
         "_door",
@@ -98,6 +101,7 @@ class RespSession(PacedSession):
         self._ready: deque[Turn] = deque()  # Waited for others, and need not any more.
         self._barrier: Turn | None = None
         self._is_behind_blocking = False  # The barrier may wait for a key.
+        self._cleared: list[bytes] | None = None  # The FCALL that the libraries were read for.
         self._is_unblocked = False
         self.paused = False
         self.unfinished_bytes = 0
@@ -235,11 +239,13 @@ class RespSession(PacedSession):
         waiting, unanswered, output = self._waiting, self._pipeline.queue, self._output
         client, lookup, find = self._client, TABLE.by_word.get, TABLE.find
         started = written = 0
-        monitors = self._door.monitors
+        monitors, pause = self._door.monitors, self._door.pause
         while waiting:
             words = waiting[0]
             command = lookup(words[0]) or find(words)
             if unanswered and self._must_stop(command):
+                break
+            if (pause.is_on or command.needs_libraries) and self._postpone(command, words):
                 break
             waiting.popleft()
             refused = None if client.guard is None else client.guard.refusal(client, words)
@@ -276,6 +282,31 @@ class RespSession(PacedSession):
                 self._post()
                 break
         self._door.commands += started
+
+    def _postpone(self, command: Command, words: list[bytes]) -> bool:
+        """End the time slice until a command may start, if it may not now."""
+        door, transaction = self._door, self._client.transaction
+        may_write = "write" in command.flags or command.name in _MAY_WRITE
+        if command.name == "exec" and transaction is not None:
+            may_write = any(
+                isinstance(step, Plan) and step.writes for step in transaction.steps
+            )
+        resume = guarded(self._next_slice, self._lost)
+        if door.pause.holds(command.name, may_write=may_write):
+            door.pause.waiting.append(resume)
+        elif (
+            command.needs_libraries
+            and words is not self._cleared
+            and self._client.principal is not None
+            and not door.libraries.check_lease()
+        ):
+            self._cleared = words
+            door.libraries.refresh(resume)
+        else:
+            self._cleared = None
+            return False
+        self._is_posted = True
+        return True
 
     def _mute_last_turn(self) -> None:
         self._pipeline.queue[-1].is_muted = True

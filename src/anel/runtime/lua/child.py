@@ -37,6 +37,7 @@ _LEFT_BYTES_MAX = 4 << 20
 _HERE = Path(__file__).parent
 _BRIDGE = (_HERE / "bridge.lua").read_bytes()
 _LIBRARIES = (_HERE / "libraries.lua").read_bytes()
+_FUNCTIONS = (_HERE / "functions.lua").read_bytes()
 _REDIS = (_HERE / "redis.lua").read_bytes()
 _BITS = 0xFFFFFFFF
 _ONES = float(3 << 51)
@@ -164,7 +165,8 @@ class Interpreter:
             }
         )
         native = lua.execute(_BRIDGE, functions, self._lift_limit, self._restore_limit)
-        self._play = lua.execute(_REDIS, native, lua.execute(_LIBRARIES, native), job.version)
+        libraries, new_registry = lua.execute(_LIBRARIES, native), lua.execute(_FUNCTIONS)
+        self._play = lua.execute(_REDIS, native, libraries, new_registry, job.version)
 
     @property
     def is_worn(self) -> bool:
@@ -176,7 +178,9 @@ class Interpreter:
         self._logged = 0
         self._lift_limit()  # See bridge.lua.
         keys, arguments = self._lua.table_from(job.keys), self._lua.table_from(job.arguments)
-        start = self._lua.table_from((job.script, keys, arguments, job.null, job.only_compiles))
+        start = self._lua.table_from(
+            (job.script, keys, arguments, job.null, job.only_compiles, job.function)
+        )
         self._restore_limit()
         reply: bytes = self._play(start)
         return reply

@@ -24,6 +24,7 @@ class Job(msgspec.Struct, array_like=True):
         seconds: How long it may take.
         memory: How many bytes it may use.
         only_compiles: Look whether it is a script, and do not run it.
+        function: The script is a library, and this is its function to call.
     """
 
     script: bytes
@@ -34,6 +35,7 @@ class Job(msgspec.Struct, array_like=True):
     seconds: float
     memory: int
     only_compiles: bool = False
+    function: bytes | None = None
 
 
 def framed(message: bytes) -> bytes:

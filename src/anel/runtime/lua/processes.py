@@ -177,6 +177,7 @@ class LuaProcesses:
             self._seconds_max,
             RESP_SCRIPT_BYTES_MAX,
             script.only_compiles,
+            script.function,
         )
         self._waiting.append(_Task(job, call, done))
         self._go()

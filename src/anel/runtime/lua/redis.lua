@@ -1,18 +1,18 @@
--- Runs scripts as Redis does. Takes `native` (see bridge.lua) and the libraries. Returns a function
--- that takes a script with its keys and arguments, and returns the reply as bytes.
+-- Runs scripts as Redis does. Takes `native` (see bridge.lua), the libraries and functions.lua.
+-- Returns a function that takes a script with its keys and arguments, and returns the reply as bytes.
 --
--- Only what `new_globals` has is within a script's reach, and of that it can change nothing that
+-- Only what `fill` adds is within a script's reach, and of that it can change nothing that
 -- another script would see. Source: redis-server 7.0.15's answers.
 
-local native, libraries, version = ...
+local native, libraries, new_registry, version = ...
 local byte, sub, find, format, gsub = string.byte, string.sub, string.find, string.format, string.gsub
 local concat, floor, getinfo = table.concat, math.floor, debug.getinfo
 local type, tostring, tonumber, select, error = type, tostring, tonumber, select, error
 local pcall, xpcall, loadstring, setfenv, setmetatable = pcall, xpcall, loadstring, setfenv, setmetatable
 local rawget, rawset, unpack, next = rawget, rawset, unpack, next
-local NAME = "user_script"
 
 -- Of the script that runs.
+local chunk_name
 local null  -- How its client's version of the protocol writes nothing.
 local is_resp3  -- Its client speaks version 3.
 local calls_resp3  -- It has called redis.setresp(3).
@@ -126,7 +126,7 @@ local function located(failure)
     for level = 2, 200 do
       local info = getinfo(level, "Sl")
       if not info then break end
-      if info.short_src == NAME and info.currentline > 0 then
+      if info.short_src == chunk_name and info.currentline > 0 then
         rawset(failure, "line", info.currentline)
         break
       end
@@ -320,55 +320,104 @@ local strict = {
   __metatable = false,
 }
 
-local function new_globals(keys, arguments)
-  local globals = {KEYS = keys, ARGV = arguments}
-  for name, value in pairs(shared) do globals[name] = value end
-  for name, library in pairs(tables) do globals[name] = guarded(library) end
-  globals._G = globals
+local function fill(globals)
+  for name, value in pairs(shared) do rawset(globals, name, value) end
+  for name, library in pairs(tables) do rawset(globals, name, guarded(library)) end
+  rawset(globals, "_G", globals)
 
-  function globals.loadstring(text, name)
+  local function load_text(text, name)
     local found, failure = compile(tostring(text), name or tostring(text))
     if not found then return nil, failure end
     return setfenv(found, globals)
   end
 
-  function globals.load(read, name)
+  local function load_parts(read, name)
     local parts = {}
     while true do
       local part = read()
       if part == nil or part == "" then break end
       parts[#parts + 1] = part
     end
-    return globals.loadstring(concat(parts), name or "=(load)")
+    return load_text(concat(parts), name or "=(load)")
   end
 
-  return setmetatable(globals, strict)
+  rawset(globals, "loadstring", load_text)
+  rawset(globals, "load", load_parts)
+end
+
+local function reason_of(failure)
+  local reason = type(failure) ~= "table" and "ERR " .. tostring(failure) or rawget(failure, "err")
+  return line_of(type(reason) == "string" and reason or "ERR unknown error")
+end
+
+---------------------------------------------------------------------------------------- functions
+
+local WHILE_LOADING = {
+  "log", "LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING", "REDIS_VERSION", "REDIS_VERSION_NUM",
+}
+
+-- Runs a library, which sees nothing but a few fields of `redis`. Returns its functions, or nil
+-- and the reply.
+local function load_library(library, globals)
+  local register, functions = new_registry()
+  local api = {register_function = register}
+  for _, name in ipairs(WHILE_LOADING) do api[name] = redis[name] end
+  rawset(globals, "redis", guarded(setmetatable(api, strict)))
+  local is_done, failure = pcall(library)
+  if not is_done then return nil, "-ERR Error registering functions: " .. reason_of(failure) .. "\r\n" end
+  if #functions == 0 then return nil, "-ERR No functions registered\r\n" end
+  return functions
+end
+
+local function list_functions(functions)
+  local parts = {format("*%d\r\n", 2 * #functions)}
+  for _, each in ipairs(functions) do
+    parts[#parts + 1] = bulk(each.name .. " " .. concat(each.flags, " "))
+    parts[#parts + 1] = each.description and bulk(each.description) or null
+  end
+  return concat(parts)
+end
+
+local function find_callback(functions, name)
+  for _, each in ipairs(functions) do
+    if each.name == name then return each.callback end
+  end
 end
 
 return function(job)
-  local text, keys, arguments, clients_null, only_compiles = unpack(job)
+  local text, keys, arguments, clients_null, only_compiles, function_name = unpack(job, 1, 6)
   -- The previous script may have tuned the collector.
   collectgarbage("setpause", 200)
   collectgarbage("setstepmul", 200)
   collectgarbage("restart")
+  chunk_name = function_name and "user_function" or "user_script"
   -- The node has read the shebang; its line stays, for the numbers of the others.
-  local run, failure = compile((gsub(text, "^#![^\n]*", "")), "=" .. NAME)
+  local run, failure = compile((gsub(text, "^#![^\n]*", "")), "=" .. chunk_name)
   if not run then
-    return "-ERR Error compiling script (new function): " .. line_of(failure) .. "\r\n"
+    local what = function_name and "function" or "script (new function)"
+    return "-ERR Error compiling " .. what .. ": " .. line_of(failure) .. "\r\n"
   end
-  if only_compiles then return "+OK\r\n" end
   native.tail_line = find(text, "\n", 1, true) and "?" or 1  -- A tail call leaves no trace of its line.
   native.json_settings = nil
   null, is_resp3, calls_resp3, high = clients_null, clients_null == "_\r\n", false, nil
-  local globals = new_globals(keys, arguments)
-  local is_done, result = xpcall(setfenv(run, globals), located)
+  local globals = setmetatable(function_name and {} or {KEYS = keys, ARGV = arguments}, strict)
+  setfenv(run, globals)
+  if function_name then
+    local functions, refusal = load_library(run, globals)
+    if not functions or only_compiles then return refusal or list_functions(functions) end
+    local callback = find_callback(functions, function_name)
+    if not callback then return "-ERR Function not found\r\n" end
+    run = function() return callback(keys, arguments) end
+  elseif only_compiles then
+    return "+OK\r\n"
+  end
+  fill(globals)
+  local is_done, result = xpcall(run, located)
   if not is_done then
-    if type(result) ~= "table" then result = {err = "ERR " .. tostring(result)} end
-    local reason = rawget(result, "err")
-    reason = type(reason) == "string" and reason or "ERR unknown error"
-    local line = field(result, "line", "number") or field(result, "line", "string") or native.tail_line
-    local place = format(" script: %s, on @%s:%s.", native.sha1hex(text), NAME, tostring(line))
-    return "-" .. line_of(reason) .. place .. "\r\n"
+    local line = type(result) == "table" and (field(result, "line", "number") or field(result, "line", "string"))
+    local name = function_name or native.sha1hex(text)
+    local place = format(" script: %s, on @%s:%s.", name, chunk_name, tostring(line or native.tail_line))
+    return "-" .. reason_of(result) .. place .. "\r\n"
   end
   local parts = {}
   put_reply(parts, result, 0)

@@ -39,6 +39,7 @@ class Interpreters:
             1,
             1 << 24,
             script.only_compiles,
+            script.function,
         )
         if self._interpreter is None or self._interpreter.is_worn:
             self._interpreter = Interpreter(self, job)

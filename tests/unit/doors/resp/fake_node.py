@@ -18,6 +18,7 @@ from anel.doors.kit.backend import NodePlace, Page, Table
 from anel.doors.resp.acl.users import AclUsers
 from anel.doors.resp.client import RespDoor
 from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.functions import libraries
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.session import RespSession
 from anel.env import Callback, NodeId
@@ -102,12 +103,15 @@ class FakeNode:
         self.redis: schema.Table | None = schema.Table(b"T" * 16, "redis", "data")
         self.programs = FakeProgramRunner(self)
         self.programs.register_evaluator(Language.RESP, evaluate)
+        self.programs.register_evaluator(Language.RESP_FUNCTIONS, libraries.evaluate)
         self.page_records_max = 500
         self.door_calls = FakeDoorCalls()
         self.ring_epoch = 7
         self.schema = SimpleNamespace(
-            keyspace={"redis": SimpleNamespace(replication_factor=3)}.get
+            keyspace={"redis": SimpleNamespace(replication_factor=3)}.get,
+            found_tables=self._found_tables,
         )
+        self.founded: dict[str, schema.Table] = {}
         self.is_database_0_single = False
         self.down: list[int] = []
 
@@ -128,8 +132,10 @@ class FakeNode:
         return not self.is_beside_old
 
     def table(self, keyspace: str, name: str) -> schema.Table | None:
-        assert (keyspace, name) == ("redis", "data")
-        return self.redis
+        return self.redis if (keyspace, name) == ("redis", "data") else self.founded.get(name)
+
+    def _found_tables(self, keyspace: str, tables: Iterable[str]) -> None:
+        self.founded |= {name: schema.Table(b"U" * 16, keyspace, name) for name in tables}
 
     def table_by_id(self, table: bytes) -> schema.Table | None:
         assert table == REDIS_TABLE_ID
@@ -202,8 +208,8 @@ class FakeNode:
 
     def _empty(self, done: Callable[[AnelError | None], None]) -> None:
         if self.failure is None:
-            self.rows.clear()
-            self.sorted_keys.clear()
+            self.rows = {key: raw for key, raw in self.rows.items() if key.startswith(b"U")}
+            self.sorted_keys = sorted(self.rows)
         done(self.failure)
 
     def now(self) -> int:

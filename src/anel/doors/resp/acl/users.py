@@ -2,8 +2,8 @@
 
 A role that has Redis rules is held to them. One without, as CQL and `anel role` make them, may do
 what the roles it belongs to may, and what its permissions on the table `redis.data` say: SELECT
-reads, subscribes and tracks keys; MODIFY writes, publishes and flushes scripts; either runs scripts.
-A superuser may do everything.
+reads, subscribes and tracks keys; MODIFY writes, publishes, flushes scripts and changes functions;
+either runs scripts and functions. A superuser may do everything.
 """
 
 from collections.abc import Callable, Mapping
@@ -118,7 +118,7 @@ def _permitted(principal: Principal) -> Selector:
     access = 0
     if principal.may(Permission.SELECT, _KEYS):
         commands += ("+@read", "+@pubsub", "-publish", "-spublish", "+client|tracking")
-        commands += ("+@scripting", "-script|flush")
+        commands += ("+@scripting", "-script|flush", "-@write")
         access |= READ
     if principal.may(Permission.MODIFY, _KEYS):
         commands += ("+@write", "+publish", "+spublish", "+@scripting")

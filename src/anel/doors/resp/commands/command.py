@@ -14,6 +14,9 @@ from anel.doors.resp.protocol.reply import error
 Run: TypeAlias = Callable[[Client, list[bytes]], bytes | Operation]
 """Do a command: its words, the name first; its reply, or what will have it."""
 
+Resolve: TypeAlias = Callable[[Client, list[bytes]], list[bytes] | bytes]
+"""See `Command.resolve`; bytes are the error to answer."""
+
 _WORDS_ANY = 1 << 30
 _GROUP_CATEGORIES = {
     "generic": "@keyspace",
@@ -35,6 +38,7 @@ _GROUP_CATEGORIES = {
 _GROUPS = {
     "client": "connection",
     "cluster": "cluster",
+    "function": "scripting",
     "pubsub": "pubsub",
     "script": "scripting",
 }
@@ -164,6 +168,7 @@ class Command:
         is_barrier: Waits for all commands before it and holds back all after it.
         is_after_writes: Waits for all commands on keys before it.
         is_batched: Runs in a batch with other commands on its one key (`batching.py`).
+        needs_libraries: Waits until the node's copy of the libraries of functions is valid.
         complexity: What it costs.
         subcommands: For those whose second word says what to do.
         plan: Of a command that runs as programs: what they are.
@@ -186,12 +191,13 @@ class Command:
     complexity: str = "O(1)"
     subcommands: "tuple[Command, ...]" = ()
     plan: MakePlan | None = None
-    resolve: Callable[[Client, list[bytes]], list[bytes] | bytes] | None = None
+    resolve: Resolve | None = None
     find_keys: Callable[[list[bytes]], list[bytes]] | None = None
     note: str = ""
     extra_categories: tuple[str, ...] = ()
     is_after_writes: bool = False
     is_batched: bool = False
+    needs_libraries: bool = False
 
     @cached_property
     def words_min(self) -> int:

@@ -3,12 +3,21 @@
 from collections.abc import Mapping
 from functools import partial
 
+from anel.doors.resp.acl.key_access import READ, WRITE, key_accesses
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.command import Command, subcommand
 from anel.doors.resp.commands.subcommand import run_subcommand
+from anel.doors.resp.protocol.failure import SYNTAX
+from anel.doors.resp.protocol.glob import matcher
 from anel.doors.resp.protocol.reply import Flags, Value, bulks, encode, error
 
 _CONNECTION = ("@connection",)
+_KEY_FLAGS = {
+    0: Flags(("RO",)),
+    READ: Flags(("RO", "access")),
+    WRITE: Flags(("RW", "update")),
+    READ | WRITE: Flags(("RW", "access", "update")),
+}
 _sub = partial(subcommand, extra_categories=_CONNECTION)
 
 
@@ -44,22 +53,41 @@ class CommandInfo:
         return encode(docs, client.protocol)
 
     def list_(self, client: Client, words: list[bytes]) -> bytes:
-        """COMMAND LIST."""
-        if len(words) > 2:
-            return error(
-                "ERR COMMAND LIST does not support FILTERBY yet; see docs/reference/resp.md"
-            )
-        return encode([name.encode() for name in self._commands], client.protocol)
+        """COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]."""
+        found = [
+            each
+            for command in self._commands.values()
+            for each in (command, *command.subcommands)
+        ]
+        match [word.lower() for word in words[2:]]:
+            case []:
+                pass
+            case [b"filterby", b"module", _]:
+                found = []
+            case [b"filterby", b"aclcat", name]:
+                found = [
+                    each for each in found if f"@{name.decode('latin-1')}" in each.categories
+                ]
+            case [b"filterby", b"pattern", pattern]:
+                matches = matcher(pattern)
+                found = [each for each in found if matches(each.name.encode())]
+            case _:
+                return SYNTAX
+        return bulks(each.name.encode() for each in found)
 
     def getkeys(self, client: Client, words: list[bytes]) -> bytes:
-        """COMMAND GETKEYS name [word ...]."""
+        """COMMAND GETKEYS | GETKEYSANDFLAGS name [word ...]."""
         command = self._find(words[2])
         if command is None:
             return error("ERR Invalid command specified")
         if not command.words_min <= len(words) - 2 <= command.words_max:
             return error("ERR Invalid number of arguments specified for command")
-        keys = command.keys_of(words[2:])
-        return bulks(keys) if keys else error("ERR The command has no key arguments")
+        accesses = list(key_accesses(command, words[2:]))
+        if not accesses:
+            return error("ERR The command has no key arguments")
+        if words[1].lower() == b"getkeys":
+            return bulks(key for key, _ in accesses)
+        return encode([[key, _KEY_FLAGS[access]] for key, access in accesses], client.protocol)
 
     def _all(self, client: Client) -> bytes:
         rows: list[Value] = [_row(command) for command in self._commands.values()]
@@ -105,7 +133,12 @@ def command_of(info: CommandInfo) -> Command:
                 "Return details of the given commands, or of all.",
             ),
             _sub(
-                "command|list", "", -2, info.list_, "7.0.0", "Return the names of all commands."
+                "command|list",
+                "[FILTERBY MODULE name | ACLCAT category | PATTERN pattern]",
+                -2,
+                info.list_,
+                "7.0.0",
+                "Return the names of all commands.",
             ),
             _sub(
                 "command|getkeys",
@@ -114,6 +147,14 @@ def command_of(info: CommandInfo) -> Command:
                 info.getkeys,
                 "2.8.13",
                 "Return the keys in a command.",
+            ),
+            _sub(
+                "command|getkeysandflags",
+                "name [word ...]",
+                -4,
+                info.getkeys,
+                "7.0.0",
+                "Return the keys in a command, and whether it reads or writes each.",
             ),
         ),
         complexity="O(N) for N commands",

@@ -24,6 +24,7 @@ from anel.doors.resp.commands import (
 )
 from anel.doors.resp.commands.command import Command
 from anel.doors.resp.commands.command_info import CommandInfo, command_of
+from anel.doors.resp.functions import commands as function_commands
 from anel.doors.resp.protocol.parser import TOO_LARGE
 from anel.doors.resp.pubsub import commands as pubsub_commands
 from anel.doors.resp.server import (
@@ -96,6 +97,7 @@ TABLE = CommandTable(
         server_info,
         transaction,
         script_commands,
+        function_commands,
         pubsub_commands,
         cluster_commands,
         tool_commands,

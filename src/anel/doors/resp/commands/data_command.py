@@ -6,12 +6,13 @@ from functools import partial
 
 from anel.doors.resp.batching import run_batched
 from anel.doors.resp.commands.command import ONE_KEY, PAIRED_KEYS, Command, Keys, Run
-from anel.doors.resp.commands.subcommand import run_subcommand
+from anel.doors.resp.commands.subcommand import find_subcommand, help_of, run_subcommand
 from anel.doors.resp.databases import SPREAD, Database
 from anel.doors.resp.plan import MakePlan, Plan, Spread, plan_of, plan_of_key
 from anel.doors.resp.programs.steps import STEPS
 from anel.doors.resp.protocol.failure import wrong_arity
 from anel.doors.resp.running import runner
+from anel.errors import NotSupported
 
 
 def data_command(
@@ -76,12 +77,17 @@ def data_command(
     )
 
 
-def container(command: Command, subcommands: Iterable[tuple[str, str, int, str]]) -> Command:
+def container(
+    command: Command,
+    subcommands: Iterable[tuple[str, str, int, str]],
+    keyless: tuple[Command, ...] = (),
+) -> Command:
     """Make a command whose second word says what to do with the key after it.
 
     Args:
         command: What runs whatever that word is.
         subcommands: The name, arguments, arity and summary of each.
+        keyless: Further subcommands, which take no key.
     """
     subs = tuple(
         replace(
@@ -94,5 +100,19 @@ def container(command: Command, subcommands: Iterable[tuple[str, str, int, str]]
         )
         for name, arguments, arity, summary in subcommands
     )
-    made = replace(command, flags=(), subcommands=subs)
-    return replace(made, run=lambda client, words: run_subcommand(client, words, made))
+    made = replace(command, flags=(), subcommands=(*subs, *keyless))
+
+    def plan(words: list[bytes], database: Database = SPREAD) -> Plan | bytes:
+        sub = find_subcommand(words, made)
+        if sub is None:
+            return help_of(made)
+        if isinstance(sub, bytes):
+            return sub
+        if sub.plan is None:
+            name = sub.name.upper().replace("|", " ")
+            raise NotSupported(f"{name} is not supported in transactions and scripts")
+        return sub.plan(words, database)
+
+    return replace(
+        made, plan=plan, run=lambda client, words: run_subcommand(client, words, made)
+    )

@@ -1,7 +1,6 @@
 """Commands of Redis that are not here, and why: never a wrong answer instead.
 
-They need types or a language that are not built, or features of a single server that a ring
-does not have.
+They need features of a single server that a ring does not have.
 """
 
 from anel.doors.resp.client import Client
@@ -15,10 +14,8 @@ _SHOWN_MAX = 128  # As Redis: of the name, and of all words after it together.
 
 # Why, and the names, in lower case.
 LATER: dict[str, str] = {
-    f"needs libraries of functions: use EVAL and EVALSHA; {DOCUMENTED}": "fcall fcall_ro function",
     f"is not supported; {DOCUMENTED}": "move swapdb",
     f"is for tests of redis-server itself; {DOCUMENTED}": "debug pfdebug pfselftest",
-    f"is not supported yet; {DOCUMENTED}": "lolwut",
     f"moves slots between the nodes of a Redis Cluster: use RESTORE; {DOCUMENTED}": (
         "restore-asking"
     ),

@@ -1,9 +1,10 @@
 """Commands whose second word says what to do: CLIENT, COMMAND, CONFIG."""
 
 from anel.doors.resp.client import Client, Operation
-from anel.doors.resp.commands.command import Command
-from anel.doors.resp.protocol.failure import wrong_arity
+from anel.doors.resp.commands.command import ADMIN, Command, subcommand
+from anel.doors.resp.protocol.failure import failure, wrong_arity
 from anel.doors.resp.protocol.reply import Status, encode, error
+from anel.errors import NotSupported
 
 
 def run_subcommand(client: Client, words: list[bytes], command: Command) -> bytes | Operation:
@@ -12,7 +13,7 @@ def run_subcommand(client: Client, words: list[bytes], command: Command) -> byte
     if isinstance(sub, bytes):
         return sub
     if sub is None:
-        return _help(client, command)
+        return help_of(command)
     return sub.run(client, words)
 
 
@@ -25,16 +26,34 @@ def find_subcommand(words: list[bytes], command: Command) -> Command | bytes | N
                 return wrong_arity(sub.name)
             return sub
     if wanted == "help":
-        return None
+        return None if len(words) == 2 else wrong_arity(f"{command.name}|help")
     shown = words[1][:128].decode("latin-1")
     return error(f"ERR unknown subcommand '{shown}'. Try {command.name.upper()} HELP.")
 
 
-def _help(client: Client, command: Command) -> bytes:
+def wrong_subcommand(words: list[bytes]) -> bytes:
+    """Return Redis's error for a subcommand that has more words than its options allow."""
+    name, shown = words[0].decode().upper(), words[1].decode()
+    return error(
+        f"ERR unknown subcommand or wrong number of arguments for '{shown}'. Try {name} HELP."
+    )
+
+
+def refused(
+    name: str, arity: int, since: str, reason: str, flags: tuple[str, ...] = ADMIN
+) -> Command:
+    """Make a subcommand of Redis that does not apply to a ring, and answers why."""
+    reply = failure(NotSupported(f"{name.upper().replace('|', ' ')} {reason}"))
+    summary = f"Always an error: it {reason}."
+    return subcommand(name, "", arity, lambda *_: reply, since, summary, flags=flags)
+
+
+def help_of(command: Command) -> bytes:
+    """Return the reply to a command's HELP."""
     name = command.name.upper()
     lines = [f"{name} <subcommand> [<arg> ...]. Subcommands are:"]
     for sub in command.subcommands:
         lines.append(f"{sub.name.partition('|')[2].upper()} {sub.arguments}".rstrip())
         lines.append(f"    {sub.summary}")
     lines += ["HELP", "    Print this help."]
-    return encode([Status(line.encode()) for line in lines], client.protocol)
+    return encode([Status(line.encode()) for line in lines], 2)

@@ -44,6 +44,8 @@ class Script(msgspec.Struct, array_like=True, frozen=True):
         only_compiles: Only look whether it is a script.
         rights: What its caller may do; empty: everything.
         runs: How many have come to nothing.
+        function: The text is a library, and this is its function to call. With `only_compiles`
+            the reply lists the library's functions.
     """
 
     text: bytes
@@ -55,6 +57,7 @@ class Script(msgspec.Struct, array_like=True, frozen=True):
     only_compiles: bool = False
     rights: bytes = b""
     runs: int = 0
+    function: bytes | None = None
 
 
 class Run(msgspec.Struct, array_like=True, frozen=True):

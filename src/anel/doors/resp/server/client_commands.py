@@ -4,14 +4,14 @@ from math import inf
 
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.command import ADMIN, Command, subcommand
-from anel.doors.resp.commands.subcommand import run_subcommand
+from anel.doors.resp.commands.subcommand import run_subcommand, wrong_subcommand
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Verbatim, bulk, encode, error
 from anel.doors.resp.pubsub import tracking_commands
 from anel.doors.resp.server.connection import is_name
-from anel.errors import InvalidRequest
-from anel.limits import RESP_REPLY_BYTES_MAX
+from anel.errors import InvalidRequest, NotSupported
+from anel.limits import RESP_PAUSE_MS_MAX, RESP_REPLY_BYTES_MAX
 
 _TYPES = (b"normal", b"master", b"replica", b"slave", b"pubsub")
 _UNBLOCKED = error("UNBLOCKED client unblocked via CLIENT UNBLOCK")
@@ -149,10 +149,7 @@ def _killed(clients: list[Client]) -> bytes:
 def unblock(client: Client, words: list[bytes]) -> bytes:
     """CLIENT UNBLOCK id [TIMEOUT | ERROR]."""
     if len(words) > 4:
-        name = words[1].decode("latin-1")
-        return error(
-            f"ERR unknown subcommand or wrong number of arguments for '{name}'. Try CLIENT HELP."
-        )
+        return wrong_subcommand(words)
     reason = words[3].upper() if len(words) == 4 else b"TIMEOUT"
     if reason not in (b"TIMEOUT", b"ERROR"):
         return error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
@@ -164,6 +161,36 @@ def unblock(client: Client, words: list[bytes]) -> bytes:
         return b":0\r\n"
     other.blocked.release(_UNBLOCKED if reason == b"ERROR" else None)
     return b":1\r\n"
+
+
+def pause(client: Client, words: list[bytes]) -> bytes | Operation:
+    """CLIENT PAUSE timeout [WRITE | ALL]."""
+    if len(words) > 4:
+        return wrong_subcommand(words)
+    mode = words[3].upper() if len(words) == 4 else b"ALL"
+    if mode not in (b"WRITE", b"ALL"):
+        return error("ERR CLIENT PAUSE mode must be WRITE or ALL")
+    timeout_ms = integer_of(words[2])
+    if timeout_ms is None:
+        return error("ERR timeout is not an integer or out of range")
+    if timeout_ms < 0:
+        return error("ERR timeout is negative")
+    if timeout_ms > RESP_PAUSE_MS_MAX:
+        raise InvalidRequest(f"a pause may last at most {RESP_PAUSE_MS_MAX} ms")
+    if not client.backend.all_nodes_support("RESP_FUNCTIONS"):
+        raise NotSupported("CLIENT PAUSE needs this release on all nodes: finish the upgrade")
+    return _on_all_nodes(client, "pause", timeout_ms, mode == b"ALL")
+
+
+def unpause(client: Client, words: list[bytes]) -> bytes | Operation:
+    """CLIENT UNPAUSE."""
+    return _on_all_nodes(client, "unpause")
+
+
+def _on_all_nodes(client: Client, name: str, *arguments: object) -> bytes | Operation:
+    operation = Operation(client)
+    client.door.calls.ask(lambda _: operation.finish(OK), name, *arguments)
+    return operation.reply or operation
 
 
 def describe(client: Client, now_ms: int) -> bytes:
@@ -262,6 +289,18 @@ SUBCOMMANDS = (
         "Accepted without effect: clients are never evicted.",
         flags=ADMIN,
     ),
+    subcommand(
+        "client|pause",
+        "timeout [WRITE | ALL]",
+        -3,
+        pause,
+        "2.9.50",
+        "Hold back new commands on all nodes for some milliseconds.",
+        flags=ADMIN,
+    ),
+    subcommand(
+        "client|unpause", "", 2, unpause, "6.2.0", "End a pause on all nodes.", flags=ADMIN
+    ),
     *tracking_commands.SUBCOMMANDS,
 )
 
@@ -282,5 +321,6 @@ CLIENT = Command(
     "A container for client connection commands.",
     subcommands=SUBCOMMANDS,
     complexity="Depends on the subcommand",
+    note="`PAUSE` holds back new commands on all live nodes, except `AUTH`, `HELLO` and `CLIENT`; other protocols and expiry go on. `LIST`, `KILL` and `UNBLOCK` concern one node.",
 )
 COMMANDS = (CLIENT,)

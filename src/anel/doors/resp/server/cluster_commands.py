@@ -14,15 +14,37 @@ from hashlib import blake2b
 from anel.data.redis_rows import tag_of
 from anel.doors.kit.backend import NodePlace
 from anel.doors.resp.client import Client, Operation
-from anel.doors.resp.commands.command import ANY_TIME, Command, subcommand
-from anel.doors.resp.commands.subcommand import run_subcommand
+from anel.doors.resp.commands.command import ADMIN, ANY_TIME, Command, subcommand
+from anel.doors.resp.commands.subcommand import refused, run_subcommand
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER
 from anel.doors.resp.protocol.numbers import integer_of
-from anel.doors.resp.protocol.reply import OK, Value, Verbatim, encode, error
+from anel.doors.resp.protocol.reply import OK, Value, Verbatim, bulks, encode, error
 from anel.doors.resp.server.scan import KeyCount, KeyList, begin
 
 SLOTS = 16_384
 _ID_SIZE = 40  # Of Redis's ids, in hexadecimal digits; ours have 32.
+_DISABLED = error(
+    "ERR This instance has cluster support disabled"
+)  # Clients look for this text.
+_BY_OPERATORS = "manages a Redis Cluster; a ring is managed with the command anel"
+_MANAGEMENT = (  # Name, arity, and the version of Redis that brought it.
+    ("addslots", -3, "3.0.0"),
+    ("addslotsrange", -4, "7.0.0"),
+    ("bumpepoch", 2, "3.0.0"),
+    ("count-failure-reports", 3, "3.0.0"),
+    ("delslots", -3, "3.0.0"),
+    ("delslotsrange", -4, "7.0.0"),
+    ("failover", -2, "3.0.0"),
+    ("flushslots", 2, "3.0.0"),
+    ("forget", 3, "3.0.0"),
+    ("links", 2, "7.0.0"),
+    ("meet", -4, "3.0.0"),
+    ("replicate", 3, "3.0.0"),
+    ("reset", -2, "3.0.0"),
+    ("saveconfig", 2, "3.0.0"),
+    ("set-config-epoch", 3, "3.0.0"),
+    ("setslot", -4, "3.0.0"),
+)
 
 
 def slot_of(key: bytes) -> int:
@@ -73,6 +95,21 @@ def shards(client: Client, words: list[bytes]) -> bytes:
 
 def nodes(client: Client, words: list[bytes]) -> bytes:
     """CLUSTER NODES."""
+    text = "".join(f"{line}\n" for line in _node_lines(client))
+    return encode(Verbatim(text.encode()), client.protocol)
+
+
+def replicas(client: Client, words: list[bytes]) -> bytes:
+    """CLUSTER REPLICAS id."""
+    ids, wanted = [_id(place) for place in _places(client)], words[2].decode("latin-1")
+    if wanted not in ids:
+        return error(f"ERR Unknown node {wanted}")
+    if wanted != ids[0]:
+        return error("ERR The specified node is not a master")
+    return bulks(line.encode() for line in _node_lines(client)[1:])
+
+
+def _node_lines(client: Client) -> list[str]:
     places = _places(client)
     lines = []
     for at, place in enumerate(places):
@@ -84,9 +121,8 @@ def nodes(client: Client, words: list[bytes]) -> bytes:
             f"{_id(places[0]) if at else '-'} 0 0 {client.backend.ring_epoch} "
             f"{'connected' if place.is_up else 'disconnected'}"
             + ("" if at else f" 0-{SLOTS - 1}")
-            + "\n"
         )
-    return encode(Verbatim("".join(lines).encode()), client.protocol)
+    return lines
 
 
 def info(client: Client, words: list[bytes]) -> bytes:
@@ -145,6 +181,8 @@ def asking(client: Client, words: list[bytes]) -> bytes:
 
 def cluster(client: Client, words: list[bytes]) -> bytes | Operation:
     """CLUSTER subcommand."""
+    if not client.door.has_cluster_commands:
+        return _DISABLED
     return run_subcommand(client, words, CLUSTER)
 
 
@@ -184,9 +222,25 @@ CLUSTER = Command(
             "Return keys in a slot.",
             flags=("stale",),
         ),
+        *(
+            subcommand(
+                f"cluster|{name}",
+                "id",
+                3,
+                replicas,
+                since,
+                "Return the replicas of a node.",
+                flags=ADMIN,
+            )
+            for name, since in (("replicas", "5.0.0"), ("slaves", "3.0.0"))
+        ),
+        *(
+            refused(f"cluster|{name}", arity, since, _BY_OPERATORS)
+            for name, arity, since in _MANAGEMENT
+        ),
     ),
     complexity="Depends on the subcommand",
-    note="All slots are on one node, another for each client's host; the others are its replicas.",
+    note="All slots are on one node, another for each client's host; the others are its replicas. Subcommands that manage slots and nodes return `-ERR Q6`.",
 )
 COMMANDS = (
     CLUSTER,

@@ -4,8 +4,11 @@ Scripts are Lua, and run where their keys lie (`script_runs.py`). The few that c
 by themselves are built in (`programs/known_scripts.py`): they work in every ring.
 """
 
+from functools import partial
+
+from anel.doors.kit.fanout import Done
 from anel.doors.resp.client import Client, Operation
-from anel.doors.resp.commands.command import DELETE, SLOW_READ, Command, subcommand
+from anel.doors.resp.commands.command import DELETE, SLOW_READ, Command, Resolve, subcommand
 from anel.doors.resp.commands.subcommand import run_subcommand
 from anel.doors.resp.databases import SPREAD, Database
 from anel.doors.resp.plan import Part, Plan, Spread, plan_of
@@ -18,14 +21,14 @@ from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Value, bulk, encode, error
 from anel.doors.resp.running import run_planned, start_program
 from anel.doors.resp.server.script_texts import digest_of
-from anel.errors import AnelError
+from anel.errors import AnelError, NotSupported
 from anel.limits import RESP_LINE_BYTES_MAX
 
 _NO_SCRIPT = error("NOSCRIPT No matching script. Please use EVAL.")
 _NEGATIVE = error("ERR Number of keys can't be negative")
 _TOO_MANY = error("ERR Number of keys can't be greater than number of args")
 _FLUSH_OPTION = error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
-_MAY_WRITE = error("ERR Can not execute a script with write flag using *_ro command.")
+MAY_WRITE = error("ERR Can not execute a script with write flag using *_ro command.")
 _IN_ERRORS = "a script, in database 0"  # No client sent the name of its step.
 _DIGEST_SIZE = 40
 _NO_WRITES = b"no-writes"
@@ -54,7 +57,7 @@ def resolve(client: Client, words: list[bytes]) -> list[bytes] | bytes:
     digest = words[1].lower() if is_named else digest_of(words[1])
     if len(digest) != _DIGEST_SIZE:
         return _NO_SCRIPT
-    refusal = _count_refusal(words)
+    refusal = count_refusal(words)
     if refusal is not None:
         return refusal
     if digest in SCRIPTS and not is_read:
@@ -70,10 +73,10 @@ def resolve(client: Client, words: list[bytes]) -> list[bytes] | bytes:
         client.door.calls.ask(_ignore, "keep_script", text)
     if flags is not None:
         if is_read and _NO_WRITES not in flags:
-            return _MAY_WRITE
+            return MAY_WRITE
         is_read = _NO_WRITES in flags
     keys = keys_of(words)
-    script = _script(client, text, keys, words[3 + len(keys) :], is_read=is_read)
+    script = script_of(client, text, keys, words[3 + len(keys) :], is_read=is_read)
     return [*words_of(script), *words[2:]]
 
 
@@ -105,7 +108,7 @@ def _ignore(_: object) -> None:
     """Nobody waits until all nodes know a script: who asks one that does not sends it again."""
 
 
-def _script(
+def script_of(
     client: Client,
     text: bytes,
     keys: list[bytes],
@@ -113,7 +116,9 @@ def _script(
     *,
     is_read: bool = False,
     only_compiles: bool = False,
+    function: bytes | None = None,
 ) -> Script:
+    """Describe a run of a script for a client; see `Script`."""
     return Script(
         text,
         tuple(keys),
@@ -123,10 +128,12 @@ def _script(
         is_read,
         only_compiles,
         b"" if client.guard is None else client.guard.rights,
+        function=function,
     )
 
 
-def _count_refusal(words: list[bytes]) -> bytes | None:
+def count_refusal(words: list[bytes]) -> bytes | None:
+    """Return the error if the number of keys is wrong."""
     count = integer_of(words[2])
     if count is None:
         return NOT_AN_INTEGER
@@ -154,9 +161,8 @@ def _plan_known(words: list[bytes], keys: list[bytes], database: Database) -> Pl
     return plan_of([step, *words[1:]], keys, writes=True, database=database, name=_IN_ERRORS)
 
 
-def evaluate(client: Client, words: list[bytes]) -> bytes | Operation:
-    """EVAL script numkeys [key ...] [argument ...], and its kin."""
-    resolved = resolve(client, words)
+def _evaluate(find: Resolve, client: Client, words: list[bytes]) -> bytes | Operation:
+    resolved = find(client, words)
     return (
         resolved if isinstance(resolved, bytes) else run_planned(plan_script, client, resolved)
     )
@@ -196,12 +202,31 @@ def load(client: Client, words: list[bytes]) -> bytes | Operation:
     flags = _flags_of(text)
     if isinstance(flags, bytes):
         return flags
-    found = _script(client, text, [], [], only_compiles=True)
+    operation = Loading(client, text)
+    compile_script(client, text, operation.compiled)
+    return operation.reply or operation
+
+
+def compile_script(
+    client: Client, text: bytes, done: Done, *, function: bytes | None = None
+) -> None:
+    """Compile a script without running it; see `Script.function` for libraries."""
+    found = script_of(client, text, [], [], only_compiles=True, function=function)
     plan = plan_script([*words_of(found), b"0"], client.database)
     assert isinstance(plan, Plan)
-    operation = Loading(client, text)
-    start_program(client, plan, plan.parts[0], operation.compiled)
-    return operation.reply or operation
+    start_program(client, plan, plan.parts[0], done)
+
+
+def kill(client: Client, words: list[bytes]) -> bytes:
+    """SCRIPT KILL and FUNCTION KILL: no script keeps a node busy, since slow ones are ended."""
+    return error("NOTBUSY No scripts in execution right now.")
+
+
+def debug(client: Client, words: list[bytes]) -> bytes:
+    """SCRIPT DEBUG YES | SYNC | NO."""
+    if words[2].upper() in {b"YES", b"SYNC"}:
+        raise NotSupported("the Lua debugger is not built: debug the script on a redis-server")
+    return OK if words[2].upper() == b"NO" else error("ERR Use SCRIPT DEBUG YES/SYNC/NO")
 
 
 def exists(client: Client, words: list[bytes]) -> bytes:
@@ -228,13 +253,16 @@ _NOTE = (
 )
 
 
-def _command(name: str, arguments: str, since: str, summary: str) -> Command:
+def script_command(
+    name: str, arguments: str, since: str, summary: str, find: Resolve = resolve
+) -> Command:
+    """Make a command that runs the script which `find` puts into its words."""
     is_read = name.endswith("_ro")
     return Command(
         name,
         arguments,
         -3,
-        evaluate,
+        partial(_evaluate, find),
         (*(SLOW_READ if is_read else DELETE), "noscript", "movablekeys"),
         "scripting",
         since,
@@ -242,7 +270,7 @@ def _command(name: str, arguments: str, since: str, summary: str) -> Command:
         is_barrier=True,
         complexity="Depends on the script",
         plan=plan_script,
-        resolve=resolve,
+        resolve=find,
         find_keys=keys_of,
         note=_NOTE,
     )
@@ -277,6 +305,22 @@ SCRIPT = Command(
             "2.6.0",
             "Forget all scripts, except those that are built in.",
         ),
+        subcommand(
+            "script|kill",
+            "",
+            2,
+            kill,
+            "2.6.0",
+            "Always an error: slow scripts end by themselves.",
+        ),
+        subcommand(
+            "script|debug",
+            "NO",
+            3,
+            debug,
+            "3.2.0",
+            "Accepted without effect: there is no debugger.",
+        ),
     ),
     complexity="Depends on the subcommand",
 )
@@ -285,9 +329,11 @@ _BY_TEXT, _BY_NAME = (
     "sha1 numkeys [key ...] [argument ...]",
 )
 COMMANDS = (
-    _command("eval", _BY_TEXT, "2.6.0", "Run a Lua script."),
-    _command("evalsha", _BY_NAME, "2.6.0", "Run a Lua script by its SHA-1."),
-    _command("eval_ro", _BY_TEXT, "7.0.0", "Run a Lua script that only reads."),
-    _command("evalsha_ro", _BY_NAME, "7.0.0", "Run a Lua script that only reads by its SHA-1."),
+    script_command("eval", _BY_TEXT, "2.6.0", "Run a Lua script."),
+    script_command("evalsha", _BY_NAME, "2.6.0", "Run a Lua script by its SHA-1."),
+    script_command("eval_ro", _BY_TEXT, "7.0.0", "Run a Lua script that only reads."),
+    script_command(
+        "evalsha_ro", _BY_NAME, "7.0.0", "Run a Lua script that only reads by its SHA-1."
+    ),
     SCRIPT,
 )

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from anel.doors.resp.client import REDIS_VERSION, Client, Operation
 from anel.doors.resp.commands.command import ADMIN, ANY_TIME, Command, subcommand
-from anel.doors.resp.commands.subcommand import run_subcommand
+from anel.doors.resp.commands.subcommand import refused, run_subcommand
 from anel.doors.resp.protocol.failure import failure, wrong_arity
 from anel.doors.resp.protocol.glob import matcher
 from anel.doors.resp.protocol.reply import OK, Value, Verbatim, bulks, encode, error
@@ -268,6 +268,9 @@ CONFIG = Command(
             "2.0.0",
             "Begin to count connections and commands anew.",
             flags=ADMIN,
+        ),
+        refused(
+            "config|rewrite", 2, "2.8.0", "would change the settings file; edit that instead"
         ),
     ),
     complexity="Depends on the subcommand",

@@ -6,7 +6,7 @@ Source: redis-server 7.0.15.
 from hashlib import blake2b
 
 from anel.doors.kit.backend import Page
-from anel.doors.resp.client import Client, Operation
+from anel.doors.resp.client import REDIS_VERSION, Client, Operation
 from anel.doors.resp.commands.command import (
     ADMIN,
     ANY_TIME,
@@ -16,12 +16,13 @@ from anel.doors.resp.commands.command import (
     subcommand,
 )
 from anel.doors.resp.commands.data_command import container, data_command
-from anel.doors.resp.commands.subcommand import run_subcommand
+from anel.doors.resp.commands.subcommand import refused, run_subcommand
 from anel.doors.resp.layout import KEY_HASH_SIZE, head_of
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER
 from anel.doors.resp.protocol.numbers import integer_of
-from anel.doors.resp.protocol.reply import OK, ZERO, bulk, encode, error
+from anel.doors.resp.protocol.reply import OK, ZERO, Value, Verbatim, bulk, encode, error
 from anel.doors.resp.server.scan import Walk, begin, start_at
+from anel.limits import MIB
 
 _NOTHING = b"*0\r\n"
 
@@ -149,14 +150,48 @@ LATENCY = Command(
 )
 
 
+def memory_stats(client: Client, words: list[bytes]) -> bytes:
+    """MEMORY STATS."""
+    usage = client.door.usage()
+    stats: dict[str, Value] = {
+        "peak.allocated": usage.peak_bytes,
+        "total.allocated": usage.resident_bytes,
+    }
+    return encode(stats, client.protocol)
+
+
+def memory_doctor(client: Client, words: list[bytes]) -> bytes:
+    """MEMORY DOCTOR."""
+    usage = client.door.usage()
+    text = (
+        f"This node uses {usage.resident_bytes // MIB} MiB of memory, and used {usage.peak_bytes // MIB} MiB at most. "
+        "Keys are kept on disk. For a check of the ring, run anel doctor.\n"
+    )
+    return encode(Verbatim(text.encode()), client.protocol)
+
+
+def lolwut(client: Client, words: list[bytes]) -> bytes:
+    """LOLWUT."""
+    text = f"Anel ver. {client.door.version}, like Redis ver. {REDIS_VERSION}\n"
+    return encode(Verbatim(text.encode()), client.protocol)
+
+
 def _about_a_key(
-    group: str, name: str, since: str, summary: str, note: str, **subcommands: str
+    group: str,
+    name: str,
+    since: str,
+    summary: str,
+    note: str,
+    *keyless: Command,
+    **subcommands: str,
 ) -> Command:
     """Make a command whose subcommands run as programs: what each returns, by name."""
     words = f"{' | '.join(subcommands).upper()} key"
     made = data_command(group, name, words, -2, SLOW_READ, since, summary, Keys(2, 2, 1), note)
     arity = 3 if name == "object" else -3
-    return container(made, ((sub, "key", arity, text) for sub, text in subcommands.items()))
+    return container(
+        made, ((sub, "key", arity, text) for sub, text in subcommands.items()), keyless
+    )
 
 
 OBJECT = _about_a_key(
@@ -175,7 +210,35 @@ MEMORY = _about_a_key(
     "memory",
     "4.0.0",
     "Estimate how many bytes a key and its value take.",
-    "Only `USAGE`: about what one copy takes on disk.",
+    "`USAGE` estimates what one copy takes on disk. `STATS` and `DOCTOR` describe one node's process, whose memory does not grow with the keys.",
+    subcommand(
+        "memory|stats",
+        "",
+        2,
+        memory_stats,
+        "4.0.0",
+        "Return this node's use of memory.",
+        flags=(),
+    ),
+    subcommand(
+        "memory|doctor",
+        "",
+        2,
+        memory_doctor,
+        "4.0.0",
+        "Describe this node's use of memory.",
+        flags=(),
+    ),
+    subcommand(
+        "memory|purge", "", 2, lambda *_: OK, "4.0.0", "Accepted without effect.", flags=()
+    ),
+    refused(
+        "memory|malloc-stats",
+        2,
+        "4.0.0",
+        "describes jemalloc, which nodes do not use",
+        flags=(),
+    ),
     usage="Estimate how many bytes a key and its value take.",
 )
 COMMANDS = (
@@ -225,6 +288,17 @@ COMMANDS = (
         "1.0.0",
         "Show every command that this node runs for clients.",
         note="Of one node.",
+    ),
+    Command(
+        "lolwut",
+        "[VERSION version]",
+        -1,
+        lolwut,
+        ("fast",),
+        "server",
+        "5.0.0",
+        "Return the version of this node.",
+        extra_categories=("@read",),
     ),
     OBJECT,
     MEMORY,

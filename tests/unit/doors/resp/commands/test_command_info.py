@@ -9,8 +9,10 @@ from tests.unit.doors.resp.fake_node import FakeConnection
 def test_count_docs_info_and_list_agree(client: FakeConnection) -> None:
     count = len(BY_NAME)
     assert client.send(b"COMMAND COUNT") == b":%d\r\n" % count
-    for command in (b"COMMAND", b"COMMAND INFO", b"COMMAND LIST"):
+    for command in (b"COMMAND", b"COMMAND INFO"):
         assert client.send(command).startswith(b"*%d\r\n" % count)
+    count_all = count + sum(len(command.subcommands) for command in BY_NAME.values())
+    assert client.send(b"COMMAND LIST").startswith(b"*%d\r\n" % count_all)
     assert client.send(b"COMMAND DOCS").startswith(b"*%d\r\n" % (2 * count))
     client.send(b"HELLO 3")
     assert client.send(b"COMMAND DOCS").startswith(b"%%%d\r\n" % count)
@@ -68,8 +70,20 @@ def test_getkeys_of_a_command_without_keys_says_so(client: FakeConnection) -> No
     )
 
 
-def test_list_takes_no_filter(client: FakeConnection) -> None:
-    assert client.send(b"COMMAND LIST FILTERBY PATTERN x").startswith(b"-ERR ")
+def test_list_takes_a_filter(client: FakeConnection) -> None:
+    assert (
+        client.send(b"COMMAND LIST FILTERBY PATTERN CONFIG|G*")
+        == b"*1\r\n$10\r\nconfig|get\r\n"
+    )
+    assert client.send(b"COMMAND LIST FILTERBY ACLCAT hyperloglog").startswith(b"*3\r\n")
+    assert client.send(b"COMMAND LIST FILTERBY MODULE json") == b"*0\r\n"
+
+
+def test_the_flags_of_keys_say_which_are_written(client: FakeConnection) -> None:
+    words = client.send(b"COMMAND GETKEYSANDFLAGS COPY a b").split()
+    assert [
+        word for word in words if word[:1] not in b"*$"
+    ] == b"a +RO +access b +RW +update".split()
 
 
 @pytest.mark.parametrize("spelling", [b"get", b"GET", b"Get"])

@@ -60,6 +60,17 @@ def test_what_the_node_says_of_itself(client: FakeConnection) -> None:
     assert client.send(b"CLUSTER MYID") == b"$40\r\n" + b"01" * 16 + b"00000000\r\n"
     assert b"cluster_state:ok\r\n" in client.send(b"CLUSTER INFO")
     assert client.send(b"ASKING") == b"+OK\r\n"
-    assert client.send(b"CLUSTER RESET") == (
-        b"-ERR unknown subcommand 'RESET'. Try CLUSTER HELP.\r\n"
+    assert client.send(b"CLUSTER RESET").startswith(b"-ERR Q6: CLUSTER RESET manages")
+
+
+def test_the_replicas_of_the_primary_are_the_other_nodes(client: FakeConnection) -> None:
+    primary, *others = client.send(b"CLUSTER NODES").split(b"\r\n")[1].splitlines()
+    assert client.send(b"CLUSTER REPLICAS " + primary[:40]).split(b"\r\n")[2::2] == others
+    assert b"not a master" in client.send(b"CLUSTER REPLICAS " + others[0][:40])
+
+
+def test_a_setting_hides_the_cluster(client: FakeConnection) -> None:
+    client.door.has_cluster_commands = False
+    assert (
+        client.send(b"CLUSTER SLOTS") == b"-ERR This instance has cluster support disabled\r\n"
     )

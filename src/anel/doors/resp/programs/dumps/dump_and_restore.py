@@ -59,7 +59,7 @@ _BUSY = error("BUSYKEY Target key name already exists.")
 _BAD_TTL = error("ERR Invalid TTL value, must be >= 0")
 _BAD_IDLE_TIME = error("ERR Invalid IDLETIME value, must be >= 0")
 _BAD_FREQUENCY = error("ERR Invalid FREQ value, must be >= 0 and <= 255")
-_BAD_FOOTER = error("ERR DUMP payload version or checksum are wrong")
+BAD_FOOTER = error("ERR DUMP payload version or checksum are wrong")
 _BAD_FORMAT = error("ERR Bad data format")
 
 _Store: TypeAlias = Callable[[KeyView, bytes], None]
@@ -107,6 +107,13 @@ def _packed(view: KeyView, key: bytes, head: Head) -> Iterator[bytes]:
             yield from pack_stream(Stream.open(view, key))
 
 
+def value_of(payload: bytes) -> bytes | None:
+    """Return a payload without its footer, or None if its version or checksum is wrong."""
+    value, version, checksum = payload[:-10], payload[-10:-8], payload[-8:]
+    is_known = len(version) == 2 and int.from_bytes(version, "little") <= _VERSION_MAX
+    return value if is_known and crc64(value + version) == checksum else None
+
+
 def restore(view: KeyView, words: list[bytes]) -> bytes:
     """RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds | FREQ frequency]."""
     key, payload = words[1], words[3]
@@ -117,10 +124,9 @@ def restore(view: KeyView, words: list[bytes]) -> bytes:
     expire_at_ms = ttl_ms if b"ABSTTL" in options else ttl_ms + view.now_ms
     if expire_at_ms > INTEGER_MAX:
         return invalid_expiry("restore")
-    value, version, checksum = payload[:-10], payload[-10:-8], payload[-8:]
-    is_known = len(version) == 2 and int.from_bytes(version, "little") <= _VERSION_MAX
-    if not is_known or crc64(value + version) != checksum:
-        return _BAD_FOOTER
+    value = value_of(payload)
+    if value is None:
+        return BAD_FOOTER
     reader = Reader(value)
     try:
         store = _read(reader, Budget(key))

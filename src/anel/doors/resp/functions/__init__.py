@@ -1,0 +1,1 @@
+"""Libraries of Lua functions: FUNCTION and FCALL."""

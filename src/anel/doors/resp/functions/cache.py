@@ -1,0 +1,150 @@
+"""A node's copy of the ring's libraries, so that FCALL costs what EVALSHA does.
+
+The copy is valid for one lease, counted from the start of the read that confirmed it. A change is
+acknowledged once every other node has dropped its copy, or else after one lease. So no node calls
+a function that an acknowledged change has replaced.
+
+Source: decision 0054.
+"""
+
+from collections.abc import Callable
+from functools import partial
+
+import msgspec
+
+from anel.coordinator.fault import guarded
+from anel.data.consistency import ConsistencyLevel
+from anel.data.schema.schema import REDIS_SERVER
+from anel.doors.kit.backend import Backend
+from anel.doors.kit.peer_calls import PeerCalls
+from anel.doors.resp.functions.libraries import (
+    DEFINITION,
+    TABLE,
+    Function,
+    Library,
+    Request,
+    Snapshot,
+    Verb,
+)
+from anel.doors.resp.protocol.failure import failure
+from anel.env import Callback, NodeId
+from anel.errors import AnelError, NotReady, NotSupported
+from anel.limits import RESP_LIBRARIES_LEASE_MS
+from anel.programs.port import Ran
+
+_LEASE_NS = RESP_LIBRARIES_LEASE_MS * 1_000_000
+_WAIT_MS = RESP_LIBRARIES_LEASE_MS * 11 // 10  # Clocks run at slightly different rates.
+
+
+class LibraryCache:
+    """Reads and changes the libraries for all connections of one node.
+
+    Attributes:
+        libraries: As of the latest read.
+        functions: Those of `libraries`, by lower-case name.
+        failure: Why the latest read failed, if it did.
+    """
+
+    def __init__(self, backend: Backend, calls: PeerCalls) -> None:
+        self._backend = backend
+        self._calls = calls
+        self._version = 0
+        self._valid_until_ns: int | None = None
+        self._invalidations = 0
+        self._is_reading = False
+        self._waiting: list[Callback] = []
+        self.libraries: tuple[Library, ...] = ()
+        self.functions: dict[bytes, tuple[Library, Function]] = {}
+        self.failure: AnelError | None = None
+        calls.functions["libraries_changed"] = self._invalidate
+
+    @property
+    def is_available(self) -> bool:
+        """False until all nodes have been upgraded; the ring has no libraries before that."""
+        backend = self._backend
+        has_table = backend.table(REDIS_SERVER, TABLE) is not None
+        return has_table or backend.all_nodes_support("RESP_FUNCTIONS")
+
+    def check_lease(self) -> bool:
+        """Return whether the copy is valid, and renew a lease that is half over."""
+        if self._valid_until_ns is None:
+            return False
+        left_ns = self._valid_until_ns - self._backend.now_ns()
+        if 0 < left_ns < _LEASE_NS // 2:
+            self._read_soon()
+        return left_ns > 0
+
+    def refresh(self, done: Callback) -> None:
+        """Call `done` later, when a read that began after this call has ended or failed."""
+        self._waiting.append(done)
+        self._read_soon()
+
+    def change(self, request: Request, done: Callable[[bytes], None]) -> None:
+        """Change the libraries, and pass the reply to `done` once no node uses the old ones."""
+
+        def on_result(result: bytes | AnelError) -> None:
+            reply = result if isinstance(result, bytes) else failure(result)
+            self._calls.ask(partial(on_invalidated, reply), "libraries_changed")
+
+        def on_invalidated(reply: bytes, nodes: dict[NodeId, None]) -> None:
+            if len(nodes) > self._calls.count_peers() or reply.startswith(b"-"):
+                done(reply)
+            else:
+                self._backend.set_timer(_WAIT_MS, partial(done, reply))
+
+        self._run(request, on_result)
+
+    def _run(self, request: Request, done: Ran) -> None:
+        backend = self._backend
+        if not backend.ready:
+            done(NotReady("this node is starting or stopping: retry, or use another node"))
+            return
+        if not self.is_available:
+            done(NotSupported("functions need this release on all nodes: finish the upgrade"))
+            return
+        if backend.table(REDIS_SERVER, TABLE) is None:
+            backend.schema.found_tables(REDIS_SERVER, {TABLE: DEFINITION})
+        table = backend.table(REDIS_SERVER, TABLE)
+        assert table is not None
+        levels = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
+        backend.programs.run(table, request.program(table.id), *levels, guarded(done, done))
+
+    def _invalidate(self, _: NodeId) -> None:
+        self._valid_until_ns = None
+        self._invalidations += 1
+
+    def _read_soon(self) -> None:
+        if not self._is_reading:
+            self._is_reading = True
+            self._backend.post(self._read)
+
+    def _read(self) -> None:
+        waiting, self._waiting = self._waiting, []
+        began_ns, invalidations = self._backend.now_ns(), self._invalidations
+
+        def on_result(result: bytes | AnelError) -> None:
+            self._is_reading = False
+            self._valid_until_ns = None
+            self.failure = result if isinstance(result, AnelError) else None
+            if isinstance(result, bytes):
+                self._keep(msgspec.msgpack.decode(result, type=Snapshot))
+                if invalidations == self._invalidations:
+                    self._valid_until_ns = began_ns + _LEASE_NS
+            if self._waiting:
+                self._read_soon()
+            while waiting:
+                waiting.pop(0)()
+
+        if self.is_available:
+            guarded(self._run, on_result)(Request(Verb.READ, version=self._version), on_result)
+        else:
+            on_result(msgspec.msgpack.encode(Snapshot(0, ())))
+
+    def _keep(self, snapshot: Snapshot) -> None:
+        if snapshot.libraries is not None:
+            self._version, self.libraries = snapshot.version, snapshot.libraries
+            self.functions = {
+                function.name.lower(): (library, function)
+                for library in self.libraries
+                for function in library.functions
+            }
