@@ -16,7 +16,7 @@ from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.script import Kind, Step
 from anel.simulation.storm import Verdict
 from anel.simulation.storms.dynamodb_storm import DynamoDbPurgeStorm
-from anel.simulation.workloads.aws_sdk import Try
+from anel.simulation.workloads.client_flows import Try
 from anel.simulation.workloads.dynamodb_bank import read_parameters
 
 A, B, C = "checking/p0/0", "savings/p0/0", "checking/p1/0"  # In three partitions.

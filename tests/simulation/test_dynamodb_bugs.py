@@ -34,7 +34,7 @@ from anel.programs.transactions.steps import (
 )
 from anel.runtime.host.door_backend import DoorBackend
 from anel.simulation.checkers.bank import Account, Add, Close, Expect
-from anel.simulation.workloads.aws_sdk import Try
+from anel.simulation.workloads.client_flows import Try
 from tests.simulation.dynamodb_schedule import A, B, C, Schedule
 
 TRANSFER = {A: Add(-5), B: Add(5)}

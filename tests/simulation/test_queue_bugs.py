@@ -16,7 +16,7 @@ from anel.flow import Flow, Signal
 from anel.simulation.script import Kind, Step
 from anel.simulation.storm import Verdict
 from anel.simulation.storms.queue_storm import QueueStorm
-from anel.simulation.workloads.aws_sdk import Try
+from anel.simulation.workloads.client_flows import Try
 
 ONCE = [Try(0)]
 

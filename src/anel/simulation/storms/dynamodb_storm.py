@@ -32,15 +32,8 @@ from anel.simulation.scripted import DDL_MS_MAX, Progress
 from anel.simulation.storms.purge_storm import Purged
 from anel.simulation.storms.service_storm import ServiceStorm
 from anel.simulation.workloads import dynamodb_bank as bank
-from anel.simulation.workloads.aws_sdk import (
-    THROTTLED,
-    TRIES_MAX,
-    Response,
-    Sdk,
-    Try,
-    draw_tries,
-    is_final,
-)
+from anel.simulation.workloads.aws_sdk import THROTTLED, Response, Sdk, is_final
+from anel.simulation.workloads.client_flows import TRIES_MAX, Try, draw_tries
 from anel.storage.summary import after
 
 _ALL = 1 << 30

@@ -34,7 +34,8 @@ from anel.simulation.script import Fault, Kind, Script
 from anel.simulation.scripted import DDL_MS_MAX, Progress
 from anel.simulation.storms.purge_storm import Purged
 from anel.simulation.storms.service_storm import ServiceStorm
-from anel.simulation.workloads.aws_sdk import THROTTLED, Sdk, Try, draw_tries, is_final
+from anel.simulation.workloads.aws_sdk import THROTTLED, Sdk, is_final
+from anel.simulation.workloads.client_flows import Try, draw_tries
 
 # Sources come before their targets, which is the order in which they are emptied.
 NAMES = (

@@ -1,9 +1,9 @@
 """Calls the AWS services of simulated nodes, and retries through other nodes as SDKs do."""
 
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from random import Random
-from typing import Any, NamedTuple, TypeAlias, TypeVar
+from typing import Any, TypeAlias
 
 import msgspec
 
@@ -22,55 +22,23 @@ from anel.flow import Flow, Signal
 from anel.runtime.host.door_backend import DoorBackend
 from anel.security.logins import Logins
 from anel.simulation.ring import Machine, SimulatedRing
+from anel.simulation.workloads.client_flows import TRIES_MAX, ClientFlows, Try
 from anel.simulation.world import MS, SimEnv
 from anel.storage.syncer import ImmediateSyncer
 
-T = TypeVar("T")
 Response: TypeAlias = Json | AwsError | None
 """None: the client stopped waiting, and the try may still be running."""
 
-PATIENCE_MS = 20_000  # Longer than any request takes.
 THROTTLED = "ThrottlingException"
-TRIES_MAX = 6
-TIMEOUTS_MS = (30, 400, 3_000, 3_000, 3_000, 6_000)  # After a short one, tries overlap.
-LATE = 0.05  # The share of tries that take up to LATE_MS_MAX to reach their node.
-LATE_MS_MAX = 2_000
 _WATCH_MS = 200
-_BACKOFF_MS = 100  # Doubled after each try.
 
 
-class Try(NamedTuple):
-    """How one try of a call travels.
-
-    Attributes:
-        through: The node's index; None for any node that serves.
-        timeout_ms: How long the client waits for the response.
-        delay_ms: How long the request takes to reach the node.
-    """
-
-    through: int | None = None
-    timeout_ms: float = PATIENCE_MS
-    delay_ms: float = 0.0
-
-
-def draw_tries(random: Random) -> list[Try]:
-    return [
-        Try(
-            timeout_ms=random.choice(TIMEOUTS_MS),
-            delay_ms=random.random() * LATE_MS_MAX if random.random() < LATE else 0.0,
-        )
-        for _ in range(TRIES_MAX)
-    ]
-
-
-class Sdk:
+class Sdk(ClientFlows):
     """The connections of all clients to the nodes of one ring."""
 
     def __init__(self, ring: SimulatedRing) -> None:
-        self._ring = ring
-        self._world = ring.world
+        super().__init__(ring)
         self._services: dict[SimEnv, tuple[dict[str, Service], Caller]] = {}
-        self._flows: list[Flow] = []
         self._tries: list[tuple[SimEnv, Flow]] = []
         self._travelling = self._calls = 0
 
@@ -79,33 +47,9 @@ class Sdk:
         """Whether all clients have ended, and no try is on its way or runs on a living node."""
         return (
             not self._travelling
-            and all(flow.done for flow in self._flows)
+            and super().is_idle
             and all(flow.done or not env.is_alive for env, flow in self._tries)
         )
-
-    def post(self, callback: Callback) -> None:
-        """Run a step of a client, which outlives all nodes."""
-        self._world.schedule(0, callback)
-
-    def start(self, client: Callable[[], Coroutine[Signal[Any], None, object]]) -> None:
-        """Start a client's flow."""
-
-        async def run() -> None:
-            await client()
-
-        self._flows.append(Flow(self, run))
-
-    def wait(self, client: Callable[[], Coroutine[Signal[Any], None, T]]) -> T:
-        """Run the simulation until a client's flow ends, and return its result."""
-        results: list[T] = []
-
-        async def run() -> None:
-            results.append(await client())
-
-        self.start(run)
-        while not results:  # Every try has a timeout.
-            self._world.run(PATIENCE_MS, lambda: bool(results))
-        return results[0]
 
     def succeed(self, operation: str, request: Json) -> Json:
         """Send a request in good weather, where it must succeed, and wait for its response."""
@@ -116,11 +60,6 @@ class Sdk:
             raise response or TimeoutError(f"{operation} was not answered")
         return response
 
-    async def sleep(self, delay_ms: float) -> None:
-        resumed: Signal[None] = Signal()
-        self._world.schedule(int(delay_ms * MS), partial(resumed.fire, None))
-        await resumed
-
     async def call(
         self, operation: str, request: Json, tries: Sequence[Try], through: list[int]
     ) -> list[Response]:
@@ -129,14 +68,9 @@ class Sdk:
         call_id = f"call{self._calls}"
         random = Random(self._world.seed << 20 ^ self._calls)
         responses: list[Response] = []
-        for number, (index, timeout_ms, delay_ms) in enumerate(tries, 1):
-            if responses:
-                await self.sleep(random.random() * (_BACKOFF_MS << number - 2))
-            if index is None:
-                living = [machine.index for machine in self._ring.living()]
-                others = [each for each in living if each not in through[-1:]]
-                index = random.choice(others or living or [0])
-            through.append(index)
+        for number, attempt in enumerate(tries, 1):
+            index = await self._route(random, number, attempt, through)
+            _, timeout_ms, delay_ms = attempt
             response: Signal[Response] = Signal()
             timeout = self._world.schedule(int(timeout_ms * MS), partial(response.fire, None))
             self._travelling += 1
