@@ -80,6 +80,8 @@ class CqlWire:
 
     def _once(self, opcode: int, body: bytes) -> tuple[Json, answers.Metadata | None]:
         answered, content, warnings = self.ask(opcode, body)
+        # Cassandra advises against its own views, SASI indexes and vector search.
+        warnings = [text for text in warnings if "are experimental" not in text]
         found: answers.Metadata | None = None
         if answered == answers.ERROR:
             outcome = answers.error(content)

@@ -30,6 +30,7 @@ class Feature(IntEnum):
     ORDERED_CREATIONS = 9  # A schema that forgets dropped tables.
     QUEUES = 10  # Programs on the queues of SQS and the topics of SNS.
     RESP_FUNCTIONS = 11  # Redis's libraries of functions, and CLIENT PAUSE.
+    VIEWS = 12  # CQL's views, masks, SASI and vector indexes; paging states of format 2.
 
 
 def nodes_without(

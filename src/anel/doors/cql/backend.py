@@ -9,6 +9,7 @@ from typing import NamedTuple, Protocol
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.schema import Table
 from anel.derived.index_search import Lookup
+from anel.derived.table_size import TableSize
 from anel.doors.kit.backend import Backend, Page
 from anel.doors.kit.backend import Table as DoorTable
 from anel.env import Address, Callback, NodeId
@@ -127,6 +128,9 @@ class CqlBackend(Backend, Protocol):
 
     def summaries(self) -> list[SummaryFacts]:
         """List this node's summaries."""
+
+    def size_of(self, table: Table) -> TableSize:
+        """Estimate what this node holds of a table."""
 
     def rarest(self, table: Table, lookups: Sequence[Lookup]) -> Lookup:
         """Return the lookup that finds fewest rows on this node."""

@@ -79,6 +79,15 @@ class Catalog:
         self._redis_rows = RowView(serial, lambda raw: shown(raw, backend.now_ms()))
         self._dynamodb_rows = RowView(serial, without_bookkeeping)
         self._shapes: dict[bytes, TableShape] = {}
+        self._views_epoch = -1
+
+    def all_nodes_have_views(self) -> bool:
+        """Return whether every node supports `Feature.VIEWS`; asked often, so True is kept."""
+        if self._views_epoch != self.backend.ring_epoch:
+            if not self.backend.all_nodes_support("VIEWS"):
+                return False
+            self._views_epoch = self.backend.ring_epoch
+        return True
 
     def forget_shapes(self) -> None:
         """Look tables up anew: the schema has changed."""

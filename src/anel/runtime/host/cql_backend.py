@@ -6,6 +6,7 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.log_entry import EntryKind
 from anel.data.schema.schema import Table
 from anel.derived.index_search import Lookup
+from anel.derived.table_size import TableSize, size_of
 from anel.doors.cql.backend import HintsFacts, LogEntryFacts, NodeFacts, SummaryFacts
 from anel.env import NodeId
 from anel.errors import AnelError
@@ -77,6 +78,10 @@ class CqlNode(DoorBackend):
                     SummaryFacts(keyspace.name, table.name, summary.rows, root, leaves)
                 )
         return found
+
+    def size_of(self, table: Table) -> TableSize:
+        """Estimate what this node holds of a table."""
+        return size_of(self._node.store, table.id)
 
     def rarest(self, table: Table, lookups: Sequence[Lookup]) -> Lookup:
         """Return the lookup that finds fewest rows on this node."""

@@ -10,6 +10,7 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Index, Keyspace, Table
 from anel.data.types.parse import parse_type
 from anel.derived.index_search import Lookup
+from anel.derived.table_size import TableSize
 from anel.doors.cql.backend import HintsFacts, LogEntryFacts, NodeFacts, SummaryFacts
 from anel.doors.cql.call import VOID, Call, ColumnSpec, Outcome
 from anel.doors.cql.door import CqlDoor
@@ -97,6 +98,9 @@ class FakeNode:
 
     def summaries(self) -> list[SummaryFacts]:
         return []
+
+    def size_of(self, table: Table) -> TableSize:
+        return TableSize(())
 
     def rarest(self, table: Table, lookups: Sequence[Lookup]) -> Lookup:
         return lookups[0]

@@ -8,6 +8,7 @@ from anel.data.schema.keyspace import Keyspace, Table
 from anel.data.schema.table_shape import TableShape
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.system import node_rows, schema_rows
+from anel.doors.cql.system.estimates import estimate_chunks
 from anel.doors.cql.system.schema_rows import RowsOf, SchemaChunks
 from anel.doors.cql.system.source import Chunk, SystemSource
 from anel.doors.cql.system.system_table import Row, SystemTable, system_keyspaces, system_tables
@@ -34,7 +35,9 @@ _OF_NODE: Final[dict[str, _RowsOfNode]] = {
     "anel_views.ring_log": node_rows.log_rows,
     "anel_views.summaries": node_rows.summary_rows,
 }
-_OF_TRACES: Final[dict[str, _ChunksOfNode]] = {
+_IN_CHUNKS: Final[dict[str, _ChunksOfNode]] = {
+    "system.size_estimates": estimate_chunks,
+    "system.table_estimates": estimate_chunks,
     "system_traces.sessions": node_rows.session_chunks,
     "system_traces.events": node_rows.event_chunks,
 }
@@ -98,8 +101,8 @@ class SystemTables:
         name = ".".join(target.name)
         if name in _OF_NODE:
             return lambda: node_rows.all_in_one(target, _OF_NODE[name](self._catalog))
-        if name in _OF_TRACES:
-            return partial(_OF_TRACES[name], self._catalog, target)
+        if name in _IN_CHUNKS:
+            return partial(_IN_CHUNKS[name], self._catalog, target)
         keyspaces = self._virtual if target.name[0].startswith("system_virtual") else self._all
         if name in _OF_KEYSPACES:
             return SchemaChunks(target, keyspaces, self._digest, _OF_KEYSPACES[name])

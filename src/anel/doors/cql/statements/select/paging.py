@@ -2,33 +2,40 @@
 
 ::
 
-    state = checksum(4) format(1) plan(4) target(4) remaining(8) seen(8) key
+    format 2    checksum(4) 2 remaining(8) seen(8) last
+    format 1    checksum(4) 1 plan(4) target(4) remaining(8) seen(8) key
 
-The client gives it back as it got it, perhaps to another node; the checksum and the plan's
-digest refuse bytes that were damaged or that belong to another statement. It is no secret and
-grants nothing: whoever sends it may run the statement anyway.
+Format 2 names the last row that was returned, so any statement on the same table can continue
+after it, as in Cassandra. A state only ever narrows the key ranges of the statement that it is sent
+with, and so grants nothing. Format 1 fits one statement alone. It is written while the ring has
+nodes that read no other.
 
 Source: native protocol v5, section 8; CORRECTNESS 11.
 """
 
+from collections.abc import Sequence
 from struct import Struct
 from struct import error as StructError  # noqa: N812 - It is a class.
 from typing import NamedTuple
 from zlib import crc32
 
+from anel.data.mutation import PREFIX_HEAD_SIZE, STATIC, TABLE_SIZE, prefix_of_key
+from anel.doors.cql.statements.select.key_ranges import KeyRange
 from anel.errors import InvalidRequest
 from anel.limits import STORE_KEY_BYTES_MAX
 
-FORMAT = 1  # Between nodes of one ring, through clients: never renumber.
 UNBOUNDED = (1 << 63) - 1
+INVALID = "Invalid value for the paging state"
 
 _CHECKSUM = Struct(">I")
-_STATE = Struct(">BIIQQ")
-_HEAD_SIZE = _CHECKSUM.size + _STATE.size
+_OF_STATEMENT = Struct(
+    ">BIIQQ"
+)  # Formats travel between nodes, through clients: never renumber.
+_OF_TABLE = Struct(">BQQ")
 
 
 class PagingState(NamedTuple):
-    """Where a statement stands between two pages.
+    """Where a statement stands between two pages; format 1.
 
     Attributes:
         target: Which of the statement's key ranges is being read.
@@ -44,28 +51,87 @@ class PagingState(NamedTuple):
     seen: int
 
 
-def encode(state: PagingState, plan: int) -> bytes:
+class Bookmark(NamedTuple):
+    """A place in a table, whatever the statement; format 2.
+
+    Attributes:
+        last: The store key of the last row that was returned.
+        remaining: Rows that LIMIT still allows; UNBOUNDED without one.
+        seen: Rows returned so far of that row's partition.
+    """
+
+    last: bytes
+    remaining: int
+    seen: int
+
+
+def encode(state: PagingState | Bookmark, plan: int) -> bytes:
     """Write a state for the client; `plan` is the plan's 32-bit digest."""
-    body = _STATE.pack(FORMAT, plan, state.target, state.remaining, state.seen) + state.key
+    if isinstance(state, Bookmark):
+        body = _OF_TABLE.pack(2, state.remaining, state.seen) + state.last
+    else:
+        body = _OF_STATEMENT.pack(1, plan, state.target, state.remaining, state.seen)
+        body += state.key
     return _CHECKSUM.pack(crc32(body)) + body
 
 
-def decode(data: bytes, plan: int) -> PagingState:
+def decode(data: bytes, plan: int) -> PagingState | Bookmark:
     """Read what a client gave back.
 
     Raises:
-        InvalidRequest: It is not what a node gave for this statement.
+        InvalidRequest: It is damaged, or it is of format 1 and belongs to another statement.
     """
+    body = data[_CHECKSUM.size :]
+    if data[: _CHECKSUM.size] != _CHECKSUM.pack(crc32(body)):
+        raise InvalidRequest(INVALID)
+    state: PagingState | Bookmark
     try:
-        (checksum,) = _CHECKSUM.unpack_from(data)
-        form, digest, target, remaining, seen = _STATE.unpack_from(data, _CHECKSUM.size)
+        if body.startswith(b"\2"):
+            key = body[_OF_TABLE.size :]
+            state = Bookmark(key, *_OF_TABLE.unpack_from(body)[1:])
+        else:
+            form, digest, target, remaining, seen = _OF_STATEMENT.unpack_from(body)
+            if (form, digest) != (1, plan):
+                raise InvalidRequest(INVALID)
+            key = body[_OF_STATEMENT.size :]
+            state = PagingState(target, key, remaining, seen)
     except StructError as error:
-        raise InvalidRequest("Invalid value for the paging state") from error
-    if (
-        form != FORMAT
-        or digest != plan
-        or len(data) > _HEAD_SIZE + STORE_KEY_BYTES_MAX + 1
-        or checksum != crc32(data[_CHECKSUM.size :])
-    ):
-        raise InvalidRequest("Invalid value for the paging state")
-    return PagingState(target, data[_HEAD_SIZE:], remaining, seen)
+        raise InvalidRequest(INVALID) from error
+    if len(key) > STORE_KEY_BYTES_MAX + 1 or not state.remaining:
+        raise InvalidRequest(INVALID)
+    return state
+
+
+def state_after(
+    bookmark: Bookmark, ranges: Sequence[KeyRange], *, backward: bool
+) -> PagingState:
+    """Return where a statement with these key ranges continues after a bookmark.
+
+    As in Cassandra, a statement on one partition takes only the clustering key from the bookmark,
+    and one on several has nothing left if the bookmark's partition is not among them.
+
+    Raises:
+        InvalidRequest: The bookmark is of another table.
+    """
+    last, remaining, seen = bookmark
+    prefix = prefix_of_key(last)
+    first = ranges[0]
+    if len(last) <= len(prefix) or last[:TABLE_SIZE] != first.start[:TABLE_SIZE]:
+        raise InvalidRequest(INVALID)
+    is_scan = len(first.start) < PREFIX_HEAD_SIZE
+    if is_scan and last < first.start:
+        return PagingState(0, b"", remaining, 0)
+    if not is_scan and ranges[-1].start.startswith(only := prefix_of_key(first.start)):
+        prefix, last = only, only + last[len(prefix) :]
+    target = len(ranges)
+    for index, (start, end) in enumerate(ranges):
+        if not (is_scan or start.startswith(prefix)):
+            continue
+        target = index + 1
+        if not end and start == prefix + STATIC:
+            continue  # It is read again in any case.
+        if backward and start < last and (end or start != last):
+            return PagingState(index, min(end, last) or start, remaining, seen)
+        if not backward and (last + b"\0" < end if end else last < start):
+            return PagingState(index, max(start, last + b"\0"), remaining, seen)
+    return PagingState(target, b"", remaining, 0)

@@ -199,6 +199,7 @@ class SelectPlan:
             per_partition_limit=per_partition,
             page_size=page_size,
             digest=query.digest,
+            uses_bookmarks=bool(page_size) and query.catalog.all_nodes_have_views(),
             now_ms=now_ms,
         )
 

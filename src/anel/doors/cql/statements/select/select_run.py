@@ -16,15 +16,23 @@ Source: CORRECTNESS 10, 11 and 23.
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from struct import error as StructError  # noqa: N812 - It is a class.
 from typing import NamedTuple, TypeAlias
 
 from anel.coordinator.fault import fault
-from anel.data.mutation import PREFIX_HEAD_SIZE, STATIC, prefix_of_key
+from anel.data.mutation import PREFIX_HEAD_SIZE, ROW, STATIC, prefix_of_key
 from anel.data.schema.table_shape import TableShape, after
 from anel.doors.cql.backend import RowSource
 from anel.doors.cql.call import Call, Rows
 from anel.doors.cql.statements.select.key_ranges import KeyRange
-from anel.doors.cql.statements.select.paging import UNBOUNDED, PagingState, encode
+from anel.doors.cql.statements.select.paging import (
+    INVALID,
+    UNBOUNDED,
+    Bookmark,
+    PagingState,
+    encode,
+    state_after,
+)
 from anel.doors.cql.statements.select.row_reader import RowReader
 from anel.doors.cql.statements.select.row_sinks import RowView, Sink
 from anel.doors.kit.backend import Page
@@ -44,6 +52,7 @@ Filter: TypeAlias = Callable[[RowView], bool]
 
 _Answer: TypeAlias = "bytes | Page | AnelError"
 _STATIC_KIND = STATIC[0]
+_AFTER_ROWS = after(ROW)
 _ROWS_A_PAGE_COSTS = 32  # Of a slice: what asking for a page takes, in rows.
 
 
@@ -67,6 +76,7 @@ class Job(NamedTuple):
         per_partition_limit: PER PARTITION LIMIT, or UNBOUNDED.
         page_size: Rows a page; 0: no paging.
         digest: Of the plan, for its paging states.
+        uses_bookmarks: Every node reads paging states of format 2.
         now_ms: What expiry is judged by.
     """
 
@@ -86,6 +96,7 @@ class Job(NamedTuple):
     per_partition_limit: int
     page_size: int
     digest: int
+    uses_bookmarks: bool
     now_ms: int
 
 
@@ -112,6 +123,7 @@ class SelectRun:
         "_is_over",
         "_is_running",
         "_job",
+        "_last",
         "_prefix",
         "_ranges",
         "_ready",
@@ -125,7 +137,12 @@ class SelectRun:
     )
 
     def __init__(
-        self, job: Job, call: Call, view: RowView, sink: Sink, state: PagingState | None
+        self,
+        job: Job,
+        call: Call,
+        view: RowView,
+        sink: Sink,
+        state: PagingState | Bookmark | None,
     ) -> None:
         self._job = job
         self._call = call
@@ -135,6 +152,7 @@ class SelectRun:
         self._index = self._index_base = 0
         self._remaining = job.limit
         self._prefix = b""
+        self._last = b""  # The key of the last row that the sink took.
         self._seen = 0
         self._has_static = self._has_rows = False
         self._start_values: list[bytes | None] = []
@@ -154,12 +172,14 @@ class SelectRun:
         if not is_scan or self._call.may_scan(self._run):
             self._run()
 
-    def _go_to(self, state: PagingState) -> None:
+    def _go_to(self, state: PagingState | Bookmark) -> None:
         ranges = self._ranges
         if not ranges:
             return
+        if isinstance(state, Bookmark):
+            state = state_after(state, ranges, backward=self._job.backward)
         if state.target > len(ranges) or (state.key and state.target == len(ranges)):
-            raise InvalidRequest("Invalid value for the paging state")
+            raise InvalidRequest(INVALID)
         self._remaining = min(state.remaining, self._remaining)
         self._index_base = state.target
         del ranges[: state.target]
@@ -169,7 +189,7 @@ class SelectRun:
         prefix = prefix_of_key(state.key)
         # Inside a partition the ends may have moved on since, as that of `> now - 1h` does.
         if not (start <= state.key <= (end or start) or (end and start.startswith(prefix))):
-            raise InvalidRequest("Invalid value for the paging state")
+            raise InvalidRequest(INVALID)
         if end and self._job.backward:
             ranges[0] = KeyRange(start, min(end, state.key))
         elif end:
@@ -178,7 +198,10 @@ class SelectRun:
             ranges.insert(0, KeyRange(prefix + STATIC, b""))
             self._index_base -= 1
         if state.seen:
-            self._open(prefix)
+            try:
+                self._open(prefix)
+            except (IndexError, StructError) as error:
+                raise InvalidRequest(INVALID) from error
             self._seen = state.seen
             self._has_rows = True
 
@@ -379,8 +402,10 @@ class SelectRun:
                 if self._seen >= self._job.per_partition_limit:
                     return True
             sink.add(self._view)
+            self._last = key
             return True
         sink.add(self._view)
+        self._last = key
         return self._count(key, is_given=True)
 
     def _count(self, key: bytes, *, is_given: bool) -> bool:
@@ -429,6 +454,7 @@ class SelectRun:
             sink.finish_group()
         if sink.rows_count == given:
             return True
+        self._last = self._prefix + (STATIC if self._job.backward else _AFTER_ROWS)
         self._remaining -= self._remaining != UNBOUNDED
         return bool(self._remaining) and not self._is_page_full()
 
@@ -479,7 +505,9 @@ class SelectRun:
                 )
             )
             return
-        if state is not None:
+        if state is not None and self._job.uses_bookmarks:
+            paging = encode(Bookmark(self._last, state.remaining, max(self._seen, 1)), 0)
+        elif state is not None:
             state = state._replace(target=state.target + self._index_base)
             paging = encode(state, self._job.digest)
         content = sink.content()

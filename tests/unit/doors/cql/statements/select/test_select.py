@@ -195,12 +195,58 @@ def test_pages_give_what_one_answer_gives(
     assert [row for page in pages for row in page] == client.rows(text)
 
 
-def test_a_page_state_is_refused_by_another_statement(client: Client) -> None:
-    outcome = client.call(client.plan("SELECT * FROM t"), page_size=2)
+def state_after(client: Client, text: str, rows: int) -> bytes | None:
+    outcome = client.call(client.plan(text), page_size=rows)
     assert isinstance(outcome, Rows)
-    assert outcome.paging_state is not None
+    return outcome.paging_state
+
+
+@pytest.mark.parametrize(
+    ("first", "then", "expected"),
+    [
+        ("k = 1", "k = 1 AND c < 4", "12 13"),
+        ("k = 1", "k = 1 AND c > 3", "14"),
+        ("k = 1", "k = 1 AND c < 1", ""),
+        ("k = 1", "k = 1 AND c = 1", ""),
+        ("k = 1", "k = 1 ORDER BY c DESC", "10"),
+        ("k = 1", "k = 2", "22 23 24"),
+        ("k = 1", "k IN (0, 1, 2) AND c IN (0, 4)", "14 20 24"),
+        ("k = 1", "k IN (0, 2)", ""),
+        ("k = 1 AND c IN (0, 1, 4)", "k = 1", "12 13 14"),
+        ("k = 1 AND c IN (0, 1)", "k = 1", "12 13 14"),
+        ("k = 1 ORDER BY c DESC", "k = 1 AND c > 0 ORDER BY c DESC", "12 11"),
+        ("k = 1", "token(k) = token(1)", "12 13 14"),
+        ("k = 1", "token(k) = token(2)", "20 21 22 23 24"),
+        ("k = 2", "token(k) = token(1)", ""),
+    ],
+)
+def test_paging_continues_in_another_statement_on_the_table(
+    client: Client, first: str, then: str, expected: str
+) -> None:
+    client.run("CREATE TABLE p (k int, c int, s int static, v int, PRIMARY KEY (k, c))")
+    for k in range(3):
+        for c in range(5):
+            client.run(f"INSERT INTO p (k, c, s, v) VALUES ({k}, {c}, 7, {k}{c})")
+    state = state_after(client, f"SELECT c FROM p WHERE {first}", 2)
+    outcome = client.call(client.plan(f"SELECT v, s FROM p WHERE {then}"), paging_state=state)
+    assert literals(outcome) == [[value, "7"] for value in expected.split()]
+
+
+def test_a_paging_state_of_another_table_is_refused(client: Client) -> None:
+    client.run("CREATE TABLE other (k int PRIMARY KEY)")
+    state = state_after(client, "SELECT * FROM t", 2)
     with pytest.raises(InvalidRequest, match="Invalid value for the paging state"):
-        client.call(client.plan("SELECT k FROM t"), paging_state=outcome.paging_state)
+        client.call(client.plan("SELECT * FROM other"), paging_state=state)
+
+
+def test_beside_earlier_releases_states_have_the_format_that_those_read(client: Client) -> None:
+    client.node.ring_epoch += 1
+    client.node.all_nodes_support = lambda feature: feature != "VIEWS"
+    state = state_after(client, "SELECT * FROM t", 2)
+    assert state[4] == 1
+    del client.node.all_nodes_support
+    rest = client.call(client.plan("SELECT * FROM t"), paging_state=state)
+    assert literals(rest) == client.rows("SELECT * FROM t")[2:]
 
 
 def test_a_row_written_between_pages_is_neither_lost_nor_repeated(client: Client) -> None:

@@ -194,8 +194,8 @@ def test_no_page_begins_anew_once_a_static_column_was_added(client: Client) -> N
     assert isinstance(last, Rows)
     assert last.paging_state is not None
     client.run("ALTER TABLE t ADD s int static")
-    with pytest.raises(InvalidRequest, match="Invalid value for the paging state"):
-        client.call(client.plan(text), page_size=9, paging_state=last.paging_state)
+    rest = client.call(client.plan(text), page_size=9, paging_state=last.paging_state)
+    assert rest.rows_count == 0
 
 
 @pytest.mark.parametrize("order", ["ASC", "DESC"])
