@@ -15,7 +15,7 @@ from anel.doors.resp.commands.command_table import BY_NAME
 from anel.doors.resp.commands.later import LATER
 
 PAGE = Path(__file__).resolve().parents[1] / "docs/reference/resp.md"
-ONE_TAG = "Keys of one hash tag only."  # The page says so once, of all commands.
+
 SAID = re.compile(r"mget|mset|del|unlink|select|watch|eval(sha)?(_ro)?")
 """Commands whose differences the page's own words explain, under Keys and Bounds."""
 
@@ -27,7 +27,7 @@ def commands() -> Iterator[str]:
     names: dict[str, list[str]] = {}
     for command in BY_NAME.values():
         for each in (command, *command.subcommands):
-            note = each.note.removeprefix(ONE_TAG).strip()
+            note = each.note
             if note and not SAID.fullmatch(each.name):
                 shown = each.name.replace("|", " ").upper()
                 names.setdefault(note, []).append(f"`{shown}`")

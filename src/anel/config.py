@@ -49,6 +49,9 @@ REPLICATION_DEFAULT_MAX = 3  # Dynamo's and Cassandra's usual N: survives the lo
 NUMBER_MAX = 999_999  # Of a node: people say it, and it stands in tables.
 
 
+Switch: TypeAlias = bool | Literal["auto"]
+
+
 class Strict(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     """A table of settings that accepts no other names."""
 
@@ -60,6 +63,7 @@ class Resp(Strict, frozen=True):
     notify_keyspace_events: str = ""
     lease_pops: bool = False
     cluster_commands: bool = True
+    atomic_pipelines: Switch = "auto"
 
 
 class Limits(Strict, frozen=True):
@@ -346,7 +350,7 @@ def _value_of(path: str, text: str) -> object:
             f"{path}: the variable {variable_of(path)} is {text!r}; accepted: "
             + ("a number" if wanted is float else "whole numbers")
         ) from error
-    if wanted is bool:
+    if wanted in (bool, Switch):
         return {"true": True, "false": False}.get(text.lower(), text)
     if wanted == list[str]:
         return [part.strip() for part in text.split(",") if part.strip()]

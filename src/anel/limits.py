@@ -173,6 +173,7 @@ RESP_IN_FLIGHT_MAX = 64  # Commands of one connection under way; more wait, unre
 RESP_REPLY_BYTES_MAX = 64 * MIB  # One reply (KEYS, MGET); past it an error: use SCAN, or fewer.
 RESP_PROGRAM_KEYS_MAX = 4_096  # Of one tag in one step: about 10 ms.
 RESP_ANSWER_BYTES_MAX = 48 * MIB  # Of one program; it may come in one frame from its proposer.
+RESP_FETCHED_BYTES_MAX = 48 * MIB  # Brought to the client's node for keys of several hash tags.
 RESP_TRANSACTION_COMMANDS_MAX = 131_072  # Between MULTI and EXEC: 60 MB beside their words.
 RESP_COMMANDS_PER_SLICE = 512  # A long pipeline lets other connections run in between.
 RESP_INPUT_BYTES_PER_SLICE = 256 * KIB  # Parsed at once of what was read ahead, as of one read.

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 INTERNODE = "internode"  # Listens likewise, but for the other nodes.
 INTERNODE_PORT = 7000
 LOCKS_ONLY = "anel.programs.sweeper:ignore"  # For tables whose only due rows are transactions'.
+STATIC_DUE_ROWS = ("redis",)  # Keyspaces whose other rows are never due, and so skip the index.
 
 
 @cache
@@ -150,6 +151,10 @@ register(
             "RESP": "anel.doors.resp.programs.evaluator:evaluate",
             "RESP_FUNCTIONS": "anel.doors.resp.functions.libraries:evaluate",
         },
+        metrics={
+            "anel_resp_non_atomic_total{reason}": "Commands on several hash tags that ran tag by tag."
+        },
+        due_rows={"redis.data": "anel.doors.resp.leases:sweep_due"},
         samples="tests.promises.samples.resp",
     )
 )

@@ -218,12 +218,13 @@ def test_many_threads_count_without_losing_one(three: list[redis.Redis]) -> None
     assert all(each == sorted(each) for each in answers)
 
 
-def test_keys_of_several_tags_are_refused_where_one_step_is_asked_for(
+def test_keys_of_several_tags_go_together(
     client: redis.Redis,
 ) -> None:
-    client.set("{t}d", 1)
-    with pytest.raises(ResponseError, match="same hash tag"):
-        client.rename("{t}d", "elsewhere")
+    assert client.msetnx({"left": "1", "right": "2"})
+    assert not client.msetnx({"right": "3", "third": "3"})
+    assert client.rename("left", "third")
+    assert client.exists("left", "right", "third") == 2
 
 
 def test_each_time_of_holding_a_lock_has_a_greater_token(others: list[redis.Redis]) -> None:

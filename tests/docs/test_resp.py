@@ -3,8 +3,8 @@
 import re
 
 from anel import limits
-from anel.doors.resp.commands.command_table import BY_NAME
-from tools.resp_reference import ONE_TAG, PAGE, renewed
+from tests.unit.doors.resp.fake_node import FakeNode, open_door
+from tools.resp_reference import PAGE, renewed
 
 
 def test_the_tables_of_commands_are_those_of_the_door() -> None:
@@ -17,15 +17,10 @@ def test_a_changed_table_is_noticed() -> None:
     assert renewed(planted) != planted
 
 
-def test_the_page_names_the_commands_that_take_keys_of_several_tags() -> None:
-    several = {
-        name.upper()
-        for name, command in BY_NAME.items()
-        if command.keys.last < 0 and not command.note.startswith(ONE_TAG)
-    }
-    told = PAGE.read_text().partition("**Hash tags**")[2].partition("**All other commands")[0]
-    named = set(re.findall(r"`([A-Z]+)`", told))
-    assert several - {"WATCH"} <= named
+def test_the_page_gives_every_reason_for_running_tag_by_tag() -> None:
+    told = PAGE.read_text().partition("## What is not atomic")[2].partition("\n## ")[0]
+    reasons = re.findall(r"^\| `(\w+)` \|", told, flags=re.MULTILINE)
+    assert reasons == list(open_door(FakeNode()).non_atomic)
 
 
 def test_the_bounds_are_those_of_the_code() -> None:

@@ -14,7 +14,7 @@ from anel.derived.due_index import due_cell
 from anel.derived.sorted_index import SortedRange
 from anel.errors import AnelError
 from anel.programs.program import Language, Outcome, Program
-from anel.programs.transactions.locks import lock_in, require_unlocked
+from anel.programs.transactions.locks import lock_in
 from anel.registry import DOORS, Door, IndexClass
 from anel.storage.summary import after
 from tests.kit.ring import WholeRing
@@ -47,7 +47,6 @@ def balance_in(value: bytes) -> int | None:
 
 def evaluate(payload, rows, moment):
     """Answer the balance after an operation: get, add, a bonus after a delay, or its payment."""
-    require_unlocked(rows)
     operation, amount = msgspec.msgpack.decode(payload)
     balance, now = balance_in(rows[SUFFIX]) or 0, moment.timestamp
     is_due = any(name == b"\0due" for name, _ in row.live(row.decode(rows[SUFFIX]), 0).cells)
@@ -94,7 +93,7 @@ class Bank(WholeRing):
         self.world.run(200)
         self.accounts = self.node(0).schema.table(BANK, "accounts")
         self.records = self.node(0).schema.table(BANK, "records")
-        self.home = prefix_of(self.records.id, murmur3_token(b"home"), b"home")
+        self.home = self.records.id
 
     def prefix(self, account: int) -> bytes:
         return prefix_of(self.accounts.id, murmur3_token(b"%d" % account), b"%d" % account)

@@ -10,7 +10,6 @@ from zlib import crc32
 import pytest
 from msgspec.structs import replace
 
-from anel.data.token import token_of_key
 from anel.derived.sorted_index import SortedIndex
 from anel.doors.aws.dynamodb import evaluator, tokens
 from anel.doors.aws.dynamodb.evaluator import Clear
@@ -32,6 +31,7 @@ from anel.programs.transactions.steps import (
     Status,
     TakeLock,
 )
+from anel.raft import evaluation
 from anel.runtime.host.door_backend import DoorBackend
 from anel.simulation.checkers.bank import Account, Add, Close, Expect
 from anel.simulation.workloads.client_flows import Try
@@ -167,12 +167,7 @@ def commit_is_repeated_after_its_record_is_gone(run):
 
 def commit_is_lost_with_its_only_copy(run):
     """The record is in the store, and not yet on disk, for so long that the sweeper sees it."""
-    node = run.node(0)
-    home = tokens.home_of(node.schema.table("anel_aws", "transactions"), b"token1")
-    (owner,) = node.ring.replicas(
-        token_of_key(home), node.schema.keyspace("anel_aws").replication
-    )
-    machine = next(each for each in run.ring.machines if each.settings.node == owner)
+    machine = run.ring.machines[0]  # A coordinator keeps its records where it leads.
     commit = run.hold(machine.index, Commit)
     run.send({**TRANSFER, C: Add(0)}, machine.index, Try(delay_ms=5_000))
     machine.sync_ms = 1e9
@@ -297,7 +292,7 @@ def wrap(patch, owner, name, wrapper):
 @caught(write_meets_lock, "stream of")
 @caught(gets_meet_half_a_transfer, "not strictly serializable")
 def single_requests_pass_locks(patch):
-    patch.setattr(evaluator, "require_unlocked", lambda _: None)
+    patch.setattr(evaluation, "require_unlocked", lambda _: None)
 
 
 @caught(audit_meets_half_a_transfer, "money")
@@ -318,9 +313,9 @@ def checks_lock_nothing(patch):
 
 @caught(coordinator_stalls, "stream of")
 def commit_overrides_abort(patch):
-    def next_status(real, step, status, now_ms):
+    def next_status(real, step, status, *rest):
         is_overridden = isinstance(step, Commit) and status.state is State.ABORTED
-        return real(step, Status(step.attempt, State.OPEN) if is_overridden else status, now_ms)
+        return real(step, Status(step.attempt, State.OPEN) if is_overridden else status, *rest)
 
     wrap(patch, steps, "next_status", next_status)
 
@@ -365,9 +360,9 @@ def record_is_closed_at_its_commit(patch):
 
 @caught(query_meets_half_a_transfer, "which it was not then")
 def client_is_answered_before_finish(patch):
-    async def finish_all(self, attempt, locks, *, commits):
+    async def finish_all(self, attempt, locks, writes=None):
         for prefix, stamp in locks.items():
-            self._step(Finish(attempt, stamp if commits else None), prefix)
+            self._step(Finish(attempt, None if writes is None else stamp), prefix)
         return True
 
     patch.setattr(Transactions, "_finish_all", finish_all)
@@ -375,8 +370,8 @@ def client_is_answered_before_finish(patch):
 
 @caught(cancelled_one_loses_a_lock, "not strictly serializable")
 def reader_skips_its_commit(patch):
-    async def commit(real, self, running, locks):
-        return await real(self, running, locks) if locks else State.DONE
+    async def commit(real, self, step, deadline_ns):
+        return await real(self, step, deadline_ns) if step.locks else State.DONE
 
     wrap(patch, Transactions, "_commit", commit)
 
@@ -421,7 +416,7 @@ def token_is_forgotten(patch):
         patch,
         tokens,
         "token_program",
-        lambda real, home, use: real(home, replace(use, commits=False)),
+        lambda real, table, token, use: real(table, token, replace(use, commits=False)),
     )
 
 
@@ -431,7 +426,7 @@ def earlier_try_may_commit(patch):
         patch,
         tokens,
         "token_program",
-        lambda real, home, use: real(home, replace(use, try_number=1)),
+        lambda real, table, token, use: real(table, token, replace(use, try_number=1)),
     )
 
 

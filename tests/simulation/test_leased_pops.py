@@ -10,7 +10,7 @@ from anel.doors.resp.acl.users import AclUsers
 from anel.doors.resp.client import RespDoor
 from anel.doors.resp.commands.command_table import BY_NAME
 from anel.doors.resp.databases import SINGLE
-from anel.doors.resp.programs.leased_pops import LEASES
+from anel.doors.resp.layout import LEASES
 from anel.doors.resp.protocol.reply import OK, bulks
 from anel.runtime.host.door_backend import DoorBackend
 from anel.security.logins import Logins

@@ -149,6 +149,7 @@ class Replica:
         self._ring = ring
         self._table_by_id = schema.table_by_id
         self._indexes = indexes
+        self.locked = indexes.locked.prefixes
         self._scans = ScanTurns(env)
         self.mutations = 0
         self.reads = 0

@@ -13,6 +13,9 @@ from anel.env import Callback
 from anel.storage.store import Record
 
 DUE = b"\0due"  # On disk: never change. No CQL column can have this name.
+DOOR_DUE = (
+    b"\0due-door"  # The same for a door's work in a static row, where a lock may use DUE.
+)
 DUE_INDEX_ID = b"\0\0\0\0\0due"
 TIME_SIZE = 8
 NEVER_MS = 1 << 62
@@ -28,20 +31,21 @@ def time_in(position: bytes) -> int:
     return int.from_bytes(position[:TIME_SIZE], "big")
 
 
-def due_cell(due_ms: int | None, timestamp: int) -> row.Entry:
+def due_cell(due_ms: int | None, timestamp: int, name: bytes = DUE) -> row.Entry:
     """Return the cell that makes its row due at a time, or with None its tombstone."""
     if due_ms is None:
-        return row.tombstone(DUE, timestamp, timestamp)
-    return row.cell(DUE, time_key(due_ms), timestamp)
+        return row.tombstone(name, timestamp, timestamp)
+    return row.cell(name, time_key(due_ms), timestamp)
 
 
 def by_due_cell(key: bytes, value: bytes) -> bytes | None:
-    """Return the time in a row's due cell; a `SortKey`."""
+    """Return the earliest time in a row's due cells; a `SortKey`."""
     del key
     if value.find(DUE, 0, row.HEADER_SIZE + len(row.shape_of(value))) < 0:
         return None
-    cell = row.live(row.decode(value), now_ms=0).cells.get((DUE, b""))
-    return None if cell is None else cell.value
+    cells = row.live(row.decode(value), now_ms=0).cells
+    found = (cells.get((name, b"")) for name in (DUE, DOOR_DUE))
+    return min((cell.value for cell in found if cell is not None), default=None)
 
 
 class DueIndex(SortedIndex):

@@ -24,12 +24,13 @@ from anel.data.schema.table_shape import shape_of
 from anel.derived.due_index import DUE_INDEX_ID, DueIndex, by_due_cell
 from anel.derived.index_entries import IndexEntries
 from anel.derived.index_search import Lookup
+from anel.derived.locked_partitions import LockedPartitions
 from anel.derived.sorted_index import SortedIndex, SortKey
 from anel.env import Callback, Env
 from anel.errors import CorruptData, DiskFailed, Overloaded
 from anel.flow import Flow, pause
 from anel.limits import SLICE_NS_MAX
-from anel.registry import due_handler, index_class, load
+from anel.registry import STATIC_DUE_ROWS, due_handler, index_class, load
 from anel.storage.store import Changes, Derive, Store
 from anel.storage.summary import after
 
@@ -71,6 +72,7 @@ class Indexes:
         unbuilt: What is still to be built, in this order, by the name of the index's state.
         due: The indexes whose sort key is a time.
         on_due: Called when one of them may have an entry that is due earlier than before.
+        locked: The partitions that transactions hold.
     """
 
     def __init__(self, env: Env, store: Store, schema: SchemaPort) -> None:
@@ -82,6 +84,7 @@ class Indexes:
         self.unbuilt: dict[bytes, Entries] = {}
         self.due: list[DueIndex] = []
         self.on_due: Callback = lambda: None
+        self.locked = LockedPartitions(store)
         self._flow: Flow | None = None
 
     def whole(self, table: bytes, index: bytes) -> IndexEntries | None:
@@ -116,6 +119,9 @@ class Indexes:
     def load(self) -> None:
         """Take up the indexes where an earlier process left them; before any row is written."""
         self._follow([name for name, _ in self._store.metas(STATE, STATE, 1 << 62)])
+        for name, index in self._known.items():
+            if name.endswith(DUE_INDEX_ID) and isinstance(index, DueIndex):
+                self.locked.load(index)
 
     def follow_schema(self) -> None:
         """Take up new indexes and forget those that are gone."""
@@ -167,11 +173,17 @@ class Indexes:
             sorted_[DUE_INDEX_ID] = self._sorted(table, DUE_INDEX_ID, by_due_cell, handler)
         found: dict[bytes, Entries] = dict(sorted_)
         derives: list[Derive] = [index.changes for index in sorted_.values()]
+        if handler:
+            derives.append(self.locked.changes)
         if of_cql:
             shape = shape_of(table, keyspace.type)
             found |= {index.id: IndexEntries(shape, [index]) for index in of_cql}
             derives.append(IndexEntries(shape, of_cql).changes)
-        self._store.derive(table.id, derives[0] if len(derives) == 1 else _joined(derives))
+        self._store.derive(
+            table.id,
+            derives[0] if len(derives) == 1 else _joined(derives),
+            static_only=not table.indexes and keyspace.name in STATIC_DUE_ROWS,
+        )
         return {STATE + table.id + id_: entries for id_, entries in found.items()}
 
     def _sorted(

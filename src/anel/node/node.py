@@ -24,6 +24,7 @@ from anel.internode.messages import REPLY, request_of
 from anel.metadata.change_requests import Done
 from anel.node.own_states import rows_in, states_of
 from anel.node.parts import NodeParts
+from anel.node.ring_history import UPGRADED
 from anel.node.settings import NodeSettings
 from anel.ring.ring_view import RingView
 from anel.storage.store import Store
@@ -84,6 +85,7 @@ class Node(NodeParts):
         """
         self.clock.now()  # The first reading writes the first ceiling.
         formed = self.ring.load()
+        self.history.load(is_new=not formed)
         self.schema.load()
         self.indexes.load()
         self.log.load()
@@ -313,6 +315,9 @@ class Node(NodeParts):
         return is_empty and self.leftovers.is_clean and self.groups.holds_nothing()
 
     def _tell_figures(self) -> None:
+        self.history.update()
+        if self.history.is_upgraded:
+            self.membership.update(**{UPGRADED: 1})
         self.membership.update(rows=self.rows(), disk_bytes=self.store.disk_bytes())
 
     def rows(self) -> int:

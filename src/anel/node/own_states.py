@@ -31,6 +31,7 @@ class Feature(IntEnum):
     QUEUES = 10  # Programs on the queues of SQS and the topics of SNS.
     RESP_FUNCTIONS = 11  # Redis's libraries of functions, and CLIENT PAUSE.
     VIEWS = 12  # CQL's views, masks, SASI and vector indexes; paging states of format 2.
+    REDIS_TRANSACTIONS = 13  # Locks on the partitions of Redis's keys.
 
 
 def nodes_without(

@@ -42,6 +42,7 @@ from anel.node.door_calls import DoorCalls, SharedTraces
 from anel.node.membership_check import MembershipCheck
 from anel.node.own_states import Feature, nodes_without
 from anel.node.purge_barrier import PurgeBarrier
+from anel.node.ring_history import RingHistory
 from anel.node.settings import NodeSettings
 from anel.paxos.acceptor import Acceptor
 from anel.paxos.acceptor_move import AcceptorMove
@@ -189,6 +190,7 @@ class NodeParts:
             generation=settings.generation,
             timing=settings.timing,
         )
+        self.history = RingHistory(store, self.membership, self.ring)
         self.schema = SchemaBook(
             env,
             store,
@@ -259,7 +261,7 @@ class NodeParts:
         single_copy = SingleCopy(services, self.proposers.is_settled)
         self.acceptor.is_single_copy = single_copy.is_only_here
         self.programs = ProgramRunner(services, evaluators, self._raft_engine, single_copy)
-        self.transactions = Transactions(services, self.programs)
+        self.transactions = Transactions(services, self.programs, self._raft_engine)
         self.sorted_reads = SortedReads(
             services, self.indexes, self.programs, self._raft_engine
         )
@@ -299,7 +301,14 @@ class NodeParts:
         self.purging = Purging(
             repair,
             self.anti_entropy,
-            PurgeBarrier(env, self.batches, self.hints, self.acceptor, self.groups.is_logged),
+            PurgeBarrier(
+                env,
+                self.batches,
+                self.hints,
+                self.acceptor,
+                self.groups.is_logged,
+                self.indexes.locked.has_older,
+            ),
             self._told_of_purge,
             is_held=self._is_moving,
             interval_s=settings.purge_interval_s,

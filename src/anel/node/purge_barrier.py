@@ -2,7 +2,8 @@
 
 Such a write would resurrect deleted data, so `anel.repair.purging` waits here. Old writes may
 linger in accepted Paxos values, in Raft logs, in logged batches and in hints. Hints are checked
-last, because the others can create them.
+last, because the others can create them. A transaction's lock holds the purge back too, since the
+transaction may prolong a key that it saw before the key expired.
 
 Source: CORRECTNESS 5, 8 and 17.
 """
@@ -28,6 +29,7 @@ class PurgeBarrier:
 
     Args:
         is_logged: Returns whether a Raft log here still has an entry from up to an instant.
+        is_locked: Returns whether a lock from up to an instant is still held here.
     """
 
     def __init__(
@@ -37,17 +39,19 @@ class PurgeBarrier:
         hints: HintStore,
         acceptor: Acceptor,
         is_logged: Callable[[int], bool],
+        is_locked: Callable[[int], bool],
     ) -> None:
         self._env = env
         self._batches = batches
         self._hints = hints
         self._acceptor = acceptor
         self._is_logged = is_logged
+        self._is_locked = is_locked
 
     async def wait(self, instant: int) -> None:
         """Wait until no write issued up to `instant` is left in Paxos, Raft, batches or hints."""
         await self._wait_for_pending(instant)
-        while self._is_logged(instant):
+        while self._is_logged(instant) or self._is_locked(instant):
             await pause(self._env, _PAUSE_MS)
         await self.wait_for_kept(instant)
 

@@ -38,7 +38,7 @@ from anel.paxos.serial_read import SerialRead
 from anel.programs.errors import pack_failure
 from anel.programs.port import ProgramRequest, Ran
 from anel.programs.program import Evaluator, Language, Program
-from anel.programs.runner import check_limits, unknown_language
+from anel.programs.runner import check_load, check_size, unknown_language
 
 PASSED_OVER_MS = 1_000  # How long a silent proposer is skipped.
 _NS = 1_000_000
@@ -103,7 +103,9 @@ class Proposers:
 
     def run_log_program(self, program: Program, done: Ran) -> None:
         """Run a program on the ring's log."""
-        refusal = check_limits(self._services, program)
+        refusal = check_load(self._services) or check_size(
+            len(program.suffixes), len(program.payload)
+        )
         if refusal is None:
             self.submit(program, ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM, done)
         else:

@@ -71,6 +71,9 @@ class ProgramPort(Protocol):
     def register_evaluator(self, language: Language, evaluator: Evaluator) -> None:
         """Register a language's evaluator. A node must have all of them before it serves."""
 
+    def evaluator(self, language: Language) -> Evaluator:
+        """Return a language's evaluator, for a transaction that evaluates at its coordinator."""
+
     def run(
         self,
         table: Table,

@@ -38,6 +38,11 @@ class Rows(dict[bytes, bytes]):
             if raw and (stamp := row.stamp_of(raw)) > self.newest:
                 self.newest = stamp
 
+    @property
+    def truncated_at(self) -> int:
+        """The timestamp of the table's last truncation; 0 if there was none."""
+        return 0
+
     def read(self, suffix: bytes) -> bytes:
         """Return a raw row, or b"" if it does not exist.
 
@@ -64,6 +69,14 @@ class Rows(dict[bytes, bytes]):
             self.update(zip(some, found, strict=True))
             for raw in filter(None, found):
                 self._count(raw)
+
+    def overwrite(self, suffixes: Iterable[bytes]) -> None:
+        """Announce rows that the program will write, so that its timestamp is above theirs."""
+        self.read_all(suffixes)
+
+    def may_be_live(self, suffix: bytes) -> bool:
+        """Return whether deleting a row that was passed to `overwrite` may change anything."""
+        return bool(raw := self[suffix]) and not row.is_deleted(raw)
 
     def scan(
         self, start: bytes, end: bytes, *, backward: bool = False, deleted_max: float = inf

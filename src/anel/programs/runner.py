@@ -62,6 +62,9 @@ class ProgramRunner:
     def register_evaluator(self, language: Language, evaluator: Evaluator) -> None:
         self._evaluators[language] = evaluator
 
+    def evaluator(self, language: Language) -> Evaluator:
+        return self._evaluators[language]
+
     @property
     def languages(self) -> frozenset[Language]:
         """The languages that have a registered evaluator."""
@@ -165,7 +168,7 @@ class ProgramRunner:
             return unknown_language(program.language)
         if level is not _SERIAL and level is not _LOCAL_SERIAL:
             return InvalidRequest("conditional requests are at SERIAL or LOCAL_SERIAL")
-        return check_limits(services, program)
+        return check_load(services) or check_size(len(program.suffixes), len(program.payload))
 
     def _unavailable(
         self, table: Table, prefix: bytes, level: ConsistencyLevel
@@ -185,13 +188,18 @@ class ProgramRunner:
         return services.unavailable(quorum, level, replicas, able)
 
 
-def check_limits(services: Services, program: Program) -> AnelError | None:
-    """Return an error if the node is overloaded or the program is too large."""
+def check_load(services: Services) -> AnelError | None:
+    """Return an error if the node is overloaded."""
     if services.in_flight >= services.in_flight_max:
         return Overloaded(f"{services.in_flight_max} requests are in flight on this node")
-    if len(program.suffixes) > PROGRAM_ROWS_MAX:
+    return None
+
+
+def check_size(rows: int, payload_bytes: int) -> AnelError | None:
+    """Return an error if a program names too many rows, or its payload is too large."""
+    if rows > PROGRAM_ROWS_MAX:
         return InvalidRequest(f"a conditional request reads {PROGRAM_ROWS_MAX} rows at most")
-    if len(program.payload) > PROGRAM_CHANGE_BYTES_MAX:
+    if payload_bytes > PROGRAM_CHANGE_BYTES_MAX:
         return InvalidRequest(
             f"a conditional request has {PROGRAM_CHANGE_BYTES_MAX} bytes at most"
         )

@@ -42,6 +42,7 @@ class SingleCopy:
         self._ring = services.ring
         self._replica = services.replica
         self._clock = services.clock
+        self._locked = services.replica.locked
         self._overwrites = Overwrites(services)
         # `read` and `overwrite` cannot fail: they leave every failure to a program.
         self._begun = services.request_counts.begun
@@ -73,7 +74,9 @@ class SingleCopy:
         )
 
     def read(self, table: Table, prefix: bytes, suffix: bytes) -> bytes | None:
-        if not (self._is_alone(table, prefix) and self._is_settled(prefix)):
+        if prefix in self._locked or not (
+            self._is_alone(table, prefix) and self._is_settled(prefix)
+        ):
             return None
         raw = self._replica.read_now(prefix + suffix)
         self._begun["reads"] += raw is not None
@@ -91,9 +94,10 @@ class SingleCopy:
         if (
             not (self._is_alone(table, prefix) and self._is_settled(prefix))
             or prefix in self.preparing.waiting
+            or prefix in self._locked
         ):
             return False
-        if self._overwrites.add(table, prefix + suffix, row_at, done):
+        if self._overwrites.add(_Overwrite(table, prefix, prefix + suffix, row_at, done)):
             self._begun["writes"] += 1
             return True
         stamp = clock.now()
@@ -111,6 +115,7 @@ class SingleCopy:
 
 class _Overwrite(NamedTuple):
     table: Table
+    prefix: bytes
     key: bytes
     row_at: Callable[[int], bytes]
     done: Callable[[bool], None]
@@ -131,20 +136,14 @@ class Overwrites:
         self._gathered: list[_Overwrite] = []
         self._epoch = 0
 
-    def add(
-        self,
-        table: Table,
-        key: bytes,
-        row_at: Callable[[int], bytes],
-        done: Callable[[bool], None],
-    ) -> bool:
+    def add(self, write: _Overwrite) -> bool:
         """Queue a write for the end of the tick; return False if it cannot be batched."""
-        if not self._store.waits or self._store.has_tombstones(table.id):
+        if not self._store.waits or self._store.has_tombstones(write.table.id):
             return False
         if not self._gathered:
             self._epoch = self._ring.epoch
             self._env.post(self._write)
-        self._gathered.append(_Overwrite(table, key, row_at, done))
+        self._gathered.append(write)
         return True
 
     def _write(self) -> None:
@@ -153,7 +152,7 @@ class Overwrites:
         rows: dict[bytes, tuple[bytes, bytes]] = {}
         written: list[Callable[[bool], None]] = []
         refused: list[Callable[[bool], None]] = []
-        size = 0
+        size, locked = 0, self._replica.locked
         tables = {each.table.id for each in gathered}
         if (
             self._epoch != self._ring.epoch
@@ -162,14 +161,18 @@ class Overwrites:
         ):
             _tell([each.done for each in gathered], is_written=False)
             return
-        for stamp, (_, key, row_at, done) in enumerate(gathered, first):
+        for stamp, (_, prefix, key, row_at, done) in enumerate(gathered, first):
             new = row_at(stamp)
             try:
                 old, present = rows[key] if key in rows else (store.get(key) or b"",) * 2
             except AnelError:  # The fallback program hits the same error and reports it.
                 refused.append(done)
                 continue
-            if len(new) > ROW_BYTES_MAX or row.dominant(present, new) is not None:
+            if (
+                prefix in locked
+                or len(new) > ROW_BYTES_MAX
+                or row.dominant(present, new) is not None
+            ):
                 refused.append(done)
                 continue
             rows[key] = old, row.merge(present, new) if present else new

@@ -16,8 +16,9 @@ from anel.limits import (
     TOMBSTONES_SCANNED_MAX,
 )
 from anel.programs.partition_rows import too_large
-from anel.programs.program import Moment, Outcome, Program
+from anel.programs.program import Language, Moment, Outcome, Program
 from anel.programs.rows import Rows, overlaid, pages
+from anel.programs.transactions.locks import require_unlocked, takes_lock
 from anel.raft.member import GroupHost
 from anel.storage.store import Page, Record
 
@@ -84,6 +85,10 @@ class AppliedRows(Rows):
         return store.is_synced or (
             not self._has_scanned and all(store.is_durable(prefix + suffix) for suffix in self)
         )
+
+    @property
+    def truncated_at(self) -> int:
+        return self._host.truncated_at(self._prefix[:TABLE_SIZE])
 
     def _merge(self, quorum_read: Mapping[bytes, bytes]) -> None:
         """Merge in the rows of a quorum read, and note those that the quorum lacks."""
@@ -186,9 +191,15 @@ class Evaluation:
         Raises:
             UnsureError: A row's expiry is so close that the nodes' clocks may disagree.
             InvalidRequest: The program reads or writes too much.
+            LockedError: A transaction holds the partition.
         """
-        language, _, _, payload, writes, quorum_read = program
-        rows = AppliedRows(self._host, program, self._written)
+        language, prefix, _, payload, writes, quorum_read = program
+        host = self._host
+        is_step = language is Language.TRANSACTION
+        if (prefix in host.locked or host.batch.has_row(prefix + STATIC)) and not is_step:
+            bare = Program(language, prefix, (), b"", writes)
+            require_unlocked(AppliedRows(host, bare, self._written))
+        rows = AppliedRows(host, program, self._written)
         # Any node writes to a plain table.
         own_since = self._own_since if quorum_read is None else _NEVER
         skew_ms = 0
@@ -198,7 +209,7 @@ class Evaluation:
                     oldest = row.oldest_stamp_of(value)
                     if oldest is not None and oldest < own_since:
                         skew_ms = CLOCK_DRIFT_MS_MAX
-        evaluator = self._host.evaluators[language]
+        evaluator = host.evaluators[language]
         while True:
             # A row may be stamped in the future, by a restore or by a client's own timestamp.
             if rows.newest >= stamp:
@@ -208,6 +219,8 @@ class Evaluation:
                 break
         if outcome.records:
             _check(outcome, rows)
+            if is_step and takes_lock(outcome.records):
+                host.locked[prefix] = stamp
         return outcome, rows
 
     def read(self, program: Program) -> tuple[Outcome, AppliedRows]:

@@ -84,6 +84,7 @@ class GroupHost(ABC):
         self.clock = services.clock
         self.fences = services.replica.fences
         self.bounds = services.replica.bounds
+        self.locked = services.replica.locked
         self.store = store
         self.evaluators = evaluators
         self.batch = WriteBatch(self.env, store, self.on_tick_end, self.truncated_at)

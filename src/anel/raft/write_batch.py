@@ -96,6 +96,10 @@ class WriteBatch:
             return self._rows[key][1]
         return self._store.get(key) or b""
 
+    def has_row(self, key: bytes) -> bool:
+        """Return whether this batch changes a row."""
+        return key in self._rows
+
     def rows(self, keys: list[bytes]) -> list[bytes]:
         """Read several rows like `row`, with one call to the store if possible."""
         if not self._rows.keys().isdisjoint(keys):

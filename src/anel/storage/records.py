@@ -25,6 +25,7 @@ from anel.data import row
 from anel.data.mutation import (
     FIRST_ROW_KIND,
     ROW,
+    STATIC,
     TABLE_SIZE,
     decode,
     merge_record,
@@ -65,6 +66,7 @@ META = b"m"  # On disk since format 1, like all names of states: never renumber.
 ENTRY_STATE = b"x"
 RECOVERING = b"r"
 
+_STATIC_KIND = STATIC[0]  # The last byte of a static row's key.
 _REMOVED_MAX = 100  # Records in one step, as a purge's: about 1 ms.
 _REMOVED_BYTES_MAX = 256 * 1024
 
@@ -102,6 +104,7 @@ class RecordStore(ABC):
         self.scrub_corrections = 0
         self._tables: dict[bytes, TableSummary] = {}
         self._derives: dict[bytes, Derive] = {}
+        self._static_only: dict[bytes, bool] = {}
         self.large = LargeRows(self)
         self.upkeep = Upkeep(self, self.SCRUB_RECORDS_PER_S, self.SCRUB_PERIOD_S_MAX)
         self._get: Callable[[bytes], bytes | None] = self._read
@@ -411,15 +414,17 @@ class RecordStore(ABC):
 
     # What follows from records.
 
-    def derive(self, table: bytes, derive: Derive | None) -> None:
+    def derive(self, table: bytes, derive: Derive | None, *, static_only: bool = False) -> None:
         """Have each write of a table's records change entries with them; see the port."""
         if derive is None:
             self._derives.pop(table, None)
+            self._static_only.pop(table, None)
         else:
             self._derives[table] = derive
+            self._static_only[table] = static_only
         summary = self._tables.get(table)
         if summary is not None:
-            summary.derive(is_on=derive is not None)
+            summary.derive(is_on=derive is not None and not static_only)
 
     def entries(self, start: bytes, end: bytes, count_max: int) -> list[Record]:
         """List entries, in order."""
@@ -462,7 +467,7 @@ class RecordStore(ABC):
     def _new_summary(self, table: bytes) -> TableSummary:
         summary = TableSummary(table)
         if table in self._derives:
-            summary.derive(is_on=True)
+            summary.derive(is_on=not self._static_only[table])
         return summary
 
     # The port, continued.
@@ -527,8 +532,10 @@ class RecordStore(ABC):
             unmarked = summary.unmarked(own)
             states += [(mark_name(table, leaf), b"") for leaf in unmarked]
             if table in self._derives:
+                takes_all = not self._static_only[table]
                 for key, (old, new) in own.items():
-                    states += self._derived(key, old, new)
+                    if takes_all or key[-1] == _STATIC_KIND:
+                        states += self._derived(key, old, new)
             to_note.append((summary, unmarked, own))
         self.write([(key, new) for key, (_, new) in rows.items()], states)
         for summary, unmarked, own in to_note:
@@ -706,8 +713,10 @@ class RecordStore(ABC):
         if state in (CLEAN, SCRUBBING):
             states.append((mark_name(table, leaf), b""))
         if table in self._derives:
+            takes_all = not self._static_only[table]
             for key, old, new in changes:
-                states += self._derived(key, old, new)
+                if takes_all or key[-1] == _STATIC_KIND:
+                    states += self._derived(key, old, new)
         self.write([(key, new or None) for key, _, new in changes], states)
         self._tables[table] = summary
         summary.has_tombstones = has_tombstones

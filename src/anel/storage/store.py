@@ -222,12 +222,15 @@ class Store(Protocol):
             instant: Microseconds.
         """
 
-    def derive(self, table: bytes, derive: Derive | None) -> None:
+    def derive(self, table: bytes, derive: Derive | None, *, static_only: bool = False) -> None:
         """Have each write of a table's records change its entries with them, in one batch.
 
         Entries are names that begin with the table's id; `truncate` removes them too. `derive`
         is called for every change of a record, whoever makes it: clients, repair, a purge. It
         may say nothing of what stays. None: its records are written alone from now on.
+
+        With `static_only` it need not be called for other than static rows, which therefore keep
+        the store's shortest path.
         """
 
     def entries(self, start: bytes, end: bytes, count_max: int) -> list[Record]:

@@ -5,6 +5,7 @@ that looks at the ring's rules first, and has what was acknowledged recorded.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 from typing import Any, TypeAlias
 
 from anel.data.consistency import ConsistencyLevel
@@ -25,6 +26,7 @@ from anel.paxos.proposal import Proposal
 from anel.paxos.proposer import Proposer
 from anel.programs.port import ProgramRequest, ProgramRunnerPort, Ran
 from anel.programs.program import Evaluator, Language, Program
+from anel.programs.transactions.coordinator import Body, Transactions
 from anel.runtime.host.cql_backend import CqlNode
 from anel.runtime.host.door_backend import DoorBackend
 from anel.runtime.net.faults import FaultyServer
@@ -157,6 +159,7 @@ class WatchedServer(FaultyServer):
             done,
         )
         backend.programs = WatchedPrograms(door, backend.programs, self._run)
+        backend.transactions = WatchedTransactions(door, backend.transactions, self._run)  # type: ignore[assignment]
         if isinstance(backend, CqlNode):
             self._watch_batches(door, backend)
 
@@ -230,6 +233,9 @@ class WatchedPrograms:
         """Register the evaluator of a language."""
         self._port.register_evaluator(language, evaluator)
 
+    def evaluator(self, language: Language) -> Evaluator:
+        return self._port.evaluator(language)
+
     def run(
         self,
         table: Table,
@@ -239,15 +245,8 @@ class WatchedPrograms:
         done: Ran,
     ) -> None:
         """Run a program."""
-        keys = [key for suffix in program.suffixes for key in keys_in(program.prefix + suffix)]
         self._run(
-            Request(
-                self._door,
-                "write" if program.writes else "read",
-                tuple(keys) or keys_in(program.prefix),
-                level,
-                is_conditional=True,
-            ),
+            _request(self._door, [program], level),
             lambda taken: self._port.run(table, program, level, commit_level, taken),
             done,
         )
@@ -266,6 +265,52 @@ class WatchedPrograms:
     ) -> None:
         """Finish what was begun in a partition; the read after it meets the rules."""
         self._port.finish_pending(table, prefix, level, done)
+
+
+class WatchedTransactions:
+    """Transactions of one door. A rule about a key misses those that find their keys as they run."""
+
+    def __init__(
+        self,
+        door: str,
+        real: Transactions,
+        run: Callable[[Request, Callable[[Done], None], Done], None],
+    ) -> None:
+        self._door = door
+        self._real = real
+        self._run = run
+
+    def run(
+        self,
+        home: bytes,
+        programs: Sequence[Program],
+        should_commit: Callable[[list[bytes]], bool],
+        done: Done,
+    ) -> None:
+        start = partial(self._real.run, home, programs, should_commit)
+        self._run(_request(self._door, programs), start, done)
+
+    def read(self, home: bytes, programs: Sequence[Program], done: Done) -> None:
+        self._run(
+            _request(self._door, programs), partial(self._real.read, home, programs), done
+        )
+
+    def run_stepwise(self, home: bytes, body: Body, done: Done) -> None:
+        request = Request(self._door, "write", (), ConsistencyLevel.SERIAL, is_conditional=True)
+        self._run(request, partial(self._real.run_stepwise, home, body), done)
+
+
+def _request(
+    door: str, programs: Sequence[Program], level: ConsistencyLevel = ConsistencyLevel.SERIAL
+) -> Request:
+    keys = tuple(
+        key
+        for program in programs
+        for suffix in program.suffixes or (b"",)
+        for key in keys_in(program.prefix + suffix)
+    )
+    doing: Doing = "write" if any(program.writes for program in programs) else "read"
+    return Request(door, doing, keys, level, is_conditional=True)
 
 
 def keys_in(store_key: bytes) -> tuple[bytes, ...]:

@@ -50,7 +50,7 @@ def living(table: Table, records: Iterable[Record], now_ms: int) -> Iterator[Rec
             if suffix[0] < FIRST_ROW_KIND:
                 tombstones.append((suffix, value))  # They come before all rows.
                 continue
-            if suffix == STATIC and lock_in(value) is not None:
+            if suffix == STATIC and (table.has_elements or lock_in(value) is not None):
                 continue
             covers = covers or Covers(tombstones)
             left = row.encode(_live(table, row.decode(value), now_ms, covers.over(suffix)))

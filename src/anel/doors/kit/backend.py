@@ -196,6 +196,10 @@ class Backend(Protocol):
         """
 
     @property
+    def is_upgraded(self) -> bool:
+        """An earlier release has served this ring, so some of that release's defaults hold."""
+
+    @property
     def is_database_0_single(self) -> bool:
         """All keys of Redis's database 0 are one partition; CQL can write those rows too."""
 

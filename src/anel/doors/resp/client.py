@@ -1,7 +1,7 @@
 """What a command sees: the node's door and the connection it came on; what it leaves there."""
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import Literal, NamedTuple, Protocol, TypeAlias
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
@@ -96,6 +96,7 @@ class RespDoor:
         event_classes: Which keyspace events are told until CONFIG SET says otherwise.
         lease_id: Eight random bytes, where pops are leased (setting `resp.lease_pops`).
         has_cluster_commands: The setting `resp.cluster_commands`.
+        atomic_pipelines: The setting `resp.atomic_pipelines`.
         usage: What the node's process uses, asked for each time.
         facts: More lines for INFO's section `anel`, asked for each time.
 
@@ -115,6 +116,7 @@ class RespDoor:
         pause: What CLIENT PAUSE holds back.
         commands: How many were run since start.
         protocol_errors: How many connections were closed because framing was lost.
+        non_atomic: How many commands ran tag by tag, by the reason.
         monitors: Clients that are shown every command.
         slow_subscribers: How many were cut off because they did not read.
         no_table: Stands for `redis.data` until the schema has it; commands are refused
@@ -134,6 +136,7 @@ class RespDoor:
         event_classes: str = "",
         lease_id: bytes | None = None,
         has_cluster_commands: bool = True,
+        atomic_pipelines: bool | Literal["auto"] = "auto",
         usage: Callable[[], Usage] = Usage,
         facts: Callable[[], Mapping[str, str]] = dict,
         scripts: ScriptTexts | None = None,
@@ -146,6 +149,10 @@ class RespDoor:
         is_any = consistency is ConsistencyLevel.ANY
         self.read_level = ConsistencyLevel.ONE if is_any else consistency
         self.has_cluster_commands = has_cluster_commands
+        self._atomic_pipelines = atomic_pipelines
+        self.non_atomic = dict.fromkeys(
+            ("pipeline", "too_large", "old_ring", "weak_read", "blocking_pop"), 0
+        )
         self.port = port
         self.version = version
         self.usage = usage
@@ -192,6 +199,17 @@ class RespDoor:
         self.protocol_errors = 0
         self.slow_subscribers = 0
         self.monitors: dict[Client, None] = {}
+
+    @property
+    def has_transactions(self) -> bool:
+        """Whether every member honours the locks on Redis's keys."""
+        return self.backend.uses_raft and self.backend.all_nodes_support("REDIS_TRANSACTIONS")
+
+    @property
+    def has_atomic_pipelines(self) -> bool:
+        """Whether MULTI is one transaction even if its commands could run tag by tag."""
+        setting = self._atomic_pipelines
+        return not self.backend.is_upgraded if setting == "auto" else setting
 
     def enter(self, client: "Client") -> int:
         """Register a connection and give it its id."""
@@ -269,7 +287,7 @@ class Client:
         protocol: 2, or 3 after HELLO 3.
         null: How that version writes nothing.
         transaction: What MULTI began, until EXEC or DISCARD.
-        watched: The versions of the keys that WATCH named, which share one hash tag.
+        watched: The versions of the keys that WATCH named.
         principal: Who it is; None before a login that it needs.
         guard: Asked about each command; None: it may run all.
         end: Closes the connection once what is under way has been answered.

@@ -6,20 +6,23 @@
     0, single              tag = {0}, which no key has                key = hash(6), then the key
     1 to 15                tag = {1} to {15}                          likewise
 
-A ring has database 0 in the one way or the other, chosen when it was new. Spread over the ring, its
-commands are atomic within a hash tag. Each other database is one partition: everything in it is
-atomic. There keys lie in the order of their hashes, so that a SCAN cursor is a place between two of
+A ring has database 0 in the one way or the other, chosen when it was new. Spread over the ring, a
+command on several hash tags is a transaction. Each other database is one partition, where every
+command is one program. There keys lie in the order of their hashes, so that a SCAN cursor is a place between two of
 them, on any node.
 """
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from anel.data.clustering import decode_bytes
-from anel.data.mutation import PREFIX_HEAD_SIZE, ROW, prefix_of_key
+from anel.data.mutation import PREFIX_HEAD_SIZE, ROW, STATIC, prefix_of_key
 from anel.data.redis_rows import tag_of
 from anel.doors.resp import layout
 from anel.doors.resp.element_rows import escaped
 from anel.doors.resp.layout import KEY_HASH_SIZE
+from anel.doors.resp.programs.payload import Flag, with_flag
+from anel.programs.program import Language, Program
 
 _PAST_ALL = b"\xff" * 10  # After every token and key size.
 
@@ -66,13 +69,15 @@ class Database:
         key = layout.key_of(store_key)
         if self.tag is not None:
             return None if key is None else key[KEY_HASH_SIZE:]
-        return None if _is_other(store_key) else key
+        return None if _is_other(store_key) or key == layout.LEASES else key
 
     def past(self, store_key: bytes) -> bytes:
         """Return where the rows of the next key may begin."""
         prefix = prefix_of_key(store_key)
         if self.tag is None and _is_other(store_key):
             return prefix + b"\xff"
+        if store_key[len(prefix) :] == STATIC:  # A transaction's lock or record.
+            return prefix + ROW
         _, end = decode_bytes(store_key, len(prefix) + 1)
         return store_key[: end - 1] + b"\1"  # After all that begins with the key's end, \0\0.
 
@@ -105,6 +110,22 @@ SINGLE = tuple(Database(number, tag) for number, tag in enumerate(_TAGS))
 DATABASES = (SPREAD, *SINGLE[1:])
 """By number, where it is spread."""
 _BY_TAG = {database.tag: database for database in SINGLE}
+
+
+def program_on(
+    table: bytes,
+    database: Database,
+    tag: bytes,
+    keys: Sequence[bytes],
+    payload: bytes,
+    *,
+    writes: bool,
+) -> Program:
+    """Return the program that evaluates a payload on some keys of one partition."""
+    if database.tag is not None:
+        payload = with_flag(payload, Flag.ORDERED)
+    suffixes = tuple(map(database.suffix_of, keys))
+    return Program(Language.RESP, layout.prefix_of_tag(table, tag), suffixes, payload, writes)
 
 
 def database_of(tag: bytes) -> Database:

@@ -44,6 +44,10 @@ _BRACE = ord("{")
 KEY_HASH_SIZE = 6  # On disk; and in cursors, which have 53 bits.
 SHORT_KEY_BYTES = 1024  # Shorter than any bound, with room.
 
+LEASES = b"\xffanel pop leases" + bytes.fromhex("5e74fd4b5fd43fde7c055a6bbe011b50")
+"""The key of a partition's hash of leases (`leases`). Its last bytes are solved for the greatest hash
+there is, so that it lies past `Database.bounds`, where SCAN, KEYS, DBSIZE and RANDOMKEY end."""
+
 _TYPE_SLOT = (TYPE, b"")
 _VALUE_SLOT = (VALUE, b"")
 

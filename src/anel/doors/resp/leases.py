@@ -10,28 +10,38 @@
 So nobody has to know which node died, or to compare clocks: a lease stays when its node died, was
 cut off, or never learned that the pop succeeded.
 
+Every node sweeps the databases that are one partition. In a spread database each hash tag has its
+own leases, so a pop makes its partition due, and that partition's leader sweeps it (`sweep_due`).
+
 Source: docs/decisions/0041.
 """
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from anel.coordinator.fault import guarded
 from anel.data.consistency import ConsistencyLevel
+from anel.data.mutation import PREFIX_HEAD_SIZE, prefix_of_key
 from anel.data.schema.schema import REDIS_TABLE_ID
-from anel.doors.kit.backend import Backend
-from anel.doors.resp.databases import Database
-from anel.doors.resp.layout import prefix_of_tag
+from anel.doors.kit.backend import Backend, Table
+from anel.doors.resp.databases import SPREAD, Database, program_on
+from anel.doors.resp.layout import LEASES
 from anel.doors.resp.plan import items_of
-from anel.doors.resp.programs.leased_pops import LEASES
-from anel.doors.resp.programs.payload import one_command, with_ordered_keys
+from anel.doors.resp.programs.leased_pops import SWEEP_MS
+from anel.doors.resp.programs.payload import one_command
+from anel.env import Callback
 from anel.errors import AnelError, NotReady
-from anel.programs.program import Language, Program
 
 # Time for a client to store the element elsewhere, as Celery does over another connection.
 _HOLD_MS = 1_000
-# A lease that is held for up to twice that has three more seconds to end, an election included.
-_SWEEP_MS = 5_000
+
+
+class Place(NamedTuple):
+    """A partition that has leases."""
+
+    database: Database
+    tag: bytes
 
 
 class Leases:
@@ -54,9 +64,9 @@ class Leases:
         self._backend = backend
         self._door_id = door_id
         self._pushed = pushed
-        # Leases to end, by database and client: at the next tick, and at the one after it.
-        self._due: dict[tuple[Database, int], bytes] = {}
-        self._fresh: dict[tuple[Database, int], bytes] = {}
+        # Leases to end, by partition and client: at the next tick, and at the one after it.
+        self._due: dict[tuple[Place, int], bytes] = {}
+        self._fresh: dict[tuple[Place, int], bytes] = {}
         self._is_ticking = False
         for database in databases:
             self._sweep_later(database, {})
@@ -65,21 +75,21 @@ class Leases:
         """Return the id of a new lease; later ones sort after it."""
         return self._backend.now().to_bytes(8, "big") + self._door_id
 
-    def hold(self, database: Database, client: int, lease: bytes) -> None:
+    def hold(self, place: Place, client: int, lease: bytes) -> None:
         """End a lease in a second or two: its client is given the element now."""
-        self._fresh[database, client] = lease
+        self._fresh[place, client] = lease
         if not self._is_ticking:
             self._is_ticking = True
             self._backend.set_timer(_HOLD_MS, self._tick)
 
-    def held(self, database: Database, client: int) -> bytes:
+    def held(self, place: Place, client: int) -> bytes:
         """Return the lease that a client holds; empty if there is none."""
-        return self._fresh.get((database, client)) or self._due.get((database, client), b"")
+        return self._fresh.get((place, client)) or self._due.get((place, client), b"")
 
-    def ended(self, database: Database, client: int) -> None:
+    def ended(self, place: Place, client: int) -> None:
         """Forget a client's lease: its next pop has ended it."""
-        self._fresh.pop((database, client), None)
-        self._due.pop((database, client), None)
+        self._fresh.pop((place, client), None)
+        self._due.pop((place, client), None)
 
     def flush(self, database: Database, done: Callable[[bytes | AnelError], None]) -> None:
         """End all leases of a database."""
@@ -90,19 +100,19 @@ class Leases:
         self._is_ticking = bool(self._due)
         if self._is_ticking:
             self._backend.set_timer(_HOLD_MS, self._tick)
-        by_database: dict[Database, list[bytes]] = {}
-        for (database, _), lease in due.items():
-            by_database.setdefault(database, []).append(lease)
-        for database, leases in by_database.items():
+        by_place: dict[Place, list[bytes]] = {}
+        for (place, _), lease in due.items():
+            by_place.setdefault(place, []).append(lease)
+        for place, leases in by_place.items():
             # If this fails, the elements are delivered twice.
-            self._run(database, [b"hdel", LEASES, *leases], lambda _: None)
+            _run(self._backend, place, [b"hdel", LEASES, *leases], lambda _: None)
 
     # ------------------------------------------------------------------ sweeping
 
     def _sweep_later(self, database: Database, seen: dict[bytes, None]) -> None:
         listed = partial(self._listed, database, seen)
         sweep = partial(self._run, database, [b"hkeys", LEASES], listed)
-        self._backend.set_timer(_SWEEP_MS, sweep)
+        self._backend.set_timer(SWEEP_MS, sweep)
 
     def _listed(
         self, database: Database, seen: dict[bytes, None], answer: bytes | AnelError
@@ -128,17 +138,32 @@ class Leases:
     def _run(
         self, database: Database, words: list[bytes], done: Callable[[bytes | AnelError], None]
     ) -> None:
-        table = self._backend.table_by_id(REDIS_TABLE_ID)
-        if table is None or not self._backend.ready:
-            done(NotReady("this node is starting or stopping"))
-            return
         assert database.tag is not None
-        writes = words[0] != b"hkeys"
-        payload = with_ordered_keys(one_command(words, protocol=2, is_read=not writes))
-        prefix, suffixes = prefix_of_tag(table.id, database.tag), (database.suffix_of(LEASES),)
-        program = Program(Language.RESP, prefix, suffixes, payload, writes)
-        levels = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
-        self._backend.programs.run(table, program, *levels, guarded(done, done))
+        _run(self._backend, Place(database, database.tag), words, done)
+
+
+def sweep_due(backend: Backend, table: Table, key: bytes, value: bytes, done: Callback) -> None:
+    """Sweep the leases of a hash tag; the handler of the due rows of `redis.data`."""
+    del table, value
+    place = Place(SPREAD, prefix_of_key(key)[PREFIX_HEAD_SIZE:])
+    _run(backend, place, [b"anel.sweep"], lambda _: done())
+
+
+def _run(
+    backend: Backend,
+    place: Place,
+    words: list[bytes],
+    done: Callable[[bytes | AnelError], None],
+) -> None:
+    table = backend.table_by_id(REDIS_TABLE_ID)
+    if table is None or not backend.ready:
+        done(NotReady("this node is starting or stopping"))
+        return
+    writes = words[0] != b"hkeys"
+    payload = one_command(words, protocol=2, is_read=not writes)
+    program = program_on(table.id, *place, [LEASES], payload, writes=writes)
+    levels = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
+    backend.programs.run(table, program, *levels, guarded(done, done))
 
 
 def _strings_of(answer: bytes | AnelError) -> list[bytes]:

@@ -39,6 +39,7 @@ def open_door(host: RespHost) -> OpenDoor:
         event_classes=host.config.resp.notify_keyspace_events,
         lease_id=host.draw(8) if host.config.resp.lease_pops else None,
         has_cluster_commands=host.config.resp.cluster_commands,
+        atomic_pipelines=host.config.resp.atomic_pipelines,
         usage=host.usage,
         scripts=ScriptTexts(host.store),
         facts=lambda: {
@@ -54,5 +55,9 @@ def open_door(host: RespHost) -> OpenDoor:
         refusal=_FULL,
         serves_half_closed=True,
         reads_ahead=True,
+        measures=lambda: [
+            ("anel_resp_non_atomic_total", reason, count)
+            for reason, count in door.non_atomic.items()
+        ],
         shared=door,
     )

@@ -7,9 +7,10 @@ enough.
 
     MGET a {t}b {t}c a    ->  [mget a]  [mget {t}b {t}c]     joined in the order of the words
     DEL a b               ->  [del a]  [del b]               counted together
-    RENAME a b            ->  refused: keys of one hash tag only
+    RENAME a b            ->  [rename a b]                   one part, on ACROSS_TAGS
 
-Each program is atomic; across tags there is no promise.
+Several parts run as one transaction (`running.run_together`). A part on ACROSS_TAGS is evaluated
+on the client's node (`across_tags`).
 
 Source: CORRECTNESS 19.
 """
@@ -25,6 +26,10 @@ from anel.doors.resp.protocol.reply import OK, array, error
 from anel.errors import InvalidRequest
 from anel.limits import RESP_PROGRAM_KEYS_MAX, ROW_BYTES_MAX
 
+ACROSS_TAGS = b"{*}"
+"""Stands for the tag of a part whose keys have several. No key has it."""
+
+_NAME_MORE_KEYS = (b"anel.script", b"eval", b"evalsha", b"sort", b"sort_ro")
 _NOTHING_DONE = (b"-NOREPLICAS ", b"-LOADING ", b"-ERR X3: ")
 _PARTLY_DONE = error(
     "UNKNOWN X12: some keys were written and others were not: read them before retrying"
@@ -34,11 +39,12 @@ _PARTLY_DONE = error(
 class Spread(Enum):
     """What becomes of a command whose keys are of several hash tags."""
 
-    REFUSED = 0
+    WHOLE = 0  # It cannot be split.
     COUNTED = 1
     JOINED = 2
     WRITTEN = 3
     FIRST = 4  # They are tried in order until one has something.
+    PIECEMEAL = 5  # As COUNTED, but its parts need not happen together.
 
 
 class Part(NamedTuple):
@@ -53,6 +59,11 @@ class Part(NamedTuple):
     tag: bytes
     keys: Sequence[bytes]
     words: list[bytes]
+
+    @property
+    def is_open(self) -> bool:
+        """Whether it may use keys that it does not name."""
+        return self.words[0] in _NAME_MORE_KEYS
 
 
 class Plan(NamedTuple):
@@ -70,6 +81,19 @@ class Plan(NamedTuple):
     spread: Spread
     keys: Sequence[bytes]
 
+    @property
+    def is_across_tags(self) -> bool:
+        """Whether it can run only on a ring that has transactions."""
+        return self.parts[0].tag == ACROSS_TAGS
+
+    def as_whole(self) -> "Plan":
+        """Return the plan that runs a command of the kind FIRST in one step."""
+        words = self.parts[0].words
+        part = Part(
+            ACROSS_TAGS, list(dict.fromkeys(self.keys)), [words[0], *self.keys, words[-1]]
+        )
+        return self._replace(parts=(part,), spread=Spread.WHOLE)
+
     def reply(self, replies: Sequence[bytes]) -> bytes:
         """Make one reply of the parts' replies."""
         if len(replies) == 1:
@@ -78,7 +102,7 @@ class Plan(NamedTuple):
         if refusals:
             return self._refused(refusals, len(replies))
         match self.spread:
-            case Spread.COUNTED:
+            case Spread.COUNTED | Spread.PIECEMEAL:
                 return b":%d\r\n" % sum(int(reply[1:]) for reply in replies)
             case Spread.JOINED:
                 return self._joined(replies)
@@ -108,9 +132,8 @@ def plan_of(
     keys: list[bytes],
     *,
     writes: bool,
-    spread: Spread = Spread.REFUSED,
+    spread: Spread = Spread.WHOLE,
     database: Database = SPREAD,
-    name: str = "",
 ) -> Plan:
     """Plan a command.
 
@@ -120,10 +143,9 @@ def plan_of(
         writes: It may change something.
         spread: What to do if they are of several tags.
         database: Where they are.
-        name: What an error calls the command, if not its first word.
 
     Raises:
-        InvalidRequest: A key is too long, there are too many, or their tags must not differ.
+        InvalidRequest: A key is too long, or there are too many.
     """
     check_keys(keys)
     if len(keys) == 1:
@@ -133,15 +155,17 @@ def plan_of(
     by_tag: dict[bytes, list[int]] = {}
     for at, key in enumerate(keys):
         by_tag.setdefault(database.tag_of(key), []).append(at)
-    if spread is Spread.REFUSED and len(by_tag) > 1:
-        raise tags_differ(name or words[0].decode("latin-1").upper())
+    if spread is Spread.WHOLE and len(by_tag) > 1:
+        return Plan(
+            (Part(ACROSS_TAGS, list(dict.fromkeys(keys)), words),), writes, spread, keys
+        )
     if len(by_tag) == 1:
         (tag,) = by_tag
         once = list(dict.fromkeys(keys))
         is_small = spread is not Spread.WRITTEN or sum(map(len, words)) <= ROW_BYTES_MAX
         if len(once) <= RESP_PROGRAM_KEYS_MAX and is_small:
             return Plan((Part(tag, once, words),), writes, spread, keys)
-        if spread is Spread.REFUSED:
+        if spread is Spread.WHOLE:
             raise too_many_keys("command", tag)
     parts: list[Part] = []
     for tag, places in by_tag.items():
@@ -154,7 +178,7 @@ def plan_of_key(words: list[bytes], key: bytes, writes: bool, database: Database
     keys = [key]
     if len(key) > SHORT_KEY_BYTES:
         check_keys(keys)
-    return Plan((Part(database.tag_of(key), keys, words),), writes, Spread.REFUSED, keys)
+    return Plan((Part(database.tag_of(key), keys, words),), writes, Spread.WHOLE, keys)
 
 
 def _runs(words: list[bytes], keys: list[bytes], database: Database) -> list[Part]:
@@ -199,9 +223,10 @@ def too_many_keys(what: str, tag: bytes) -> InvalidRequest:
 
 
 def tags_differ(what: str) -> InvalidRequest:
-    """Say that keys must be of one hash tag, and both remedies."""
+    """Say that keys must be of one hash tag on a ring without transactions, and the remedies."""
     return InvalidRequest(
-        f"{what}: all keys must have the same hash tag, such as {{user1}}name and {{user1}}mail; "
+        f"{what}: all keys must have the same hash tag, such as {{user1}}name and {{user1}}mail, "
+        "until the ring agrees by groups and all its nodes are upgraded; "
         "or use a database from 1 to 15 (redis://host/1), where any keys go together"
     )
 

@@ -11,13 +11,16 @@ and runs the same program on them here.
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import TypeVar
+from itertools import chain
+from typing import NamedTuple, TypeVar
 
 from anel.coordinator.fault import fault, guarded
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.kit.fanout import Done, Fanout, Start
+from anel.doors.resp.across_tags import run_across_tags
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.command import Run
+from anel.doors.resp.databases import program_on
 from anel.doors.resp.layout import (
     SHORT_KEY_BYTES,
     KeyType,
@@ -27,16 +30,23 @@ from anel.doors.resp.layout import (
     prefix_of_tag,
     string_row,
 )
-from anel.doors.resp.plan import MakePlan, Part, Plan
+from anel.doors.resp.plan import ACROSS_TAGS, MakePlan, Part, Plan, Spread, tags_differ
 from anel.doors.resp.programs.changes import MESSAGES, Change
 from anel.doors.resp.programs.evaluator import evaluate
-from anel.doors.resp.programs.payload import one_command, telling, untold, with_ordered_keys
+from anel.doors.resp.programs.payload import (
+    OTHER_TAGS,
+    Flag,
+    one_command,
+    told,
+    untold,
+    with_flag,
+)
 from anel.doors.resp.programs.scripts import SCRIPT
 from anel.doors.resp.protocol.failure import WRONG_TYPE, failure, reply_too_large
 from anel.doors.resp.protocol.reply import OK, array
-from anel.errors import AnelError, CorruptData, WriteTimeout
+from anel.errors import AnelError, CorruptData, InvalidRequest, WriteTimeout
 from anel.limits import RESP_REPLY_BYTES_MAX
-from anel.programs.program import Language, Moment, Program
+from anel.programs.program import Moment
 
 T = TypeVar("T")
 
@@ -129,8 +139,7 @@ def run_planned(make_plan: MakePlan, client: Client, words: list[bytes]) -> byte
     plan = make_plan(words, client.database)
     if isinstance(plan, bytes):
         return plan
-    if plan.writes:
-        check_written(plan.keys, client.backend)
+    check_plan(client, plan)
     operation: PartRun | PartsRun
     if len(plan.parts) == 1:
         operation = PartRun(client)
@@ -141,8 +150,22 @@ def run_planned(make_plan: MakePlan, client: Client, words: list[bytes]) -> byte
     return operation.reply or operation
 
 
+def check_plan(client: Client, plan: Plan) -> None:
+    """Refuse a command that some member of the ring could not take part in.
+
+    Raises:
+        InvalidRequest: A key is too long for it, or it knows no transactions.
+    """
+    if plan.writes:
+        check_written(plan.keys, client.backend)
+    if plan.is_across_tags and not client.door.has_transactions:
+        name = plan.parts[0].words[0]
+        is_script = name in (SCRIPT, b"eval", b"evalsha")
+        raise tags_differ("a script, in database 0" if is_script else name.decode().upper())
+
+
 class PartRun(Operation):
-    """A command on keys of one tag under way."""
+    """A command of one part under way."""
 
     def done(self, answer: bytes | AnelError) -> None:
         """Take the reply."""
@@ -178,7 +201,54 @@ class PartsRun(Operation):
         self._size = 0
 
     def begin(self) -> None:
-        """Start every part."""
+        """Run the parts as one transaction, or else each by itself."""
+        client, plan = self.client, self._plan
+        if plan.spread is Spread.PIECEMEAL:
+            self._run_each()
+        elif not plan.writes and client.read_level in _WEAK:
+            self._run_each("weak_read")
+        elif not client.door.has_transactions:
+            self._run_each("old_ring")
+        elif len({part.tag for part in plan.parts}) < len(plan.parts):
+            self._run_each("too_large")
+        elif not self._read_single_copies():
+            payloads = (
+                one_command(part.words, protocol=client.protocol, is_read=not plan.writes)
+                for part in plan.parts
+            )
+            programs = [
+                TagProgram(part.tag, part.keys, payload, plan.writes)
+                for part, payload in zip(plan.parts, payloads, strict=True)
+            ]
+            run_together(client, programs, lambda reply: not reply.startswith(b"-"), self._ran)
+
+    def _read_single_copies(self) -> bool:
+        """Answer MGET if this node can read every key at once: that is one instant, too."""
+        if self._plan.spread is not Spread.JOINED:
+            return False
+        replies, size = [], 0
+        for key in self._plan.keys:
+            reply = read_string(_nothing, self.client, [b"get", key])
+            if reply is None or reply.startswith(b"-") or too_large(size := size + len(reply)):
+                return False
+            replies.append(reply)
+        self.finish(array(replies))
+        return True
+
+    def _ran(self, replies: list[bytes] | AnelError) -> None:
+        if isinstance(replies, InvalidRequest):  # Nothing was done.
+            self._run_each("too_large")
+        elif isinstance(replies, AnelError):
+            self._end(replies)
+        elif refusal := next((each for each in replies if each.startswith(b"-")), None):
+            self.finish(refusal)
+        else:
+            self._replies = replies
+            self._end(None)
+
+    def _run_each(self, reason: str = "") -> None:
+        if reason:
+            self.client.door.non_atomic[reason] += 1
         start: Start = partial(start_part, self.client, self._plan)
         if self._plan.writes:
             start = self._start_write
@@ -248,10 +318,12 @@ def start_program(client: Client, plan: Plan, part: Part, done: Done) -> None:
     """Start the program of a part; `done` takes its reply or an error."""
     is_read = not plan.writes
     payload = one_command(part.words, protocol=client.protocol, is_read=is_read)
-    if is_read and client.read_level in _WEAK:
+    if is_read and client.read_level in _WEAK and part.tag != ACROSS_TAGS:
         _read_weakly(client, part, payload, done)
     else:
-        run_program(client, part.tag, part.keys, payload, done, writes=plan.writes)
+        run_program(
+            client, part.tag, part.keys, payload, done, writes=plan.writes, is_open=part.is_open
+        )
 
 
 def run_program(
@@ -262,12 +334,15 @@ def run_program(
     done: Callable[[bytes | AnelError], None],
     *,
     writes: bool,
+    is_open: bool = False,
     is_shared: bool = False,
     did_nothing: Callable[[bytes | AnelError], bool] = NOTHING.__contains__,
 ) -> None:
-    """Run a program on keys of one tag, in order with all others on that tag.
+    """Run a program on keys of one tag, or of ACROSS_TAGS, in order with all others on them.
 
     Args:
+        is_open: It may use keys that it does not name. If one has another tag, it starts again
+            as a transaction.
         is_shared: The program has other clients' commands, too.
         did_nothing: Recognises the results of a write after which nobody needs to be woken.
     """
@@ -276,15 +351,73 @@ def run_program(
         write = _Write(client, keys, SCRIPT in payload, is_shared, did_nothing, done)
         done = write.on_result
         if write.reports_changes:
-            payload = telling(payload)
-    if client.database.tag is not None:
-        payload = with_ordered_keys(payload)
-    suffixes = tuple(map(client.database.suffix_of, keys))
-    program = Program(Language.RESP, prefix_of_tag(table.id, tag), suffixes, payload, writes)
+            payload = with_flag(payload, Flag.TELLS)
+    take = guarded(done, done)
+    if tag == ACROSS_TAGS:
+        run_across_tags(client.backend, table.id, keys, payload, take)
+        return
+    if is_open and client.database.tag is None and client.door.has_transactions:
+        widen = partial(run_across_tags, client.backend, table.id, keys, payload, take)
+        take = partial(_widen_if_needed, widen, take)
+        payload = with_flag(payload, Flag.ANY_TAGS)
+    program = program_on(table.id, client.database, tag, keys, payload, writes=writes)
     # The commit level, QUORUM, is ignored for a serial table.
     serial = ConsistencyLevel.SERIAL
-    take = guarded(done, done)
     client.backend.programs.run(table, program, serial, ConsistencyLevel.QUORUM, take)
+
+
+def _widen_if_needed(widen: Callable[[], None], done: Done, answer: bytes | AnelError) -> None:
+    if answer == OTHER_TAGS:
+        widen()
+    else:
+        done(answer)
+
+
+class TagProgram(NamedTuple):
+    """One hash tag's share of a transaction."""
+
+    tag: bytes
+    keys: Sequence[bytes]
+    payload: bytes
+    writes: bool
+
+
+def run_together(
+    client: Client,
+    shares: Sequence[TagProgram],
+    accepts: Callable[[bytes], bool],
+    done: Callable[[list[bytes] | AnelError], None],
+) -> None:
+    """Run each tag's program in its partition, as one transaction.
+
+    Nothing is written unless every answer is accepted; `done` gets the answers either way.
+    """
+    table, transactions = client.table.id, client.backend.transactions
+    written = [key for share in shares if share.writes for key in share.keys]
+    flags = Flag.ANY_TAGS | (Flag.TELLS if written and client.door.events.are_wanted else 0)
+    programs = [
+        program_on(table, client.database, tag, keys, with_flag(payload, flags), writes=writes)
+        for tag, keys, payload, writes in shares
+    ]
+    if not written:
+        transactions.read(table, programs, guarded(done, done))
+        return
+    write = _Write(client, written, False, False, NOTHING.__contains__, _nothing)
+
+    def should_commit(results: list[bytes]) -> bool:
+        return all(accepts(untold(result)[0]) for result in results)
+
+    def ended(results: list[bytes] | AnelError) -> None:
+        if isinstance(results, AnelError):
+            write.on_result(results)
+            done(results)
+            return
+        answers, changes = zip(*map(untold, results), strict=True)
+        if all(map(accepts, answers)):
+            write.on_result(told(OK, chain.from_iterable(changes)))
+        done(list(answers))
+
+    transactions.run(table, programs, should_commit, guarded(ended, done))
 
 
 class _Write:
@@ -363,7 +496,7 @@ def _read_weakly(client: Client, part: Part, payload: bytes, done: Done) -> None
     prefix = prefix_of_tag(table.id, part.tag)
     suffix_of = client.database.suffix_of
     if client.database.tag is not None:
-        payload = with_ordered_keys(payload)
+        payload = with_flag(payload, Flag.ORDERED)
     rows: dict[bytes, bytes] = {}
 
     def start(key: bytes, took: Done) -> None:

@@ -7,27 +7,30 @@
     INCR {t}b       +QUEUED
     EXEC            one program for {t}: all of it happens, or nothing
 
-The commands of one hash tag are one program, so atomic and isolated. Those of several tags are
-a program for each: atomic tag by tag, not across them. WATCH remembers the versions of keys;
-EXEC's program compares them first, so both must be of one tag.
+The commands of one hash tag are one program. Those of several tags are a program for each, and
+these run as one transaction. If a command needs several tags at once, all commands are evaluated
+together on this node (`across_tags`). WATCH remembers the versions of keys, and each program
+compares them first.
 
 Source: CORRECTNESS 19; redis-server 7.0.15's answers.
 """
 
 from collections.abc import Callable, Sequence
-from typing import TypeAlias
+from itertools import filterfalse
+from typing import NamedTuple, TypeAlias
 
 from anel.coordinator.fault import fault
 from anel.doors.kit.fanout import Done, Fanout
 from anel.doors.resp.client import Client, Operation, Transaction
 from anel.doors.resp.commands.command import ALL_KEYS, SUBCOMMAND, Command
-from anel.doors.resp.layout import check_keys, check_written
-from anel.doors.resp.plan import Plan, Spread, tags_differ, too_many_keys
+from anel.doors.resp.layout import check_keys
+from anel.doors.resp.plan import ACROSS_TAGS, Part, Plan, Spread, tags_differ, too_many_keys
 from anel.doors.resp.programs import payload
+from anel.doors.resp.programs.scripts import SCRIPT
 from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.reply import NULL_ARRAYS, OK, array, error
 from anel.doors.resp.pubsub.tracking_commands import note_read
-from anel.doors.resp.running import run_program
+from anel.doors.resp.running import TagProgram, check_plan, run_program, run_together
 from anel.errors import AnelError, CorruptData, InvalidRequest, NotSupported
 from anel.limits import (
     RESP_PROGRAM_KEYS_MAX,
@@ -48,6 +51,18 @@ _COMMAND_BYTES = 64  # What a kept command costs beside its words, roughly.
 
 _Place: TypeAlias = tuple[int, int]
 """Which step, and which part of it."""
+
+
+class _Share(NamedTuple):
+    """The parts of a transaction's commands, and its watched keys, that have one hash tag."""
+
+    tag: bytes
+    places: list[_Place]
+    watched: list[payload.Watched]
+
+
+def _is_done(answer: bytes) -> bool:
+    return answer.startswith(payload.DONE)
 
 
 def keep(
@@ -84,10 +99,9 @@ def _step(
         if isinstance(plan, bytes):
             return plan
         if plan.spread is Spread.FIRST and len(plan.parts) > 1:
-            raise tags_differ(command.name.upper())
-        if plan.writes:
-            check_written(plan.keys, client.backend)
-        if client.watched:
+            plan = plan.as_whole()
+        check_plan(client, plan)
+        if client.watched and not client.door.has_transactions:
             _check_tags(client, plan)
         return plan
     if command.name in {"acl", "auth"} or (command.name == "hello" and len(words) > 2):
@@ -130,55 +144,125 @@ class Execution(Operation):
         self._size = 0
         self._whole: bytes | None = None  # The reply that stands for all of them.
         self._others = [at for at, step in enumerate(self._steps) if callable(step)]
-        places: dict[bytes, list[_Place]] = {}
-        for index, step in enumerate(self._steps):
-            if isinstance(step, Plan):
-                for at, part in enumerate(step.parts):
-                    places.setdefault(part.tag, []).append((index, at))
-        if watched:
-            places.setdefault(self.client.database.tag_of(self._watched[0][0]), [])
-        self._programs = list(places.items())
+        self._places = [
+            (index, at)
+            for index, step in enumerate(self._steps)
+            if isinstance(step, Plan)
+            for at in range(len(step.parts))
+        ]
+        self._shares: list[_Share] = []
 
     def begin(self) -> None:
-        """Run the program of each tag."""
-        if self.client.tracking is not None:
+        """Run the program of each tag, as one transaction if there are several."""
+        client, door = self.client, self.client.door
+        if client.tracking is not None:
             plans = [step for step in self._steps if isinstance(step, Plan)]
-            note_read(
-                self.client, [key for each in plans if not each.writes for key in each.keys]
-            )
-        backend = self.client.backend
-        Fanout(backend, self._programs, self._start, self._take, done=self._decided).start()
+            note_read(client, [key for each in plans if not each.writes for key in each.keys])
+        self._shares = shares = self._by_tag()
+        if len(shares) <= 1:
+            self._run_each()
+        elif not door.has_transactions and self._may_split:
+            self._run_each("old_ring")
+        elif not door.has_transactions:  # A node of an earlier release has joined since MULTI.
+            self.fail(tags_differ("a transaction"))
+        elif not door.has_atomic_pipelines and self._may_split:
+            self._run_each("pipeline")
+        elif any(self._needs_coordinator(place) for place in self._places):
+            self._run_whole()
+        else:
+            programs = [self._program(share) for share in shares]
+            run_together(client, programs, _is_done, self._ran_together)
 
     def _plan(self, index: int) -> Plan:
         plan = self._steps[index]
         assert isinstance(plan, Plan)
         return plan
 
-    def _start(self, item: tuple[bytes, list[_Place]], done: Done) -> None:
-        tag, places = item
-        plans = [(self._plan(index), at) for index, at in places]
-        parts = [plan.parts[at] for plan, at in plans]
-        keys = dict.fromkeys(key for key, _ in self._watched)
+    def _part(self, place: _Place) -> Part:
+        return self._plan(place[0]).parts[place[1]]
+
+    def _needs_coordinator(self, place: _Place) -> bool:
+        part = self._part(place)
+        return part.tag == ACROSS_TAGS or part.words[0] == SCRIPT
+
+    @property
+    def _may_split(self) -> bool:
+        """Whether the commands have a meaning if they run tag by tag."""
+        return not self._watched and all(share.tag != ACROSS_TAGS for share in self._shares)
+
+    def _by_tag(self) -> list[_Share]:
+        shares: dict[bytes, _Share] = {}
+        for place in self._places:
+            tag = self._part(place).tag
+            if tag not in shares:
+                shares[tag] = _Share(tag, [], [])
+            shares[tag].places.append(place)
+        for watched in self._watched:
+            tag = self.client.database.tag_of(watched[0])
+            shares.setdefault(tag, _Share(tag, [], [])).watched.append(watched)
+        return list(shares.values())
+
+    def _program(self, share: _Share) -> TagProgram:
+        parts = [self._part(place) for place in share.places]
+        keys = dict.fromkeys(key for key, _ in share.watched)
         keys.update(dict.fromkeys(key for part in parts for key in part.keys))
-        if len(keys) > RESP_PROGRAM_KEYS_MAX:
-            done(failure(too_many_keys("transaction", tag)))
-            return
-        writes = any(plan.writes for plan, _ in plans)
+        writes = any(self._plan(index).writes for index, _ in share.places)
         asked = payload.transaction(
             [part.words for part in parts],
-            self._watched,
+            share.watched,
             protocol=self.client.protocol,
             is_read=not writes,
         )
+        return TagProgram(share.tag, list(keys), asked, writes)
+
+    def _run_whole(self) -> None:
+        def take(answer: bytes | AnelError) -> None:
+            if isinstance(answer, InvalidRequest) and self._may_split:  # Nothing was done.
+                self._run_each("too_large")
+            else:
+                self._shares = [whole]
+                self._take(0, failure(answer) if isinstance(answer, AnelError) else answer)
+                self._decided(None)
+
+        whole = _Share(ACROSS_TAGS, self._places, self._watched)
+        tag, keys, asked, writes = self._program(whole)
+        run_program(self.client, tag, keys, asked, take, writes=writes)
+
+    def _ran_together(self, answers: list[bytes] | AnelError) -> None:
+        if isinstance(answers, InvalidRequest) and self._may_split:  # Nothing was done.
+            self._run_each("too_large")
+        elif isinstance(answers, AnelError):
+            self.fail(answers)
+        elif payload.OTHER_TAGS in answers:
+            self._run_whole()
+        else:
+            if refusal := next(filterfalse(_is_done, answers), None):
+                self._shares, answers = self._shares[:1], [refusal]
+            for index, answer in enumerate(answers):
+                self._take(index, answer)
+            self._decided(None)
+
+    def _run_each(self, reason: str = "") -> None:
+        if reason:
+            self.client.door.non_atomic[reason] += 1
+        backend = self.client.backend
+        Fanout(backend, self._shares, self._start, self._take, done=self._decided).start()
+
+    def _start(self, share: _Share, done: Done) -> None:
+        tag, keys, asked, writes = self._program(share)
+        if len(keys) > RESP_PROGRAM_KEYS_MAX and tag != ACROSS_TAGS:
+            done(failure(too_many_keys("transaction", tag)))
+            return
 
         def take(answer: bytes | AnelError) -> None:
             # Of several programs each may fail by itself: its commands say so.
             done(failure(answer) if isinstance(answer, AnelError) else answer)
 
-        run_program(self.client, tag, list(keys), asked, take, writes=writes)
+        is_open = any(self._part(place).is_open for place in share.places)
+        run_program(self.client, tag, keys, asked, take, writes=writes, is_open=is_open)
 
     def _take(self, index: int, answer: bytes) -> AnelError | None:
-        _, places = self._programs[index]
+        places = self._shares[index].places
         replies: Sequence[bytes] | None = None
         if not answer.startswith(b"-"):
             try:
@@ -187,7 +271,7 @@ class Execution(Operation):
                 answer = failure(reason)
         if answer.startswith(b"-"):
             replies = [answer] * len(places)
-            if len(self._programs) == 1:
+            if len(self._shares) == 1:
                 self._whole = answer
         elif replies is None:
             self._whole = NULL_ARRAYS[self.client.protocol]
@@ -234,20 +318,34 @@ class Execution(Operation):
 
 
 class Watch(Operation):
-    """WATCH under way."""
+    """WATCH under way: it reads the versions of each tag's keys."""
 
     def __init__(self, client: Client, keys: list[bytes]) -> None:
         super().__init__(client)
-        self._keys = keys
+        by_tag: dict[bytes, list[bytes]] = {}
+        for key in keys:
+            by_tag.setdefault(client.database.tag_of(key), []).append(key)
+        self._by_tag = list(by_tag.items())
+        self._versions: dict[bytes, bytes] = {}
 
-    def done(self, answer: bytes | AnelError) -> None:
-        """Take the versions."""
-        if isinstance(answer, AnelError):
-            self.finish(failure(answer))
-            return
-        versions = payload.versions_of(answer)
-        self.client.watched |= dict(zip(self._keys, versions, strict=True))
-        self.finish(OK)
+    def begin(self) -> None:
+        Fanout(
+            self.client.backend, self._by_tag, self._start, self._take, done=self._end
+        ).start()
+
+    def _start(self, item: tuple[bytes, list[bytes]], done: Done) -> None:
+        tag, keys = item
+        run_program(self.client, tag, keys, payload.versions(keys), done, writes=False)
+
+    def _take(self, index: int, answer: bytes) -> None:
+        self._versions.update(
+            zip(self._by_tag[index][1], payload.versions_of(answer), strict=True)
+        )
+
+    def _end(self, reason: AnelError | None) -> None:
+        if reason is None:
+            self.client.watched |= self._versions
+        self.finish(OK if reason is None else failure(reason))
 
 
 def multi(client: Client, words: list[bytes]) -> bytes:
@@ -291,7 +389,8 @@ def watch(client: Client, words: list[bytes]) -> bytes | Operation:
     if client.transaction is not None:
         return _WATCH_INSIDE
     wanted = dict.fromkeys(words[1:])
-    if len({client.database.tag_of(key) for key in (*wanted, *client.watched)}) > 1:
+    tags = {client.database.tag_of(key) for key in (*wanted, *client.watched)}
+    if len(tags) > 1 and not client.door.has_transactions:
         raise tags_differ("WATCH")
     keys = [key for key in wanted if key not in client.watched]
     check_keys(keys)
@@ -300,10 +399,7 @@ def watch(client: Client, words: list[bytes]) -> bytes | Operation:
     if not keys:
         return OK
     operation = Watch(client, keys)
-    asked = payload.versions(keys)
-    run_program(
-        client, client.database.tag_of(keys[0]), keys, asked, operation.done, writes=False
-    )
+    operation.begin()
     return operation.reply or operation
 
 
@@ -313,10 +409,7 @@ def unwatch(client: Client, words: list[bytes]) -> bytes:
     return OK
 
 
-_NOTE = (
-    "Atomic within a hash tag, not across tags. Commands on the whole ring (FLUSHALL, KEYS, "
-    "SCAN, DBSIZE) are not allowed inside."
-)
+_NOTE = "Commands on the whole ring (FLUSHALL, KEYS, SCAN, DBSIZE) are not allowed inside."
 _FAST = (*SUBCOMMAND, "fast", "allow_busy")
 
 COMMANDS = (
@@ -367,7 +460,6 @@ COMMANDS = (
         ALL_KEYS,
         is_barrier=True,
         complexity="O(N) for N keys",
-        note="All watched keys and all keys of the transaction must have the same hash tag.",
     ),
     Command(
         "unwatch",

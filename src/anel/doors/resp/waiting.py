@@ -7,17 +7,18 @@ import math
 from collections.abc import Callable
 from functools import partial
 
+from anel.coordinator.fault import guarded
 from anel.doors.kit.watches import EXCLUSIVE, LongPoll
 from anel.doors.resp.batching import start_batched
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.command import Run
-from anel.doors.resp.layout import check_written
-from anel.doors.resp.leases import Leases
-from anel.doors.resp.plan import MakePlan, Part, Plan
+from anel.doors.resp.databases import Database
+from anel.doors.resp.leases import Leases, Place
+from anel.doors.resp.plan import ACROSS_TAGS, MakePlan, Part, Plan, Spread, plan_of
 from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.numbers import double_of
-from anel.doors.resp.protocol.reply import NULL_ARRAYS, error
-from anel.doors.resp.running import NOTHING
+from anel.doors.resp.protocol.reply import NULL_ARRAYS, ZERO, error
+from anel.doors.resp.running import NOTHING, check_plan, run_planned
 from anel.errors import AnelError
 
 Attempted = Callable[[bytes | AnelError | None], None]
@@ -26,6 +27,7 @@ _NOT_A_FLOAT = error("ERR timeout is not a float or out of range")
 _NEGATIVE = error("ERR timeout is negative")
 _LEASED = (b"blpop", b"brpop")
 _MOVES = (b"blmove", b"brpoplpush")
+_POPS_ACROSS_TAGS = (*_MOVES, b"blmpop", b"bzmpop")
 _SECONDS_MAX = (1 << 63) / 1000  # Beyond it Redis's milliseconds are negative.
 
 
@@ -49,6 +51,8 @@ class Blocked(Operation):
         group: bytes | None = None,
     ) -> None:
         super().__init__(client)
+        check_plan(client, plan)
+        client.door.non_atomic["blocking_pop"] += len(plan.parts) > 1
         client.blocked = self
         self._command = words
         self._plan = plan
@@ -83,8 +87,27 @@ class Blocked(Operation):
             self._is_retry = True
             done(None)
             return
-        take = partial(self._take, at, done)
-        start_batched(self.client, self._plan, self._plan.parts[at], take, self._skip)
+        part, take = self._plan.parts[at], partial(self._take, at, done)
+        start = partial(start_batched, self.client, self._plan, part, take, self._skip)
+        if part.tag != ACROSS_TAGS or part.words[0] not in _POPS_ACROSS_TAGS:
+            start()
+            return
+        # A waiting client takes no locks until there is something to pop.
+        sources = part.keys[:1] if part.words[0] in _MOVES else part.keys
+        found = run_planned(_plan_exists, self.client, [b"exists", *sources])
+
+        def looked(count: bytes) -> None:
+            if count.startswith(b"-"):
+                take(count)
+            elif count == ZERO or (self._is_retry and self.is_abandoned):
+                take(NOTHING[0])
+            else:
+                start()
+
+        if isinstance(found, bytes):
+            looked(found)
+        else:
+            found.when_done = guarded(looked, done)
 
     def _skip(self) -> bytes | None:
         """Keep a queued attempt from popping an element that nobody waits for."""
@@ -118,29 +141,32 @@ class Blocked(Operation):
 
 
 class LeasedPop(Blocked):
-    """BLPOP or BRPOP in a database of one partition, which leaves a lease; see `leases`."""
+    """BLPOP or BRPOP that leaves a lease; see `leases`."""
 
     def __init__(
         self, client: Client, words: list[bytes], plan: Plan, timeout_ms: int, leases: Leases
     ) -> None:
         self._leases = leases
         self._lease = leases.new()
-        (part,) = plan.parts
-        previous = leases.held(client.database, client.id)
-        self._words = [b"anel." + part.words[0], self._lease, previous, *part.keys]
-        parts = (Part(part.tag, part.keys, self._words),)
-        super().__init__(
-            client, words, Plan(parts, plan.writes, plan.spread, plan.keys), timeout_ms
-        )
+        parts = []
+        for tag, keys, (name, *_) in plan.parts:
+            previous = leases.held(Place(client.database, tag), client.id)
+            parts.append(Part(tag, keys, [b"anel." + name, self._lease, previous, *keys]))
+        super().__init__(client, words, plan._replace(parts=parts), timeout_ms)
 
     def _take(self, at: int, done: Attempted, answer: bytes | AnelError) -> None:
-        client = self.client
+        client, part = self.client, self._plan.parts[at]
         if isinstance(answer, bytes) and not answer.startswith(b"-"):
-            self._leases.ended(client.database, client.id)
-            self._words[2] = b""  # Further tries have no previous lease to end.
+            place = Place(client.database, part.tag)
+            self._leases.ended(place, client.id)
+            part.words[2] = b""  # Further tries have no previous lease to end.
             if answer not in NOTHING and not client.has_ended:
-                self._leases.hold(client.database, client.id, self._lease)
+                self._leases.hold(place, client.id, self._lease)
         super()._take(at, done, answer)
+
+
+def _plan_exists(words: list[bytes], database: Database) -> Plan:
+    return plan_of(words, words[1:], writes=False, spread=Spread.PIECEMEAL, database=database)
 
 
 def blocking(at: int, make_plan: MakePlan) -> Run:
@@ -153,10 +179,10 @@ def blocking(at: int, make_plan: MakePlan) -> Run:
         plan = make_plan(words, client.database)
         if isinstance(plan, bytes):
             return plan
-        check_written(plan.keys, client.backend)
         leases = client.door.leases
         operation: Blocked
-        if leases and client.database.tag and plan.parts[0].words[0] in _LEASED:
+        is_leased = plan.parts[0].words[0] in _LEASED
+        if leases and is_leased and (client.database.tag or client.door.has_transactions):
             operation = LeasedPop(client, words, plan, timeout_ms, leases)
         else:
             operation = Blocked(client, words, plan, timeout_ms)

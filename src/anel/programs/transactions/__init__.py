@@ -4,6 +4,8 @@
 
     LOCK     each partition, in parallel   take the lock, run the partition's programs, and keep
                                            their writes as an intent beside the lock
+    USE      locked partitions, if needed  read further rows, for a transaction that is evaluated
+                                           at its coordinator; its writes go into the record
     DECIDE   the record                    commit with all locks' stamps, or abort; the first
                                            decision holds
     FINISH   each partition, in parallel   apply the intent if the record names this lock; unlock

@@ -1,13 +1,17 @@
 """The coordinator of transactions, on the client's node, and the recovery of abandoned ones."""
 
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, TypeAlias
+from itertools import starmap
+from types import MappingProxyType
+from typing import Any, NamedTuple, TypeAlias, TypeVar
 
+from anel.coordinator.fault import fault
 from anel.coordinator.services import RETRY_MS, Services
 from anel.data.consistency import ConsistencyLevel
-from anel.data.mutation import STATIC, TABLE_SIZE, prefix_of_key, suffix_in
+from anel.data.mutation import STATIC, TABLE_SIZE, prefix_of, prefix_of_key, suffix_in
+from anel.data.token import murmur3_token
 from anel.env import Callback, Timer
 from anel.errors import (
     AnelError,
@@ -22,11 +26,12 @@ from anel.errors import (
 )
 from anel.flow import Flow, Signal, gather, pause
 from anel.limits import TRANSACTION_PARTITIONS_MAX, TRANSACTION_TIMEOUT_MS
-from anel.programs.port import ProgramRequest
+from anel.programs.port import Leadership, ProgramRequest
 from anel.programs.program import Program
-from anel.programs.runner import ProgramRunner, check_limits
+from anel.programs.runner import ProgramRunner, check_load, check_size
 from anel.programs.transactions.locks import Attempt, lock_in
 from anel.programs.transactions.steps import (
+    LEASE_MS,
     Abort,
     Call,
     Close,
@@ -40,16 +45,23 @@ from anel.programs.transactions.steps import (
     Status,
     Step,
     TakeLock,
+    Use,
     decode_result,
     decode_status,
     program_of,
     status_in,
 )
+from anel.storage.store import Record
 
 TransactionResult: TypeAlias = list[bytes] | AnelError
 """The programs' answers in their order, or the error. Only `OutcomeUnknown` may have written."""
 
+T = TypeVar("T")
+
 RENEW_MS = 300
+_WAVE = 128  # Steps in flight at once. More would time out in the queue, and hold up renewals.
+_LEASE_MS_PER_LOCK = 4  # Added to the lease and the deadline; 4,096 locks stay below 30 s.
+_PLACES_TRIED = 16
 # A purge lags by five seconds. After that it could hide that a row came and went between two reads.
 REREAD_WITHIN_MS = 3_000
 _NS = 1_000_000
@@ -78,29 +90,76 @@ class _Partition:
     suffixes: tuple[bytes, ...] = ()
 
 
-@dataclass(slots=True)
-class _Running:
-    """An attempt while it takes its locks; `has_failed` stops those that still wait."""
+class Decision(NamedTuple):
+    """What a transaction does, once it has its locks and has read what it needs.
 
-    attempt: Attempt
-    deadline_ns: int
-    has_failed: bool = False
-    renewal: Timer | None = None
+    Attributes:
+        answers: For its caller.
+        commits: The intents are applied. Otherwise nothing is written, but the answers still hold.
+        writes: Rows that the coordinator computed, by the prefix of a locked partition that has no
+            intent. They are stored in the record, so together they must fit into one row.
+    """
+
+    answers: list[bytes]
+    commits: bool
+    writes: Mapping[bytes, Sequence[Record]] = MappingProxyType({})
+
+
+class _AbortedError(Exception):
+    """The attempt has lost a lock or could not get one; another attempt may succeed."""
+
+
+class Locks:
+    """One attempt of a transaction, while it takes its locks and reads.
+
+    Attributes:
+        held: The stamp of each lock, by partition prefix.
+        has_failed: Stops the LOCKs that still wait.
+    """
+
+    def __init__(
+        self, transactions: "Transactions", attempt: Attempt, deadline_ns: int
+    ) -> None:
+        self._transactions = transactions
+        self.attempt = attempt
+        self.deadline_ns = deadline_ns
+        self.lease_ms = LEASE_MS
+        self.held: dict[bytes, int] = {}
+        self.has_failed = False
+        self.renewal: Timer | None = None
+
+    async def run(self, programs: Sequence[Program]) -> list[bytes]:
+        """Lock the programs' partitions, run them there, and return their answers.
+
+        What a program writes becomes its partition's intent. On a partition that an earlier call
+        has locked, programs may only read, and do not see that intent.
+
+        Raises:
+            AnelError: The transaction must end, and has done nothing.
+        """
+        return await self._transactions.run_locked(self, _by_partition(programs))
+
+
+Body: TypeAlias = Callable[[Locks], Coroutine[Signal[Any], None, Decision]]
+"""The work of one attempt. It may be called again, and must have no effect but its `Decision`."""
 
 
 class Transactions:
     """Runs programs on several partitions of serial tables as one strictly serializable step.
 
     The programs of one transaction must touch different rows: none sees another's writes. Their
-    evaluators must call `require_unlocked`, and their tables need a due index (`Door.due_rows`).
-    Every call names a `home` for the record: the prefix of a partition in a table with one blob as
-    its clustering key and with a due index, which is never dropped or truncated.
+    tables need a due index (`Door.due_rows`). Every call names a `home` for its records: the id of
+    a table with one blob as its partition key and with a due index. That table is never dropped,
+    and a transaction whose tables can be truncated must use only that one.
     """
 
-    def __init__(self, services: Services, programs: ProgramRunner) -> None:
+    def __init__(
+        self, services: Services, programs: ProgramRunner, leadership: Leadership
+    ) -> None:
         self._services = services
         self._env = services.env
         self._programs = programs
+        self._leadership = leadership
         self.counters = TransactionCounters()
 
     def run(
@@ -115,7 +174,15 @@ class Transactions:
         Either way the answers are those of one instant. Conflicts are waited out or retried, so
         the programs and `should_commit` may run more than once.
         """
-        self._start(programs, partial(self._transact, home, should_commit), done)
+        body = partial(_all_at_once, programs, should_commit)
+        writes = any(program.writes for program in programs)
+        self._start(partial(self._transact, home, body), done, writes=writes)
+
+    def run_stepwise(
+        self, home: bytes, body: Body, done: Callable[[TransactionResult], None]
+    ) -> None:
+        """Run a transaction that learns from what it reads which partitions it needs."""
+        self._start(partial(self._transact, home, body), done, writes=True)
 
     def read(
         self,
@@ -124,42 +191,36 @@ class Transactions:
         done: Callable[[TransactionResult], None],
     ) -> None:
         """Run programs that write nothing at one instant; it locks only if a row changes."""
-        self._start(programs, partial(self._read, home), done)
+        self._start(partial(self._read, home, programs), done, writes=False)
 
     def _start(
         self,
-        programs: Sequence[Program],
-        work: Callable[[list[_Partition]], Coroutine[Signal[Any], None, TransactionResult]],
+        work: Callable[[], Coroutine[Signal[Any], None, TransactionResult]],
         done: Callable[[TransactionResult], None],
+        *,
+        writes: bool,
     ) -> None:
-        services, partitions = self._services, _by_partition(programs)
-        writes = any(program.writes for program in programs)
+        services = self._services
         done = services.request_counts.count("writes" if writes else "reads", done)
-        if (refusal := self._refusal(partitions)) is not None:
+        if (refusal := check_load(services)) is not None:
             done(refusal)
             return
         services.in_flight += 1
 
         async def run() -> None:
-            answers = await work(partitions)
+            answers = await work()
             services.in_flight -= 1
             done(answers)
 
         Flow(self._env, run)
 
-    def _refusal(self, partitions: list[_Partition]) -> AnelError | None:
-        if len(partitions) > TRANSACTION_PARTITIONS_MAX:
-            most = TRANSACTION_PARTITIONS_MAX
-            return InvalidRequest(f"a transaction may use at most {most} partitions")
-        steps = (
-            program_of(Read(each.calls), each.prefix, each.suffixes) for each in partitions
-        )
-        return next(filter(None, (check_limits(self._services, step) for step in steps)), None)
-
     # ------------------------------------------------------------------ reads without locks
 
-    async def _read(self, home: bytes, partitions: list[_Partition]) -> TransactionResult:
+    async def _read(self, home: bytes, programs: Sequence[Program]) -> TransactionResult:
         """Read twice. If no version changed, the rows were all so between the two rounds."""
+        partitions = _by_partition(programs)
+        if (refusal := _refusal(partitions, len(partitions))) is not None:
+            return refusal
         deadline_ns = self._env.now_ns() + REREAD_WITHIN_MS * _NS
         first = await self._read_round(partitions)
         if isinstance(first, AnelError):
@@ -172,147 +233,191 @@ class Transactions:
         is_unchanged = all(a.stamp == b.stamp for a, b in zip(first, second, strict=True))
         if is_unchanged and self._env.now_ns() < deadline_ns:
             return _in_order(partitions, first)
-        return await self._transact(home, lambda _: False, partitions)
+        return await self._transact(home, partial(_all_at_once, programs, lambda _: False))
 
     async def _read_round(self, partitions: list[_Partition]) -> list[Result] | AnelError:
-        asked = [
-            self._step(Read(each.calls), each.prefix, each.suffixes) for each in partitions
-        ]
         results = []
-        for signal in asked:
-            answer = await signal
-            if isinstance(answer, AnelError):
-                return answer
-            results.append(decode_result(answer))
+        for wave in _waves(partitions):
+            asked = [self._step(Read(each.calls), each.prefix, each.suffixes) for each in wave]
+            for signal in asked:
+                answer = await signal
+                if isinstance(answer, AnelError):
+                    return answer
+                results.append(decode_result(answer))
         return results
 
     # ------------------------------------------------------------------ two-phase commit
 
-    async def _transact(
-        self,
-        home: bytes,
-        should_commit: Callable[[list[bytes]], bool],
-        partitions: list[_Partition],
-    ) -> TransactionResult:
+    async def _transact(self, home: bytes, body: Body) -> TransactionResult:
         services, env = self._services, self._env
-        deadline_ns = env.now_ns() + TRANSACTION_TIMEOUT_MS * _NS
+        began_ns, timeout_ms = env.now_ns(), TRANSACTION_TIMEOUT_MS
         age = services.clock.now()
-        while env.now_ns() < deadline_ns:
-            began_ms = env.wall_us() // 1000
-            attempt = Attempt(age, services.self_id, services.clock.now(), began_ms, home)
-            answers = await self._try(_Running(attempt, deadline_ns), should_commit, partitions)
+        while env.now_ns() < began_ns + timeout_ms * _NS:
+            stamp, began_ms = services.clock.now(), env.wall_us() // 1000
+            attempt = Attempt(age, services.self_id, stamp, began_ms, self._place(home, stamp))
+            locks = Locks(self, attempt, began_ns + TRANSACTION_TIMEOUT_MS * _NS)
+            answers = await self._try(locks, body)
             if answers is not None:
                 return answers
+            timeout_ms = (locks.deadline_ns - began_ns) // _NS
             self.counters.retries += 1
         return Overloaded("the transaction did not get its locks in time: nothing was done")
 
-    async def _try(
-        self,
-        running: _Running,
-        should_commit: Callable[[list[bytes]], bool],
-        partitions: list[_Partition],
-    ) -> TransactionResult | None:
+    def _place(self, home: bytes, stamp: int) -> bytes:
+        """Choose a partition for an attempt's record, if possible one that this node leads."""
+        # The braces keep it apart from every hash tag of Redis.
+        name = b"{%x-%b}" % (stamp, self._services.self_id.hex().encode())
+        for choice in range(_PLACES_TRIED):
+            key = b"%b%x" % (name, choice)
+            prefix = prefix_of(home, murmur3_token(key), key)
+            if self._leadership.leader_of(prefix):
+                return prefix
+        return prefix_of(home, murmur3_token(name), name)
+
+    async def _try(self, locks: Locks, body: Body) -> TransactionResult | None:
         """Make one attempt; None means that it was aborted, and another may succeed."""
-        attempt = running.attempt
-        self._renew_later(running)
-        results = await gather(
-            self._env, [partial(self._lock, running, each) for each in partitions]
-        )
-        if running.renewal is not None:
-            running.renewal.cancel()
-        granted = [each for each in results if isinstance(each, Result)]
-        held = {
-            partition.prefix: result.stamp
-            for partition, result in zip(partitions, results, strict=True)
-            if isinstance(result, Result)
-        }
-        if len(held) < len(partitions):
-            await self._finish_all(attempt, held, commits=False)
-            return next((each for each in results if isinstance(each, AnelError)), None)
-        answers = _in_order(partitions, granted)
-        commits = should_commit(answers)
+        attempt = locks.attempt
+        decision = await self._decide(locks, body)
+        if not isinstance(decision, Decision):
+            await self._finish_all(attempt, locks.held)
+            return decision
         # An attempt that writes nothing must commit too, because a wound may have taken a lock.
-        decision = await self._commit(running, held if commits else {})
-        if isinstance(decision, OutcomeUnknown):
-            return decision if commits else Overloaded(_NO_DECISION)
-        if isinstance(decision, AnelError) or decision is State.ABORTED:
-            await self._finish_all(attempt, held, commits=False)
-            return decision if isinstance(decision, AnelError) else None
-        if not commits:
-            await self._finish_all(attempt, held, commits=False)
-            return answers
+        writes = {prefix: list(records) for prefix, records in decision.writes.items()}
+        commit = (
+            Commit(attempt, locks.held, writes) if decision.commits else Commit(attempt, {})
+        )
+        state = await self._commit(commit, locks.deadline_ns)
+        if isinstance(state, OutcomeUnknown):
+            return state if decision.commits else Overloaded(_NO_DECISION)
+        if isinstance(state, AnelError) or state is State.ABORTED:
+            await self._finish_all(attempt, locks.held)
+            return state if isinstance(state, AnelError) else None
+        if not decision.commits:
+            await self._finish_all(attempt, locks.held)
+            return decision.answers
         # Scans do not wait for locks, so the client is answered only once the rows are written.
-        while not await self._finish_all(attempt, held, commits=True):
-            if self._env.now_ns() >= running.deadline_ns:
+        while not await self._finish_all(attempt, locks.held, writes):
+            if self._env.now_ns() >= locks.deadline_ns:
                 return _unknown()
             await pause(self._env, RETRY_MS)
         # If this fails, the sweeper closes the record.
         self._submit(program_of(Close(attempt), attempt.home), lambda _: None)
         self.counters.committed += 1
-        return answers
+        return decision.answers
 
-    async def _lock(
-        self, running: _Running, partition: _Partition
-    ) -> Result | AnelError | None:
-        """Lock a partition; None means that the attempt has to be aborted and retried."""
-        wounded = None
-        while not running.has_failed and self._env.now_ns() < running.deadline_ns:
-            step = TakeLock(running.attempt, partition.calls, wounded)
-            answer = await self._step(step, partition.prefix, partition.suffixes)
+    async def _decide(self, locks: Locks, body: Body) -> Decision | AnelError | None:
+        """Run an attempt's body, and keep its lease alive meanwhile."""
+        self._renew_later(locks)
+        try:
+            return await body(locks)
+        except _AbortedError:
+            return None
+        except Exception as error:  # noqa: BLE001 - It fails this transaction, nothing else.
+            return fault(error)
+        finally:
+            if locks.renewal is not None:
+                locks.renewal.cancel()
+
+    async def run_locked(self, locks: Locks, partitions: list[_Partition]) -> list[bytes]:
+        """Do `Locks.run`."""
+        new = sum(each.prefix not in locks.held for each in partitions)
+        if (refusal := _refusal(partitions, len(locks.held) + new)) is not None:
+            raise refusal
+        locks.lease_ms += new * _LEASE_MS_PER_LOCK
+        locks.deadline_ns += new * _LEASE_MS_PER_LOCK * _NS
+        granted = []
+        for wave in _waves(partitions):
+            results = await gather(
+                self._env, [partial(self._lock, locks, each) for each in wave]
+            )
+            granted += [each for each in results if isinstance(each, Result)]
+            if not all(isinstance(each, Result) for each in results):
+                errors = (each for each in results if isinstance(each, AnelError))
+                raise next(errors, _AbortedError())
+        return _in_order(partitions, granted)
+
+    async def _lock(self, locks: Locks, partition: _Partition) -> Result | AnelError | None:
+        """Lock a partition unless it is held; None means that the attempt must be retried."""
+        attempt, prefix, wounded = locks.attempt, partition.prefix, None
+        while not locks.has_failed and self._env.now_ns() < locks.deadline_ns:
+            step: Step = TakeLock(attempt, partition.calls, wounded, locks.lease_ms)
+            if prefix in locks.held:
+                step = Use(attempt, partition.calls)
+            answer = await self._step(step, prefix, partition.suffixes)
             if isinstance(answer, Locked):
                 wounded = None
                 continue
             if isinstance(answer, AnelError):
-                running.has_failed = True
+                locks.has_failed = True
                 return None if isinstance(answer, OutcomeUnknown) else answer
             result = decode_result(answer)
-            if result.younger is None:
-                return result
-            # The next LOCK goes out before the wound ends, so it is queued when the lock is free.
-            wounded = result.younger
-            self.counters.wounds += 1
-            Flow(self._env, partial(self._evict, wounded, partition.prefix, if_lapsed=False))
+            if result.is_lost:
+                locks.has_failed = True
+            elif result.younger is None:
+                locks.held.setdefault(prefix, result.stamp)
+                # A later lock of the same attempt means that the first one was taken away.
+                return result if locks.held[prefix] == result.stamp else None
+            else:
+                # The next LOCK goes out before the wound ends, and is queued when the lock is free.
+                wounded = result.younger
+                self.counters.wounds += 1
+                Flow(self._env, partial(self._evict, wounded, prefix, if_lapsed=False))
         return None
 
-    def _renew_later(self, running: _Running) -> None:
+    def _renew_later(self, locks: Locks) -> None:
         def renewed(answer: bytes | AnelError) -> None:
             if isinstance(answer, bytes) and decode_status(answer).state is not State.OPEN:
-                running.has_failed = True
+                locks.has_failed = True
 
         def renew() -> None:
-            self._renew_later(running)
-            self._submit(program_of(Renew(running.attempt), running.attempt.home), renewed)
+            self._renew_later(locks)
+            self._submit(program_of(Renew(locks.attempt), locks.attempt.home), renewed)
 
-        running.renewal = self._env.set_timer(RENEW_MS, renew)
+        locks.renewal = self._env.set_timer(RENEW_MS, renew)
 
-    async def _commit(self, running: _Running, locks: dict[bytes, int]) -> State | AnelError:
+    async def _commit(self, commit: Commit, deadline_ns: int) -> State | AnelError:
         """Decide to commit. After a step with an unknown outcome only the record can answer."""
         is_unsure = False
         while True:
-            status = await self._on_record(Commit(running.attempt, locks))
+            status = await self._on_record(commit)
             if isinstance(status, Status):
-                return _unknown() if status.state is State.FORGOTTEN else status.state
+                if status.state is not State.FORGOTTEN:
+                    return status.state
+                return _unknown() if is_unsure else State.ABORTED
             is_unsure = is_unsure or not isinstance(status, _NOTHING_WAS_DONE)
             if not is_unsure:
                 return status
-            if self._env.now_ns() >= running.deadline_ns:
+            if self._env.now_ns() >= deadline_ns:
                 return _unknown()
             await pause(self._env, RETRY_MS)
 
     async def _finish_all(
-        self, attempt: Attempt, locks: dict[bytes, int], *, commits: bool
+        self,
+        attempt: Attempt,
+        locks: dict[bytes, int],
+        writes: dict[bytes, list[Record]] | None = None,
     ) -> bool:
-        """Finish an attempt on its partitions; return whether all are known to be finished."""
-        asked = [
-            (prefix, self._step(Finish(attempt, stamp if commits else None), prefix))
-            for prefix, stamp in locks.items()
-        ]
-        is_dropped = self._services.schema.is_dropped
-        finished = [
-            isinstance(await signal, bytes) or is_dropped(prefix[:TABLE_SIZE])
-            for prefix, signal in asked
-        ]
-        return all(finished)
+        """Finish an attempt on its partitions; return whether all are known to be finished.
+
+        Args:
+            writes: Those of its record if it has committed; None if it has not.
+        """
+        is_dropped, is_finished = self._services.schema.is_dropped, True
+        for wave in _waves(list(locks)):
+            asked = [
+                self._step(
+                    Finish(attempt, None)
+                    if writes is None
+                    else Finish(attempt, locks[prefix], writes.get(prefix, [])),
+                    prefix,
+                )
+                for prefix in wave
+            ]
+            for prefix, signal in zip(wave, asked, strict=True):
+                is_finished &= isinstance(await signal, bytes) or is_dropped(
+                    prefix[:TABLE_SIZE]
+                )
+        return is_finished
 
     # ------------------------------------------------------------------ wounds and recovery
 
@@ -331,7 +436,8 @@ class Transactions:
         """Abort a lock's holder unless it has committed, and finish it here as its record says."""
         status = await self._on_record(Abort(holder, if_lapsed))
         if isinstance(status, Status) and status.state is not State.OPEN:
-            await self._step(Finish(holder, status.locks.get(prefix)), prefix)
+            finish = Finish(holder, status.locks.get(prefix), status.writes.get(prefix, []))
+            await self._step(finish, prefix)
 
     async def _complete(self, attempt: Attempt) -> None:
         """Finish and close a committed attempt."""
@@ -340,7 +446,7 @@ class Transactions:
         if (
             isinstance(status, Status)
             and status.state is State.COMMITTED
-            and await self._finish_all(attempt, status.locks, commits=True)
+            and await self._finish_all(attempt, status.locks, status.writes)
         ):
             await self._on_record(Close(attempt))
 
@@ -371,9 +477,30 @@ class Transactions:
 
 def is_lock_or_record(key: bytes, value: bytes) -> bool:
     """Return whether a due row is a transaction's, which `Transactions.recover` handles."""
-    return (
-        lock_in(value) is not None if suffix_in(key) == STATIC else status_in(value) is not None
+    return suffix_in(key) == STATIC and (lock_in(value) or status_in(value)) is not None
+
+
+async def _all_at_once(
+    programs: Sequence[Program], should_commit: Callable[[list[bytes]], bool], locks: Locks
+) -> Decision:
+    answers = await locks.run(programs)
+    return Decision(answers, should_commit(answers))
+
+
+def _refusal(partitions: list[_Partition], count: int) -> AnelError | None:
+    """Return an error if a step is too large, or `count` partitions are too many."""
+    if count > TRANSACTION_PARTITIONS_MAX:
+        return InvalidRequest(
+            f"a transaction may use at most {TRANSACTION_PARTITIONS_MAX} partitions"
+        )
+    sizes = (
+        (len(each.suffixes), sum(len(call[1]) for call in each.calls)) for each in partitions
     )
+    return next(filter(None, starmap(check_size, sizes)), None)
+
+
+def _waves(items: list[T]) -> list[list[T]]:
+    return [items[at : at + _WAVE] for at in range(0, len(items), _WAVE)]
 
 
 def _unknown() -> OutcomeUnknown:

@@ -1,10 +1,10 @@
 r"""The lock of a partition, and the queue in which programs wait for it at the group's leader.
 
 The lock is the hidden cell `\0lock` in the partition's static row, so it also covers rows that do
-not exist yet. An evaluator whose rows take part in transactions starts with `require_unlocked`.
+not exist yet. The leader calls `require_unlocked` before it evaluates any other program.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import Generic, NamedTuple, TypeAlias, TypeVar
 
 import msgspec
@@ -12,6 +12,7 @@ import msgspec
 from anel.data import row
 from anel.data.mutation import STATIC
 from anel.derived.due_index import due_cell
+from anel.derived.locked_partitions import LOCK, lock_cell
 from anel.limits import LOCK_WAIT_MS
 from anel.programs.rows import Rows
 from anel.storage.store import Record
@@ -19,8 +20,6 @@ from anel.storage.store import Record
 T = TypeVar("T")
 Priority: TypeAlias = tuple[int, bytes, int]
 """Orders attempts: the lesser one is older, and may wound the other."""
-
-LOCK = b"\0lock"  # On disk: never change.
 
 
 class Attempt(msgspec.Struct, frozen=True, array_like=True):
@@ -31,7 +30,7 @@ class Attempt(msgspec.Struct, frozen=True, array_like=True):
         origin: The coordinator's node id.
         stamp: The coordinator's hybrid clock when this attempt began.
         began_ms: Its wall clock at that moment.
-        home: The store prefix of the partition that holds the attempt's record.
+        home: The store prefix of the partition whose static row is the attempt's record.
     """
 
     age: int
@@ -74,25 +73,19 @@ class LockedError(Exception):
 _decode_lock = msgspec.msgpack.Decoder(Lock).decode
 
 
-def _lock_cell(static_row: bytes) -> row.Entry | None:
-    if not static_row:
-        return None
-    return row.live(row.decode(static_row), now_ms=0).cells.get((LOCK, b""))
-
-
 def lock_in(static_row: bytes) -> Lock | None:
     """Return the lock that a partition's raw static row holds, if any."""
-    cell = _lock_cell(static_row)
+    cell = lock_cell(static_row)
     return None if cell is None else _decode_lock(cell.value)
 
 
-def require_unlocked(rows: Mapping[bytes, bytes]) -> None:
+def require_unlocked(rows: Rows) -> None:
     """Make the running program wait if a transaction holds its partition.
 
     Raises:
         LockedError: The partition is locked.
     """
-    if isinstance(rows, Rows) and _lock_cell(rows.read(STATIC)) is not None:
+    if lock_cell(rows.read(STATIC)) is not None:
         raise LockedError
 
 
@@ -106,6 +99,11 @@ def unlocked(timestamp: int) -> Record:
     """Return the record that releases a lock."""
     tombstone = row.tombstone(LOCK, timestamp, timestamp)
     return STATIC, row.encode([tombstone, due_cell(None, timestamp)])
+
+
+def takes_lock(records: Iterable[Record]) -> bool:
+    """Return whether a program's writes lock its partition."""
+    return any(suffix == STATIC and lock_cell(value) is not None for suffix, value in records)
 
 
 def releases_lock(records: Iterable[Record]) -> bool:

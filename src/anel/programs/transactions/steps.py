@@ -1,8 +1,9 @@
 r"""The steps of a transaction, as programs of the language TRANSACTION.
 
-An attempt's *record* is a row with the hidden cell `\0record`. There is no BEGIN: the first step
-that reaches the record creates it, also to abort. All records but committed ones expire. An attempt
-may therefore commit only while it is young enough that a record of its abort would still be there.
+An attempt's *record* is the hidden cell `\0record` in the static row of a partition of its own.
+There is no BEGIN: the first step that reaches the record creates it, also to abort. All records but
+committed ones expire, and a truncation removes them. An attempt may therefore commit only while a
+record of its abort would still be there.
 """
 
 from collections.abc import Mapping
@@ -12,8 +13,7 @@ from typing import TypeAlias
 import msgspec
 
 from anel.data import row
-from anel.data.mutation import ROW, STATIC, restamp_record, stamp_of_record
-from anel.data.types.scalars import BLOB
+from anel.data.mutation import STATIC, restamp_record, stamp_of_record
 from anel.derived.due_index import due_cell
 from anel.errors import NotSupported
 from anel.programs.program import Evaluator, Language, Moment, Outcome, Program
@@ -45,7 +45,7 @@ class State(IntEnum):
     COMMITTED = 1
     DONE = 2  # Committed, and every partition has finished.
     ABORTED = 3
-    FORGOTTEN = 4  # Never stored: the attempt is so old that its record may have expired.
+    FORGOTTEN = 4  # Never stored: its record may have expired, or have been truncated.
 
 
 class Status(msgspec.Struct, frozen=True, array_like=True):
@@ -54,26 +54,30 @@ class Status(msgspec.Struct, frozen=True, array_like=True):
     Attributes:
         locks: Of a committed attempt, the stamp of each lock by partition prefix.
         lease_ms: Of an open one, until when the sweeper leaves it alone.
+        writes: Of a committed one, the rows that its coordinator computed, by partition prefix.
     """
 
     attempt: Attempt
     state: State
     locks: dict[bytes, int] = {}
     lease_ms: int = 0
+    writes: dict[bytes, list[Record]] = {}
 
 
 class Result(msgspec.Struct, frozen=True, array_like=True):
-    """The answer of LOCK and READ.
+    """The answer of LOCK, READ and USE.
 
     Attributes:
         answers: Of the door's programs.
         stamp: The new lock's; of READ, the version of the rows read.
         younger: Set instead if a younger attempt holds the lock, which the caller should wound.
+        is_lost: Set instead if USE finds that the attempt was wounded.
     """
 
     answers: list[bytes] = []
     stamp: int = 0
     younger: Attempt | None = None
+    is_lost: bool = False
 
 
 class _Step(msgspec.Struct, frozen=True, array_like=True):
@@ -92,13 +96,26 @@ class TakeLock(_Step, frozen=True, tag=1):
     attempt: Attempt
     calls: list[Call]
     wounded: Attempt | None = None
+    lease_ms: int = LEASE_MS
+
+
+class Use(_Step, frozen=True, tag=7):
+    """Run programs that write nothing on a partition that the attempt has locked."""
+
+    attempt: Attempt
+    calls: list[Call]
 
 
 class Finish(_Step, frozen=True, tag=2):
-    """FINISH: release the attempt's lock, and apply its intent if it has the committed stamp."""
+    """FINISH: release the attempt's lock. If it has the committed stamp, first apply its intent.
+
+    Attributes:
+        writes: The record's rows for this partition, which take the place of an intent.
+    """
 
     attempt: Attempt
     committed_stamp: int | None
+    writes: list[Record] = []
 
 
 class Renew(_Step, frozen=True, tag=3):
@@ -112,6 +129,7 @@ class Commit(_Step, frozen=True, tag=4):
 
     attempt: Attempt
     locks: dict[bytes, int]
+    writes: dict[bytes, list[Record]] = {}
 
 
 class Abort(_Step, frozen=True, tag=5):
@@ -128,7 +146,7 @@ class Close(_Step, frozen=True, tag=6):
 
 
 RecordStep: TypeAlias = Renew | Commit | Abort | Close
-Step: TypeAlias = Read | TakeLock | Finish | RecordStep
+Step: TypeAlias = Read | TakeLock | Use | Finish | RecordStep
 
 _encode = msgspec.msgpack.encode
 _decode_step = msgspec.msgpack.Decoder(Step).decode
@@ -154,7 +172,7 @@ def evaluate(
     rows: Mapping[bytes, bytes],
     moment: Moment,
 ) -> Outcome:
-    """Evaluate one step; `evaluators` run the doors' programs within LOCK and READ."""
+    """Evaluate one step; `evaluators` run the doors' programs within LOCK, READ and USE."""
     if not isinstance(rows, Rows):
         raise NotSupported("transactions need a ring that agrees by Raft groups")
     step: Step = _decode_step(payload)
@@ -165,6 +183,12 @@ def evaluate(
             return Outcome(_encode(Result(answers, version_of(rows))))
         case TakeLock():
             return _lock(evaluators, step, rows, moment)
+        case Use():
+            held = lock_in(rows.read(STATIC))
+            if held is None or held.attempt != step.attempt:
+                return Outcome(_encode(Result(is_lost=True)))
+            answers, _ = _run(evaluators, step.calls, rows, moment)
+            return Outcome(_encode(Result(answers, held.stamp)))
         case Finish():
             return _finish(step, rows, moment)
         case _:
@@ -176,7 +200,8 @@ def version_of(rows: Rows) -> int:
 
     The greatest timestamp alone would not do: a row from the future would hide its neighbours.
     """
-    return (rows.newest + sum(row.stamp_of(raw) for raw in rows.values() if raw)) % (1 << 63)
+    stamps = sum(row.stamp_of(raw) for raw in rows.values() if raw)
+    return (rows.newest + stamps + rows.truncated_at) % (1 << 63)
 
 
 def _run(
@@ -198,7 +223,7 @@ def _lock(
     answers, intent = _run(evaluators, step.calls, rows, moment)
     # The lease counts from the attempt's start. Counted from now, each attempt that a dead node
     # left in the queue would hold the partition for another second.
-    record = locked(Lock(attempt, moment.timestamp, intent), attempt.began_ms + LEASE_MS)
+    record = locked(Lock(attempt, moment.timestamp, intent), attempt.began_ms + step.lease_ms)
     return Outcome(_encode(Result(answers, moment.timestamp)), (record,))
 
 
@@ -206,10 +231,14 @@ def _finish(step: Finish, rows: Rows, moment: Moment) -> Outcome:
     held = lock_in(rows.read(STATIC))
     if held is None or held.attempt != step.attempt:
         return Outcome(b"")
-    now = moment.timestamp
-    intent = held.intent if held.stamp == step.committed_stamp else []
+    now, planned = moment.timestamp, held.stamp
+    intent = (step.writes or held.intent) if held.stamp == step.committed_stamp else []
+    if step.writes:
+        # The coordinator's stamp is above all rows that it read, and so must this one be.
+        planned = max(stamp_of_record(*record) for record in step.writes)
+        rows.newest = max(rows.newest, planned)
     # A purge may have passed the time of the LOCK, so the rows are stamped as written now.
-    shift = now - held.stamp
+    shift = now - planned
     records = [
         (suffix, restamp_record(suffix, value, stamp_of_record(suffix, value) + shift, now))
         for suffix, value in intent
@@ -219,15 +248,14 @@ def _finish(step: Finish, rows: Rows, moment: Moment) -> Outcome:
 
 def _update_record(step: RecordStep, rows: Rows, moment: Moment) -> Outcome:
     attempt = step.attempt
-    suffix = ROW + BLOB.sort_key(attempt.stamp.to_bytes(8, "big") + attempt.origin)
-    before = status_in(rows.read(suffix)) or Status(attempt, State.OPEN)
-    after = next_status(step, before, moment.now_ms)
+    before = status_in(rows.read(STATIC)) or Status(attempt, State.OPEN)
+    after = next_status(step, before, moment.now_ms, rows.truncated_at)
     if after == before or after.state is State.FORGOTTEN:
         return Outcome(_encode(after))
-    return Outcome(_encode(after), ((suffix, _record_row(after, moment)),))
+    return Outcome(_encode(after), ((STATIC, _record_row(after, moment)),))
 
 
-def next_status(step: RecordStep, status: Status, now_ms: int) -> Status:
+def next_status(step: RecordStep, status: Status, now_ms: int, truncated_at: int = 0) -> Status:
     """Return a record after a step. An attempt without a record is open, with no lease."""
     attempt = step.attempt
     if isinstance(step, Close):
@@ -237,7 +265,7 @@ def next_status(step: RecordStep, status: Status, now_ms: int) -> Status:
     if isinstance(step, Abort):
         is_spared = step.if_lapsed and now_ms < status.lease_ms
         return status if is_spared else Status(attempt, State.ABORTED)
-    if now_ms > attempt.began_ms + COMMIT_WITHIN_MS:
+    if now_ms > attempt.began_ms + COMMIT_WITHIN_MS or attempt.stamp <= truncated_at:
         # Even a record of an abort proves nothing by now: it may have been written for a delayed
         # lock, after the record of a commit had expired.
         return Status(attempt, State.FORGOTTEN)
@@ -245,7 +273,8 @@ def next_status(step: RecordStep, status: Status, now_ms: int) -> Status:
         return status
     if isinstance(step, Renew):
         return Status(attempt, State.OPEN, lease_ms=now_ms + LEASE_MS)
-    return Status(attempt, State.COMMITTED if step.locks else State.DONE, step.locks)
+    state = State.COMMITTED if step.locks else State.DONE
+    return Status(attempt, state, step.locks, writes=step.writes)
 
 
 def _record_row(status: Status, moment: Moment) -> bytes:

@@ -30,6 +30,7 @@ from anel.data.mutation import (
     FIRST_ROW_KIND,
     PREFIX_HEAD_SIZE,
     ROW,
+    STATIC,
     TABLE_SIZE,
     decode_deletion,
     encode,
@@ -355,7 +356,7 @@ def _is_held(table: Table, key: bytes, raw: bytes, now_ms: int) -> bool:
     if table.row_expiry is None:
         return row.live(row.decode(raw), now_ms).exists
     suffix = suffix_in(key)
-    if table.has_elements and suffix != head_suffix(suffix):
+    if table.has_elements and (suffix == STATIC or suffix != head_suffix(suffix)):
         return False
     return bool(table.row_expiry.resolved(row.decode(raw), now_ms))
 

@@ -12,7 +12,7 @@ from anel.doors.kit.schema_port import SchemaPort
 from anel.env import Address, Callback, NodeId, Timer
 from anel.membership.endpoint import Standing
 from anel.node.node import Node
-from anel.node.own_states import Feature, nodes_without
+from anel.node.own_states import Feature
 from anel.programs.port import ProgramRunnerPort
 from anel.registry import load
 from anel.ring.ring_view import RingView
@@ -71,9 +71,12 @@ class DoorBackend:
 
     def all_nodes_support(self, feature: str) -> bool:
         """Return whether every node that owns tokens runs a release with a feature."""
-        node = self._node
-        holders = holders_in(node.ring.view) if node.ring.is_formed else ()
-        return not nodes_without(Feature[feature], holders, node.membership)
+        return self._node.history.all_support(Feature[feature])
+
+    @property
+    def is_upgraded(self) -> bool:
+        """An earlier release has served this ring."""
+        return self._node.history.is_upgraded
 
     @property
     def ring_id(self) -> bytes:

@@ -14,7 +14,7 @@ from random import Random
 from typing import ClassVar
 
 from anel.data.dynamodb_rows import KEYSPACE
-from anel.data.mutation import FIRST_ROW_KIND, STATIC, suffix_in
+from anel.data.mutation import FIRST_ROW_KIND, suffix_in
 from anel.data.schema.schema import AWS
 from anel.doors.aws.dynamodb.streams.outbox import outbox_in
 from anel.doors.aws.errors import AwsError
@@ -181,10 +181,10 @@ def _is_throttled(response: Response) -> bool:
 
 def _work_in(suffix: bytes, value: bytes) -> str:
     """Name the work that a raw row still waits for, if any."""
-    if suffix == STATIC:
-        return "a lock" if lock_in(value) else ""
     if suffix[0] < FIRST_ROW_KIND:
         return ""
+    if lock_in(value):
+        return "a lock"
     if (status := status_in(value)) is not None and status.state is State.COMMITTED:
         return "a committed record"
     return "an outbox" if outbox_in(value) else ""

@@ -84,7 +84,10 @@ class FakeDoorCalls:
 
 
 class FakeNode:
-    """A `Backend` of one node, with time that the test moves."""
+    """A `Backend` of one node, with time that the test moves.
+
+    It has no transactions across hash tags, like a ring that is being upgraded.
+    """
 
     def __init__(self, passwords: Passwords = "off") -> None:
         self.logins = Logins(self, Roles(), self, passwords=passwords, cost=Cost(log2_n=4))
@@ -112,7 +115,8 @@ class FakeNode:
             found_tables=self._found_tables,
         )
         self.founded: dict[str, schema.Table] = {}
-        self.is_database_0_single = False
+        self.is_database_0_single = self.is_upgraded = False
+        self.uses_raft = True
         self.down: list[int] = []
 
     def places(self, door: str) -> list[NodePlace]:
@@ -129,7 +133,7 @@ class FakeNode:
         ]
 
     def all_nodes_support(self, feature: str) -> bool:
-        return not self.is_beside_old
+        return not self.is_beside_old and feature != "REDIS_TRANSACTIONS"
 
     def table(self, keyspace: str, name: str) -> schema.Table | None:
         return self.redis if (keyspace, name) == ("redis", "data") else self.founded.get(name)

@@ -66,12 +66,10 @@ def test_the_first_error_is_the_reply() -> None:
     assert plan.reply([b":1\r\n", b"-ERR x\r\n"]) == b"-ERR x\r\n"
 
 
-def test_tags_that_may_not_differ_are_refused_with_what_to_do() -> None:
-    with pytest.raises(
-        InvalidRequest,
-        match=r"RENAME: all keys must have the same hash tag.* \{user1\}name.*redis://host/1",
-    ):
-        plan_of([b"rename", b"a", b"b"], [b"a", b"b"], writes=True)
+def test_a_command_that_needs_several_tags_at_once_is_one_part() -> None:
+    plan = plan_of([b"rename", b"a", b"b"], [b"a", b"b"], writes=True)
+    assert plan.is_across_tags
+    assert [part.words for part in plan.parts] == [[b"rename", b"a", b"b"]]
 
 
 def test_a_key_too_long_is_refused_before_anything_is_asked() -> None:

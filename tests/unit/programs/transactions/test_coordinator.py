@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from anel.errors import AnelError, OutcomeUnknown
+from anel.errors import AnelError, Overloaded
 from anel.flow import Signal
 from anel.programs.transactions.coordinator import Transactions
 from anel.programs.transactions.steps import Commit, Finish
@@ -88,7 +88,7 @@ def test_an_attempt_that_is_too_old_for_its_record_cannot_commit(monkeypatch):
         bank.world.run(31_000)
     held[0]()
     assert bank.world.run(3_000, lambda: bool(outcomes))
-    assert isinstance(outcomes[0], OutcomeUnknown)
+    assert isinstance(outcomes[0], Overloaded)
     assert bank.wait(bank.audit(1, (1, 2))) == [b"0", b"0"]
 
 

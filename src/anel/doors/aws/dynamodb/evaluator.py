@@ -27,7 +27,6 @@ from anel.doors.aws.dynamodb.values import Item, decode_item, encode_item, item_
 from anel.doors.aws.errors import ValidationError
 from anel.errors import CorruptData
 from anel.programs.program import Moment, Outcome
-from anel.programs.transactions.locks import require_unlocked
 
 
 class Put(msgspec.Struct, frozen=True, array_like=True, tag=0):
@@ -116,7 +115,6 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
         request = _decode_payload(payload)
     except msgspec.DecodeError as error:
         raise CorruptData(f"cannot decode a DynamoDB program: {error}") from error
-    require_unlocked(rows)
     raw = rows[request.suffix]
     if isinstance(request, Read):
         return Outcome(encode(ItemResult(read_item(raw))))

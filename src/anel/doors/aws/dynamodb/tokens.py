@@ -22,7 +22,6 @@ from anel.data.types.scalars import BLOB
 from anel.doors.kit.backend import Table
 from anel.doors.kit.ring import Ring
 from anel.programs.program import Language, Moment, Outcome, Program
-from anel.programs.transactions.locks import require_unlocked
 
 TOKEN_LASTS_MS = 10 * 60_000  # As at AWS.
 
@@ -61,19 +60,14 @@ def transactions_table(ring: Ring) -> Table:
     return ring.own_table(AWS, _TABLE, TableDefinition(_COLUMNS, serial=True))
 
 
-def home_of(table: Table, token: bytes) -> bytes:
-    """Return the prefix of a token's partition."""
-    return prefix_of(table.id, murmur3_token(token), token)
-
-
-def token_program(home: bytes, use: Use) -> Program:
+def token_program(table: Table, token: bytes, use: Use) -> Program:
+    prefix = prefix_of(table.id, murmur3_token(token), token)
     payload = msgspec.msgpack.encode(use)
-    return Program(Language.DYNAMODB_TOKEN, home, (_SUFFIX,), payload, writes=True)
+    return Program(Language.DYNAMODB_TOKEN, prefix, (_SUFFIX,), payload, writes=True)
 
 
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
     """Store a use of the token, unless an earlier one rules it out."""
-    require_unlocked(rows)
     stored = row.live(row.decode(rows[_SUFFIX]), moment.now_ms).cells.get((_CELL, b""))
     verdict = Verdict.FREE
     if stored is not None:

@@ -10,7 +10,6 @@ from anel.doors.resp.commands.command import (
 )
 from anel.doors.resp.commands.data_command import data_command
 
-_ONE_TAG = "Keys of one hash tag only."
 _BOUND_NOTE = "At most 16 MiB."
 _PER_BYTE = "O(N) for N bytes of the string"
 _FIELDS = (
@@ -67,7 +66,7 @@ COMMANDS = tuple(
             "2.6.0",
             "Combine strings bit by bit.",
             Keys(2, -1, 1),
-            _ONE_TAG,
+            "",
             "O(N) for N bytes of the longest string",
         ),
         (
@@ -111,7 +110,7 @@ COMMANDS = tuple(
             "2.8.9",
             "Estimate how many different elements were added to HyperLogLogs.",
             ALL_KEYS,
-            _ONE_TAG,
+            "",
             "O(N) for N keys",
         ),
         (
@@ -123,7 +122,7 @@ COMMANDS = tuple(
             "2.8.9",
             "Merge HyperLogLogs into one.",
             ALL_KEYS,
-            _ONE_TAG,
+            "",
             "O(N) for N keys",
         ),
     )

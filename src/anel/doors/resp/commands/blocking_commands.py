@@ -13,7 +13,6 @@ _MOVE = ("write", "denyoom", "noscript", "blocking")
 _MOVABLE = ("write", "blocking", "movablekeys")
 _KEYS = Keys(1, -2, 1)
 _IN_TURN = "Clients of one node are served in the order in which they came."
-_ONE_TAG = f"Keys of one hash tag only. {_IN_TURN}"
 
 COMMANDS = tuple(
     data_command(
@@ -26,7 +25,7 @@ COMMANDS = tuple(
         summary,
         keys,
         note,
-        spread=Spread.FIRST if keys is _KEYS else Spread.REFUSED,
+        spread=Spread.FIRST if keys is _KEYS else Spread.WHOLE,
         run=partial(blocking, at),
     )
     for group, name, arguments, arity, flags, since, summary, keys, note, at in (
@@ -63,7 +62,7 @@ COMMANDS = tuple(
             "6.2.0",
             "Move an element to another list; wait for one if there is none.",
             TWO_KEYS,
-            _ONE_TAG,
+            _IN_TURN,
             5,
         ),
         (
@@ -75,7 +74,7 @@ COMMANDS = tuple(
             "2.2.0",
             "Move the last element to the front of another list; wait for one if there is none.",
             TWO_KEYS,
-            _ONE_TAG,
+            _IN_TURN,
             3,
         ),
         (
@@ -87,7 +86,7 @@ COMMANDS = tuple(
             "7.0.0",
             "Remove and return elements of a list; wait for some if there are none.",
             CountedKeys(at=2),
-            _ONE_TAG,
+            _IN_TURN,
             1,
         ),
         (
@@ -123,7 +122,7 @@ COMMANDS = tuple(
             "7.0.0",
             "Remove and return members of a sorted set; wait for some if there are none.",
             CountedKeys(at=2),
-            _ONE_TAG,
+            _IN_TURN,
             1,
         ),
     )

@@ -81,7 +81,7 @@ COMMANDS = (
         "5.0.0",
         "Return new entries to one consumer of a group, or those it has pending.",
         StreamKeys(),
-        "Keys of one hash tag only. At most 1,000 new entries of a key at once. Who waits while "
+        "At most 1,000 new entries of a key at once. Who waits while "
         "the group or key is deleted gets `-NOGROUP`.",
         _PER_ENTRY,
         run=_reading,

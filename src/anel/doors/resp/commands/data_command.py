@@ -26,7 +26,7 @@ def data_command(
     keys: Keys,
     note: str = "",
     complexity: str = "O(1)",
-    spread: Spread = Spread.REFUSED,
+    spread: Spread = Spread.WHOLE,
     run: Callable[[MakePlan], Run] | None = None,
 ) -> Command:
     """Make a command that the step of its name does; see `Command` and `Spread`.

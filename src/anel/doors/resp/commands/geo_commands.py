@@ -9,7 +9,6 @@ from anel.doors.resp.commands.command import (
 )
 from anel.doors.resp.commands.data_command import data_command
 
-_ONE_TAG = "Keys of one hash tag only."
 _UNITS = "M | KM | FT | MI"
 _AREA = (
     "FROMMEMBER member | FROMLONLAT longitude latitude "
@@ -89,7 +88,7 @@ COMMANDS = tuple(
             "6.2.0",
             "Store the members within a circle or rectangle in another key.",
             TWO_KEYS,
-            _ONE_TAG,
+            "",
             _PER_PLACE,
         ),
         (
@@ -100,7 +99,7 @@ COMMANDS = tuple(
             "3.2.0",
             "Return the members around a place, or store them; see GEOSEARCH.",
             _AFTER_CENTER,
-            f"{_ONE_TAG} {_ANY_ORDER}",
+            _ANY_ORDER,
             _PER_PLACE,
         ),
         (
@@ -122,7 +121,7 @@ COMMANDS = tuple(
             "3.2.0",
             "Return the members around another, or store them; see GEOSEARCH.",
             _AFTER_MEMBER,
-            f"{_ONE_TAG} {_ANY_ORDER}",
+            _ANY_ORDER,
             _PER_PLACE,
         ),
         (

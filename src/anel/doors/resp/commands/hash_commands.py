@@ -10,7 +10,6 @@ from anel.doors.resp.commands.command import (
 from anel.doors.resp.commands.data_command import data_command
 
 _ADD = (*WRITE, "fast")
-_ONE_TAG = "Keys of one hash tag only."
 _PER_FIELD = "O(N) for N fields"
 
 COMMANDS = tuple(

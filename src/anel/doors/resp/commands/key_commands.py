@@ -18,8 +18,6 @@ from anel.doors.resp.commands.command import (
 from anel.doors.resp.commands.data_command import data_command
 from anel.doors.resp.plan import Spread
 
-_ONE_TAG = "Keys of one hash tag only."
-_ACROSS = "Atomic within a hash tag, not across tags."
 _FLAGS = "[NX | XX | GT | LT]"
 _PER_BYTE = "O(N) for N bytes of the string"
 _PER_VALUE_BYTE = "O(N) for N bytes of the value"
@@ -38,7 +36,7 @@ def _sorting(name: str, arguments: str, flags: tuple[str, ...], since: str) -> C
         since,
         "Return the elements of a list, set or sorted set in order, or store them.",
         StoredKeys(others=((b"LIMIT", 2), (b"GET", 1), (b"BY", 1))),
-        "Keys of one hash tag only, those of `BY` and `GET` too.",
+        "",
         "O(N*log(N)) for N elements",
     )
     categories = ("@set", "@sortedset", "@dangerous")
@@ -73,7 +71,7 @@ COMMANDS = (
                 "1.0.0",
                 "Delete keys and return how many existed.",
                 ALL_KEYS,
-                _ACROSS,
+                "",
                 PER_KEY,
                 Spread.COUNTED,
             ),
@@ -85,7 +83,7 @@ COMMANDS = (
                 "4.0.0",
                 "The same as DEL.",
                 ALL_KEYS,
-                _ACROSS,
+                "",
                 PER_KEY,
                 Spread.COUNTED,
             ),
@@ -126,17 +124,6 @@ COMMANDS = (
                 _PER_VALUE_BYTE,
             ),
             (
-                "copy",
-                "source destination [DB 0] [REPLACE]",
-                -3,
-                WRITE,
-                "6.2.0",
-                "Copy a key's value and expiry to another key.",
-                TWO_KEYS,
-                _ONE_TAG,
-                _PER_BYTE,
-            ),
-            (
                 "rename",
                 "key newkey",
                 3,
@@ -144,7 +131,7 @@ COMMANDS = (
                 "1.0.0",
                 "Rename a key.",
                 TWO_KEYS,
-                _ONE_TAG,
+                "",
                 _PER_BYTE,
             ),
             (
@@ -155,7 +142,7 @@ COMMANDS = (
                 "1.0.0",
                 "Rename a key if the new name does not exist.",
                 TWO_KEYS,
-                _ONE_TAG,
+                "",
                 _PER_BYTE,
             ),
             (

@@ -14,7 +14,7 @@ _SHOWN_MAX = 128  # As Redis: of the name, and of all words after it together.
 
 # Why, and the names, in lower case.
 LATER: dict[str, str] = {
-    f"is not supported; {DOCUMENTED}": "move swapdb",
+    f"is not supported; {DOCUMENTED}": "swapdb",
     f"is for tests of redis-server itself; {DOCUMENTED}": "debug pfdebug pfselftest",
     f"moves slots between the nodes of a Redis Cluster: use RESTORE; {DOCUMENTED}": (
         "restore-asking"

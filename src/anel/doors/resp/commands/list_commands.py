@@ -14,7 +14,6 @@ from anel.doors.resp.commands.data_command import data_command
 
 _PUSH = (*WRITE, "fast")
 _MOVABLE = (*DELETE, "movablekeys")
-_ONE_TAG = "Keys of one hash tag only."
 _PER_ELEMENT = "O(N) for N elements"
 _SHIFTS = "O(N) for N elements read; those on the shorter side are moved"
 
@@ -95,7 +94,7 @@ COMMANDS = tuple(
             "7.0.0",
             "Remove and return elements of the first list that has any.",
             CountedKeys(),
-            _ONE_TAG,
+            "",
             _PER_ELEMENT,
         ),
         (
@@ -106,7 +105,7 @@ COMMANDS = tuple(
             "6.2.0",
             "Move an element from one end of a list to an end of another, and return it.",
             TWO_KEYS,
-            _ONE_TAG,
+            "",
         ),
         (
             "rpoplpush",
@@ -116,7 +115,7 @@ COMMANDS = tuple(
             "1.2.0",
             "Move the last element of a list to the front of another, and return it.",
             TWO_KEYS,
-            _ONE_TAG,
+            "",
         ),
         ("llen", "key", 2, READ, "1.0.0", "Return the length of a list.", ONE_KEY),
         ("lindex", "key index", 3, SLOW_READ, "1.0.0", "Return an element by index.", ONE_KEY),

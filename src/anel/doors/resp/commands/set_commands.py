@@ -14,7 +14,6 @@ from anel.doors.resp.commands.command import (
 from anel.doors.resp.commands.data_command import data_command
 
 _ADD = (*WRITE, "fast")
-_ONE_TAG = "Keys of one hash tag only."
 _PER_MEMBER = "O(N) for N members"
 _PER_SET = "O(N) for N members of all sets"
 
@@ -105,7 +104,7 @@ COMMANDS = tuple(
             "1.0.0",
             "Move a member to another set.",
             TWO_KEYS,
-            _ONE_TAG,
+            "",
         ),
         (
             "sscan",
@@ -126,7 +125,7 @@ COMMANDS = tuple(
             "1.0.0",
             "Return the members that all sets have.",
             ALL_KEYS,
-            _ONE_TAG,
+            "",
             _PER_SET,
         ),
         (
@@ -137,7 +136,7 @@ COMMANDS = tuple(
             "1.0.0",
             "Return the members of all sets.",
             ALL_KEYS,
-            _ONE_TAG,
+            "",
             _PER_SET,
         ),
         (
@@ -148,7 +147,7 @@ COMMANDS = tuple(
             "1.0.0",
             "Return the members of the first set that no other has.",
             ALL_KEYS,
-            _ONE_TAG,
+            "",
             _PER_SET,
         ),
         (
@@ -159,7 +158,7 @@ COMMANDS = tuple(
             "1.0.0",
             "Store the members that all sets have.",
             ALL_KEYS,
-            _ONE_TAG,
+            "",
             _PER_SET,
         ),
         (
@@ -170,7 +169,7 @@ COMMANDS = tuple(
             "1.0.0",
             "Store the members of all sets.",
             ALL_KEYS,
-            _ONE_TAG,
+            "",
             _PER_SET,
         ),
         (
@@ -181,7 +180,7 @@ COMMANDS = tuple(
             "1.0.0",
             "Store the members of the first set that no other has.",
             ALL_KEYS,
-            _ONE_TAG,
+            "",
             _PER_SET,
         ),
         (
@@ -192,7 +191,7 @@ COMMANDS = tuple(
             "7.0.0",
             "Return how many members all sets have.",
             CountedKeys(missing=TOO_FEW_KEYS),
-            _ONE_TAG,
+            "",
             _PER_SET,
         ),
     )

@@ -15,7 +15,6 @@ from anel.doors.resp.protocol.failure import NOT_AN_INTEGER
 from anel.doors.resp.protocol.reply import error
 
 _ADD = (*WRITE, "fast")
-_ONE_TAG = "Keys of one hash tag only."
 _MOVABLE = (*SLOW_READ, "movablekeys")
 _PER_MEMBER = "O(N) for N members"
 _PER_RANK = "O(N) for N members before it"
@@ -154,7 +153,7 @@ COMMANDS = tuple(
             "7.0.0",
             "Remove and return members of the first sorted set that has any.",
             CountedKeys(),
-            _ONE_TAG,
+            "",
             _PER_MEMBER,
         ),
         (
@@ -231,7 +230,7 @@ COMMANDS = tuple(
             "6.2.0",
             "Store members within a range.",
             TWO_KEYS,
-            _ONE_TAG,
+            "",
             _PER_RANGE,
         ),
         (
@@ -297,7 +296,7 @@ COMMANDS = tuple(
             "6.2.0",
             "Return the members of all sorted sets.",
             _inputs("zunion"),
-            _ONE_TAG,
+            "",
             _PER_SET,
         ),
         (
@@ -308,7 +307,7 @@ COMMANDS = tuple(
             "6.2.0",
             "Return the members that all sorted sets have.",
             _inputs("zinter"),
-            _ONE_TAG,
+            "",
             _PER_LEAST,
         ),
         (
@@ -319,7 +318,7 @@ COMMANDS = tuple(
             "6.2.0",
             "Return the members of the first sorted set that no other has.",
             _inputs("zdiff"),
-            _ONE_TAG,
+            "",
             _PER_FIRST,
         ),
         (
@@ -330,7 +329,7 @@ COMMANDS = tuple(
             "7.0.0",
             "Return how many members all sorted sets have.",
             _inputs("zintercard"),
-            _ONE_TAG,
+            "",
             _PER_LEAST,
         ),
         (
@@ -341,7 +340,7 @@ COMMANDS = tuple(
             "2.0.0",
             "Store the members of all sorted sets.",
             _inputs("zunionstore"),
-            _ONE_TAG,
+            "",
             _PER_SET,
         ),
         (
@@ -352,7 +351,7 @@ COMMANDS = tuple(
             "2.0.0",
             "Store the members that all sorted sets have.",
             _inputs("zinterstore"),
-            _ONE_TAG,
+            "",
             _PER_LEAST,
         ),
         (
@@ -363,7 +362,7 @@ COMMANDS = tuple(
             "6.2.0",
             "Store the members of the first sorted set that no other has.",
             _inputs("zdiffstore"),
-            _ONE_TAG,
+            "",
             _PER_FIRST,
         ),
     )

@@ -184,7 +184,7 @@ COMMANDS = (
         "5.0.0",
         "Return entries after given IDs; wait for some if there are none.",
         StreamKeys(),
-        "Keys of one hash tag only.",
+        "",
         _PER_ENTRY,
         run=_reading,
     ),

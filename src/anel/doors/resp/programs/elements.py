@@ -6,7 +6,6 @@ from itertools import islice
 from math import inf
 
 from anel.data.clustering import decode_bytes
-from anel.data.row import is_deleted
 from anel.doors.resp.element_rows import Element, element_of, element_row, escaped, life_start
 from anel.doors.resp.layout import deletion_row
 from anel.programs.rows import Rows, overlaid
@@ -127,10 +126,10 @@ class Elements:
     def records(self, timestamp: int) -> Iterator[tuple[bytes, bytes]]:
         """Return the rows to write."""
         rows = self._rows
-        rows.read_all(self._changes)  # So that they are stamped above what lies there.
+        rows.overwrite(self._changes)
         deletion = b""
         for suffix, element in self._changes.items():
             if element is not None:
                 yield suffix, element_row(element, timestamp)
-            elif (raw := rows[suffix]) and not is_deleted(raw):  # Else it came and went here.
+            elif rows.may_be_live(suffix):  # Else it came and went here.
                 yield suffix, (deletion := deletion or deletion_row(timestamp))

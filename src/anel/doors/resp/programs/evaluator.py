@@ -11,14 +11,15 @@ from collections.abc import Mapping
 from functools import partial
 
 from anel.doors.resp.layout import ordered_key, plain_value, string_row, suffix_of
+from anel.doors.resp.programs import fetching
 from anel.doors.resp.programs.changes import Change, changes
-from anel.doors.resp.programs.key_view import KeyView
+from anel.doors.resp.programs.key_view import KeyView, OtherTagError
 from anel.doors.resp.programs.payload import (
     ANOTHER_CAME_FIRST,
     FORMAT,
-    ORDERED,
-    TELLS,
+    OTHER_TAGS,
     TOO_LARGE,
+    Flag,
     Kind,
     framed,
     read,
@@ -30,6 +31,7 @@ from anel.doors.resp.programs.steps import run_step
 from anel.doors.resp.protocol.reply import OK, bulk
 from anel.limits import RESP_ANSWER_BYTES_MAX
 from anel.programs.program import Moment, Outcome
+from anel.programs.rows import Rows
 
 _COMMAND = bytes((FORMAT, Kind.COMMAND))
 _SET = b"\0\0\0\3\0\0\0\3set"  # How many words, and the first.
@@ -59,11 +61,21 @@ def evaluate(
     plain = _plain(payload, rows, moment)
     if plain is not None:
         return plain
+    if payload.startswith(fetching.FETCH):
+        assert isinstance(rows, Rows)  # Only a transaction asks so.
+        return fetching.evaluate(payload, rows, moment)
+    try:
+        return _run(payload, rows, moment, run_script)
+    except OtherTagError:
+        return Outcome(OTHER_TAGS)
+
+
+def _run(
+    payload: bytes, rows: Mapping[bytes, bytes], moment: Moment, run_script: RunScript | None
+) -> Outcome:
     kind, protocol, is_read, watched, commands, flags = read(payload)
-    tells = flags & TELLS
-    view = KeyView(
-        rows, moment, protocol=protocol, is_read=is_read, is_ordered=bool(flags & ORDERED)
-    )
+    tells = flags & Flag.TELLS
+    view = KeyView(rows, moment, protocol=protocol, is_read=is_read, flags=flags)
     if kind is Kind.VERSIONS:
         return Outcome(b"".join(map(view.version, commands[0])))
     if any(view.version(key) != version for key, version in watched):
@@ -96,10 +108,10 @@ def evaluate(
 
 def _plain(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome | None:
     """Run SET key value, or GET of a string that lasts: nearly every program, fast."""
-    if len(rows) != 1 or not payload.startswith(_COMMAND) or payload[2] & TELLS:
+    if len(rows) != 1 or not payload.startswith(_COMMAND) or payload[2] & Flag.TELLS:
         return None
     ((suffix, raw),) = rows.items()
-    is_ordered = payload[2] & ORDERED
+    is_ordered = payload[2] & Flag.ORDERED
     if payload.startswith(_SET, 4) and not payload[3]:
         at = _KEY_AT + int.from_bytes(payload[_SIZE_AT:_KEY_AT], "big") + 4
         value = payload[at:]

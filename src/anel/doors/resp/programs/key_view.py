@@ -1,4 +1,4 @@
-"""The keys of one hash tag as a program's commands see them and change them.
+"""Keys as a program's commands see them and change them.
 
 Each command sees what those before it left. At the end every key that changed gives one row to
 write, all with the moment's timestamp, which is greater than whatever lies below: a new value
@@ -18,8 +18,10 @@ from msgspec.structs import replace
 
 from anel.data import row
 from anel.data.clustering import decode_bytes
-from anel.data.mutation import ROW
+from anel.data.mutation import ROW, STATIC
+from anel.data.redis_rows import tag_of
 from anel.data.row_expiry import EXPIRY, LATER_EXPIRY
+from anel.derived.due_index import DOOR_DUE, due_cell
 from anel.doors.resp.element_rows import escaped
 from anel.doors.resp.layout import (
     KEY_HASH_SIZE,
@@ -36,6 +38,7 @@ from anel.doors.resp.layout import (
 )
 from anel.doors.resp.programs.changes import Touch
 from anel.doors.resp.programs.elements import Elements
+from anel.doors.resp.programs.payload import Flag
 from anel.doors.resp.protocol.failure import WRONG_TYPE
 from anel.doors.resp.protocol.reply import NULL_ARRAYS, NULLS
 from anel.errors import CorruptData, InvalidRequest, NotSupported
@@ -59,6 +62,10 @@ class RefusalError(Exception):
     def __init__(self, reply: bytes) -> None:
         super().__init__(reply)
         self.reply = reply
+
+
+class OtherTagError(Exception):
+    """The program needs a key of another partition, so it must run again as a transaction."""
 
 
 class _Change(Enum):
@@ -94,10 +101,12 @@ class KeyView:
         protocol: The version in which replies are written.
         is_read: Nothing is going to be written: what has expired by this node's own clock is
             absent. A program that may write waits until every clock says so.
-        is_ordered: The keys lie in the order of their hashes: see `anel.doors.resp.databases`.
+        flags: Those of the payload.
 
     Attributes:
-        is_ordered: As given: then all keys of the database are here.
+        is_ordered: The keys lie in the order of their hashes (`anel.doors.resp.databases`), and
+            all keys of the database are here.
+        takes_any_key: A command may ask for a key whatever its hash tag.
         touches: What the commands did to the heads of keys, in order.
         now_ms: Wall clock, milliseconds; of a script, as it began.
         chance: What random choices go by: another number for each command.
@@ -113,15 +122,18 @@ class KeyView:
         *,
         protocol: int,
         is_read: bool,
-        is_ordered: bool = False,
+        flags: int = 0,
     ) -> None:
         self._rows = rows
-        self.is_ordered = is_ordered
-        self._stored = ordered_key if is_ordered else _itself
+        self.is_ordered = bool(flags & Flag.ORDERED)
+        self.takes_any_key = bool(flags & ~Flag.TELLS)
+        self._tag = _tag_in(rows) if flags & Flag.ANY_TAGS else None
+        self._stored = ordered_key if self.is_ordered else _itself
         self._moment = moment._replace(skew_ms=0) if is_read else moment
         self._keys: dict[bytes, _Key] = {}
         self._lives: dict[tuple[bytes, int], Elements] = {}
         self._size = 0
+        self._static_row = b""
         self.touches: list[Touch] = []
         self.now_ms = moment.now_ms
         self.chance = moment.timestamp
@@ -283,6 +295,18 @@ class KeyView:
         """Write no elements of a life that begins and ends within the program."""
         self._lives.pop((key, self._moment.timestamp), None)
 
+    @property
+    def is_due(self) -> bool:
+        """Whether the sweeper is going to visit this partition (`anel.doors.resp.leases`)."""
+        assert isinstance(self._rows, Rows)
+        static = self._rows.read(STATIC)
+        return bool(static) and (DOOR_DUE, b"") in row.live(row.decode(static), 0).cells
+
+    def make_due(self, due_ms: int | None) -> None:
+        """Set when the sweeper visits this partition; None: never."""
+        if due_ms is not None or self.is_due:
+            self._static_row = row.encode([due_cell(due_ms, self._moment.timestamp, DOOR_DUE)])
+
     def is_rewritten(self, key: bytes) -> bool:
         """Return whether a key's value will have the moment's timestamp."""
         return self._known(key).change is _Change.ALL
@@ -304,6 +328,8 @@ class KeyView:
             for key, known in self._keys.items()
             if known.change is not _Change.NONE
         ]
+        if self._static_row:
+            found.append((STATIC, self._static_row))
         size = sum(map(len, chain.from_iterable(found)))
         for elements in self._lives.values():
             records = elements.records(self._moment.timestamp)
@@ -320,6 +346,8 @@ class KeyView:
     def _known(self, key: bytes) -> _Key:
         known = self._keys.get(key)
         if known is None:
+            if self._tag is not None and tag_of(key) != self._tag:
+                raise OtherTagError
             suffix = suffix_of(self._stored(key))
             row = (
                 self._rows.read(suffix)
@@ -365,6 +393,12 @@ def _too_much() -> InvalidRequest:
     return InvalidRequest(
         f"a command or transaction may change at most {PROGRAM_CHANGE_BYTES_MAX} bytes"
     )
+
+
+def _tag_in(rows: Mapping[bytes, bytes]) -> bytes:
+    """Return the hash tag of a program's partition; one that names no key has the empty tag."""
+    first = next(iter(rows), b"")
+    return tag_of(decode_bytes(first, 1)[0]) if first.startswith(ROW) else b""
 
 
 def _itself(key: bytes) -> bytes:

@@ -10,7 +10,7 @@ from anel.doors.resp.programs.options import copy_replaces
 from anel.doors.resp.protocol.failure import wrong_arity
 from anel.doors.resp.protocol.reply import OK, ONE, ZERO, error
 
-_SAME_KEY = error("ERR source and destination objects are the same")
+SAME_KEY = error("ERR source and destination objects are the same")
 _NO_SUCH_KEY = error("ERR no such key")
 _FENCE_ARITY = wrong_arity("anel.fence")
 _FENCE_TOO_EARLY = error(
@@ -43,7 +43,7 @@ def copy(view: KeyView, words: list[bytes]) -> bytes:
     if isinstance(replaces, bytes):
         return replaces
     if source == destination:
-        return _SAME_KEY
+        return SAME_KEY
     head = view.find(source)
     if head is None or (not replaces and view.find(destination) is not None):
         return ZERO

@@ -3,24 +3,27 @@
 ::
 
     field     the lease's id: time(8) door(8)
-    value     side(1) size(4) key element
+    value     flags(1) size(4) key element      flags: 1 popped at the left, 2 seen by a sweep
 
 Both are on disk: never change them.
 """
 
+from itertools import islice
 from struct import Struct
 
-from anel.doors.resp.layout import KeyType
+from anel.doors.resp.element_rows import MEMBER
+from anel.doors.resp.layout import LEASES, KeyType
 from anel.doors.resp.programs.key_view import KeyView
 from anel.doors.resp.programs.types.hashes import Hash
 from anel.doors.resp.programs.types.lists import LEFT, RIGHT, List
-from anel.doors.resp.protocol.reply import bulks
+from anel.doors.resp.protocol.reply import OK, bulks
 
-LEASES = b"\xffanel pop leases" + bytes.fromhex("5e74fd4b5fd43fde7c055a6bbe011b50")
-"""The hash's key. Its last bytes are solved for the greatest hash there is, so that it lies past
-`Database.bounds`, where SCAN, KEYS, DBSIZE and RANDOMKEY end."""
+SWEEP_MS = 5_000
+"""A lease that is held for up to two seconds has three more to end, an election included."""
 
-_HEAD = Struct(">?I")
+_HEAD = Struct(">BI")
+_AT_LEFT, _SEEN = 1, 2
+_SWEPT_MAX = 1_000  # By one program.
 
 
 def leased_pop(view: KeyView, words: list[bytes]) -> bytes:
@@ -39,6 +42,8 @@ def leased_pop(view: KeyView, words: list[bytes]) -> bytes:
         found.save()
         leases.put(lease, _HEAD.pack(is_left, len(found.key)) + found.key + element)
         reply = bulks((found.key, element))
+        if not view.is_ordered and not view.is_due:
+            view.make_due(view.now_ms + SWEEP_MS)
     told = len(view.touches)
     leases.save()
     del view.touches[told:]  # No keyspace event names the hash.
@@ -52,7 +57,8 @@ def requeue(view: KeyView, words: list[bytes]) -> bytes:
     if lease is None:
         return bulks(())
     leases.save()
-    is_left, size = _HEAD.unpack_from(lease.value)
+    flags, size = _HEAD.unpack_from(lease.value)
+    is_left = flags & _AT_LEFT
     key = lease.value[_HEAD.size : _HEAD.size + size]
     head = view.find(key)
     if head is not None and head.type != KeyType.LIST:  # Somebody has replaced the list.
@@ -61,3 +67,17 @@ def requeue(view: KeyView, words: list[bytes]) -> bytes:
     found.push(lease.value[_HEAD.size + size :], LEFT if is_left else RIGHT)
     found.save()
     return bulks((b"lpush" if is_left else b"rpush", key))
+
+
+def sweep(view: KeyView, words: list[bytes]) -> bytes:
+    """ANEL.SWEEP: requeue the leases of a hash tag that the last sweep saw, and mark the others."""
+    leases = Hash.open(view, LEASES)
+    found = list(islice(leases.elements.scan(MEMBER), _SWEPT_MAX))
+    for name, lease in found:
+        leases.put(name, bytes((lease.value[0] | _SEEN,)) + lease.value[1:])
+    leases.save()
+    for name, lease in reversed(found):  # The last popped first, so that they keep their order.
+        if lease.value[0] & _SEEN:
+            requeue(view, [b"anel.requeue", name])
+    view.make_due(None if view.find(LEASES) is None else view.now_ms + SWEEP_MS)
+    return OK

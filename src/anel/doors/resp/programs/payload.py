@@ -2,16 +2,17 @@
 
 ::
 
-    payload   = format(1) kind(1) protocol(1) is_read(1) rest; TELLS added to protocol: the
-                answer is to tell what changed
+    payload   = format(1) kind(1) protocol(1) is_read(1) rest; `Flag`s are added to protocol
     COMMAND     words                                one command; the answer is its reply
     COMMANDS    count(4) watched* count(4) words*    a transaction; the answer is below
     VERSIONS    words                                keys; the answer is their versions
+    FETCH       see `fetching`
     words     = count(4) (size(4) bytes)*            of a command: its name in lower case first
     watched   = size(4) key version(9)
     version   = stamp(8) is_there(1)
 
     answer of COMMANDS   = DONE (size(4) reply)*, or ANOTHER_CAME_FIRST, or TOO_LARGE
+    any answer           = OTHER_TAGS instead, if the flag ANY_TAGS is set
     answer of VERSIONS   = version*
     answer that tells    = TOLD size(4) answer words*, each an event, its key, and when that ends
 
@@ -35,8 +36,7 @@ ANOTHER_CAME_FIRST = b"\0"
 DONE = b"\1"
 TOO_LARGE = b"\2"
 TOLD = b"\3"
-ORDERED = 0x20  # Keys lie in the order of their hashes. For earlier releases see the next one.
-TELLS = 0x10  # Earlier releases refuse such a payload: the protocol has no such version.
+OTHER_TAGS = b"\4"  # Nothing was done: the program needs a key of another hash tag.
 
 _KINDS = (1, 2, 3)
 _HEAD = Struct(">BBBB")
@@ -53,6 +53,17 @@ class Kind(IntEnum):
     COMMAND = 1
     COMMANDS = 2
     VERSIONS = 3
+    FETCH = 4
+
+
+class Flag:
+    """Added to the protocol's version, so that a release that lacks one refuses the payload."""
+
+    TELLS = 0x10  # The answer is to tell what changed.
+    ORDERED = 0x20  # Keys lie in the order of their hashes.
+    ANY_TAGS = 0x40  # A key of another hash tag ends the program with OTHER_TAGS.
+    ALL_TAGS = 0x80  # The rows are those of all hash tags.
+    MASK = 0xF0
 
 
 class Payload(NamedTuple):
@@ -64,7 +75,7 @@ class Payload(NamedTuple):
         is_read: Nothing in it writes.
         watched: Keys that must be as they were.
         commands: Their words; of VERSIONS one list of keys.
-        flags: TELLS, ORDERED.
+        flags: A sum of `Flag`s.
     """
 
     kind: Kind
@@ -75,9 +86,9 @@ class Payload(NamedTuple):
     flags: int = 0
 
 
-def telling(payload: bytes) -> bytes:
-    """Ask for an answer that tells what changed, too."""
-    return payload[:2] + bytes((payload[2] | TELLS,)) + payload[3:]
+def with_flag(payload: bytes, flag: int) -> bytes:
+    """Return a payload with a `Flag` set."""
+    return payload[:2] + bytes((payload[2] | flag,)) + payload[3:]
 
 
 def one_command(words: Words, *, protocol: int, is_read: bool) -> bytes:
@@ -100,11 +111,6 @@ def transaction(
     return b"".join(parts)
 
 
-def with_ordered_keys(payload: bytes) -> bytes:
-    """Return a payload for a database whose keys lie in the order of their hashes."""
-    return payload[:2] + bytes((payload[2] | ORDERED,)) + payload[3:]
-
-
 def with_command(payload: bytes, at: int, words: Words) -> bytes:
     """Return a payload with another command in the place of one of its own."""
     kind, protocol, is_read, watched, commands, flags = read(payload)
@@ -113,7 +119,7 @@ def with_command(payload: bytes, at: int, words: Words) -> bytes:
     else:
         others = (*commands[:at], words, *commands[at + 1 :])
         made = transaction(others, watched, protocol=protocol, is_read=is_read)
-    return made[:2] + bytes((made[2] | flags,)) + made[3:]
+    return with_flag(made, flags)
 
 
 def versions(keys: Words) -> bytes:
@@ -140,7 +146,7 @@ def read(payload: bytes) -> Payload:
         form, kind, protocol, is_read = _HEAD.unpack_from(payload)
         if form != FORMAT:
             raise CorruptData(f"unknown program format {form}; upgrade this node")
-        flags, protocol = protocol & (TELLS | ORDERED), protocol & ~(TELLS | ORDERED)
+        flags, protocol = protocol & Flag.MASK, protocol & ~Flag.MASK
         reader = _Reader(payload, _HEAD.size)
         watched: tuple[Watched, ...] = ()
         if kind == Kind.COMMANDS:

@@ -39,7 +39,7 @@ class Script(msgspec.Struct, array_like=True, frozen=True):
         keys: KEYS.
         arguments: ARGV.
         database: The number of the client's.
-        tag: Of all keys that it may use.
+        tag: Of its first key.
         is_read: It may not write.
         only_compiles: Only look whether it is a script.
         rights: What its caller may do; empty: everything.

@@ -130,6 +130,7 @@ _WRITES: dict[bytes, Run] = {
     **_named(lists, "blpop brpop blmpop blmove brpoplpush"),
     b"anel.blpop": leased_pops.leased_pop,
     b"anel.brpop": leased_pops.leased_pop,
+    b"anel.sweep": leased_pops.sweep,
     b"anel.requeue": leased_pops.requeue,
     **_named(sorted_sets, "bzpopmin bzpopmax bzmpop"),
     **_named(lists, "lset linsert lrem ltrim"),

@@ -4,7 +4,7 @@ Source: redis-server 7.0.15; redis.conf.
 """
 
 _CLASSES = {
-    "g": "del expire persist rename_from rename_to copy_to restore",
+    "g": "del expire persist rename_from rename_to copy_to move_from move_to restore",
     "$": "set incrby incrbyfloat append setrange setbit",
     "l": "lpush rpush lpop rpop lset linsert lrem ltrim sortstore",
     "s": "sadd srem spop sinterstore sunionstore sdiffstore",

@@ -18,7 +18,7 @@ from anel.errors import AnelError
 
 
 def _plan_deletion(words: list[bytes], database: Database) -> Plan:
-    return plan_of(words, words[1:], writes=True, spread=Spread.COUNTED, database=database)
+    return plan_of(words, words[1:], writes=True, spread=Spread.PIECEMEAL, database=database)
 
 
 class _Flushing(Acknowledgement):

@@ -29,7 +29,6 @@ _NEGATIVE = error("ERR Number of keys can't be negative")
 _TOO_MANY = error("ERR Number of keys can't be greater than number of args")
 _FLUSH_OPTION = error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
 MAY_WRITE = error("ERR Can not execute a script with write flag using *_ro command.")
-_IN_ERRORS = "a script, in database 0"  # No client sent the name of its step.
 _DIGEST_SIZE = 40
 _NO_WRITES = b"no-writes"
 # The others are about states that a node is never in.
@@ -149,8 +148,8 @@ def plan_script(words: list[bytes], database: Database = SPREAD) -> Plan | bytes
         return _plan_known(words, keys, database)
     if not keys:
         part = Part(database.tag_of(b""), (), words[:2])
-        return Plan((part,), writes=True, spread=Spread.REFUSED, keys=())
-    return plan_of(words[:2], keys, writes=True, database=database, name=_IN_ERRORS)
+        return Plan((part,), writes=True, spread=Spread.WHOLE, keys=())
+    return plan_of(words[:2], keys, writes=True, database=database)
 
 
 def _plan_known(words: list[bytes], keys: list[bytes], database: Database) -> Plan | bytes:
@@ -158,7 +157,7 @@ def _plan_known(words: list[bytes], keys: list[bytes], database: Database) -> Pl
     if len(keys) != count or len(words) - 3 - count < needed:
         wanted = "1 key" if count == 1 else f"{count} keys"
         return error(f"ERR this script needs {wanted} and {needed} arguments")
-    return plan_of([step, *words[1:]], keys, writes=True, database=database, name=_IN_ERRORS)
+    return plan_of([step, *words[1:]], keys, writes=True, database=database)
 
 
 def _evaluate(find: Resolve, client: Client, words: list[bytes]) -> bytes | Operation:
@@ -248,7 +247,7 @@ def flush(client: Client, words: list[bytes]) -> bytes | Operation:
 
 
 _NOTE = (
-    "All keys that a script uses, named or not, must have the same hash tag in database 0. It may "
+    "A script may use any keys, named or not. It may "
     "take a second and 64 MiB, and is ended without having changed anything if it takes more."
 )
 

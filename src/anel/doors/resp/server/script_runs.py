@@ -91,6 +91,7 @@ class _Running:
         self._database = database_of(script.tag)
         self._guard = _guard(script.rights) if script.rights else None
         self._now_ms, self._chance = view.now_ms, view.chance
+        self._takes_any_key = view.takes_any_key
         self._size = 0
         self._is_over = False
         self._commands = Commands(view, self._now_ms, self._chance)
@@ -156,7 +157,7 @@ class _Running:
         if isinstance(plan, bytes):
             return plan
         check_keys(plan.keys)
-        if any(part.tag != self._script.tag for part in plan.parts):
+        if not self._takes_any_key and any(part.tag != self._script.tag for part in plan.parts):
             raise tags_differ("a script, in database 0")
         return plan.reply([self._step(part.words) for part in plan.parts])
 

@@ -30,7 +30,8 @@ def test_every_command_on_keys_has_its_step_and_every_step_its_command() -> None
         name for name, command in BY_NAME.items() if command.plan and not command.resolve
     }
     planned |= {"eval", "evalsha"}  # Of scripts that are built in; others call commands.
-    planned |= OF_SCRIPTS | OF_LEASES
+    planned |= OF_SCRIPTS | OF_LEASES | {"anel.sweep"}
+    planned.remove("move")  # A transaction of DUMP, DEL and RESTORE.
     assert planned == {name.decode() for name in STEPS}
 
 

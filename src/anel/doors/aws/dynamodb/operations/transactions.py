@@ -119,7 +119,9 @@ async def read_atomically(context: Context, parts: Sequence[Part]) -> list[ItemR
     """Read all items at one instant."""
     reads = _programs_of(parts)
     read = context.ring.backend.transactions.read
-    answers: list[bytes] = await call(partial(read, _home(context, ""), reads))
+    answers: list[bytes] = await call(
+        partial(read, tokens.transactions_table(context.ring).id, reads)
+    )
     results = [decode_result(answer) for answer in answers]
     check_size(sum(result.old.size_bytes for result in results if result.old))
     return results
@@ -134,16 +136,14 @@ async def write_atomically(
         AwsError: The transaction was cancelled, or its token belongs to another request.
     """
     writes, token = _programs_of(parts), request.get("ClientRequestToken", "")
-    ring, home = context.ring, _home(context, token)
+    ring, table = context.ring, tokens.transactions_table(context.ring)
     count = len(writes)
     if token:
         digest = blake2b(msgspec.json.encode(request, order="sorted"), digest_size=16).digest()
         use = partial(Use, digest, context.caller.call_id, context.caller.try_number)
         if context.caller.try_number > 1:
-            await ring.run(
-                tokens.transactions_table(ring), tokens.token_program(home, use(False))
-            )
-        writes.append(tokens.token_program(home, use(True)))
+            await ring.run(table, tokens.token_program(table, token.encode(), use(False)))
+        writes.append(tokens.token_program(table, token.encode(), use(True)))
 
     def should_commit(answers: list[bytes]) -> bool:
         results = map(decode_result, answers[:count])
@@ -153,7 +153,7 @@ async def write_atomically(
         return is_accepted and (not token or answers[count][0] == Verdict.FREE)
 
     answers: list[bytes] = await call(
-        partial(ring.backend.transactions.run, home, writes, should_commit)
+        partial(ring.backend.transactions.run, table.id, writes, should_commit)
     )
     match Verdict(answers[count][0]) if token else Verdict.FREE:
         case Verdict.REPEATED:
@@ -205,12 +205,6 @@ def _only_action(item: Json) -> tuple[str, Json]:
 def check_size(size_bytes: int) -> None:
     if size_bytes > DYNAMODB_TRANSACTION_BYTES_MAX:
         raise ValidationError("Transaction request cannot be larger than 4 MB")
-
-
-def _home(context: Context, token: str) -> bytes:
-    """Return the partition for the transaction's record; without a token any will do."""
-    name = token.encode() or b"\0%d" % context.ring.backend.now()
-    return tokens.home_of(tokens.transactions_table(context.ring), name)
 
 
 def _programs_of(parts: Sequence[Part]) -> list[Program]:

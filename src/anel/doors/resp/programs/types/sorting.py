@@ -153,7 +153,7 @@ def _value(view: KeyView, key: bytes, pattern: bytes, element: bytes) -> bytes |
     has_field = 0 <= arrow < len(pattern) - 2
     name = pattern[:arrow] if has_field else pattern
     named = name[:star] + element + name[star + 1 :]
-    if not view.is_ordered and tag_of(named) != tag_of(key):
+    if not view.takes_any_key and tag_of(named) != tag_of(key):
         raise RefusalError(_ONE_TAG)
     head = view.find(named)
     if head is None or head.type != (KeyType.HASH if has_field else KeyType.STRING):

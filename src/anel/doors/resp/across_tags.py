@@ -1,0 +1,99 @@
+"""Commands that need keys of several hash tags at once, evaluated on the client's node.
+
+::
+
+    LMOVE a b LEFT RIGHT    LOCK a, LOCK b    each returns its head and a few elements
+                            run LMOVE here    on `FetchedRows`; fetch what it lacked, and run again
+                            DECIDE            the record holds the changed rows
+                            FINISH a, b       each partition writes its own
+
+A script may name keys as it runs. Their partitions are locked between two runs, so no script waits
+for a lock inside an interpreter.
+
+Source: CORRECTNESS 19; decisions 0047 and 0055.
+"""
+
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from anel.data.redis_rows import tag_of
+from anel.doors.kit.backend import Backend
+from anel.doors.resp.layout import prefix_of_tag
+from anel.doors.resp.programs.fetching import FetchedRows, key_in
+from anel.doors.resp.programs.payload import Flag, with_flag
+from anel.errors import AnelError
+from anel.flow import Signal
+from anel.programs.program import Language, Outcome, Program, UnreadyError
+from anel.programs.transactions.coordinator import Decision, Locks
+from anel.storage.store import Record
+
+
+def run_across_tags(
+    backend: Backend,
+    table: bytes,
+    keys: Sequence[bytes],
+    payload: bytes,
+    done: Callable[[bytes | AnelError], None],
+) -> None:
+    """Run a program on any keys of the spread database; it is known to use at least `keys`."""
+    body = partial(_attempt, backend, table, keys, with_flag(payload, Flag.ALL_TAGS))
+    backend.transactions.run_stepwise(
+        table, body, lambda result: done(result if isinstance(result, AnelError) else result[0])
+    )
+
+
+async def _attempt(
+    backend: Backend, table: bytes, keys: Sequence[bytes], payload: bytes, locks: Locks
+) -> Decision:
+    rows = FetchedRows(keys, backend.now())
+    began_ns = None
+    while True:
+        programs = [
+            Program(
+                Language.RESP,
+                prefix_of_tag(table, tag),
+                tuple(fetch.heads),
+                fetch.payload,
+                True,
+            )
+            for tag, fetch in rows.restart().items()
+        ]
+        if programs:
+            asked_ns = backend.now_ns()
+            answers = await locks.run(programs)
+            elapsed_ms = (
+                0 if began_ns is None else (backend.now_ns() - began_ns) // 1_000_000 + 1
+            )
+            began_ns = began_ns or asked_ns
+            for answer in answers:
+                rows.add(answer, elapsed_ms)
+        result = await _evaluate(backend, payload, rows)
+        if not rows.is_complete:
+            continue
+        if isinstance(result, Exception):
+            raise result
+        if isinstance(result, bytes):
+            payload = result
+            continue
+        writes: dict[bytes, list[Record]] = {}
+        for record in result.records:
+            writes.setdefault(prefix_of_tag(table, tag_of(key_in(record[0]))), []).append(
+                record
+            )
+        return Decision([result.answer], bool(writes), writes)
+
+
+async def _evaluate(
+    backend: Backend, payload: bytes, rows: FetchedRows
+) -> Outcome | bytes | Exception:
+    """Evaluate a payload once. If it has a script, run that and return the payload to replay."""
+    try:
+        return backend.programs.evaluator(Language.RESP)(payload, rows, rows.moment)
+    except UnreadyError as unready:
+        if not rows.is_complete:
+            return unready
+        prepared: Signal[bytes | AnelError] = Signal()
+        unready.begin(prepared.fire)
+        return await prepared
+    except Exception as error:  # noqa: BLE001 - A missing row may have caused it.
+        return error

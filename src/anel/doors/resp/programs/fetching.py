@@ -1,0 +1,313 @@
+"""Rows of any hash tags, fetched to a transaction's coordinator so that commands can run there.
+
+::
+
+    coordinator                                       a partition's leader, under the lock
+    run the commands on `FetchedRows`
+    a missing row reads as absent, and is noted  -->  `evaluate`: heads, rows and pages of ranges
+    discard that run, and run again              <--
+
+A head comes with a few elements, so most commands need only one round. Pages grow with each round
+that a key needs, so the rounds grow with the logarithm of what is read.
+
+Source: decision 0055.
+"""
+
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass, field
+from math import inf
+from typing import NamedTuple
+
+import msgspec
+
+from anel.data import row
+from anel.data.clustering import decode_bytes
+from anel.data.redis_rows import tag_of
+from anel.doors.resp.element_rows import POSITION, State, escaped, life_start, position
+from anel.doors.resp.layout import NO_ELEMENT, KeyType, lasting_head_of, suffix_of
+from anel.doors.resp.programs.payload import FORMAT, Kind
+from anel.errors import InvalidRequest
+from anel.limits import MIB, RESP_FETCHED_BYTES_MAX
+from anel.programs.program import Moment, Outcome, UnsureError
+from anel.programs.rows import ManyDeletedError, Rows
+from anel.storage.store import Record
+
+FETCH = bytes((FORMAT, Kind.FETCH))  # How the payload begins.
+_WITH_HEAD = 24  # Rows of a collection that come unasked.
+_PAGE_FIRST, _PAGE_GROWTH, _PAGE_MAX = 16, 8, 16_384
+_PAGE_BYTES = MIB
+_PAST_KINDS = b"\xff"
+
+
+class Range(NamedTuple):
+    """Up to `rows_max` rows with start <= suffix < end. A guess gives up at many deleted rows."""
+
+    start: bytes
+    end: bytes
+    backward: bool
+    rows_max: int
+    is_guess: bool = False
+
+
+class Fetch(msgspec.Struct, array_like=True):
+    """What the coordinator lacks of one partition. Between nodes.
+
+    Attributes:
+        now_ms: The transaction's time. A head that has expired by then is sent only once it has
+            expired by the leader's clock too.
+        heads, elements: Suffixes.
+    """
+
+    now_ms: int
+    heads: list[bytes] = []
+    elements: list[bytes] = []
+    ranges: list[Range] = []
+
+    @property
+    def payload(self) -> bytes:
+        return FETCH + msgspec.msgpack.encode(self)
+
+
+class Fetched(msgspec.Struct, array_like=True):
+    """The leader's answer.
+
+    Attributes:
+        now_ms: The leader's clock, by which it has judged the heads' expiry.
+        rows: By suffix; b"" for a row that does not exist.
+        covered: Ranges of suffixes in which no other live row exists.
+    """
+
+    now_ms: int
+    rows: dict[bytes, bytes] = {}
+    covered: list[tuple[bytes, bytes]] = []
+
+
+def evaluate(payload: bytes, rows: Rows, moment: Moment) -> Outcome:
+    """Read what a `Fetch` asks for.
+
+    Raises:
+        UnsureError: The clocks disagree on whether a head has expired.
+    """
+    fetch = msgspec.msgpack.decode(payload[len(FETCH) :], type=Fetch)
+    fetched, elements, ranges = Fetched(moment.now_ms), fetch.elements, fetch.ranges
+    for suffix in fetch.heads:
+        fetched.rows[suffix] = rows.read(suffix)
+        head = lasting_head_of(fetched.rows[suffix])
+        if head is None:
+            continue
+        if head.expire_at_ms is not None:
+            if moment.has_passed(head.expire_at_ms):
+                continue
+            if head.expire_at_ms <= fetch.now_ms:
+                raise UnsureError(head.expire_at_ms)
+        if head.type != KeyType.STRING:
+            state = State.unpack(head.value)
+            start = life_start(key_in(suffix), state.life)
+            if (
+                head.type == KeyType.LIST
+            ):  # Popped elements lie beyond its ends, as deleted rows.
+                ends = (state.first, state.first + state.length - 1)
+                elements += [
+                    start + POSITION + escaped(position(at)) + NO_ELEMENT for at in ends
+                ]
+            else:
+                ranges.append(
+                    Range(start, start + _PAST_KINDS, False, _WITH_HEAD, is_guess=True)
+                )
+    rows.read_all(elements)
+    fetched.rows |= {suffix: rows[suffix] for suffix in elements}
+    room = _PAGE_MAX
+    for wanted in ranges:
+        room -= _read_range(
+            rows, wanted._replace(rows_max=min(wanted.rows_max, max(room, 1))), fetched
+        )
+    return Outcome(msgspec.msgpack.encode(fetched))
+
+
+def _read_range(rows: Rows, wanted: Range, fetched: Fetched) -> int:
+    """Add a page of a range to the answer; return how many rows it has."""
+    start, end, backward, count_max, is_guess = wanted
+    count = size = 0
+    reached = end if backward else start
+    with suppress(ManyDeletedError):
+        deleted_max = count_max if is_guess else inf
+        for suffix, raw in rows.scan(start, end, backward=backward, deleted_max=deleted_max):
+            size += len(raw)
+            if count >= count_max or (size > _PAGE_BYTES and (count or is_guess)):
+                break
+            fetched.rows[suffix] = raw
+            reached = suffix if backward else suffix + b"\0"
+            count += 1
+        else:
+            reached = start if backward else end
+    fetched.covered.append((reached, end) if backward else (start, reached))
+    return count
+
+
+def key_in(suffix: bytes) -> bytes:
+    """Return the key that a head's or an element's suffix belongs to."""
+    return decode_bytes(suffix, 1)[0]
+
+
+@dataclass(slots=True)
+class _Key:
+    """What is known of one key's rows.
+
+    Attributes:
+        ordered: The suffixes of `rows`, sorted.
+        covered: Sorted ranges that do not touch each other.
+        expire_at_ms: Of a head that had not expired yet by its leader's clock.
+        rounds: In how many rounds some of its elements were missing.
+    """
+
+    rows: dict[bytes, bytes] = field(default_factory=dict)
+    ordered: list[bytes] = field(default_factory=list)
+    covered: list[tuple[bytes, bytes]] = field(default_factory=list)
+    expire_at_ms: float = inf
+    rounds: int = 0
+
+    def cover(self, start: bytes, end: bytes) -> None:
+        touching = [each for each in self.covered if each[0] <= end and start <= each[1]]
+        bounds = [start, end, *(bound for each in touching for bound in each)]
+        others = [each for each in self.covered if each not in touching]
+        self.covered = sorted([*others, (min(bounds), max(bounds))])
+
+    def known_around(self, bound: bytes) -> tuple[bytes, bytes]:
+        """Return the covered range that touches a bound; an empty one if there is none."""
+        return next(
+            (each for each in self.covered if each[0] <= bound <= each[1]), (bound, bound)
+        )
+
+
+class FetchedRows(Rows):
+    """The rows of a spread database that one attempt has fetched; a suffix tells its partition.
+
+    Args:
+        keys: Those to fetch first.
+        timestamp: The coordinator's clock.
+    """
+
+    __slots__ = ("_bytes", "_keys", "_missing", "_now_ms", "_timestamp")
+
+    def __init__(self, keys: Iterable[bytes], timestamp: int) -> None:
+        super().__init__({})
+        self._keys: dict[bytes, _Key] = {}
+        self._missing = {key: Fetch(0, [suffix_of(key)]) for key in keys}
+        self._timestamp = timestamp
+        self._now_ms = self._bytes = 0
+
+    @property
+    def moment(self) -> Moment:
+        """The transaction's time. It moves only if it must, so that runs make the same choices."""
+        return Moment(self._timestamp, self._now_ms, 0)
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the last run found every row that it read."""
+        return not self._missing
+
+    def restart(self) -> dict[bytes, Fetch]:
+        """Prepare for another run; return what the last one lacked, by hash tag."""
+        Rows.__init__(self, {})
+        self.clear()
+        fetches: dict[bytes, Fetch] = {}
+        for key, missing in self._missing.items():
+            fetch = fetches.setdefault(tag_of(key), Fetch(self._now_ms))
+            fetch.heads += missing.heads
+            fetch.elements += missing.elements[: _PAGE_MAX - len(fetch.elements)]
+            if missing.elements or missing.ranges:
+                fetch.ranges += self._pages(key, missing)
+        self._missing = {}
+        return fetches
+
+    def _pages(self, key: bytes, missing: Fetch) -> list[Range]:
+        known = self._keys[key]
+        count = min(_PAGE_FIRST * _PAGE_GROWTH**known.rounds, _PAGE_MAX)
+        known.rounds += 1
+        pages = [each._replace(rows_max=count) for each in dict.fromkeys(missing.ranges)]
+        head = lasting_head_of(known.rows[suffix_of(key)])
+        if missing.elements and known.rounds > 1 and head is not None:
+            # A script may be walking from one element to the next.
+            start, near = life_start(key, State.unpack(head.value).life), missing.elements[0]
+            count = max(count // _PAGE_GROWTH, _PAGE_FIRST)
+            pages.append(Range(start, near, True, count, is_guess=True))
+            pages.append(Range(near, start + _PAST_KINDS, False, count, is_guess=True))
+        return pages
+
+    def add(self, answer: bytes, elapsed_ms: int) -> None:
+        """Take a leader's answer, which came so long after the first ones.
+
+        Raises:
+            InvalidRequest: The transaction has fetched too much.
+        """
+        self._bytes += len(answer)
+        if self._bytes > RESP_FETCHED_BYTES_MAX:
+            raise InvalidRequest(
+                f"a command on keys of several hash tags may read {RESP_FETCHED_BYTES_MAX} bytes"
+            )
+        fetched = msgspec.msgpack.decode(answer, type=Fetched)
+        # New expiries count from the latest clock, so that no client's lock ends early.
+        self._now_ms = max(self._now_ms, fetched.now_ms - elapsed_ms)
+        changed: dict[bytes, _Key] = {}
+        for suffix, raw in fetched.rows.items():
+            key = key_in(suffix)
+            known = changed[key] = self._keys.setdefault(key, _Key())
+            known.rows[suffix] = raw
+            if raw:
+                self._timestamp = max(self._timestamp, row.stamp_of(raw) + 1)
+            if suffix == suffix_of(key):
+                self._judge(known, raw, fetched.now_ms)
+        for known in changed.values():
+            known.ordered = sorted(known.rows)
+        for start, end in fetched.covered:
+            self._keys[key_in(start)].cover(start, end)
+
+    def _judge(self, known: _Key, raw_head: bytes, leader_ms: int) -> None:
+        head, known.expire_at_ms = lasting_head_of(raw_head), inf
+        if head is not None and head.expire_at_ms is not None:
+            if head.expire_at_ms <= leader_ms:
+                self._now_ms = max(self._now_ms, head.expire_at_ms)
+            else:
+                known.expire_at_ms = head.expire_at_ms
+
+    def _miss(self, key: bytes) -> Fetch:
+        return self._missing.setdefault(key, Fetch(0))
+
+    def _is_new(self, key: bytes, suffix: bytes) -> bool:
+        return suffix.startswith(life_start(key, self._timestamp))
+
+    def _read(self, suffix: bytes) -> bytes:
+        key = key_in(suffix)
+        known = self._keys.get(key)
+        if suffix == suffix_of(key):
+            if known is not None and self._now_ms < known.expire_at_ms:
+                return known.rows[suffix]
+            self._miss(key).heads.append(suffix)
+        elif known is not None and not self._is_new(key, suffix):
+            if suffix in known.rows:
+                return known.rows[suffix]
+            if known.known_around(suffix)[1] == suffix:
+                self._miss(key).elements.append(suffix)
+        return b""
+
+    def _scan(self, start: bytes, end: bytes, backward: bool) -> Iterator[Record]:
+        key = key_in(start)
+        if start >= end or self._is_new(key, start):
+            return
+        known = self._keys[key]
+        low, high = known.known_around(end if backward else start)
+        first = bisect_left(known.ordered, max(start, low))
+        indexes = range(first, bisect_left(known.ordered, min(end, high)))
+        for index in reversed(indexes) if backward else indexes:
+            yield known.ordered[index], known.rows[known.ordered[index]]
+        if start < low if backward else high < end:
+            gap = Range(start, low, True, 0) if backward else Range(high, end, False, 0)
+            self._miss(key).ranges.append(gap)
+
+    def overwrite(self, suffixes: Iterable[bytes]) -> None:
+        """Fetch nothing: no element is newer than its head, and the timestamp is above the heads."""
+
+    def may_be_live(self, suffix: bytes) -> bool:
+        return not self._is_new(key_in(suffix), suffix)

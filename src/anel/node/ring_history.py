@@ -1,0 +1,74 @@
+"""What a node remembers of its ring's releases, so that a restart does not change its behaviour.
+
+Gossip tells which features the other members have, but only once they have been heard of. For a
+member that has been down since this node started, the level that all had before counts.
+
+A ring that an earlier release has served also keeps some of that release's defaults. Its nodes
+gossip that, so nodes that join later keep them too.
+"""
+
+import msgspec
+
+from anel.membership.membership import Membership
+from anel.node.own_states import Feature
+from anel.ring.ring import Ring
+from anel.storage.store import Store
+
+UPGRADED = "upgraded"  # A gossip entry. Between nodes: never change.
+_NAME = b"ring-history"  # On disk: never change.
+
+
+class _History(msgspec.Struct, frozen=True, array_like=True):
+    level: int
+    is_upgraded: bool
+
+
+class RingHistory:
+    """The feature level of the whole ring, and whether an earlier release has served it."""
+
+    def __init__(self, store: Store, membership: Membership, ring: Ring) -> None:
+        self._store = store
+        self._membership = membership
+        self._ring = ring
+        self._history = _History(0, is_upgraded=False)
+
+    def load(self, *, is_new: bool) -> None:
+        """Read what was remembered; `is_new` says that the store belongs to no ring yet."""
+        stored = self._store.get_meta(_NAME)
+        if stored is not None:
+            self._history = msgspec.msgpack.decode(stored, type=_History)
+        else:
+            self._keep(_History(max(Feature) if is_new else 0, is_upgraded=not is_new))
+
+    @property
+    def is_upgraded(self) -> bool:
+        """Whether a release without Redis's transactions across hash tags has served the ring."""
+        return self._history.is_upgraded
+
+    def all_support(self, feature: Feature) -> bool:
+        """Return whether every member runs a release with a feature."""
+        self.update()
+        return self._history.level >= feature
+
+    def update(self) -> None:
+        """Take in what the members have gossiped."""
+        membership, history = self._membership, self._history
+        level, is_upgraded = int(max(Feature)), history.is_upgraded
+        if not self._ring.is_formed:
+            return
+        for member in self._ring.view.everyone:
+            if member.node == membership.own.node or not member.tokens:
+                continue
+            endpoint = membership.endpoint(member.node)
+            if endpoint is None or "release" not in endpoint.states:
+                level = min(level, history.level)
+            else:
+                level = min(level, int(endpoint.states.get("level", 0)))
+                is_upgraded |= bool(endpoint.states.get(UPGRADED))
+        is_upgraded |= level < Feature.REDIS_TRANSACTIONS
+        if (level, is_upgraded) != (history.level, history.is_upgraded):
+            self._keep(_History(level, is_upgraded))
+
+    def _keep(self, history: _History) -> None:
+        self._history = history
+        self._store.put_meta(_NAME, msgspec.msgpack.encode(history))
