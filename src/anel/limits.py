@@ -160,6 +160,17 @@ KEY_BATCH_BYTES_MAX = MIB  # Their size with their likely replies; one alone may
 FANOUT_MAX = 64  # Parts of one request (the keys of MGET or DEL) in flight at once.
 FANOUT_PER_SLICE = 512  # Parts that complete synchronously before other connections get a turn.
 
+# Request statistics and traces.
+METER_NAMES_MAX = 512  # Operations, and error codes, of one door: Redis has 400 commands.
+SLOW_REQUEST_US = 10_000  # A slower request enters the slow log; Redis's default.
+REQUESTS_KEPT_MAX = 128  # Traced requests of a door, and slow ones: Redis's default length.
+SLOWEST_REQUESTS_MAX = 32  # Outliers of a door that stay after they have left the slow log.
+REQUESTS_LISTED_MAX = 100  # In one answer of /requests.
+REQUEST_TEXT_CHARS_MAX = 200  # Of a kept request's key, statement or error.
+TRACES_PER_S_MAX = 10  # For each door while somebody watches: more than a person can read.
+TRACES_BURST_MAX = 30  # So that every request of a short script is traced.
+TRACE_STEPS_MAX = 200  # Of one request; further ones are only counted.
+
 # The Redis door.
 RESP_CONNECTIONS_MAX = 10_000  # Redis's default for maxclients.
 RESP_ARGUMENTS_MAX = 1_048_576  # Redis's classic bound on the words of one command.

@@ -12,6 +12,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import TypeAlias
 
+from anel.coordinator.tracing import Tracer
 from anel.env import Env
 from anel.limits import ADMISSION_PLACE_MS, ADMISSION_WAIT_MS
 
@@ -51,8 +52,9 @@ class Admission:
         waited: How many requests have had to queue since the node started.
     """
 
-    def __init__(self, env: Env, places: int) -> None:
+    def __init__(self, env: Env, places: int, tracer: Tracer) -> None:
         self._env = env
+        self._tracer = tracer
         self._places_max = places
         self._running = 0
         self._places: deque[Place] = deque()  # In order of admission; some are already free.
@@ -67,7 +69,7 @@ class Admission:
             begin(self._place())
             return
         self.waited += 1
-        self._waiting.append((self._env.now_ns(), begin))
+        self._waiting.append((self._env.now_ns(), self._tracer.bind(begin)))
         self._watch()
 
     def left(self) -> None:

@@ -126,7 +126,7 @@ class Coordinator:
         self._batches = batches
         self._replica = replica
         self._clock = clock
-        self._scans = Admission(env, SCAN_PAGES_MAX)
+        self._scans = Admission(env, SCAN_PAGES_MAX, replica.tracer)
 
     @property
     def in_flight(self) -> int:

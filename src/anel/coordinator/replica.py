@@ -19,6 +19,7 @@ from typing import TypeAlias
 
 from anel.coordinator.fence import Fences
 from anel.coordinator.ports import RingPort, SchemaPort
+from anel.coordinator.tracing import Tracer
 from anel.data.mutation import (
     KEY_TABLE,
     MUTATION_TABLE,
@@ -128,6 +129,7 @@ class Replica:
         has_tombstones: Returns whether a table may have partition or range tombstones here.
         fences: Pauses a table's requests during a truncation.
         bounds: The time before which writes are refused, because tombstones have been purged.
+        tracer: The node's tracer. Reads and writes of a traced request become steps of it.
     """
 
     def __init__(
@@ -151,6 +153,7 @@ class Replica:
         self._indexes = indexes
         self.locked = indexes.locked.prefixes
         self._scans = ScanTurns(env)
+        self.tracer = Tracer(env.wall_us)
         self.mutations = 0
         self.reads = 0
         self.pages = 0
@@ -286,10 +289,15 @@ class Replica:
         except CorruptData:
             return None  # `read_row` hits the same error and reports it.
         self.reads += 1
+        if self.tracer.current is not None:
+            self.tracer.note("Read a row")
         return value or b""
 
     def mutate(self, epoch: int, origin: Origin, mutation: bytes, done: Mutated) -> None:
         """Merge a mutation, and call `done` once it is durable, possibly before returning."""
+        if self.tracer.current is not None:
+            label = "Read repair" if origin == Origin.REPAIR else "Write and fsync"
+            done = self.tracer.timed(label, self.tracer.bind(done))
         if epoch != self._ring.epoch:
             done(Status.WRONG_EPOCH, None)
             return
@@ -340,6 +348,8 @@ class Replica:
 
     def read_row(self, epoch: int, key: bytes, done: RowRead) -> None:
         """Read one record, and call `done` once it is durable, possibly before returning."""
+        if self.tracer.current is not None:
+            done = self.tracer.timed("Read a row", self.tracer.bind(done))
         store = self.store
         table = key[KEY_TABLE]
         if epoch != self._ring.epoch or store.recovering or self._table_by_id(table) is None:
@@ -378,6 +388,8 @@ class Replica:
         Args:
             lookup: Read only the rows found in an index (`anel.derived.index_search.find`).
         """
+        if self.tracer.current is not None:
+            done = self.tracer.timed("Read a page", self.tracer.bind(done))
         self._scans.run(partial(self._read_page, page, done, lookup))
 
     def _read_page(self, page: PageRequest, done: PageRead, lookup: Lookup | None) -> None:

@@ -421,6 +421,7 @@ class WriteOperation:
     def _hint(self, node: NodeId) -> None:
         services = self._services
         services.counters.hints += 1
+        services.replica.tracer.note_hint(self._round, node)
         if self._level is _ANY and not self._answered:
             this_round = self._round
 

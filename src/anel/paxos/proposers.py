@@ -94,7 +94,7 @@ class Proposers:
             services, acceptor, evaluators, self.scope, self._run_by_groups
         )
         self.counters = self.context.counters
-        self.admission = Admission(services.env, PROGRAM_RUNNING_MAX)
+        self.admission = Admission(services.env, PROGRAM_RUNNING_MAX, services.replica.tracer)
         self._proposers: OrderedDict[bytes, Proposer] = OrderedDict()
         self._silent_until_ns: dict[NodeId, int] = {}
         self._heard_ns: dict[NodeId, int] = {}

@@ -97,7 +97,9 @@ class SingleCopy:
             or prefix in self._locked
         ):
             return False
-        if self._overwrites.add(_Overwrite(table, prefix, prefix + suffix, row_at, done)):
+        tracer = self._replica.tracer
+        on_batch = done if tracer.current is None else tracer.timed("Write and fsync", done)
+        if self._overwrites.add(_Overwrite(table, prefix, prefix + suffix, row_at, on_batch)):
             self._begun["writes"] += 1
             return True
         stamp = clock.now()

@@ -87,7 +87,8 @@ class RaftClient:
         self._client_id = 0  # Random for each process; drawn on first use.
         self._pending: dict[int, _Pending] = {}
         self._leaders: dict[tuple[NodeId, ...], NodeId] = {}  # By replica set.
-        self._admission = Admission(host.env, GROUP_RUNNING_MAX)
+        self._tracer = services.replica.tracer
+        self._admission = Admission(host.env, GROUP_RUNNING_MAX, self._tracer)
         self.single_member = SingleMemberPath(host, services, self._admit)
 
     def ring_changed(self) -> None:
@@ -97,7 +98,13 @@ class RaftClient:
     def run(self, request: ProgramRequest) -> None:
         """Run a program at its group's leader, and call `request.done` exactly once."""
         self._host.counters.programs += 1
-        if not self.single_member.run(request):
+        local, tracer = request, self._tracer
+        if tracer.current is not None:
+            if not request.program.writes:  # The result of a write also wakes other clients.
+                request = request._replace(done=tracer.bind(request.done))
+            label = "Write and fsync" if request.program.writes else "Read"
+            local = request._replace(done=tracer.timed(label, request.done))
+        if not self.single_member.run(local):
             self._admit(request)
 
     def _admit(self, request: ProgramRequest) -> None:
@@ -118,6 +125,8 @@ class RaftClient:
         self._pending[stamp] = pending = _Pending(
             request, (stamp, self._client_id), place, deadline_ns
         )
+        if (trace := self._tracer.current) is not None and self._tracer.tap is not None:
+            self._tracer.tap.program_began(trace, pending.id, request.program.prefix)
         if self._owner_of(request.program.prefix) is None:
             self._locate(pending, partial(self._send_if_waiting, pending, 0))
         else:
@@ -310,6 +319,8 @@ class RaftClient:
     def _finish(self, pending: _Pending, answer: bytes | AnelError) -> None:
         del self._pending[pending.id[0]]
         self._services.in_flight -= 1
+        if self._tracer.tap is not None:
+            self._tracer.tap.program_ended(pending.id[0])
         pending.place.leave()
         pending.request.done(answer)
 

@@ -618,7 +618,7 @@ class Groups(GroupHost):
                 request.done(Overloaded(f"{failure.text}: nothing was done, retry later"))
 
         services.in_flight += 1
-        self._keyspaces.begin(keyspace, begun)
+        self._keyspaces.begin(keyspace, services.replica.tracer.bind(begun))
         return True
 
     def places_in(self, table: Table, extent: tuple[bytes, bytes]) -> list[bytes]:

@@ -19,6 +19,7 @@ from typing import Any
 
 from anel import __version__
 from anel.config import NodeConfig, parse_address
+from anel.doors.kit.activity import Activity
 from anel.doors.kit.door import OpenDoor
 from anel.doors.resp.server.script_runs import run_script
 from anel.env import Address, address_text
@@ -27,7 +28,12 @@ from anel.internode.handshake import Hello
 from anel.node.node import Node
 from anel.registry import DOORS, INTERNODE
 from anel.runtime.admin.admin import NodeAdmin
-from anel.runtime.admin.measures import door_measures, link_measures, login_measures
+from anel.runtime.admin.measures import (
+    door_measures,
+    link_measures,
+    login_measures,
+    request_measures,
+)
 from anel.runtime.admin.readiness import Readiness
 from anel.runtime.admin.role_orders import RoleOrders
 from anel.runtime.born import settings_of
@@ -46,10 +52,12 @@ from anel.runtime.net.listener import Listener
 from anel.runtime.net.reached import reached
 from anel.runtime.net.sockets import address_of
 from anel.runtime.net.transport import Transport
+from anel.runtime.net.wiretap import Wiretap
 from anel.runtime.open_files import clients_max
 from anel.runtime.own_store import OwnStore, StoreKind
 from anel.runtime.threads import PasswordThreads, is_loaded, load
 from anel.runtime.upkeep import Upkeep
+from anel.runtime.usage import usage
 from anel.security.encryption import EncryptionKeys
 from anel.security.logins import Logins
 from anel.storage.records import RecordStore
@@ -131,6 +139,7 @@ class NodeServer:
         self._unused_ports: dict[str, int] = {}  # Descriptors of doors that open on first use.
         self._late_openings: list[asyncio.Task[None]] = []
         self._logins: Logins | None = None
+        self._activity: Activity | None = None
         self._encryption = EncryptionKeys()
         self._quota: ClientQuota | None = None
         self._make_host: Callable[..., DoorHost] | None = None
@@ -450,6 +459,15 @@ class NodeServer:
         )
         sweep_when_ready(node, env, self._logins)
         self._quota = ClientQuota(clients_max(), self.config.limits.client_buffer_bytes)
+        node.replica.tracer.tap = Wiretap(node, env, self.transport)
+        self._activity = Activity(
+            env,
+            node.settings.node,
+            tracer=node.replica.tracer,
+            calls=node.door_calls,
+            roles=node.roles,
+            memory_bytes=lambda: usage().resident_bytes,
+        )
         admin = NodeAdmin(
             node,
             self.config.cluster_name,
@@ -469,6 +487,7 @@ class NodeServer:
             addresses=self.reached,
             names=self._names(),
             admin=admin,
+            activity=self._activity,
             draw=self._machine.draw,
         )
 
@@ -579,6 +598,10 @@ class NodeServer:
         if self.transport is not None:
             yield from link_measures(self.transport)
         yield from door_measures(self.listeners)
+        yield "anel_memory_bytes", "", usage().resident_bytes
+        if self._activity is not None:
+            for door in filter(DOORS.__contains__, self.addresses):
+                yield from request_measures(door, self._activity.meter(door))
         if self._logins is not None:
             yield from login_measures(self._logins)
 

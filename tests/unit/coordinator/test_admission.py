@@ -5,6 +5,7 @@ from functools import partial
 import pytest
 
 from anel.coordinator.admission import Admission, Place
+from anel.coordinator.tracing import Tracer
 from anel.errors import Overloaded
 from anel.internode.messages import MessageType
 from anel.limits import ADMISSION_PLACE_MS, ADMISSION_WAIT_MS, PROGRAM_RUNNING_MAX
@@ -17,7 +18,7 @@ class Crowd:
 
     def __init__(self) -> None:
         self.made = Cluster(1, 1)
-        self.admission = Admission(self.made.nodes[0].env, PROGRAM_RUNNING_MAX)
+        self.admission = Admission(self.made.nodes[0].env, PROGRAM_RUNNING_MAX, Tracer(int))
         self.begun: list[int] = []
         self.refused: list[int] = []
         self.places: list[Place] = []

@@ -12,7 +12,9 @@ from anel.doors.aws.shapes import Json
 from anel.doors.kit.backend import Backend
 from anel.doors.kit.http import Request, Respond, Response
 from anel.doors.kit.http_session import HttpDoor
+from anel.doors.kit.meter import OTHER, Measurement, Meter
 from anel.doors.kit.origin import Gate, refusal_of_origin
+from anel.env import Callback
 from anel.errors import LoginFailed, NotReady
 from anel.flow import Flow, Signal
 from anel.limits import AWS_BODY_BYTES_MAX
@@ -22,6 +24,8 @@ _REGION = re.compile(r"Credential=[^/]*+/[0-9]*+/([a-z0-9-]{1,64})/")
 _TRY_NUMBER = re.compile(r"\battempt=([0-9]{1,9})")
 _CALL_ID_CHARS_MAX = 64  # SDKs send a UUID.
 _DEFAULT_REGION = "us-east-1"
+_UNKNOWN_OPERATION = ("UnknownOperationException", "UnsupportedOperation", "InvalidAction")
+_TARGETS = ("TableName", "QueueUrl", "QueueName", "TopicArn", "FunctionName", "Statement")
 
 
 class AwsDoor(HttpDoor):
@@ -39,12 +43,14 @@ class AwsDoor(HttpDoor):
         services: Mapping[str, Service],
         gate: Gate,
         draw: Callable[[int], bytes],
+        meter: Meter,
     ) -> None:
         super().__init__(lambda: backend.now_ms() * 1_000)
         self.services = services
         self.backend = backend
         self._gate = gate
         self._draw = draw
+        self._meter = meter
 
     def begin_body(self, path: str) -> int:
         return AWS_BODY_BYTES_MAX
@@ -59,15 +65,21 @@ class AwsDoor(HttpDoor):
 
     async def _answer(self, request: Request, respond: Respond) -> None:
         exchange = exchange_for(request, self._request_id())
+        measured = self._meter.begin(request.connection.client if request.connection else "")
         try:
-            response = exchange.success(await self._run(request, exchange))
-        except AwsError as error:
+            result = await measured.follow(self._run(request, exchange, measured))
+            response = exchange.success(result)
+        except Exception as raised:  # noqa: BLE001 - Whatever it is, it fails this request alone.
+            error = raised if isinstance(raised, AwsError) else from_ring_error(fault(raised))
             response = exchange.failure(error)
-        except Exception as error:  # noqa: BLE001 - Whatever it is, it fails this request alone.
-            response = exchange.failure(from_ring_error(fault(error)))
+            if error.code in _UNKNOWN_OPERATION:
+                measured.operation = OTHER
+            measured.end(f"{error.code}: {error.message}")
+        else:
+            measured.end()
         respond(response)
 
-    async def _run(self, request: Request, exchange: Exchange) -> Json:
+    async def _run(self, request: Request, exchange: Exchange, measured: Measurement) -> Json:
         caller = await self._identify(request)
         if not self.backend.ready:
             raise NotReady("the node is stopping; use another node")
@@ -80,6 +92,14 @@ class AwsDoor(HttpDoor):
                 f"this port takes POST requests for {', '.join(self.services)}",
             )
         exchange.namespace = service.namespace
+        resources: list[str] = []
+        measured.describe(exchange.operation, _target(parameters), caller.principal, resources)
+
+        def when_gone(callback: Callback) -> None:
+            measured.is_waiting = True  # Only a long poll asks.
+            request.when_gone(callback)
+
+        caller = caller._replace(when_gone=when_gone, on_access=resources.append)
         return await service.handle(exchange.operation, parameters, caller)
 
     async def _identify(self, request: Request) -> Caller:
@@ -114,3 +134,11 @@ class AwsDoor(HttpDoor):
 
     def _request_id(self) -> str:
         return self._draw(16).hex()
+
+
+def _target(parameters: Json) -> str:
+    """Return the table, queue or topic that a request names, for the list of requests."""
+    for name in _TARGETS:
+        if isinstance(value := parameters.get(name), str):
+            return value.rpartition("/")[2] if name == "QueueUrl" else value
+    return ""

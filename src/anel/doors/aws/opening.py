@@ -35,7 +35,9 @@ def open_door(host: AwsHost) -> OpenDoor:
         "2010-03-31": Sns(broker, host.draw),
         "2011-06-15": Sts(),
     }
-    door = AwsDoor(host.backend, services, Gate(host.names), host.draw)
+    door = AwsDoor(
+        host.backend, services, Gate(host.names), host.draw, host.activity.meter("aws")
+    )
     full = door.refusal(503, "this node has too many connections")
     return OpenDoor(
         session=partial(HttpSession, door),

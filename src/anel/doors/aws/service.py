@@ -21,6 +21,7 @@ class Caller(NamedTuple):
         call_id, try_number: How an SDK names its call, and counts its tries of it from 1.
         is_secure: The client uses TLS.
         when_gone: See `anel.doors.kit.http.Request`.
+        on_access: Is given each resource that the request needs a permission on.
     """
 
     principal: Principal
@@ -30,6 +31,7 @@ class Caller(NamedTuple):
     try_number: int = 1
     is_secure: bool = False
     when_gone: Callable[[Callback], None] = lambda _: None
+    on_access: Callable[[str], None] = lambda _: None
 
     @property
     def user_arn(self) -> str:
@@ -40,6 +42,7 @@ class Caller(NamedTuple):
 
     def require(self, permission: Permission, resource: str) -> None:
         """Refuse the request unless the caller's role has a permission on a resource."""
+        self.on_access(resource)
         if not self.principal.may(permission, resource):
             raise AwsError(
                 "AccessDeniedException",

@@ -11,6 +11,7 @@ from anel.doors.cql.grammar.parser import parse
 from anel.doors.cql.prepared import Statement, StatementCache
 from anel.doors.cql.statements.planner import plan
 from anel.doors.cql.system.tables import SystemTables
+from anel.doors.kit.meter import Meter
 from anel.errors import InvalidStatement, LoginFailed
 from anel.limits import CQL_STATEMENT_CACHED_BYTES_MAX, CQL_STATEMENTS_CACHED_MAX
 from anel.security.roles import Anyone
@@ -21,6 +22,7 @@ class CqlDoor(Catalog):
 
     Args:
         backend: The node.
+        meter: Counts and times the statements.
 
     Attributes:
         epoch: Grows with each change of the schema; plans of an earlier one are made again.
@@ -29,8 +31,9 @@ class CqlDoor(Catalog):
         protocol_errors: How many connections were closed because framing was lost.
     """
 
-    def __init__(self, backend: CqlBackend) -> None:
+    def __init__(self, backend: CqlBackend, meter: Meter | None = None) -> None:
         super().__init__(backend)
+        self.meter = meter or Meter(backend.now_ns)
         self.system = SystemTables(self)
         self.epoch = 0
         self.events = Events(backend)

@@ -158,6 +158,8 @@ def batch(request: Request, flags: int, body: bytes) -> None:
     if not request.session.door.backend.ready:
         raise NotReady(NOT_READY)
 
+    request.is_batch = True
+
     def is_read() -> None:
         if flags & wire.TRACING:
             request.begin_trace("BATCH", "Execute batch of CQL3 queries", "")

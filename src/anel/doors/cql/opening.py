@@ -28,7 +28,7 @@ class CqlHost(Host, Protocol):
 
 def open_door(host: CqlHost) -> OpenDoor:
     """Make the door of a node."""
-    door = CqlDoor(host.ring_backend)
+    door = CqlDoor(host.ring_backend, host.activity.meter("cql"))
 
     def session(connection: Connection) -> CqlSession:
         return CqlSession(

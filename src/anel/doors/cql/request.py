@@ -17,8 +17,10 @@ Source: native protocol v5, section 4.1.
 import struct
 from typing import Final, Protocol
 
+from anel.coordinator.tracing import Trace
 from anel.doors.cql.call import VOID, Call, ColumnSpec, Outcome, SchemaChange, Value
 from anel.doors.cql.door import CqlDoor
+from anel.doors.cql.measuring import BATCH, end_measurement, operation_of
 from anel.doors.cql.prepared import Described, Statement, check_count, without_password
 from anel.doors.cql.protocol.parameters import (
     LEVELS,
@@ -32,6 +34,7 @@ from anel.doors.cql.protocol.wire import HEADER, I32, I64, RESPONSE, RESULT, TRA
 from anel.doors.cql.rights import check, needs, resource_of
 from anel.doors.cql.scans import Scans
 from anel.doors.cql.tracing import Tracer
+from anel.doors.kit.meter import Measurement
 from anel.env import Callback
 from anel.errors import AnelError, InvalidRequest, NotReady, RemoteProtocolError
 from anel.security.changes import assign_owner
@@ -116,6 +119,7 @@ class Request(Call):
         statement: What runs; None for a batch, and while it is not known.
         trace: As in `Call`; the client is told its id.
         is_answered: It has its answer; no other is sent.
+        started_ns, sample, is_batch: For the door's meter; `sample` is the console's trace.
         cost: What it adds to the session's `under_way` until it is answered.
         names: Of the values, where the client sent names; None: they are in marker order.
         result_id: The columns that the client (v5) knows of a prepared statement.
@@ -125,10 +129,13 @@ class Request(Call):
     __slots__ = (
         "cost",
         "is_answered",
+        "is_batch",
         "names",
         "result_id",
+        "sample",
         "session",
         "skip_metadata",
+        "started_ns",
         "statement",
         "stream",
     )
@@ -151,6 +158,9 @@ class Request(Call):
         self.is_answered = False
         self.result_id = None
         self.trace = None
+        self.started_ns = 0
+        self.sample: Trace | None = None
+        self.is_batch = False
         self.warnings = []
 
     @property
@@ -456,7 +466,22 @@ class Request(Call):
         session.in_flight -= 1
         session.under_way -= self.cost
         head = HEADER.pack(self.version | RESPONSE, 0, self.stream, RESULT, 4)
+        self.measure()
         session.send(head + VOID_BODY)
+
+    def measure(self, error: AnelError | None = None) -> None:
+        """Count the request, which is about to be answered."""
+        session, statement = self.session, self.statement
+        meter = session.door.meter
+        duration_ns = meter.now_ns() - self.started_ns
+        is_ordinary = error is None and self.sample is None and duration_ns < meter.slow_ns
+        if is_ordinary and (statement is not None or self.is_batch):
+            meter.record(BATCH if statement is None else operation_of(statement), duration_ns)
+            return
+        measurement = Measurement(meter, session.address, self.started_ns, self.sample)
+        end_measurement(
+            measurement, statement, session.principal, error, is_batch=self.is_batch
+        )
 
     def found(self, columns: tuple[ColumnSpec, ...], content: bytes) -> None:
         """Send the one row of a result that has one."""

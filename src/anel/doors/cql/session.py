@@ -53,6 +53,7 @@ from anel.limits import (
 from anel.security.roles import ANYONE, Principal
 
 _EVENT_STREAM = -1
+_STATEMENTS = (wire.QUERY, wire.EXECUTE, wire.BATCH)
 _DECODED_AT_ONCE = 16  # Requests; what a slice leaves over of them is decoded again.
 
 
@@ -278,6 +279,8 @@ class CqlSession(PacedSession):
         """Begin one request. What is wrong with it alone is answered; the connection stays."""
         version, flags, stream, opcode, body = envelope
         request = Request(self, version, stream, self.keyspace)
+        meter = self.door.meter
+        request.started_ns = meter.now_ns()
         request.cost = cost = len(body)
         self.in_flight += 1
         self.under_way += cost
@@ -300,7 +303,11 @@ class CqlSession(PacedSession):
                     is_started=self.version > 0,
                     is_entered=self._answerers is ONCE_ENTERED,
                 )
-            answerer(request, flags, body)
+            if meter.samples_left and opcode in _STATEMENTS:
+                request.sample = meter.sample()
+                meter.tracer.run(request.sample, answerer, request, flags, body)
+            else:
+                answerer(request, flags, body)
         except Exception as error:  # noqa: BLE001 - It fails this request, nothing else.
             request.done(fault(error))
 
@@ -339,6 +346,7 @@ class CqlSession(PacedSession):
         self.in_flight -= 1
         self.under_way -= request.cost
         statement.answered(len(content))
+        request.measure()
         self.send(
             responses.found_envelope(request.version, request.stream, len(columns), content)
         )
@@ -351,6 +359,7 @@ class CqlSession(PacedSession):
             opcode, body = self._answer(request, outcome)
         except Exception as error:  # noqa: BLE001 - As in `_take`.
             opcode, body = wire.ERROR, failure(fault(error), request.version)
+        request.measure(outcome if isinstance(outcome, AnelError) else None)
         self.finish(request, opcode, body)
         for go_on in self.scans.ended(request):
             self.door.backend.post(go_on)

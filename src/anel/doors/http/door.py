@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable
 from functools import partial
+from urllib.parse import unquote
 
 from anel.doors.http.backend import AdminBackend
 from anel.doors.http.buckets import endpoint as buckets
@@ -10,9 +11,11 @@ from anel.doors.http.entrance import LOGIN, LOGOUT, Entrance
 from anel.doors.http.failure import failure
 from anel.doors.http.files import endpoint as files
 from anel.doors.http.files.tracker import ANNOUNCE, SCRAPE
-from anel.doors.http.rights import refusal_of
-from anel.doors.kit.http import Request, Respond, Response
+from anel.doors.http.inspection.routes import ROUTES, Inspection
+from anel.doors.http.rights import refusal_of, table_of
+from anel.doors.kit.http import REASONS, Request, Respond, Response
 from anel.doors.kit.http_session import HttpDoor, HttpRefusal
+from anel.doors.kit.meter import Meter
 from anel.doors.kit.origin import Gate
 from anel.errors import InvalidRequest, LoginFailed, NotReady, RemoteProtocolError
 from anel.limits import (
@@ -37,6 +40,8 @@ class StatusDoor(HttpDoor):
         names: The node's host names: it answers under them, and under IP addresses.
         wall_us: Tells the wall clock, in microseconds since the Unix epoch.
         entrance: Finds out who asks.
+        meter: Counts and times the requests for buckets and files.
+        inspection: Answers the routes behind the console.
     """
 
     def __init__(
@@ -45,9 +50,13 @@ class StatusDoor(HttpDoor):
         names: Iterable[str],
         wall_us: Callable[[], int],
         entrance: Entrance,
+        meter: Meter | None = None,
+        inspection: Inspection | None = None,
     ) -> None:
         super().__init__(wall_us)
         self._entrance = entrance
+        self._meter = meter or Meter(int)
+        self._inspection = inspection
         self._gate = Gate(names)
         self.endpoints = Endpoints(backend)
         self.restores = 0
@@ -73,6 +82,28 @@ class StatusDoor(HttpDoor):
         if isinstance(who, LoginFailed):
             respond(self._entrance.refuse(request, who))
             return
+        if request.path in ROUTES and self._inspection is not None:
+            self._inspection.answer(who, request, respond)
+        elif (table := table_of(request.path)) is not None:
+            self._measure(who, table, request, respond)
+        else:
+            self._serve(who, request, respond)
+
+    def _measure(self, who: Principal, table: str, request: Request, respond: Respond) -> None:
+        measured = self._meter.begin(request.connection.client if request.connection else "")
+        measured.describe(request.method, unquote(request.path), who, [table])
+        measured.is_waiting = (
+            request.incoming is not None
+        )  # An upload goes at the client's pace.
+
+        def on_response(response: Response) -> None:
+            is_error = response.status >= 400 and response.status != 404
+            measured.end(f"{response.status} {REASONS[response.status]}" if is_error else "")
+            respond(response)
+
+        measured.run(self._serve, who, request, on_response)
+
+    def _serve(self, who: Principal, request: Request, respond: Respond) -> None:
         refusal = refusal_of(who, request)
         if refusal is not None:
             respond(failure(refusal, 403))

@@ -5,11 +5,36 @@ imports prometheus_client.
 """
 
 from collections.abc import Iterable
-from typing import Final, Literal, NamedTuple, TypeAlias
+from itertools import accumulate
+from typing import Any, Final, Literal, NamedTuple, Self, TypeAlias
 
+from anel.doors.kit.meter import BOUNDS_NS, OperationStats
 from anel.registry import DOORS
 
-Kind: TypeAlias = Literal["counter", "gauge"]
+Kind: TypeAlias = Literal["counter", "gauge", "histogram"]
+
+_EXPORTED_BOUNDS_NS = [
+    bound
+    for bound in BOUNDS_NS
+    if 10**4 <= bound <= 10**10 and str(bound).rstrip("0") in ("1", "25", "5")
+]
+
+
+class Histogram(float):
+    """A measure whose value is the sum of some durations in seconds, with their distribution.
+
+    Attributes:
+        buckets: For each upper bound in seconds, how many durations did not exceed it.
+    """
+
+    buckets: list[tuple[str, float]]
+
+    def __new__(cls, stats: OperationStats) -> Self:
+        histogram = super().__new__(cls, stats.total_ns / 1e9)
+        counts = dict(zip(BOUNDS_NS, accumulate(stats.buckets), strict=False))
+        histogram.buckets = [(str(bound / 1e9), counts[bound]) for bound in _EXPORTED_BOUNDS_NS]
+        histogram.buckets.append(("+Inf", sum(stats.buckets)))
+        return histogram
 
 
 class Metric(NamedTuple):
@@ -26,7 +51,8 @@ class Metric(NamedTuple):
     is_of_door: bool = False
 
 
-# Counters end in _total, the only label is in braces, and each door registers its own.
+# Counters end in _total and histograms in _duration_seconds. The only label is in braces. Each
+# door registers its own.
 _TABLE: Final = {
     "anel_ready": "1 while the node serves clients, else 0.",
     "anel_uptime_seconds": "Seconds since the process started.",
@@ -114,6 +140,10 @@ _TABLE: Final = {
     "anel_link_messages_sent_total": "Messages sent to other nodes.",
     "anel_link_bytes_sent_total": "Bytes sent to other nodes.",
     "anel_link_messages_refused_total": "Messages to other nodes dropped because the send queue was full.",
+    "anel_memory_bytes": "Resident memory of the node's process, in bytes.",
+    "anel_client_requests_total{door}": "Commands, statements and calls that clients have sent, by protocol.",
+    "anel_client_errors_total{door}": "Client requests answered with an error, the client's own mistakes included, by protocol.",
+    "anel_client_request_duration_seconds{door}": "Time from the start of a client request to its reply, by protocol; without long polls and blocking commands.",
     "anel_connections{door}": "Open client connections, by port.",
     "anel_connections_total{door}": "Client connections accepted since the start, by port.",
     "anel_client_buffer_bytes": "Bytes buffered for clients: partly received requests and unsent responses.",
@@ -126,6 +156,8 @@ _TABLE: Final = {
 def _metric(key: str, meaning: str) -> tuple[str, Metric]:
     name, _, label = key.removesuffix("}").partition("{")
     kind: Kind = "counter" if name.endswith("_total") else "gauge"
+    if name.endswith("_duration_seconds"):
+        kind = "histogram"
     return name, Metric(kind, meaning, label, is_of_door=name.split("_")[1] in DOORS)
 
 
@@ -151,7 +183,12 @@ def render(measures: Iterable[tuple[str, str, float]]) -> tuple[str, bytes]:
     from prometheus_client.exposition import generate_latest
     from prometheus_client.registry import Collector
 
-    families: dict[str, core.CounterMetricFamily | core.GaugeMetricFamily] = {}
+    forms = {
+        "counter": core.CounterMetricFamily,
+        "gauge": core.GaugeMetricFamily,
+        "histogram": core.HistogramMetricFamily,
+    }
+    families: dict[str, Any] = {}
     metrics = _declared()
     told = list(measures)
     names = {name for name, _, _ in told}
@@ -164,11 +201,10 @@ def render(measures: Iterable[tuple[str, str, float]]) -> tuple[str, bytes]:
         metric = metrics[name]
         family = families.get(name)
         if family is None:
-            is_counter = metric.kind == "counter"
-            form = core.CounterMetricFamily if is_counter else core.GaugeMetricFamily
             labels = [metric.label] if metric.label else []
-            family = families[name] = form(name, metric.meaning, labels=labels)
-        family.add_metric([label_value] if metric.label else [], value)
+            family = families[name] = forms[metric.kind](name, metric.meaning, labels=labels)
+        samples = (value.buckets, value) if isinstance(value, Histogram) else (value,)
+        family.add_metric([label_value] if metric.label else [], *samples)
 
     class Snapshot(Collector):
         def collect(self) -> Iterable[core.Metric]:

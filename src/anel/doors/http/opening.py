@@ -4,22 +4,18 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Protocol
 
-from anel.doors.http.backend import AdminBackend
 from anel.doors.http.door import StatusDoor
 from anel.doors.http.entrance import Entrance
-from anel.doors.kit.door import Host, OpenDoor
+from anel.doors.http.inspection.routes import InspectedHost, Inspection
+from anel.doors.kit.door import OpenDoor
 from anel.doors.kit.http_session import HttpSession
 from anel.limits import HTTP_CONNECTIONS_MAX, HTTP_IDLE_S_MAX
 
 _FULL = b"HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
 
 
-class HttpHost(Host, Protocol):
+class HttpHost(InspectedHost, Protocol):
     """A node that reports on itself and takes orders."""
-
-    @property
-    def admin(self) -> AdminBackend:
-        """What the door asks."""
 
     @property
     def names(self) -> Sequence[str]:
@@ -32,7 +28,14 @@ class HttpHost(Host, Protocol):
 def open_door(host: HttpHost) -> OpenDoor:
     """Make the door of a node."""
     entrance = Entrance(host.logins, host.addresses["http"][1])
-    door = StatusDoor(host.admin, host.names, host.wall_us, entrance)
+    door = StatusDoor(
+        host.admin,
+        host.names,
+        host.wall_us,
+        entrance,
+        host.activity.meter("http"),
+        Inspection(host),
+    )
     return OpenDoor(
         session=partial(HttpSession, door),
         connections_max=HTTP_CONNECTIONS_MAX,

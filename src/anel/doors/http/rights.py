@@ -26,13 +26,16 @@ _TABLES = {
 }
 
 
+def table_of(path: str) -> str | None:
+    """Return the resource behind the path of a bucket's key or of a file; None for any other."""
+    return next((table for root, table in _TABLES.items() if path.startswith(root)), None)
+
+
 def refusal_of(who: Principal, request: Request) -> NotAuthorised | None:
     """Say which right somebody lacks for a request; None: it may be answered."""
-    for root, table in _TABLES.items():
-        if request.path.startswith(root):
-            is_read = request.method in _READS
-            permission = Permission.SELECT if is_read else Permission.MODIFY
-            return _lacking(who, permission, table)
+    if (table := table_of(request.path)) is not None:
+        is_read = request.method in _READS
+        return _lacking(who, Permission.SELECT if is_read else Permission.MODIFY, table)
     if request.path == SEEDS:
         return _lacking(who, Permission.SELECT, _TABLES[files.ROOT])
     if request.method in _READS:

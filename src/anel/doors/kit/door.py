@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Protocol, TypeAlias
 
 from anel.config import NodeConfig
+from anel.doors.kit.activity import Activity
 from anel.doors.kit.backend import Backend
 from anel.env import Address
 from anel.errors import AnelError
@@ -111,6 +112,10 @@ class Host(Protocol):
     @property
     def backend(self) -> Backend:
         """The door's access to data, schema, time and the other nodes."""
+
+    @property
+    def activity(self) -> Activity:
+        """Has the door's meter, by which it counts and times its requests."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

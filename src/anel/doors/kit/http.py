@@ -9,7 +9,7 @@ from anel.doors.kit.body import Incoming, Source
 from anel.doors.kit.door import Connection
 from anel.printable import printable
 
-_REASONS = {
+REASONS = {
     200: "OK",
     201: "Created",
     204: "No Content",
@@ -96,7 +96,7 @@ def encode(response: Response, *, keep_alive: bool, with_body: bool) -> bytes:
     size = len(response.body) if response.source is None else response.source.size
     content = (f"Content-Type: {response.content_type}", f"Content-Length: {size}")
     lines = [
-        f"HTTP/1.1 {response.status} {_REASONS[response.status]}",
+        f"HTTP/1.1 {response.status} {REASONS[response.status]}",
         *(() if response.status in _WITHOUT_CONTENT else content),
         "Cache-Control: no-store",
         "X-Content-Type-Options: nosniff",

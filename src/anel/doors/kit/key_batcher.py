@@ -18,6 +18,7 @@ from itertools import islice
 from typing import Generic, TypeAlias, TypeVar
 
 from anel.coordinator.fault import fault
+from anel.coordinator.tracing import Trace, Tracer
 from anel.env import Callback
 from anel.errors import AnelError, Overloaded, RequestRefused, Timeout
 from anel.limits import KEY_BATCH_BYTES_MAX, KEY_BATCH_REQUESTS_MAX
@@ -47,6 +48,7 @@ class Request(Generic[P]):
     size_bytes: int
     done: Callable[[bytes | AnelError], None]
     skip: Callable[[], bytes | None] | None = None
+    trace: Trace | None = None  # Set by the batcher if the request has to wait.
 
 
 class KeyBatcher(Generic[K, P]):
@@ -62,13 +64,16 @@ class KeyBatcher(Generic[K, P]):
     Args:
         post: `Backend.post`.
         shed_message: The text of the `Overloaded` error for requests that are shed.
+        tracer: The node's. With it, a batch continues the trace of its first traced request.
     """
 
     def __init__(
         self,
         post: Callable[[Callback], None],
         shed_message: str = "too many requests wait for this key: nothing was done",
+        tracer: Tracer | None = None,
     ) -> None:
+        self.tracer = tracer or Tracer(int)
         self.post = post
         self.shed_message = shed_message
         self.queues: dict[K, _KeyQueue[K, P]] = {}
@@ -84,6 +89,7 @@ class KeyBatcher(Generic[K, P]):
             queue = self.queues[key] = _KeyQueue(self, key, execute)
             queue.run([request])
         else:
+            request.trace = self.tracer.current
             queue.waiting.append(request)
 
 
@@ -161,7 +167,8 @@ class _KeyQueue(Generic[K, P]):
             else:
                 _complete(request, reply)
         if batch:
-            self.run(batch)
+            trace = next((each.trace for each in batch if each.trace is not None), None)
+            self._batcher.tracer.run(trace, self.run, batch)
         else:
             self._schedule_next()
 

@@ -3,10 +3,12 @@
 from collections.abc import Callable, Iterable, Mapping
 from typing import Literal, NamedTuple, Protocol, TypeAlias
 
+from anel.coordinator.tracing import Tracer
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
 from anel.doors.kit.backend import Backend
 from anel.doors.kit.key_batcher import KeyBatcher
+from anel.doors.kit.meter import Meter
 from anel.doors.kit.peer_calls import PeerCalls
 from anel.doors.kit.watches import Watches
 from anel.doors.resp.databases import DATABASES, SINGLE, Database
@@ -114,6 +116,7 @@ class RespDoor:
         scripts: Those that EVALSHA finds.
         libraries: The functions that FCALL finds.
         pause: What CLIENT PAUSE holds back.
+        meter: Counts and times the commands (`server/slow_commands.py`).
         commands: How many were run since start.
         protocol_errors: How many connections were closed because framing was lost.
         non_atomic: How many commands ran tag by tag, by the reason.
@@ -140,7 +143,9 @@ class RespDoor:
         usage: Callable[[], Usage] = Usage,
         facts: Callable[[], Mapping[str, str]] = dict,
         scripts: ScriptTexts | None = None,
+        meter: Meter | None = None,
     ) -> None:
+        self.meter = meter or Meter(backend.now_ns, Tracer(lambda: backend.now_ms() * 1000))
         self.backend = backend
         self.users = users
         users.logins.roles.listeners.append(self._roles_changed)
@@ -178,7 +183,9 @@ class RespDoor:
         )
         self.watches = Watches(backend, self.calls)
         self.batcher: KeyBatcher[BatchKey, BatchedCommand] = KeyBatcher(
-            backend.post, "too many commands wait for this key: nothing was done"
+            backend.post,
+            "too many commands wait for this key: nothing was done",
+            self.meter.tracer,
         )
         self.leases: Leases | None = None
         if lease_id is not None:
@@ -441,10 +448,12 @@ class Operation:
     Attributes:
         reply: None until it has ended.
         when_done: Takes the reply, if it did not end at once.
+        measure: Takes it first, for the statistics.
     """
 
     reply: bytes | None = None
     when_done: Callable[[bytes], None] | None = None
+    measure: Callable[[bytes], None] | None = None
 
     def __init__(self, client: Client) -> None:
         self.client = client
@@ -454,6 +463,8 @@ class Operation:
         if self.reply is not None:
             return
         self.reply = reply
+        if self.measure is not None:
+            self.measure(reply)
         if self.when_done is not None:
             self.when_done(reply)
 

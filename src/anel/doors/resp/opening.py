@@ -41,6 +41,7 @@ def open_door(host: RespHost) -> OpenDoor:
         has_cluster_commands=host.config.resp.cluster_commands,
         atomic_pipelines=host.config.resp.atomic_pipelines,
         usage=host.usage,
+        meter=host.activity.meter("resp"),
         scripts=ScriptTexts(host.store),
         facts=lambda: {
             name: address_text(address)

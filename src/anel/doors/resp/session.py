@@ -31,6 +31,7 @@ from anel.doors.resp.protocol.parser import RequestParser
 from anel.doors.resp.protocol.reply import error
 from anel.doors.resp.pubsub.tracking_commands import note_read
 from anel.doors.resp.server.monitoring import show
+from anel.doors.resp.server.slow_commands import count_queued, measure, reject
 from anel.doors.resp.transaction import exec_wrongly, keep
 from anel.errors import AnelError, NotReady, UnknownTable
 from anel.limits import (
@@ -258,11 +259,12 @@ class RespSession(PacedSession):
             if monitors:
                 show(client, command, words)
             if refused is not None:
-                reply: bytes | Operation = refused
+                reply: bytes | Operation = reject(client, command, words, refused)
                 if client.transaction is not None:
                     client.transaction.is_aborted = True
             elif client.transaction is not None and command.name not in _NEVER_KEPT:
                 reply = self._keep(command, words, refusal)
+                count_queued(client, command, words, reply)
             else:
                 reply = self._start(command, words, refusal)
             if not isinstance(reply, bytes):
@@ -315,18 +317,32 @@ class RespSession(PacedSession):
     def _start(
         self, command: Command, words: list[bytes], refusal: bytes | None
     ) -> bytes | Operation:
+        client, meter = self._client, self._door.meter
         if not command.words_min <= len(words) <= command.words_max:
-            return self._refuse_arity(command)
-        if self._client.is_restricted and command.name not in _WHILE_SUBSCRIBED:
-            return self._refuse_while_subscribed(command, words)
+            return reject(client, command, words, self._refuse_arity(command))
+        if client.is_restricted and command.name not in _WHILE_SUBSCRIBED:
+            return reject(client, command, words, self._refuse_while_subscribed(command, words))
         if refusal is not None and command.needs_data:
-            return refusal
+            return reject(client, command, words, refusal)
+        trace = meter.sample() if meter.samples_left else None
+        started_ns = meter.now_ns()
         try:
-            if self._client.tracking is not None and "readonly" in command.flags:
-                note_read(self._client, command.keys_of(words))
-            return command.run(self._client, words)
+            if client.tracking is not None and "readonly" in command.flags:
+                note_read(client, command.keys_of(words))
+            if trace is None:
+                reply = command.run(client, words)
+            else:
+                reply = meter.tracer.run(trace, command.run, client, words)
         except Exception as error:  # noqa: BLE001 - It fails this command, nothing else.
-            return failure(fault(error))
+            reply = failure(fault(error))
+        if isinstance(reply, bytes):
+            measure(client, command, words, started_ns, trace, False, reply)
+        else:
+            may_wait = "blocking" in command.flags
+            reply.measure = partial(
+                measure, client, command, words, started_ns, trace, may_wait
+            )
+        return reply
 
     def _keep(self, command: Command, words: list[bytes], refusal: bytes | None) -> bytes:
         """Keep a command for EXEC; what is refused now will make EXEC do nothing."""
@@ -337,7 +353,7 @@ class RespSession(PacedSession):
         if refusal is not None and command.needs_data:
             return transaction.abort(refusal)
         if not command.name:  # It is not here, and says so.
-            reply = self._start(command, words, refusal)
+            reply = command.run(self._client, words)
             assert isinstance(reply, bytes)
             return transaction.abort(reply)
         if command.subcommands and len(words) > 1:

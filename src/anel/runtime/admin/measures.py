@@ -4,6 +4,8 @@ from collections.abc import Iterator
 from dataclasses import asdict
 from math import inf
 
+from anel.doors.http.metrics import Histogram
+from anel.doors.kit.meter import Meter
 from anel.errors import ChangeUnknown, LogUnavailable
 from anel.membership.endpoint import Standing
 from anel.node.node import Node
@@ -153,6 +155,14 @@ def door_measures(listeners: dict[str, Listener]) -> Iterator[tuple[str, str, fl
         yield "anel_connections_total", name, listener.accepted
         yield "anel_connections_refused_total", name, listener.refused
         yield from listener.door.measures()
+
+
+def request_measures(door: str, meter: Meter) -> Iterator[tuple[str, str, float]]:
+    """Yield the counts and the latency histogram of a door's requests."""
+    totals = meter.totals()
+    yield "anel_client_requests_total", door, totals.calls + totals.rejected
+    yield "anel_client_errors_total", door, totals.failed + totals.rejected
+    yield "anel_client_request_duration_seconds", door, Histogram(totals)
 
 
 def login_measures(logins: Logins) -> Iterator[tuple[str, str, float]]:

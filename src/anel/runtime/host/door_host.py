@@ -5,6 +5,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from anel.config import NodeConfig
+from anel.doors.kit.activity import Activity
 from anel.doors.resp.client import Usage
 from anel.env import Address
 from anel.node.node import Node
@@ -36,6 +37,7 @@ class DoorHost:
         addresses: Mapping[str, Address],
         names: Sequence[str],
         admin: NodeAdmin,
+        activity: Activity,
         draw: Callable[[int], bytes],
         opens: Callable[[DoorBackend], None],
     ) -> None:
@@ -48,6 +50,7 @@ class DoorHost:
         self.names = names
         self.release = node.settings.release
         self.admin = admin
+        self.activity = activity
         self.store = node.store
         self.draw = draw
         self.wall_us = env.wall_us

@@ -158,6 +158,8 @@ class Transport:
         self._is_closed = False
         self._is_paused = False
         self.own_hello = hello
+        # While requests are traced, this takes the incoming messages in place of the node.
+        self.intercept: Callable[[NodeId, bytes], None] | None = None
         self.frames_sent = 0
         self.messages_sent = 0
         self.bytes_sent = 0
@@ -518,8 +520,12 @@ class Transport:
 
     def _accept(self) -> asyncio.Protocol:
         assert self._node is not None
-        plain = Accepted(self, self._loop, self._node.clock.merge, self._node.receive)
+        plain = Accepted(self, self._loop, self._node.clock.merge, self._deliver)
         return plain if self._guard is None else Entrance(self._loop, self._guard, plain)
+
+    def _deliver(self, peer: NodeId, message: bytes) -> None:
+        assert self._node is not None
+        (self.intercept or self._node.receive)(peer, message)
 
     def opened(self, connection: Accepted) -> bool:
         """`AcceptOwner`: bound the number of connections."""

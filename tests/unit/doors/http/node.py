@@ -164,7 +164,10 @@ class Browser:
         entrance = Entrance(self.logins, 8500)
         self.door = door or StatusDoor(self.node, names, clock, entrance)
         connection = SimpleNamespace(
-            write=self._take, close=self._close, is_secure=lambda: self.is_secure
+            client="127.0.0.1:1",
+            write=self._take,
+            close=self._close,
+            is_secure=lambda: self.is_secure,
         )
         self.session = HttpSession(self.door, connection)
 

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from anel.doors.http.endpoints import GETS, POSTS
+from anel.doors.http.inspection.routes import ROUTES
 from anel.doors.http.metrics import METRICS, render
 
 DOCS = Path(__file__).parents[4] / "docs" / "reference"
@@ -23,7 +24,7 @@ def test_every_metric_says_what_it_means() -> None:
 
 def test_every_endpoint_is_documented() -> None:
     text = (DOCS / "http.md").read_text()
-    for path in GETS:
+    for path in (*GETS, *ROUTES):
         assert f"GET {path}" in text
     for path in POSTS:
         assert f"POST {path}" in text

@@ -16,7 +16,7 @@ Source: the RESP3 specification; redis-server 7.0.15 for what becomes what in ve
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TypeAlias, Union
+from typing import Any, TypeAlias, Union
 
 OK = b"+OK\r\n"
 ZERO = b":0\r\n"
@@ -50,7 +50,7 @@ class Push(list["Value"]):
 
 
 Value: TypeAlias = Union[
-    bytes, str, int, float, Flags, "Sequence[Value]", "Mapping[str, Value]", None
+    bytes, str, int, float, Flags, "Sequence[Value]", "Mapping[Any, Value]", None
 ]
 
 

@@ -7,12 +7,19 @@ from anel.doors.resp.commands.command import ADMIN, ANY_TIME, Command, subcomman
 from anel.doors.resp.commands.subcommand import refused, run_subcommand
 from anel.doors.resp.protocol.failure import failure, wrong_arity
 from anel.doors.resp.protocol.glob import matcher
+from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Value, Verbatim, bulks, encode, error
 from anel.doors.resp.pubsub.event_classes import read_classes
 from anel.doors.resp.pubsub.subscriptions import Kind
 from anel.errors import NotReady
-from anel.limits import RESP_BULK_BYTES_MAX, RESP_CONNECTIONS_MAX, RESP_KEY_COUNT_WAIT_MS
+from anel.limits import (
+    REQUESTS_KEPT_MAX,
+    RESP_BULK_BYTES_MAX,
+    RESP_CONNECTIONS_MAX,
+    RESP_KEY_COUNT_WAIT_MS,
+)
 
+_SLOWER_THAN = "slowlog-log-slower-than"
 _EVENTS = "notify-keyspace-events"
 _KEYSPACE = b"keyspace"
 _DEFAULTS = (b"default", b"all", b"everything")
@@ -183,19 +190,26 @@ def config_set(client: Client, words: list[bytes]) -> bytes | Operation:
     for name, value in wanted.items():
         if name not in settings:
             return error(f"ERR Unknown option or number of arguments for CONFIG SET - '{name}'")
-        if name != _EVENTS and value != settings[name]:
+        if name not in (_EVENTS, _SLOWER_THAN) and value != settings[name]:
             return error(
                 f"ERR CONFIG SET failed (possibly related to argument '{name}') - it is set in "
                 "the node's settings file, see docs/reference/config.md"
             )
-    if _EVENTS not in wanted:
-        return OK
-    classes = read_classes(wanted[_EVENTS])
+    slow_us = integer_of(wanted.get(_SLOWER_THAN, settings[_SLOWER_THAN]).encode("latin-1"))
+    if slow_us is None or slow_us < -1:
+        return error(
+            f"ERR CONFIG SET failed (possibly related to argument '{_SLOWER_THAN}') - argument "
+            "must be between -1 and 9223372036854775807 inclusive"
+        )
+    classes = read_classes(wanted.get(_EVENTS, ""))
     if classes is None:
         return error(
             f"ERR CONFIG SET failed (possibly related to argument '{_EVENTS}') - Invalid event "
             "class character. Use 'Ag$lshzxeKEtmdn'."
         )
+    client.door.meter.slow_us = slow_us
+    if _EVENTS not in wanted:
+        return OK
     operation = _Configuring(client)
     client.door.events.configure(classes, operation.done)
     return operation.reply or operation
@@ -216,7 +230,8 @@ def _settings(client: Client) -> dict[str, str]:
         "proto-max-bulk-len": str(RESP_BULK_BYTES_MAX),
         "requirepass": "",
         "save": "",
-        "slowlog-log-slower-than": "-1",
+        _SLOWER_THAN: str(client.door.meter.slow_us),
+        "slowlog-max-len": str(REQUESTS_KEPT_MAX),
         "timeout": "0",
     }
 
@@ -257,7 +272,7 @@ CONFIG = Command(
             -4,
             config_set,
             "2.0.0",
-            "Set which keyspace events all nodes tell.",
+            "Set the keyspace events of all nodes, or the threshold of this node's slow log.",
             flags=ADMIN,
         ),
         subcommand(
@@ -274,7 +289,7 @@ CONFIG = Command(
         ),
     ),
     complexity="Depends on the subcommand",
-    note="`CONFIG SET` changes `notify-keyspace-events`, for all nodes; else settings are changed in the configuration file.",
+    note="`CONFIG SET` changes `notify-keyspace-events`, for all nodes, and `slowlog-log-slower-than`, for this one; else settings are changed in the configuration file.",
 )
 COMMANDS = (
     CONFIG,

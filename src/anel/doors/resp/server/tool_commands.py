@@ -1,4 +1,4 @@
-"""What tools ask beside INFO and CONFIG: ROLE, WAIT, RANDOMKEY, SLOWLOG, LATENCY, MONITOR, OBJECT.
+"""What tools ask beside INFO and CONFIG: ROLE, WAIT, RANDOMKEY, MONITOR, OBJECT.
 
 Source: redis-server 7.0.15.
 """
@@ -16,15 +16,14 @@ from anel.doors.resp.commands.command import (
     subcommand,
 )
 from anel.doors.resp.commands.data_command import container, data_command
-from anel.doors.resp.commands.subcommand import refused, run_subcommand
+from anel.doors.resp.commands.subcommand import refused
 from anel.doors.resp.layout import KEY_HASH_SIZE, head_of
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER
 from anel.doors.resp.protocol.numbers import integer_of
-from anel.doors.resp.protocol.reply import OK, ZERO, Value, Verbatim, bulk, encode, error
+from anel.doors.resp.protocol.reply import OK, Value, Verbatim, bulk, encode, error
 from anel.doors.resp.server.scan import Walk, begin, start_at
+from anel.doors.resp.server.slow_commands import LATENCY, SLOWLOG
 from anel.limits import MIB
-
-_NOTHING = b"*0\r\n"
 
 
 def role(client: Client, words: list[bytes]) -> bytes:
@@ -83,71 +82,6 @@ def monitor(client: Client, words: list[bytes]) -> bytes:
     """MONITOR."""
     client.door.monitors[client] = None
     return OK
-
-
-def nothing(client: Client, words: list[bytes]) -> bytes:
-    """Answer that nothing was recorded."""
-    return _NOTHING
-
-
-def slowlog(client: Client, words: list[bytes]) -> bytes | Operation:
-    """SLOWLOG subcommand."""
-    return run_subcommand(client, words, SLOWLOG)
-
-
-def latency(client: Client, words: list[bytes]) -> bytes | Operation:
-    """LATENCY subcommand."""
-    return run_subcommand(client, words, LATENCY)
-
-
-SLOWLOG = Command(
-    "slowlog",
-    "subcommand ...",
-    -2,
-    slowlog,
-    (),
-    "server",
-    "2.2.12",
-    "A container for slow log commands.",
-    subcommands=(
-        subcommand(
-            "slowlog|get", "[count]", -2, nothing, "2.2.12", "Return an empty log.", flags=ADMIN
-        ),
-        subcommand("slowlog|len", "", 2, lambda *_: ZERO, "2.2.12", "Return 0.", flags=ADMIN),
-        subcommand("slowlog|reset", "", 2, lambda *_: OK, "2.2.12", "Do nothing.", flags=ADMIN),
-    ),
-    complexity="Depends on the subcommand",
-    note="Always empty, as with `slowlog-log-slower-than -1`.",
-)
-LATENCY = Command(
-    "latency",
-    "subcommand ...",
-    -2,
-    latency,
-    (),
-    "server",
-    "2.8.13",
-    "A container for latency diagnostics commands.",
-    subcommands=(
-        subcommand(
-            "latency|latest", "", 2, nothing, "2.8.13", "Return no events.", flags=ADMIN
-        ),
-        subcommand(
-            "latency|history", "event", 3, nothing, "2.8.13", "Return no events.", flags=ADMIN
-        ),
-        subcommand(
-            "latency|reset",
-            "[event ...]",
-            -2,
-            lambda *_: ZERO,
-            "2.8.13",
-            "Return 0.",
-            flags=ADMIN,
-        ),
-    ),
-    complexity="Depends on the subcommand",
-    note="Always empty, as with `latency-monitor-threshold 0`.",
-)
 
 
 def memory_stats(client: Client, words: list[bytes]) -> bytes:

@@ -1,0 +1,143 @@
+"""Traces: the steps that a node took for one sampled request, with their times.
+
+While a node works for a traced request, `Tracer.current` is that request's trace, and whatever is
+read, written or sent meanwhile becomes a step of it. A callback continues a trace only where it
+is certain to serve the same request. A trace may therefore lack steps, but it never has another
+request's. Steps between nodes are recorded by `anel.runtime.net.wiretap`.
+"""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Literal, ParamSpec, Protocol, TypeAlias, TypeVar
+
+import msgspec
+
+from anel.limits import TRACE_STEPS_MAX
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+StepKind: TypeAlias = Literal["replica", "raft", "hint", "repair", "local"]
+HERE = b""  # Stands for the id of the node that keeps the trace.
+
+
+class Step(msgspec.Struct, array_like=True):
+    """A message from one node to another, or work within one node.
+
+    Attributes:
+        start_us, end_us: When the message was sent and received, or the work began and ended, by
+            the wall clock. None if the node that saw it was not tracing.
+        about: The node that a hint is for.
+    """
+
+    source: bytes
+    target: bytes
+    kind: StepKind
+    label: str
+    start_us: int | None
+    end_us: int | None
+    about: bytes = b""
+
+
+class Trace:
+    """The steps of one request, in the order in which this node learned of them.
+
+    Attributes:
+        is_open: The client has not been answered. Late acks still add steps afterwards.
+        omitted: How many steps did not fit.
+    """
+
+    __slots__ = ("is_open", "omitted", "started_us", "steps")
+
+    def __init__(self, started_us: int) -> None:
+        self.started_us = started_us
+        self.steps: list[Step] = []
+        self.is_open = True
+        self.omitted = 0
+
+    def add(self, step: Step) -> bool:
+        """Record a step; return False if the trace is full."""
+        if len(self.steps) >= TRACE_STEPS_MAX:
+            self.omitted += 1
+            return False
+        self.steps.append(step)
+        return True
+
+
+class Tap(Protocol):
+    """Records the messages of traced requests."""
+
+    def listen(self) -> None:
+        """Inspect the node's messages for a while, because a trace has begun."""
+
+    def trace_of(self, request: int) -> Trace | None:
+        """Return the trace that a request to replicas belongs to."""
+
+    def program_began(self, trace: Trace, id_: tuple[int, int], prefix: bytes) -> None:
+        """Follow a program of this node through its Raft group."""
+
+    def program_ended(self, stamp: int) -> None:
+        """Stop following a program. Programs that are not traced are ignored."""
+
+
+class Tracer:
+    """Knows which traced request, if any, its node is working for right now.
+
+    Attributes:
+        tap: None in the simulation, whose transcript has all messages anyway.
+    """
+
+    __slots__ = ("current", "tap", "wall_us")
+
+    def __init__(self, wall_us: Callable[[], int]) -> None:
+        self.wall_us = wall_us
+        self.current: Trace | None = None
+        self.tap: Tap | None = None
+
+    def begin(self) -> Trace:
+        if self.tap is not None:
+            self.tap.listen()
+        return Trace(self.wall_us())
+
+    def end(self, trace: Trace) -> None:
+        """Close a trace: the rest of the present callback serves other requests."""
+        trace.is_open = False
+        if self.current is trace:
+            self.current = None
+
+    def run(self, trace: Trace | None, function: Callable[..., T], *arguments: Any) -> T:
+        """Call a function on behalf of a traced request, or of an untraced one."""
+        outer = self.current
+        self.current = trace if trace is not None and trace.is_open else None
+        try:
+            return function(*arguments)
+        finally:
+            self.current = outer if outer is not None and outer.is_open else None
+
+    def bind(self, callback: Callable[P, None]) -> Callable[P, None]:
+        """Return a callback that runs for the present request, whoever calls it."""
+        return partial(self.run, self.current, callback)
+
+    def timed(self, label: str, done: Callable[P, None]) -> Callable[P, None]:
+        """Return a callback that records the time from now until its call as a local step."""
+        trace, start_us = self.current, self.wall_us()
+        assert trace is not None
+
+        def record(*arguments: P.args, **named: P.kwargs) -> None:
+            trace.add(Step(HERE, HERE, "local", label, start_us, self.wall_us()))
+            done(*arguments, **named)
+
+        return record
+
+    def note(self, label: str) -> None:
+        """Record a local step that takes no measurable time."""
+        assert self.current is not None
+        now_us = self.wall_us()
+        self.current.add(Step(HERE, HERE, "local", label, now_us, now_us))
+
+    def note_hint(self, request: int, replica: bytes) -> None:
+        """Record that a write, if it is traced, leaves a hint for a replica."""
+        trace = self.current or (self.tap and self.tap.trace_of(request))
+        if trace:
+            now_us = self.wall_us()
+            trace.add(Step(HERE, HERE, "hint", "Store a hint", now_us, now_us, replica))

@@ -1,0 +1,50 @@
+"""Counts and times each statement for the door's meter (`anel.doors.kit.meter`)."""
+
+from anel.doors.cql.grammar import syntax
+from anel.doors.cql.prepared import Statement, without_password
+from anel.doors.cql.rights import needs
+from anel.doors.kit.meter import OTHER, Measurement
+from anel.errors import AnelError, InvalidStatement
+from anel.security.permissions import Permission
+from anel.security.roles import Principal
+
+BATCH = "BATCH"
+_DATA = (Permission.SELECT, Permission.MODIFY)
+_OPERATIONS: dict[type, str] = {
+    syntax.Select: "SELECT",
+    syntax.Insert: "INSERT",
+    syntax.Update: "UPDATE",
+    syntax.Delete: "DELETE",
+    syntax.Batch: BATCH,
+    syntax.Truncate: "TRUNCATE",
+}
+
+
+def operation_of(statement: Statement) -> str:
+    """Return the statement's kind; schema and role changes are not told apart."""
+    return _OPERATIONS.get(type(statement.tree), OTHER)
+
+
+def end_measurement(
+    request: Measurement,
+    statement: Statement | None,
+    principal: Principal,
+    error: AnelError | None,
+    *,
+    is_batch: bool,
+) -> None:
+    """Describe and count a statement that was traced, was slow or failed."""
+    if statement is None:
+        request.describe(BATCH if is_batch else OTHER, "", principal)
+    else:
+        if statement.needs is None:
+            statement.needs = needs(statement.tree, statement.keyspace)
+        tables = [table for permission, table in statement.needs if permission in _DATA]
+        text = without_password(statement.text)
+        request.describe(operation_of(statement), text, principal, tables)
+        if request.operation == OTHER:
+            request.title = " ".join(text[:40].split()[:1]).upper()
+    if isinstance(error, InvalidStatement):  # Its message may quote a password.
+        request.end(f"{error.code}: syntax error")
+    else:
+        request.end("" if error is None else str(error))

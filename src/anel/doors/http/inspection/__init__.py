@@ -1,0 +1,1 @@
+"""The routes behind the console: statistics, request traces, data views and queries."""

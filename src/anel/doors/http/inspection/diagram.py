@@ -1,0 +1,57 @@
+"""A request's trace as the arrows of a sequence diagram, timed from the request's start."""
+
+from collections.abc import Mapping
+
+import msgspec
+
+from anel.coordinator.tracing import Step
+from anel.doors.kit.activity import TraceReport
+
+CLIENT = "client"
+
+
+class Arrow(msgspec.Struct):
+    """A message, or local work if both ends are the same. An unmeasured time is null."""
+
+    source: str = msgspec.field(name="from")
+    target: str = msgspec.field(name="to")
+    kind: str
+    label: str
+    sent_us: int | None
+    received_us: int | None
+
+
+def diagram(report: TraceReport, names: Mapping[str, str]) -> dict[str, object]:
+    """Return the request's fields and its `steps`.
+
+    Args:
+        names: What people call each node, by its id.
+    """
+    request = report.request
+    coordinator = request.node
+
+    def arrow_of(step: Step) -> Arrow:
+        label = step.label
+        if step.about:
+            label += f" for {names.get(step.about.hex(), 'a former node')}"
+        return Arrow(
+            step.source.hex() or coordinator,
+            step.target.hex() or coordinator,
+            step.kind,
+            label,
+            None if step.start_us is None else step.start_us - report.started_us,
+            None if step.end_us is None else step.end_us - report.started_us,
+        )
+
+    outcome = request.error or "Reply"
+    arrows = [
+        Arrow(CLIENT, coordinator, "request", request.operation, None, 0),
+        *map(arrow_of, report.steps),
+        Arrow(coordinator, CLIENT, "reply", outcome, request.duration_us, None),
+    ]
+    arrows.sort(key=_time_us)
+    return msgspec.structs.asdict(request) | {"steps": arrows, "omitted_steps": report.omitted}
+
+
+def _time_us(arrow: Arrow) -> int:
+    return (arrow.received_us or 0) if arrow.sent_us is None else arrow.sent_us

@@ -1,0 +1,289 @@
+"""Counts and times the requests of one door, and keeps the slow and the sampled ones.
+
+Metrics, the console, and Redis's INFO, SLOWLOG and LATENCY all read from here. Most doors do::
+
+    request = meter.begin(client)
+    request.describe("GetItem", "orders", principal, resources)
+    reply = await request.follow(handle(...))      # or request.run(function, ...)
+    request.end(error)
+
+Redis and CQL, where an object for each request would cost too much, call `Meter.record` for an
+ordinary request, and create a `Measurement` only for one that was sampled, failed or was slow.
+"""
+
+import heapq
+from bisect import bisect_left
+from collections import deque
+from collections.abc import Awaitable, Callable, Generator, Iterable, Sequence
+from types import coroutine
+from typing import Any, TypeVar
+
+from anel.coordinator.tracing import Trace, Tracer
+from anel.limits import (
+    METER_NAMES_MAX,
+    REQUEST_TEXT_CHARS_MAX,
+    REQUESTS_KEPT_MAX,
+    SLOW_REQUEST_US,
+    SLOWEST_REQUESTS_MAX,
+)
+from anel.security.permissions import Permission
+from anel.security.roles import ANYONE, Principal
+
+T = TypeVar("T")
+
+# Ten buckets for each power of ten, so that a percentile is off by at most 28 %. Their
+# indexes are sent between nodes: never change them.
+_MANTISSAS = (100, 125, 160, 200, 250, 320, 400, 500, 630, 800)
+BOUNDS_NS: tuple[int, ...] = tuple(
+    mantissa * 10**exponent for exponent in range(1, 9) for mantissa in _MANTISSAS
+)
+"""The upper bound of each bucket, from 1 us to 80 s. One more bucket takes the rest."""
+
+_NEVER_NS = 1 << 80
+OTHER = "other"  # Stands for all names beyond METER_NAMES_MAX.
+
+
+def percentile_ns(buckets: Iterable[tuple[int, int]], count: int, share: float) -> float:
+    """Estimate a percentile from (bucket index, count) pairs in order, whose sum is `count`."""
+    rank = share * count
+    for index, size in buckets:
+        if size and rank <= size:
+            lower = BOUNDS_NS[index - 1] if index else 0
+            upper = BOUNDS_NS[min(index, len(BOUNDS_NS) - 1)]
+            return lower + (upper - lower) * rank / size
+        rank -= size
+    return 0
+
+
+class OperationStats:
+    """The requests of one kind since the node started.
+
+    Attributes:
+        buckets: How many took up to each of BOUNDS_NS.
+        untimed: Those that waited on purpose, such as long polls; their duration says nothing.
+        failed: Those that ran and ended in an error.
+        rejected: Those that were refused before they ran. They are not among the `calls`.
+    """
+
+    __slots__ = ("buckets", "failed", "rejected", "total_ns", "untimed")
+
+    def __init__(self) -> None:
+        self.buckets = [0] * (len(BOUNDS_NS) + 1)
+        self.total_ns = self.untimed = self.failed = self.rejected = 0
+
+    @property
+    def calls(self) -> int:
+        return sum(self.buckets) + self.untimed
+
+    def percentile_ns(self, share: float) -> float:
+        return percentile_ns(enumerate(self.buckets), sum(self.buckets), share)
+
+
+class _Operations(dict[str, OperationStats]):
+    def __missing__(self, name: str) -> OperationStats:
+        return self.setdefault(name if len(self) < METER_NAMES_MAX else OTHER, OperationStats())
+
+
+class Measurement:
+    """One request, from its start until it has dropped out of the meter's lists.
+
+    Attributes:
+        id: Grows with each request that the meter keeps.
+        operation: A name from a fixed list, never the client's own text.
+        title: The operation as people write it, if that differs.
+        target: The key, table or statement.
+        is_visible_to: Returns whether a role may read what the request touched.
+        is_waiting: It waits on purpose, so it is counted but not timed.
+        details: What else its door wants to keep with it.
+    """
+
+    id = 0
+    operation = OTHER
+    title = ""
+    target = ""
+    user = ""
+    error = ""
+    started_us = 0
+    duration_us = 0
+    is_waiting = False
+    details: Any = None
+
+    def __init__(
+        self, meter: "Meter", client: str, started_ns: int, trace: Trace | None
+    ) -> None:
+        self._meter = meter
+        self._started_ns = started_ns
+        self.client = client
+        self.trace = trace
+        self.is_visible_to: Callable[[Principal], bool] = _never
+
+    def describe(
+        self,
+        operation: str,
+        target: str,
+        principal: Principal | None,
+        resources: Sequence[str] = (),
+    ) -> None:
+        """Say what the request is. Roles with SELECT on all `resources` may see it.
+
+        If there are none, only superusers do. The sequence may still grow after the call.
+        """
+        self.operation = operation
+        self.target = target[: REQUEST_TEXT_CHARS_MAX + 1]
+        self.user = "" if principal is None or principal is ANYONE else principal.name
+        self.is_visible_to = lambda who: (
+            bool(resources) and all(who.may(Permission.SELECT, each) for each in resources)
+        )
+
+    def run(self, function: Callable[..., T], *arguments: Any) -> T:
+        """Call a function as part of this request, so that its steps are traced."""
+        return self._meter.tracer.run(self.trace, function, *arguments)
+
+    def follow(self, work: Awaitable[T]) -> Awaitable[T]:
+        """Await part of a flow as part of this request, so that its steps are traced."""
+        return work if self.trace is None else self._follow(work.__await__())
+
+    @coroutine
+    def _follow(self, steps: Generator[Any, None, T]) -> Generator[Any, None, T]:
+        try:
+            while True:
+                yield self.run(steps.send, None)
+        except StopIteration as end:
+            result: T = end.value
+            return result
+        finally:
+            steps.close()
+
+    def end(self, error: str = "") -> None:
+        """Count the request. An error starts with its code, which a space or a colon ends."""
+        meter = self._meter
+        duration_ns = meter.now_ns() - self._started_ns
+        if self.is_waiting:
+            meter.operations[self.operation].untimed += 1
+        else:
+            meter.record(self.operation, duration_ns)
+        if error:
+            meter.operations[self.operation].failed += 1
+            meter.count_error(error)
+        is_slow = duration_ns >= meter.slow_ns and not self.is_waiting
+        if is_slow or self.trace is not None:
+            self.duration_us = duration_ns // 1000
+            self.target, self.error = _shortened(self.target), _shortened(error)
+            meter.keep(self, is_slow=is_slow)
+
+
+class Meter:
+    """The statistics of one door on one node.
+
+    Attributes:
+        operations: By name; looking one up creates it.
+        errors: How many replies were errors, by code.
+        slow_ns: A request that takes this long enters the slow log.
+        samples_left: How many more requests may be traced now; 0 while nobody is watching.
+        recent: The latest traced requests.
+        slow: The slow log: the latest slow requests.
+        slowest: The slowest of those that have left the slow log, as a heap.
+    """
+
+    def __init__(self, now_ns: Callable[[], int], tracer: Tracer | None = None) -> None:
+        self.now_ns = now_ns
+        self.tracer = tracer or Tracer(int)
+        self.operations: dict[str, OperationStats] = _Operations()
+        self.errors: dict[str, int] = {}
+        self.slow_ns = SLOW_REQUEST_US * 1000
+        self.samples_left = 0
+        self.recent: deque[Measurement] = deque(maxlen=REQUESTS_KEPT_MAX)
+        self.slow: deque[Measurement] = deque()
+        self.slowest: list[tuple[int, int, Measurement]] = []
+        self._last_id = 0
+
+    @property
+    def slow_us(self) -> int:
+        """`slow_ns` as Redis sets it: in microseconds, and negative for no slow log."""
+        return -1 if self.slow_ns == _NEVER_NS else self.slow_ns // 1000
+
+    @slow_us.setter
+    def slow_us(self, value: int) -> None:
+        self.slow_ns = _NEVER_NS if value < 0 else value * 1000
+
+    def sample(self) -> Trace | None:
+        """Begin a trace if somebody is watching and the budget for traces allows it."""
+        if not self.samples_left:
+            return None
+        self.samples_left -= 1
+        return self.tracer.begin()
+
+    def begin(self, client: str) -> Measurement:
+        """Start measuring a request from a client's address."""
+        return Measurement(self, client, self.now_ns(), self.sample())
+
+    def record(self, operation: str, duration_ns: int) -> None:
+        """Count a request that needs nothing more: it succeeded quickly and was not traced."""
+        stats = self.operations[operation]
+        stats.buckets[bisect_left(BOUNDS_NS, duration_ns)] += 1
+        stats.total_ns += duration_ns
+
+    def reject(self, operation: str, error: str) -> None:
+        """Count a request that was refused before it ran."""
+        self.operations[operation].rejected += 1
+        self.count_error(error)
+
+    def count_error(self, error: str) -> None:
+        code = error[:REQUEST_TEXT_CHARS_MAX].partition(" ")[0].removesuffix(":")
+        if code not in self.errors and len(self.errors) >= METER_NAMES_MAX:
+            code = OTHER  # Scripts can invent codes.
+        self.errors[code] = self.errors.get(code, 0) + 1
+
+    def keep(self, request: Measurement, *, is_slow: bool) -> None:
+        """Put a request that has ended into the lists."""
+        self._last_id += 1
+        request.id = self._last_id
+        if request.trace is None:
+            request.started_us = self.tracer.wall_us() - request.duration_us
+        else:
+            request.started_us = request.trace.started_us
+            request.duration_us = max(self.tracer.wall_us() - request.started_us, 0)
+            self.tracer.end(request.trace)
+            self.recent.append(request)
+        if is_slow:
+            self.slow.append(request)
+        if len(self.slow) > REQUESTS_KEPT_MAX:
+            old = self.slow.popleft()
+            heapq.heappush(self.slowest, (old.duration_us, old.id, old))
+            if len(self.slowest) > SLOWEST_REQUESTS_MAX:
+                heapq.heappop(self.slowest)
+
+    def slow_requests(self) -> list[Measurement]:
+        """List all slow requests that are kept, oldest first."""
+        earlier = sorted((request for _, _, request in self.slowest), key=lambda each: each.id)
+        return [*earlier, *self.slow]
+
+    def forget_slow(self) -> None:
+        self.slow.clear()
+        self.slowest.clear()
+
+    def forget_slowest(self, before_us: int) -> None:
+        """Drop old outliers, which would otherwise hide every later one."""
+        self.slowest = [each for each in self.slowest if each[2].started_us >= before_us]
+        heapq.heapify(self.slowest)
+
+    def totals(self) -> OperationStats:
+        """Add up all operations."""
+        total, parts = OperationStats(), self.operations.values()
+        if parts:
+            total.buckets = list(map(sum, zip(*(each.buckets for each in parts), strict=True)))
+        for each in parts:
+            total.total_ns += each.total_ns
+            total.untimed += each.untimed
+            total.failed += each.failed
+            total.rejected += each.rejected
+        return total
+
+
+def _never(_: Principal) -> bool:
+    return False
+
+
+def _shortened(text: str) -> str:
+    limit = REQUEST_TEXT_CHARS_MAX
+    return text if len(text) <= limit else text[: limit - 1] + "…"

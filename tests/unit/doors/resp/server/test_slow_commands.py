@@ -1,0 +1,72 @@
+"""Every command is counted once, and SLOWLOG and LATENCY answer in the forms of Redis 7.0."""
+
+import re
+
+import pytest
+
+from anel.limits import REQUESTS_KEPT_MAX
+from tests.unit.doors.resp.fake_node import FakeConnection
+
+LOG_ALL = b"CONFIG SET slowlog-log-slower-than 0"
+
+
+def test_calls_failures_and_rejections_are_told_apart(client: FakeConnection) -> None:
+    client.send(b"SET a x", b"INCR a", b"GET", b"GET a", b"CLIENT ID", b"NONSENSE")
+    client.send(b"MULTI", b"GET a", b"EXEC")
+    meter = client.door.meter
+    counts = {name: (s.calls, s.failed, s.rejected) for name, s in meter.operations.items()}
+    assert counts == {
+        "set": (1, 0, 0),
+        "incr": (1, 1, 0),
+        "get": (2, 0, 1),
+        "client|id": (1, 0, 0),
+        "unknown": (1, 1, 0),
+        "multi": (1, 0, 0),
+        "exec": (1, 0, 0),
+    }
+    assert meter.errors == {"ERR": 3}
+
+
+def test_the_slow_log_shortens_arguments_and_hides_passwords(client: FakeConnection) -> None:
+    client.send(LOG_ALL, b"AUTH secret", [b"MSET", b"k", b"v" * 130, *[b"x"] * 40])
+    log = client.send(b"SLOWLOG GET 2")
+    assert re.match(rb"\*2\r\n\*6\r\n:3\r\n:\d{10}\r\n:\d+\r\n\*32\r\n\$4\r\nMSET\r\n", log)
+    assert b"v" * 128 + b"... (2 more bytes)\r\n" in log
+    assert b"... (12 more arguments)\r\n$14\r\n127.0.0.1:5000\r\n$0\r\n\r\n" in log
+    assert b"$4\r\nAUTH\r\n$10\r\n(redacted)\r\n" in log
+
+
+def test_the_slow_log_is_bounded_and_can_be_reset(client: FakeConnection) -> None:
+    client.send(LOG_ALL, *[b"PING"] * 500)
+    assert client.send(b"SLOWLOG LEN") == b":%d\r\n" % REQUESTS_KEPT_MAX
+    assert (
+        client.send(b"LATENCY LATEST")
+        == b"*1\r\n*4\r\n$7\r\ncommand\r\n:1700000000\r\n:0\r\n:0\r\n"
+    )
+    assert client.send(b"LATENCY HISTORY command") == b"*1\r\n*2\r\n:1700000000\r\n:0\r\n"
+    assert b"slow commands" in client.send(b"LATENCY DOCTOR")
+    assert b"command - high 0 ms, low 0 ms" in client.send(b"LATENCY GRAPH command")
+    client.send(b"CONFIG SET slowlog-log-slower-than -1", b"SLOWLOG RESET")
+    assert client.send(b"SLOWLOG LEN", b"LATENCY RESET") == b":0\r\n:0\r\n"
+
+
+def test_a_histogram_is_cumulative(client: FakeConnection) -> None:
+    for duration_ns in (900, 90_000, 95_000):
+        client.door.meter.record("get", duration_ns)
+    assert client.send(b"LATENCY HISTOGRAM GET nothing") == (
+        b"*2\r\n$3\r\nget\r\n*4\r\n$5\r\ncalls\r\n:3\r\n$14\r\nhistogram_usec\r\n"
+        b"*4\r\n:1\r\n:1\r\n:100\r\n:3\r\n"
+    )
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        b"SLOWLOG GET -2",
+        b"SLOWLOG GET x",
+        b"SLOWLOG GET 1 2",
+        b"CONFIG SET slowlog-log-slower-than x",
+    ],
+)
+def test_bad_arguments_are_refused(client: FakeConnection, command: bytes) -> None:
+    assert client.send(command).startswith(b"-ERR ")
