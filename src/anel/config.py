@@ -11,7 +11,7 @@ import tomllib
 from collections.abc import Mapping
 from ipaddress import ip_address
 from pathlib import Path
-from typing import Any, Literal, TypeAlias, get_args
+from typing import Annotated, Any, Literal, TypeAlias, get_args
 
 import msgspec
 
@@ -23,6 +23,7 @@ from anel.limits import (
     CAPACITY_MIN,
     CLIENT_BUFFER_BYTES_MAX,
     HINTS_BYTES_MAX_PER_NODE,
+    KAFKA_TOPIC_PARTITIONS_MAX,
     NODES_MAX,
     PURGE_INTERVAL_S,
     READ_TIMEOUT_MS,
@@ -64,6 +65,13 @@ class Resp(Strict, frozen=True):
     lease_pops: bool = False
     cluster_commands: bool = True
     atomic_pipelines: Switch = "auto"
+
+
+class Kafka(Strict, frozen=True):
+    """The Kafka door."""
+
+    auto_create_topics: bool = True
+    partitions: Annotated[int, msgspec.Meta(ge=1, le=KAFKA_TOPIC_PARTITIONS_MAX)] = 1
 
 
 class Limits(Strict, frozen=True):
@@ -155,6 +163,7 @@ class NodeConfig(Strict, frozen=True):
     purge_interval_s: int = PURGE_INTERVAL_S
     listen: dict[str, str] = msgspec.field(default_factory=_default_listen)
     resp: Resp = Resp()
+    kafka: Kafka = Kafka()
     tls: Tls = Tls()
     limits: Limits = Limits()
     initial_ring: list[InitialMember] = []

@@ -353,6 +353,30 @@ DYNAMODB_READ_ROWS_MAX = 128  # Rows of a Query or Scan before others run: about
 DYNAMODB_SKIPPED_ROWS_MAX = 100_000  # Of deleted items; then the page ends: about a second.
 DYNAMODB_COUNTED_ROWS_MAX = 1_000  # DescribeTable counts a larger table in the background.
 
+# The Kafka door.
+KAFKA_CONNECTIONS_MAX = 10_000  # As the Redis door; a client opens one or two to each broker.
+KAFKA_FRAME_BYTES_MAX = 32 * MIB  # One request: two batches of the greatest size.
+KAFKA_GUEST_FRAME_BYTES_MAX = 16 * KIB  # Before a login; a SASL message has about 200 bytes.
+KAFKA_REQUEST_ITEMS_MAX = 100_000  # Array elements in one request: about 0.1 s of parsing.
+KAFKA_IN_FLIGHT_MAX = 128  # Produce requests of one connection; more wait, unread, in order.
+KAFKA_BYTES_IN_FLIGHT_MAX = 2 * MIB  # The same in bytes; one request alone may be larger.
+KAFKA_BATCH_BYTES_MAX = 15 * MIB  # A batch is one row, whatever max.message.bytes says.
+KAFKA_FETCH_BYTES_MAX = 16 * MIB  # Of one response, whatever the client would take.
+KAFKA_PARTITIONS_AT_ONCE = 32  # Logs that one request reads concurrently.
+KAFKA_SLICE_BYTES = MIB  # Of the batches that one program reads or removes.
+KAFKA_SLICE_BATCHES = 256  # The same in rows: about 1 ms.
+KAFKA_SKIPPED_ROWS_MAX = 2_048  # Batches removed by compaction that one program passes over.
+KAFKA_UNPACKED_BYTES_MAX = 32 * MIB  # Of a batch whose records a rule needs to see.
+KAFKA_UNPACKED_RECORDS_MAX = 100_000  # Likewise: about 0.2 s.
+KAFKA_COMPACTED_KEYS_MAX = 200_000  # In one pass of compaction: about 25 MB.
+KAFKA_ACTIVE_BYTES_MAX = 64 * MIB  # Left uncompacted, whatever segment.bytes says.
+KAFKA_PRODUCER_EXPIRY_MS = 86_400_000  # A log forgets a silent producer, as Kafka does.
+KAFKA_TOPICS_MAX = 10_000  # One program lists them all.
+KAFKA_TOPIC_PARTITIONS_MAX = 10_000  # Of one topic, as Kafka allows in one request.
+KAFKA_PARTITIONS_MAX = 100_000  # Of all topics: one response lists them all.
+KAFKA_SETTING_CHARS_MAX = 256  # Of a value, so that all topics fit into one program.
+KAFKA_TOPIC_CACHE_MS_MAX = 600_000  # A node serves a topic this long without the catalog.
+
 # Chord machines (overlays and the lab; no node of a ring uses them for ownership).
 CHORD_CALLS_MAX = 1_024  # Questions of one machine that wait for answers.
 CHORD_LOST_MAX = 16  # Contacts remembered that did not answer; the oldest go first.

@@ -217,3 +217,28 @@ register(
         samples="tests.promises.samples.aws",
     )
 )
+register(
+    Door(
+        "kafka",
+        9092,
+        "Kafka",
+        "anel.doors.kafka.opening:open_door",
+        is_slow=True,
+        is_optional=True,
+        evaluators={
+            "KAFKA_LOG": "anel.doors.kafka.logs.evaluator:evaluate",
+            "KAFKA_TOPICS": "anel.doors.kafka.topics.evaluator:evaluate",
+        },
+        due_rows={
+            "anel_kafka.logs": "anel.doors.kafka.logs.upkeep:clean_overdue",
+            "anel_kafka.topics": "anel.doors.kafka.topics.catalog:finish_overdue",
+        },
+        metrics={
+            "anel_kafka_produced_records_total": "Records acknowledged to Kafka producers.",
+            "anel_kafka_produced_bytes_total": "Bytes of the batches of those records.",
+            "anel_kafka_fetched_bytes_total": "Bytes of the batches sent to Kafka consumers.",
+            "anel_kafka_protocol_errors_total": "Kafka connections closed after a protocol error.",
+        },
+        samples="tests.promises.samples.kafka",
+    )
+)

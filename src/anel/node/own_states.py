@@ -32,6 +32,7 @@ class Feature(IntEnum):
     RESP_FUNCTIONS = 11  # Redis's libraries of functions, and CLIENT PAUSE.
     VIEWS = 12  # CQL's views, masks, SASI and vector indexes; paging states of format 2.
     REDIS_TRANSACTIONS = 13  # Locks on the partitions of Redis's keys.
+    KAFKA = 14  # Programs on Kafka's topics, logs, groups and transactions.
 
 
 def nodes_without(

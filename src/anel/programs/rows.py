@@ -16,7 +16,11 @@ _READ_AT_ONCE = 16  # Small, because rows are loaded before their size is checke
 
 
 class ManyDeletedError(Exception):
-    """A scan skipped more deleted rows than its caller allowed."""
+    """A scan skipped more deleted rows than its caller allowed; `suffix` is that of the last."""
+
+    def __init__(self, suffix: bytes) -> None:
+        super().__init__(suffix)
+        self.suffix = suffix
 
 
 class Rows(dict[bytes, bytes]):
@@ -92,7 +96,7 @@ class Rows(dict[bytes, bytes]):
                 self._count(raw)
                 yield suffix, raw
             elif (deleted_max := deleted_max - 1) < 0:
-                raise ManyDeletedError
+                raise ManyDeletedError(suffix)
 
     def _count(self, raw: bytes) -> None:
         stamp = row.stamp_of(raw)

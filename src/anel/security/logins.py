@@ -25,6 +25,7 @@ from anel.security.passes import Passes
 from anel.security.password import COST, SALT_SIZE, Cost, digest_of, hashed, opens
 from anel.security.role import NAME_BYTES_MAX
 from anel.security.roles import ANYONE, Principal, Roles
+from anel.security.scram import ScramExchange
 from anel.security.signatures import Signatures, SignedRequest
 
 K = TypeVar("K")
@@ -95,8 +96,8 @@ class Logins:
     ) -> None:
         self._draw = draw or env.random.randbytes
         self.passes = Passes(roles, env.now_ns, self._draw)
-        keys = AccessKeys(roles, encryption or EncryptionKeys())
-        self._signatures = Signatures(roles, keys, env)
+        self._keys = AccessKeys(roles, encryption or EncryptionKeys())
+        self._signatures = Signatures(roles, self._keys, env)
         self.roles = roles
         self.passwords = passwords
         self.accepted = self.refused = self.hashed = 0
@@ -137,6 +138,25 @@ class Logins:
             else:
                 self.accepted += 1
             done(outcome)
+
+        self.roles.when_known(look)
+
+    def begin_scram(self, mechanism: str) -> ScramExchange:
+        """Begin a login with the id and the secret of an access key."""
+        return ScramExchange(mechanism, self._draw(16), lambda name: self._key(name, b"salt"))
+
+    def finish_scram(self, exchange: ScramExchange, message: bytes, done: Entered) -> None:
+        """Check the client's proof; `done` gets its principal, or LoginFailed after a while."""
+
+        def look() -> None:
+            role, secret = self._keys.find(exchange.name) or (None, b"")
+            if role is not None and role.can_login and exchange.verify(message, secret):
+                self.accepted += 1
+                done(self.roles.principal(role.name))
+                return
+            self.refused += 1
+            refusal = LoginFailed("SCRAM needs the id and the secret of a role's access key")
+            self._env.set_timer(DELAY_MS, partial(done, refusal))
 
         self.roles.when_known(look)
 

@@ -19,6 +19,7 @@ _CONNECT = {  # By door; the fields are its host and port.
     "resp": "redis-cli -p {1}    or in Python: redis.Redis(port={1})",
     "cql": "cqlsh {0} {1}    or cassandra.cluster.Cluster(port={1})",
     "aws": "export AWS_ENDPOINT_URL=http://{0}:{1}    for boto3 and `aws dynamodb`",
+    "kafka": "kcat -b {0}:{1} -L    or bootstrap.servers={0}:{1}",
 }
 
 

@@ -51,6 +51,7 @@ __all__ = [
     "BUCKETS_TABLE",
     "FILES",
     "FORMAT",
+    "KAFKA",
     "OWNERS",
     "REDIS",
     "REDIS_SERVER",
@@ -78,6 +79,7 @@ AWS = "anel_aws"
 BUCKETS = "anel_buckets"
 BUCKETS_TABLE = "versions"
 FILES = "anel_files"
+KAFKA = "anel_kafka"
 REDIS = "redis"
 REDIS_SERVER = "anel_redis"  # What a Redis server keeps beside its keys.
 REDIS_TABLE = "data"
@@ -89,6 +91,7 @@ OWNERS = {
     BUCKETS: "buckets",
     FILES: "files",
     AWS: "the AWS port",
+    KAFKA: "the Kafka port",
 }
 _OWNED = (
     (REDIS, REDIS_TABLE),
@@ -471,7 +474,7 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
 
     def _living_table(self, keyspace: str, name: str) -> tuple[Table, TableState]:
         """Find a table that clients may change."""
-        if (keyspace, name) in _OWNED or keyspace == AWS:
+        if (keyspace, name) in _OWNED or keyspace in (AWS, KAFKA):
             raise InvalidRequest(
                 f"table {keyspace}.{name} belongs to {OWNERS[keyspace]} and cannot be changed"
             )

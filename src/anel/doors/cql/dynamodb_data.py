@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from anel.data import row
 from anel.data.dynamodb_rows import KEYSPACE, is_dynamodb_table
 from anel.data.schema.keyspace import Keyspace, Table
-from anel.data.schema.schema import AWS
+from anel.data.schema.schema import AWS, KAFKA, OWNERS
 from anel.doors.cql.grammar import syntax
 from anel.doors.kit.schema_port import SchemaPort
 from anel.errors import InvalidRequest
@@ -33,14 +33,15 @@ def without_bookkeeping(raw: bytes) -> bytes:
 
 
 def refuse_changes(statement: syntax.Statement, schema: SchemaPort, used: str | None) -> None:
-    """Refuse a statement that would change a DynamoDB table; `used` is the default keyspace."""
-    for keyspace in filter(None, map(schema.keyspace, (KEYSPACE, AWS))):
+    """Refuse a statement that would change another port's table; `used` is the default keyspace."""
+    for keyspace in filter(None, map(schema.keyspace, (KEYSPACE, AWS, KAFKA))):
+        owner = OWNERS.get(keyspace.name)
         for table in _changed_tables(statement, keyspace, used):
-            if keyspace.name == AWS or is_dynamodb_table(table):
-                kind = "a table of the AWS port" if keyspace.name == AWS else "a DynamoDB table"
+            if owner or is_dynamodb_table(table):
+                kind = f"a table of {owner}" if owner else "a DynamoDB table"
                 raise InvalidRequest(
                     f"{keyspace.name}.{table.name} is {kind}, which CQL can only read; change "
-                    "it through the AWS port"
+                    f"it through {owner or OWNERS[AWS]}"
                 )
 
 

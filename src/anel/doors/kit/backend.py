@@ -37,6 +37,7 @@ class NodePlace(NamedTuple):
         bus_port: The node's internode port.
         is_up: The failure detector does not suspect the node.
         is_self: It is the local node.
+        number: What people call the node, if its settings say so; it may not be unique.
     """
 
     node: NodeId
@@ -44,6 +45,7 @@ class NodePlace(NamedTuple):
     bus_port: int
     is_up: bool
     is_self: bool
+    number: int | None = None
 
 
 class Backend(Protocol):

@@ -147,13 +147,22 @@ class Watches:
     Doors create one of these, pass it to each `LongPoll`, and call `notify`. It registers the
     functions "await" and "written" with `calls`.
 
+    Args:
+        on_written: Called with each key that may have been written, before its polls are woken.
+
     Attributes:
         subscribers: For each key, when each node's subscription ends. While it is empty, a door
             can skip working out what to pass to `notify`.
     """
 
-    def __init__(self, backend: Backend, calls: PeerCalls) -> None:
+    def __init__(
+        self,
+        backend: Backend,
+        calls: PeerCalls,
+        on_written: Callable[[bytes], None] | None = None,
+    ) -> None:
         self.backend = backend
+        self._listener = on_written
         self._calls = calls
         calls.functions |= {"await": self._on_subscribe, "written": self._on_written}
         # As a subscriber.
@@ -194,7 +203,7 @@ class Watches:
                     by_peer.setdefault(peer, []).append(key)
         for peer, keys in by_peer.items():
             if peer == SELF:
-                self._wake(keys)
+                self.wake(keys)
             else:
                 self._sent[peer] = self._sent.get(peer, 0) + 1
                 self._calls.tell([peer], "written", keys)
@@ -270,17 +279,19 @@ class Watches:
             is_same_run = started_ms == known_started_ms
             has_gap |= not is_same_run or sent > received
             self._received[peer] = started_ms, max(sent, received) if is_same_run else sent
-        self._wake(list(self._polls) if has_gap else new)
+        self.wake(list(self._polls) if has_gap else new)
 
     def _on_written(self, peer: NodeId, keys: list[bytes]) -> None:
         if peer in self._received:
             started_ms, received = self._received[peer]
             self._received[peer] = started_ms, received + 1
-        self._wake(keys)
+        self.wake(keys)
 
-    def _wake(self, keys: list[bytes]) -> None:
+    def wake(self, keys: list[bytes]) -> None:
         """Wake the oldest poll of each group, and those that only read, up to an exclusive one."""
         for key in keys:
+            if self._listener is not None:
+                self._listener(key)
             woken: set[bytes] = set()
             for poll in list(self._polls.get(key, ())):
                 if not poll.is_cancelled and poll.group not in woken:

@@ -120,8 +120,10 @@ class DoorBackend:
             if address is not None:
                 # A suspect is probably dead, and clients that are sent elsewhere lose nothing.
                 is_up = each == own or endpoint.standing is Standing.ALIVE
+                told = endpoint.states.get("number")
+                number = told if isinstance(told, int) else None
                 found.append(
-                    NodePlace(each, address, endpoint.address[1], is_up, is_self=each == own)
+                    NodePlace(each, address, endpoint.address[1], is_up, each == own, number)
                 )
         return found
 

@@ -1,0 +1,211 @@
+"""Fetch: reads whole batches from logs, and waits for appends while there are too few bytes.
+
+There are no fetch sessions: every response has session id 0, so clients name all their partitions
+in each request.
+"""
+
+from dataclasses import dataclass, field
+from functools import partial
+
+from anel.doors.kafka.apis.partitions import (
+    READ_AGAIN,
+    at_once,
+    named_topics,
+    partition_error,
+    topic_with,
+)
+from anel.doors.kafka.broker import Call, Handler
+from anel.doors.kafka.codec import Api, Message
+from anel.doors.kafka.errors import Code, KafkaError
+from anel.doors.kafka.logs import batches
+from anel.doors.kafka.logs.commands import Read, Reply
+from anel.limits import KAFKA_FETCH_BYTES_MAX, KAFKA_PARTITIONS_AT_ONCE, KAFKA_SLICE_BYTES
+from anel.security.permissions import Permission
+
+FETCH = Api(
+    1,
+    "Fetch",
+    (4, 12),
+    flexible=12,
+    request="""
+        replica_id int32 = -1
+        max_wait_ms int32
+        min_bytes int32
+        max_bytes int32
+        isolation_level int8
+        session_id int32 7+
+        session_epoch int32 7+ = -1
+        topics []
+            name string
+            partitions []
+                index int32
+                current_leader_epoch int32 9+ = -1
+                fetch_offset int64
+                last_fetched_epoch int32 12+ = -1
+                follower_start_offset int64 5+ = -1
+                max_bytes int32
+        forgotten_topics [] 7+
+            name string
+            partitions [int32]
+        rack_id string 11+
+    """,
+    response="""
+        throttle_time_ms int32
+        session_error_code int16 7+
+        new_session_id int32 7+
+        topics []
+            name string
+            partitions []
+                index int32
+                error_code int16
+                high_watermark int64 = -1
+                last_stable_offset int64 = -1
+                log_start_offset int64 5+ = -1
+                aborted_transactions []?
+                    producer_id int64
+                    first_offset int64
+                preferred_read_replica int32 11+ = -1
+                records bytes
+    """,
+)
+
+
+@dataclass(slots=True)
+class _Partition:
+    """What has been read from one log so far.
+
+    Attributes:
+        offset: Where to read on.
+        room_bytes: What is left of the client's limit for this partition.
+        bounds: The latest reply.
+    """
+
+    topic: str
+    index: int
+    offset: int
+    room_bytes: int
+    key: bytes = b""
+    error: KafkaError | None = None
+    bounds: Reply | None = None
+    is_full: bool = False
+    records: list[bytes] = field(default_factory=list)
+    aborted: dict[tuple[int, int], None] = field(default_factory=dict)
+
+
+class _Fetch:
+    def __init__(self, call: Call, request: Message, partitions: list[_Partition]) -> None:
+        self._broker = call.broker
+        self._partitions = partitions
+        self._is_committed = request["isolation_level"] == 1
+        self._min_bytes = request["min_bytes"]
+        self._room_bytes = min(request["max_bytes"], KAFKA_FETCH_BYTES_MAX)
+        self.may_wait = request["max_wait_ms"] > 0 and self._min_bytes > 0 and bool(partitions)
+        self.size_bytes = 0
+
+    async def attempt(self) -> bool:
+        """Read what is new; return whether the response should be sent now."""
+        readable = [each for each in self._partitions if each.error is None]
+        for at in range(0, len(readable), KAFKA_PARTITIONS_AT_ONCE):
+            await self._read(readable[at : at + KAFKA_PARTITIONS_AT_ONCE])
+        return self.size_bytes >= self._min_bytes or any(
+            each.error or each.is_full for each in self._partitions
+        )
+
+    async def _read(self, partitions: list[_Partition]) -> None:
+        logs, steps = self._broker.logs, []
+        share_bytes = min(self._room_bytes // len(partitions), KAFKA_SLICE_BYTES)
+        for each in partitions:
+            # While there is any room, a log returns its next batch whatever the size.
+            has_room = not self.size_bytes or min(self._room_bytes, each.room_bytes) > 0
+            bytes_max = max(min(each.room_bytes, share_bytes), 1) if has_room else 0
+            command = Read(each.offset, bytes_max, self._is_committed)
+            each.bounds = logs.known_end(each.key, command) if self.may_wait else None
+            if each.bounds is None:
+                steps.append(partial(self._read_one, each, command))
+        await at_once(self._broker, steps)
+        for each in partitions:
+            if each.bounds is not None:
+                self._keep(each, each.bounds)
+
+    async def _read_one(self, partition: _Partition, command: Read) -> None:
+        try:
+            partition.bounds = (await self._broker.logs.read(partition.key, command)).checked()
+        except Exception as raised:  # noqa: BLE001 - It fails this partition alone.
+            partition.error = partition_error(self._broker, partition.topic, raised, READ_AGAIN)
+
+    def _keep(self, partition: _Partition, reply: Reply) -> None:
+        size_bytes = len(reply.records)
+        # Only the first batch of a response may exceed the limits (KIP-74).
+        if not self.size_bytes or size_bytes <= min(self._room_bytes, partition.room_bytes):
+            records = reply.records
+            if not records and not partition.records and reply.offset > partition.offset:
+                records = _empty_batch(reply.offset - 1)
+            if records:
+                partition.records.append(records)
+            partition.aborted |= dict.fromkeys(reply.aborted)
+            partition.offset = reply.offset
+            partition.room_bytes -= len(records)
+            self._room_bytes -= len(records)
+            self.size_bytes += len(records)
+        partition.is_full = partition.offset < reply.visible_end(
+            is_committed=self._is_committed
+        )
+
+    def answer(self, partition: _Partition) -> Message:
+        bounds = partition.bounds
+        if partition.error or bounds is None:
+            assert partition.error is not None
+            return {"index": partition.index, "error_code": partition.error.code}
+        aborted = [
+            {"producer_id": id_, "first_offset": first} for id_, first in partition.aborted
+        ]
+        return {
+            "index": partition.index,
+            "high_watermark": bounds.end,
+            "last_stable_offset": bounds.stable,
+            "log_start_offset": bounds.start,
+            "aborted_transactions": aborted if self._is_committed else None,
+            "records": b"".join(partition.records),
+        }
+
+
+def _empty_batch(offset: int) -> bytes:
+    """Return a batch that takes a consumer past the last records of a log, which are gone."""
+    return batches.build(batches.Header(base_offset=offset), b"")
+
+
+async def fetch(call: Call, request: Message) -> Message:
+    if request["session_epoch"] not in (-1, 0):
+        return {"session_error_code": Code.FETCH_SESSION_ID_NOT_FOUND}
+    call.require(Permission.SELECT)
+    topics = await named_topics(call.broker, request)
+    by_topic: list[tuple[str, list[_Partition]]] = []
+    for asked in request["topics"]:
+        by_topic.append((name := asked["name"], []))
+        for each in asked["partitions"]:
+            partition = _Partition(name, each["index"], each["fetch_offset"], each["max_bytes"])
+            by_topic[-1][1].append(partition)
+            try:
+                partition.key = topic_with(topics, name, each).log_key(partition.index)
+            except KafkaError as error:
+                partition.error = error
+
+    partitions = [each for _, some in by_topic for each in some]
+    reading = _Fetch(call, request, partitions)
+    if reading.may_wait:
+        keys = list(dict.fromkeys(each.key for each in partitions))
+        wait_ms = request["max_wait_ms"]
+        await call.broker.news.wait_for(keys, reading.attempt, wait_ms, call.when_gone)
+        call.require(Permission.SELECT)  # The role may have changed meanwhile.
+    else:
+        await reading.attempt()
+    call.broker.counts["anel_kafka_fetched_bytes_total"] += reading.size_bytes
+    return {
+        "topics": [
+            {"name": name, "partitions": [reading.answer(each) for each in some]}
+            for name, some in by_topic
+        ]
+    }
+
+
+HANDLERS = [Handler(FETCH, fetch, READ_AGAIN)]

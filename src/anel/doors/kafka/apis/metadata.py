@@ -1,0 +1,255 @@
+"""The requests with which clients find their way: ApiVersions, Metadata and DescribeCluster."""
+
+from anel.doors.kafka.broker import Call, Handler
+from anel.doors.kafka.cluster import Cluster
+from anel.doors.kafka.codec import Api, Message
+from anel.doors.kafka.errors import Code, KafkaError, kafka_error
+from anel.doors.kafka.topics.catalog import unknown_topic
+from anel.doors.kafka.topics.topic import Topic, check_name
+from anel.errors import AnelError, RequestFailed
+from anel.limits import KAFKA_SLICE_BATCHES
+from anel.security.permissions import Permission
+
+API_VERSIONS = Api(
+    18,
+    "ApiVersions",
+    (0, 4),
+    flexible=3,
+    request="""
+        client_software_name string 3+
+        client_software_version string 3+
+    """,
+    response="""
+        error_code int16
+        api_keys []
+            api_key int16
+            min_version int16
+            max_version int16
+        throttle_time_ms int32 1+
+    """,
+)
+METADATA = Api(
+    3,
+    "Metadata",
+    (0, 12),
+    flexible=9,
+    request="""
+        topics [] 0
+            name string
+        topics []? 1+
+            topic_id uuid 10+
+            name string 0-9
+            name string? 10+
+        allow_auto_topic_creation bool 4+ = True
+        include_cluster_authorized_operations bool 8-10
+        include_topic_authorized_operations bool 8+
+    """,
+    response="""
+        throttle_time_ms int32 3+
+        brokers []
+            id int32
+            host string
+            port int32
+            rack string? 1+
+        cluster_id string? 2+
+        controller_id int32 1+ = -1
+        topics []
+            error_code int16
+            name string 0-11
+            name string? 12+
+            topic_id uuid 10+
+            is_internal bool 1+
+            partitions []
+                error_code int16
+                index int32
+                leader_id int32
+                leader_epoch int32 7+
+                replicas [int32]
+                in_sync_replicas [int32]
+                offline_replicas [int32] 5+
+            authorized_operations int32 8+ = -2147483648
+        authorized_operations int32 8-10 = -2147483648
+    """,
+)
+DESCRIBE_CLUSTER = Api(
+    60,
+    "DescribeCluster",
+    (0, 1),
+    flexible=0,
+    request="""
+        include_cluster_authorized_operations bool
+        endpoint_type int8 1+ = 1
+    """,
+    response="""
+        throttle_time_ms int32
+        error_code int16
+        error_message string?
+        endpoint_type int8 1+ = 1
+        cluster_id string
+        controller_id int32 = -1
+        brokers []
+            id int32
+            host string
+            port int32
+            rack string?
+        authorized_operations int32 = -2147483648
+    """,
+)
+# The numbers of Kafka's ACL operations that each permission amounts to.
+_TOPIC_OPERATIONS = {
+    Permission.SELECT: (3, 8, 10),
+    Permission.MODIFY: (4, 8, 10),
+    Permission.CREATE: (5, 8, 10),
+    Permission.DROP: (6, 8, 10),
+    Permission.ALTER: (7, 8, 10, 11),
+}
+_CLUSTER_OPERATIONS = {
+    Permission.SELECT: (8, 10),
+    Permission.MODIFY: (8, 10, 12),
+    Permission.CREATE: (5, 8, 10),
+}
+_BROKER_ENDPOINTS = 1
+
+
+def may_describe(call: Call) -> bool:
+    """Return whether the client may see topics and their settings: any permission suffices."""
+    return any(map(call.may, _TOPIC_OPERATIONS))
+
+
+async def api_versions(call: Call, request: Message) -> Message:
+    apis = [handler.api for _, handler in sorted(call.broker.handlers.items())]
+    is_known = call.version in API_VERSIONS.versions
+    return {
+        "error_code": Code.NONE if is_known else Code.UNSUPPORTED_VERSION,
+        "api_keys": [
+            {
+                "api_key": api.key,
+                "min_version": api.versions[0],
+                "max_version": api.versions[-1],
+            }
+            for api in apis
+        ],
+    }
+
+
+async def describe_cluster(call: Call, request: Message) -> Message:
+    if request["endpoint_type"] != _BROKER_ENDPOINTS:
+        raise KafkaError(
+            Code.INVALID_REQUEST, "every node is a broker; there are no controllers"
+        )
+    return _describe(call, request, call.broker.cluster())
+
+
+async def metadata(call: Call, request: Message) -> Message:
+    asked = request["topics"]
+    found: list[Topic | Message]
+    if asked is None or (call.version == 0 and not asked):
+        found = list((await call.broker.topics.all()).values()) if may_describe(call) else []
+    else:
+        found = await _look_up(call, asked, request["allow_auto_topic_creation"])
+    cluster = call.broker.cluster()
+    topics = []
+    for each in found:
+        if isinstance(each, Topic):
+            topics.append(await _describe_topic(call, cluster, each))
+            if request["include_topic_authorized_operations"]:
+                topics[-1]["authorized_operations"] = _operations(call, _TOPIC_OPERATIONS)
+        else:
+            topics.append(each)
+    return _describe(call, request, cluster) | {"topics": topics}
+
+
+def _refuse_metadata(call: Call, request: Message, error: KafkaError) -> Message | None:
+    if request["topics"] is None or (call.version == 0 and not request["topics"]):
+        call.client.must_close = True  # An empty list would say that all topics are deleted.
+        return None
+    topics = [each | {"error_code": error.code} for each in request["topics"]]
+    return _describe(call, request, call.broker.cluster()) | {"topics": topics}
+
+
+async def _look_up(call: Call, asked: list[Message], may_create: bool) -> list[Topic | Message]:
+    """Return each topic that a request names, or the entry with its error."""
+    if asked and not may_describe(call):
+        raise KafkaError(Code.TOPIC_AUTHORIZATION_FAILED)
+    catalog = call.broker.topics
+    if ids := [each["topic_id"] for each in asked if any(each.get("topic_id", b""))]:
+        by_id = {topic.id: topic for topic in (await catalog.all()).values()}
+        unknown = {"error_code": Code.UNKNOWN_TOPIC_ID}
+        return [by_id.get(id_) or unknown | {"topic_id": id_} for id_ in dict.fromkeys(ids)]
+    found: list[Topic | Message] = []
+    names = list(dict.fromkeys(each["name"] or "" for each in asked))
+    failure: Exception | None = None
+    try:
+        topics = await catalog.find(names, fresh=True)
+    except RequestFailed as error:
+        topics, failure = catalog.cached(names), error
+    for name in names:
+        try:
+            if name not in topics and failure is not None:
+                raise failure
+            found.append(topics.get(name) or await _create(call, name, may_create))
+        except (AnelError, KafkaError) as error:
+            failure = error if isinstance(error, AnelError) else failure
+            code = kafka_error(error, Code.LEADER_NOT_AVAILABLE).code
+            found.append({"name": name, "error_code": code})
+    return found
+
+
+async def _create(call: Call, name: str, is_wanted: bool) -> Topic:
+    broker = call.broker
+    check_name(name)
+    if not (is_wanted and broker.config.auto_create_topics):
+        raise unknown_topic()
+    call.require(Permission.CREATE)
+    try:
+        return await broker.topics.create(name, broker.config.partitions, {})
+    except KafkaError as error:
+        if error.code != Code.TOPIC_ALREADY_EXISTS:
+            raise
+    if topic := (await broker.topics.find([name])).get(name):  # Another client was faster.
+        return topic
+    raise unknown_topic()
+
+
+def _describe(call: Call, request: Message, cluster: Cluster) -> Message:
+    response = {
+        "brokers": [broker._asdict() for broker in cluster.brokers],
+        "cluster_id": cluster.id,
+        "controller_id": cluster.controller.id,
+    }
+    if request["include_cluster_authorized_operations"]:
+        response["authorized_operations"] = _operations(call, _CLUSTER_OPERATIONS)
+    return response
+
+
+async def _describe_topic(call: Call, cluster: Cluster, topic: Topic) -> Message:
+    partitions = []
+    for index in range(topic.partitions):
+        replicas = cluster.replicas(topic.log_key(index))
+        living = [each.id for each in replicas if each.is_up]
+        partitions.append(
+            {
+                "index": index,
+                "leader_id": living[0],
+                "replicas": [each.id for each in replicas],
+                "in_sync_replicas": living,
+                "offline_replicas": [each.id for each in replicas if not each.is_up],
+            }
+        )
+        if cluster.lookups % KAFKA_SLICE_BATCHES == 0:
+            await call.broker.ring.let_others_run()
+    return {"name": topic.name, "topic_id": topic.id, "partitions": partitions}
+
+
+def _operations(call: Call, table: dict[Permission, tuple[int, ...]]) -> int:
+    bits = 0
+    for permission in filter(call.may, table):
+        bits |= sum(1 << operation for operation in table[permission])
+    return bits
+
+
+HANDLERS = [
+    Handler(API_VERSIONS, api_versions, needs_login=False),
+    Handler(METADATA, metadata, Code.LEADER_NOT_AVAILABLE, _refuse_metadata),
+    Handler(DESCRIBE_CLUSTER, describe_cluster),
+]

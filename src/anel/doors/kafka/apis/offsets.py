@@ -1,0 +1,195 @@
+"""The requests on a log's bounds: ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
+
+Consumers see only what Raft has committed, so no log is ever truncated behind them, and the leader
+epoch is always 0.
+"""
+
+from collections import Counter
+from contextlib import suppress
+
+from anel.doors.kafka.apis.partitions import READ_AGAIN, for_each_partition
+from anel.doors.kafka.broker import Call, Handler
+from anel.doors.kafka.codec import Api, Message
+from anel.doors.kafka.errors import Code, KafkaError
+from anel.doors.kafka.logs import batches, records
+from anel.doors.kafka.logs.access import Logs
+from anel.doors.kafka.logs.commands import Describe, Search, Truncate
+from anel.doors.kafka.topics.topic import Topic, items_of
+from anel.security.permissions import Permission
+
+LIST_OFFSETS = Api(
+    2,
+    "ListOffsets",
+    (1, 7),
+    flexible=6,
+    request="""
+        replica_id int32 = -1
+        isolation_level int8 2+
+        topics []
+            name string
+            partitions []
+                index int32
+                current_leader_epoch int32 4+ = -1
+                wanted_timestamp int64
+    """,
+    response="""
+        throttle_time_ms int32 2+
+        topics []
+            name string
+            partitions []
+                index int32
+                error_code int16
+                timestamp int64 = -1
+                offset int64 = -1
+                leader_epoch int32 4+ = -1
+    """,
+)
+OFFSET_FOR_LEADER_EPOCH = Api(
+    23,
+    "OffsetForLeaderEpoch",
+    (2, 4),
+    flexible=4,
+    request="""
+        replica_id int32 3+ = -2
+        topics []
+            name string
+            partitions []
+                index int32
+                current_leader_epoch int32 = -1
+                wanted_epoch int32
+    """,
+    response="""
+        throttle_time_ms int32
+        topics []
+            name string
+            partitions []
+                error_code int16
+                index int32
+                leader_epoch int32 = -1
+                end_offset int64 = -1
+    """,
+)
+DELETE_RECORDS = Api(
+    21,
+    "DeleteRecords",
+    (0, 2),
+    flexible=2,
+    request="""
+        topics []
+            name string
+            partitions []
+                index int32
+                offset int64
+        timeout_ms int32
+    """,
+    response="""
+        throttle_time_ms int32
+        topics []
+            name string
+            partitions []
+                index int32
+                low_watermark int64 = -1
+                error_code int16
+    """,
+)
+LATEST, EARLIEST, MAX_TIMESTAMP = -1, -2, -3
+_MAX_TIMESTAMP_SINCE = 7
+_NEVER_MS = (1 << 63) - 1
+
+
+async def list_offsets(call: Call, request: Message) -> Message:
+    call.require(Permission.SELECT)
+    logs, is_committed = call.broker.logs, request["isolation_level"] == 1
+    named = Counter(
+        (asked["name"], each["index"])
+        for asked in request["topics"]
+        for each in asked["partitions"]
+    )
+
+    async def serve(topic: Topic, partition: Message) -> Message:
+        key, wanted = topic.log_key(partition["index"]), partition["wanted_timestamp"]
+        if named[topic.name, partition["index"]] > 1:
+            raise KafkaError(Code.INVALID_REQUEST)
+        if wanted < (MAX_TIMESTAMP if call.version >= _MAX_TIMESTAMP_SINCE else EARLIEST):
+            raise KafkaError(Code.UNSUPPORTED_VERSION)
+        if wanted >= 0:
+            return await _first_at(logs, key, wanted, is_committed)
+        bounds = (await logs.run(key, Describe())).checked()
+        if wanted == MAX_TIMESTAMP:
+            return await _greatest(logs, key, bounds.time_ms, is_committed)
+        end = bounds.visible_end(is_committed=is_committed)
+        return {"offset": end if wanted == LATEST else bounds.start, "leader_epoch": 0}
+
+    return await for_each_partition(call, request, serve)
+
+
+async def _first_at(logs: Logs, key: bytes, time_ms: int, is_committed: bool) -> Message:
+    """Find the first record whose timestamp is at least `time_ms`."""
+    offset = 0
+    while True:
+        reply = (await logs.run(key, Search(time_ms, offset, is_committed))).checked()
+        for found, timestamp in _times_in(reply.records):
+            if found >= reply.start and timestamp >= time_ms:
+                return {"offset": found, "timestamp": timestamp, "leader_epoch": 0}
+        offset = reply.offset
+        if offset >= reply.visible_end(is_committed=is_committed):
+            return {}
+
+
+def _times_in(batch: bytes) -> list[tuple[int, int]]:
+    if not batch:
+        return []
+    with suppress(KafkaError):
+        return [(record.offset, record.timestamp) for record in records.unpack(batch)]
+    header = batches.header_of(batch)  # It is too large to unpack.
+    return [
+        (offset, header.max_timestamp) for offset in (header.base_offset, header.last_offset)
+    ]
+
+
+async def _greatest(logs: Logs, key: bytes, ever_ms: int, is_committed: bool) -> Message:
+    """Find the first record with the greatest timestamp, given the greatest there ever was."""
+    if ever_ms < 0:
+        return {}
+    if found := await _first_at(logs, key, ever_ms, is_committed):
+        return found
+    offset, greatest_ms = 0, -1
+    while True:
+        reply = (await logs.run(key, Search(_NEVER_MS, offset, is_committed, False))).checked()
+        offset, greatest_ms = reply.offset, max(greatest_ms, reply.time_ms)
+        if offset >= reply.visible_end(is_committed=is_committed):
+            return (
+                {} if greatest_ms < 0 else await _first_at(logs, key, greatest_ms, is_committed)
+            )
+
+
+async def offset_for_leader_epoch(call: Call, request: Message) -> Message:
+    call.require(Permission.SELECT)
+
+    async def serve(topic: Topic, partition: Message) -> Message:
+        if partition["wanted_epoch"] != 0:
+            return {}
+        bounds = await call.broker.logs.run(topic.log_key(partition["index"]), Describe())
+        return {"leader_epoch": 0, "end_offset": bounds.checked().end}
+
+    return await for_each_partition(call, request, serve)
+
+
+async def delete_records(call: Call, request: Message) -> Message:
+    call.require(Permission.DROP)
+
+    async def serve(topic: Topic, partition: Message) -> Message:
+        if "delete" not in items_of(topic.setting("cleanup.policy")):
+            raise KafkaError(Code.POLICY_VIOLATION)
+        key = topic.log_key(partition["index"])
+        reply = await call.broker.logs.run(key, Truncate(partition["offset"]))
+        return {"low_watermark": reply.checked().start}
+
+    return await for_each_partition(call, request, serve, Code.REQUEST_TIMED_OUT)
+
+
+HANDLERS = [
+    Handler(LIST_OFFSETS, list_offsets, READ_AGAIN),
+    Handler(OFFSET_FOR_LEADER_EPOCH, offset_for_leader_epoch, READ_AGAIN),
+    Handler(DELETE_RECORDS, delete_records),
+]

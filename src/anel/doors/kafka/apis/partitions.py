@@ -1,0 +1,83 @@
+"""What the requests on logs share: finding the partitions that they name, and serving each."""
+
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
+
+from anel.doors.kafka.broker import Broker, Call
+from anel.doors.kafka.codec import Message
+from anel.doors.kafka.errors import Code, KafkaError, kafka_error
+from anel.doors.kafka.topics.catalog import unknown_topic
+from anel.doors.kafka.topics.topic import Topic
+from anel.flow import gather
+from anel.limits import KAFKA_PARTITIONS_AT_ONCE
+
+# For a read that the ring could not serve. Java's consumer gives up on REQUEST_TIMED_OUT, while
+# this code makes every client refresh its metadata and try again.
+READ_AGAIN = Code.NOT_LEADER_OR_FOLLOWER
+
+
+async def named_topics(broker: Broker, request: Message) -> dict[str, Topic]:
+    """Return the topics of a request; read again those that seem to lack a partition."""
+    topics = await broker.topics.find([asked["name"] for asked in request["topics"]])
+    outgrown = [
+        asked["name"]
+        for asked in request["topics"]
+        if (topic := topics.get(asked["name"]))
+        and any(partition["index"] >= topic.partitions for partition in asked["partitions"])
+    ]
+    return topics | await broker.topics.find(outgrown, fresh=True) if outgrown else topics
+
+
+def topic_with(topics: Mapping[str, Topic], name: str, partition: Message) -> Topic:
+    """Return the topic of a partition in a request, or raise that partition's error."""
+    topic = topics.get(name)
+    if topic is None or not topic.has(partition["index"]):
+        raise unknown_topic()
+    epoch = partition.get("current_leader_epoch", -1)
+    if epoch not in (-1, 0):
+        raise KafkaError(Code.UNKNOWN_LEADER_EPOCH if epoch > 0 else Code.FENCED_LEADER_EPOCH)
+    return topic
+
+
+def partition_error(
+    broker: Broker, name: str, raised: Exception, retriable: Code
+) -> KafkaError:
+    """Translate a partition's error, and drop its topic from the cache if the log is deleted."""
+    error = kafka_error(raised, retriable)
+    if error.code == Code.UNKNOWN_TOPIC_OR_PARTITION:
+        broker.topics.forget(name)
+    return error
+
+
+async def at_once(broker: Broker, steps: Sequence[Callable[[], Awaitable[None]]]) -> None:
+    """Run steps that raise nothing concurrently."""
+    if len(steps) == 1:
+        await steps[0]()
+    else:
+        await gather(broker.backend, steps)  # type: ignore[arg-type]  # They are coroutines.
+
+
+async def for_each_partition(
+    call: Call,
+    request: Message,
+    serve: Callable[[Topic, Message], Awaitable[Message]],
+    retriable: Code = READ_AGAIN,
+) -> Message:
+    """Serve the partitions of a request, a few at a time, and return the response."""
+    topics = await named_topics(call.broker, request)
+
+    async def step(name: str, partition: Message, answer: Message) -> None:
+        try:
+            answer |= await serve(topic_with(topics, name, partition), partition)
+        except Exception as raised:  # noqa: BLE001 - It fails this partition alone.
+            answer |= partition_error(call.broker, name, raised, retriable).fields
+
+    answers, steps = [], []
+    for asked in request["topics"]:
+        partitions = [{"index": partition["index"]} for partition in asked["partitions"]]
+        answers.append({"name": asked["name"], "partitions": partitions})
+        pairs = zip(asked["partitions"], partitions, strict=True)
+        steps += [partial(step, asked["name"], *pair) for pair in pairs]
+    for at in range(0, len(steps), KAFKA_PARTITIONS_AT_ONCE):
+        await at_once(call.broker, steps[at : at + KAFKA_PARTITIONS_AT_ONCE])
+    return {"topics": answers}

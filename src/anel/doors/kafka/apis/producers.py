@@ -1,0 +1,40 @@
+"""InitProducerId for idempotent producers. An id is drawn at random, so no node keeps a counter."""
+
+from anel.doors.kafka.broker import Broker, Call, Handler
+from anel.doors.kafka.codec import Api, Message
+from anel.doors.kafka.errors import Code, KafkaError
+from anel.security.permissions import Permission
+
+INIT_PRODUCER_ID = Api(
+    22,
+    "InitProducerId",
+    (0, 4),
+    flexible=2,
+    request="""
+        transactional_id string?
+        transaction_timeout_ms int32
+        current_producer_id int64 3+ = -1
+        current_producer_epoch int16 3+ = -1
+    """,
+    response="""
+        throttle_time_ms int32
+        error_code int16
+        producer_id int64 = -1
+        producer_epoch int16 = -1
+    """,
+)
+
+
+def new_producer_id(broker: Broker) -> int:
+    """Return 53 random bits, which clients in JavaScript can hold too."""
+    return int.from_bytes(broker.draw(7), "big") >> 3
+
+
+async def init_producer_id(call: Call, request: Message) -> Message:
+    call.require(Permission.MODIFY, Code.CLUSTER_AUTHORIZATION_FAILED)
+    if request["transactional_id"] is not None:
+        raise KafkaError(Code.INVALID_REQUEST)
+    return {"producer_id": new_producer_id(call.broker), "producer_epoch": 0}
+
+
+HANDLERS = [Handler(INIT_PRODUCER_ID, init_producer_id, Code.COORDINATOR_NOT_AVAILABLE)]

@@ -1,0 +1,152 @@
+"""What the handlers of requests work with: the node's `Broker`, and the `Call` that they serve."""
+
+import logging
+from collections import Counter
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from anel.data.schema.schema import KAFKA
+from anel.doors.kafka.cluster import DOOR, Cluster
+from anel.doors.kafka.codec import Api, Message
+from anel.doors.kafka.errors import Code, KafkaError
+from anel.doors.kafka.logs.access import Logs
+from anel.doors.kafka.news import News
+from anel.doors.kafka.topics.catalog import Catalog
+from anel.doors.kit.door import Host
+from anel.doors.kit.ring import Ring
+from anel.env import Callback
+from anel.errors import InvalidRequest, NotReady
+from anel.security.permissions import Permission, keyspace_path
+from anel.security.roles import Principal
+
+log = logging.getLogger("anel.kafka")
+
+_RESOURCE = keyspace_path(KAFKA)
+
+
+class Broker:
+    """The state that all Kafka connections of a node share. None of it must survive a crash.
+
+    Attributes:
+        handlers: By API key.
+        counts: The values of the door's counters, by metric.
+    """
+
+    def __init__(self, host: Host) -> None:
+        self.backend = backend = host.backend
+        self.draw = host.draw
+        self.config = host.config.kafka
+        self._address = host.addresses[DOOR]
+        self.ring = Ring(backend)
+        self.news = News(backend)
+        self.topics = Catalog(self.ring, self.news, host.draw)
+        self.logs = Logs(self.ring, self.news)
+        self.handlers: dict[int, Handler] = {}
+        self.counts = Counter[str]()
+        self._last_refusal = ""
+
+    def cluster(self) -> Cluster:
+        return Cluster(self.backend, self._address)
+
+    async def check_ring(self) -> None:
+        """Refuse a request while this node is stopping, or if its ring cannot serve the door."""
+        if not self.backend.ready:
+            raise NotReady("the node is stopping; use another node")
+        has_tables = self.backend.schema.keyspace(KAFKA) is not None
+        try:
+            await self.ring.require("Kafka's protocol", "KAFKA", has_tables=has_tables)
+        except InvalidRequest as refusal:
+            if refusal.text != self._last_refusal:  # Few responses have room for the reason.
+                self._last_refusal = refusal.text
+                log.warning("%s", refusal.text)
+            raise KafkaError(Code.UNSUPPORTED_VERSION, refusal.text) from None
+
+
+@dataclass(slots=True)
+class Client:
+    """What the requests of one connection share.
+
+    Attributes:
+        address: HOST:PORT.
+        principal: None until a client that must log in has done so.
+        login: Takes the next message of a SASL exchange that is under way, and returns the reply.
+        is_login_unframed: Those messages come without a request around them (SaslHandshake 0).
+        must_close: The connection ends after the current response.
+        first_batches: By topic and partition, see `anel.doors.kafka.apis.produce`.
+    """
+
+    address: str
+    principal: Principal | None
+    login: Callable[[bytes], Awaitable[bytes]] | None = None
+    is_login_unframed: bool = False
+    must_close: bool = False
+    first_batches: dict[tuple[str, int], tuple[int, int, int]] = field(default_factory=dict)
+
+
+@dataclass(slots=True)
+class Call:
+    """One request in flight.
+
+    Attributes:
+        let_next_begin: Lets the connection's next Produce request start before this one ends.
+        is_gone: The client has closed the connection.
+    """
+
+    broker: Broker
+    client: Client
+    version: int
+    client_id: str
+    let_next_begin: Callback
+    is_gone: bool = False
+    _on_gone: Callback | None = None
+
+    @property
+    def client_host(self) -> str:
+        return self.client.address.rpartition(":")[0]
+
+    def may(self, permission: Permission, resource: str = _RESOURCE) -> bool:
+        principal = self.client.principal
+        return principal is not None and principal.may(permission, resource)
+
+    def require(
+        self, permission: Permission, code: Code = Code.TOPIC_AUTHORIZATION_FAILED
+    ) -> None:
+        """Raise a `KafkaError` unless the client has a permission on the door's keyspace."""
+        if not self.may(permission):
+            raise KafkaError(code, f"this role lacks {permission} on keyspace {KAFKA}")
+
+    @property
+    def is_waiting(self) -> bool:
+        """It is a long poll, which a node that stops need not wait for."""
+        return self._on_gone is not None
+
+    def when_gone(self, callback: Callback) -> None:
+        """Call back if the client leaves, to end a wait; replaces an earlier callback."""
+        self._on_gone = callback
+        if self.is_gone:
+            callback()
+
+    def abandon(self) -> None:
+        """Called by the session when the connection has ended."""
+        self.is_gone = True
+        if self._on_gone is not None:
+            self._on_gone()
+
+
+class Handler(NamedTuple):
+    """Serves one API.
+
+    Attributes:
+        run: Returns the response, or None to send none. It runs to its end even if the client
+            leaves. What it raises fails the whole request.
+        retriable: The code for a timeout, a lost quorum or a node that is stopping.
+        refuse: Makes the response to a failed request, where `Api.refusal` does not fit.
+        needs_login: False for the requests that lead up to a login.
+    """
+
+    api: Api
+    run: Callable[[Call, Message], Awaitable[Message | None]]
+    retriable: Code = Code.REQUEST_TIMED_OUT
+    refuse: Callable[[Call, Message, KafkaError], Message | None] | None = None
+    needs_login: bool = True

@@ -1,0 +1,109 @@
+"""A node's way to the logs: it batches the appends to each, and remembers where each ends."""
+
+from collections.abc import Sequence
+from functools import partial
+
+from anel.doors.kafka.logs import commands
+from anel.doors.kafka.logs.commands import Append, Command, Read, Reply
+from anel.doors.kafka.logs.log import weight
+from anel.doors.kafka.logs.rows import HEAD
+from anel.doors.kafka.news import News
+from anel.doors.kafka.tables import own_table, partition_prefix
+from anel.doors.kit.backend import Backend, Table
+from anel.doors.kit.key_batcher import BatchDone, KeyBatcher, Request
+from anel.doors.kit.ring import Ring
+from anel.errors import AnelError
+from anel.flow import Signal
+from anel.limits import KAFKA_PARTITIONS_MAX
+from anel.programs.program import Language, Program
+
+LOGS = "logs"
+_END_KEPT_NS = 500_000_000  # The longest that a lost notification hides an append.
+
+
+def log_program(
+    backend: Backend, key: bytes, batch: Sequence[Command]
+) -> tuple[Table, Program]:
+    table = own_table(backend, LOGS)
+    writes = not all(isinstance(command, commands.READ_ONLY) for command in batch)
+    prefix = partition_prefix(table, key)
+    return table, Program(Language.KAFKA_LOG, prefix, (HEAD,), commands.encode(batch), writes)
+
+
+async def run_command(ring: Ring, key: bytes, command: Command) -> Reply:
+    """Run one command in a program of its own. The caller announces what it has changed."""
+    answer = await ring.run(*log_program(ring.backend, key, [command]))
+    return commands.decode_reply(commands.split_replies(answer)[0])
+
+
+class Logs:
+    """The commands that clients cause on this node; a log's key is `Topic.log_key`."""
+
+    def __init__(self, ring: Ring, news: News) -> None:
+        self._ring = ring
+        self._news = news
+        self._batcher = KeyBatcher[bytes, Command](ring.backend.post)
+        # The bounds of each log and when they were asked for; or a token, while a read is under way.
+        self._ends: dict[bytes, tuple[Reply, int] | object] = {}
+        news.listeners.append(self._forget_end)
+
+    def append(self, key: bytes, command: Append) -> Signal[Reply | AnelError]:
+        """Queue an append behind the earlier ones of this node."""
+        ended: Signal[Reply | AnelError] = Signal()
+
+        def done(reply: bytes | AnelError) -> None:
+            ended.fire(reply if isinstance(reply, AnelError) else commands.decode_reply(reply))
+
+        self._batcher.submit(
+            key, Request(command, weight(len(command.batch)), done), self._execute
+        )
+        return ended
+
+    async def run(self, key: bytes, command: Command) -> Reply:
+        """Run any other command; if it writes, wake the log's readers."""
+        try:
+            return await run_command(self._ring, key, command)
+        finally:
+            if not isinstance(command, commands.READ_ONLY):
+                self._news.notify(key)
+
+    def known_end(self, key: bytes, command: Read) -> Reply | None:
+        """Return the reply to a read at the end of a log, unless there has been news since."""
+        known = self._ends.get(key)
+        if isinstance(known, tuple):
+            reply, at_ns = known
+            is_recent = self._ring.backend.now_ns() - at_ns < _END_KEPT_NS
+            if (
+                is_recent
+                and reply.visible_end(is_committed=command.is_committed) == command.offset
+            ):
+                return Reply(
+                    0, None, reply.start, reply.end, reply.stable, offset=command.offset
+                )
+        return None
+
+    async def read(self, key: bytes, command: Read) -> Reply:
+        """Read batches, past any gap that compaction has left."""
+        if len(self._ends) >= KAFKA_PARTITIONS_MAX:
+            self._ends.clear()
+        self._news.watches.subscribe([key])
+        token = self._ends[key] = object()
+        begun_ns = self._ring.backend.now_ns()
+        reply = await run_command(self._ring, key, command)
+        while not (reply.code or reply.records) and reply.offset > command.offset:
+            command = Read(reply.offset, command.bytes_max, command.is_committed)
+            reply = await run_command(self._ring, key, command)
+        if not reply.code and self._ends.get(key) is token:
+            self._ends[key] = Reply(0, None, reply.start, reply.end, reply.stable), begun_ns
+        return reply
+
+    def _forget_end(self, key: bytes) -> None:
+        self._ends.pop(key, None)
+
+    def _execute(self, key: bytes, batch: Sequence[Command], done: BatchDone) -> None:
+        program = log_program(self._ring.backend, key, batch)
+        self._ring.submit(*program, partial(self._on_appended, key, done))
+
+    def _on_appended(self, key: bytes, done: BatchDone, answer: bytes | AnelError) -> None:
+        self._news.notify(key)
+        done(answer if isinstance(answer, AnelError) else commands.split_replies(answer))

@@ -1,0 +1,180 @@
+"""The commands of the language KAFKA_LOG, and their replies.
+
+These types are sent between nodes, and `Policy` is stored: only append fields, with defaults.
+"""
+
+from collections.abc import Sequence
+from typing import TypeAlias
+
+import msgspec
+
+from anel.doors.kafka.errors import KafkaError
+
+
+class Policy(msgspec.Struct, frozen=True, array_like=True):
+    """The part of a topic's settings that its logs apply by themselves; -1 means no limit.
+
+    Attributes:
+        version: Of the topic. A log keeps the policy with the greatest version that it has seen.
+        is_deleted: The topic is gone.
+        active_ms, active_bytes: New records are not compacted until they are this old or this
+            many, like those in Kafka's active segment.
+    """
+
+    version: int = 0
+    is_deleted: bool = False
+    retention_ms: int = -1
+    retention_bytes: int = -1
+    compacts: bool = False
+    active_ms: int = 0
+    active_bytes: int = 0
+    min_dirty_ratio: float = 0.0
+    min_lag_ms: int = 0
+    max_lag_ms: int = 0
+    delete_retention_ms: int = 0
+
+
+class Append(msgspec.Struct, frozen=True, array_like=True, tag=0):
+    """Appends a valid batch; the reply's `offset` is its base offset.
+
+    Attributes:
+        may_begin: A producer that the log does not know may begin with this batch.
+    """
+
+    batch: bytes
+    policy: Policy
+    may_begin: bool = True
+
+
+class Read(msgspec.Struct, frozen=True, array_like=True, tag=1):
+    """Reads whole batches, starting with the one around an offset.
+
+    The reply's `offset` is where to go on. It may have advanced although no batch was found.
+
+    Attributes:
+        bytes_max: The first batch may exceed it, unless it is 0.
+        is_committed: Stop at the stable offset, and list the aborted transactions.
+        appended_until_ms: Stop at a batch that was appended later.
+    """
+
+    offset: int
+    bytes_max: int
+    is_committed: bool = False
+    appended_until_ms: int | None = None
+
+
+class Describe(msgspec.Struct, frozen=True, array_like=True, tag=2):
+    """Only asks for the bounds, which every reply has."""
+
+
+class Search(msgspec.Struct, frozen=True, array_like=True, tag=3):
+    """Finds the first batch from an offset on that has a timestamp of at least `time_ms`.
+
+    The reply's `offset` is where to go on, and `time_ms` the greatest time that was passed over.
+
+    Attributes:
+        uses_marks: Skip the batches that the marks show to be too early.
+    """
+
+    time_ms: int
+    offset: int
+    is_committed: bool
+    uses_marks: bool = True
+
+
+class Configure(msgspec.Struct, frozen=True, array_like=True, tag=4):
+    policy: Policy
+
+
+class Truncate(msgspec.Struct, frozen=True, array_like=True, tag=5):
+    """Moves the start of the log forward to an offset, or with -1 to its end."""
+
+    offset: int
+
+
+class Trim(msgspec.Struct, frozen=True, array_like=True, tag=6):
+    """Removes one slice of the batches that the log need not keep."""
+
+
+class Rewrite(msgspec.Struct, frozen=True, array_like=True, tag=7):
+    """Replaces batches by what compaction has left of them.
+
+    Attributes:
+        batches: For each its last offset, the CRC that it must still have, and the new batch or
+            b"" to remove it.
+    """
+
+    batches: list[tuple[int, int, bytes]]
+
+
+class Compaction(msgspec.Struct, frozen=True, array_like=True):
+    """What a pass of compaction has to do.
+
+    Attributes:
+        dirty: The records before this offset have different keys.
+        tombstones_before: Null values and markers before this offset have been kept long enough.
+    """
+
+    dirty: int
+    appended_until_ms: int
+    tombstones_before: int
+
+
+class EndCompaction(msgspec.Struct, frozen=True, array_like=True, tag=8):
+    """Notes that a pass has compacted the log up to an offset, and how many bytes it left."""
+
+    begun: Compaction
+    offset: int
+    kept_bytes: int
+    has_tombstones: bool
+
+
+Command: TypeAlias = (
+    Append | Read | Describe | Search | Configure | Truncate | Trim | Rewrite | EndCompaction
+)
+READ_ONLY = (Read, Describe, Search)
+
+
+class Reply(msgspec.Struct, array_like=True):
+    """The result of a command, with the log's bounds after it.
+
+    Attributes:
+        code, message: Kafka's error, if the log refused the command.
+        start, end: The first offset, and the one that the next record will get.
+        stable: The first offset of the oldest open transaction, or else `end`.
+        aborted: The producer and first offset of each aborted transaction among `records`.
+        is_unfinished, compaction: After `Trim`: more is left to remove; a compaction is due.
+    """
+
+    code: int = 0
+    message: str | None = None
+    start: int = -1
+    end: int = -1
+    stable: int = -1
+    size_bytes: int = 0
+    offset: int = -1
+    time_ms: int = -1
+    records: bytes = b""
+    aborted: list[tuple[int, int]] = []
+    is_unfinished: bool = False
+    compaction: Compaction | None = None
+
+    def checked(self) -> "Reply":
+        """Return the reply, or raise the `KafkaError` that it holds."""
+        if self.code:
+            raise KafkaError(self.code, self.message)
+        return self
+
+    def visible_end(self, *, is_committed: bool) -> int:
+        return self.stable if is_committed else self.end
+
+
+encode = msgspec.msgpack.encode
+decode_commands = msgspec.msgpack.Decoder(list[Command]).decode
+decode_reply = msgspec.msgpack.Decoder(Reply).decode
+_decode_raw = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
+
+
+def split_replies(answer: bytes) -> Sequence[bytes]:
+    """Return the still encoded reply to each command of a program, without copying them."""
+    return _decode_raw(answer)  # type: ignore[return-value]  # Buffers with a length suffice.

@@ -1,0 +1,87 @@
+"""Evaluates the language KAFKA_LOG: a list of commands on one log, each with its own reply."""
+
+from collections.abc import Mapping
+
+from anel.derived.due_index import NEVER_MS
+from anel.doors.kafka.errors import Code, KafkaError
+from anel.doors.kafka.logs import commands, retention
+from anel.doors.kafka.logs.commands import Command, Reply
+from anel.doors.kafka.logs.log import Log
+from anel.doors.kafka.logs.rows import DELETED, DUE, HEAD, Head, LogRows
+from anel.limits import KAFKA_TOPIC_CACHE_MS_MAX
+from anel.programs.program import Moment, Outcome
+from anel.programs.rows import Rows
+
+_UPKEEP_DELAY_MS = 1_000  # Lets work gather, so that a busy log is not trimmed batch by batch.
+_DELETED_MS = KAFKA_TOPIC_CACHE_MS_MAX * 3 // 2
+_SPENT = NEVER_MS + 1  # As `Head.due_ms` inside a program: the due row must be written anew.
+
+
+def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
+    """Evaluate a program; see `anel.programs.program.Evaluator`."""
+    assert isinstance(rows, Rows)
+    stored = LogRows(rows, moment)
+    head = stored.get(HEAD, Head) or stored.get(DELETED, Head) or Head()
+    log = Log(stored, head, moment.now_ms)
+    replies = []
+    is_changed = False
+    for command in commands.decode_commands(payload):
+        try:
+            reply = _run(log, command)
+            is_changed |= not isinstance(command, commands.READ_ONLY)
+        except KafkaError as refusal:
+            reply = Reply(refusal.code, refusal.message)
+        reply.start, reply.end, reply.stable = head.start, head.end, head.stable
+        reply.size_bytes = head.size_bytes
+        replies.append(reply)
+    if is_changed:
+        _save(log)
+    return Outcome(commands.encode(replies), stored.records())
+
+
+def _run(log: Log, command: Command) -> Reply:
+    head = log.head
+    if head.policy.is_deleted and not isinstance(command, (commands.Trim, commands.Configure)):
+        raise KafkaError(Code.UNKNOWN_TOPIC_OR_PARTITION, "the topic was deleted")
+    match command:
+        case commands.Append():
+            return log.append(command)
+        case commands.Read():
+            return log.read(command)
+        case commands.Search():
+            return log.search(command)
+        case commands.Describe():
+            return Reply(time_ms=head.greatest_ms)
+        case commands.Configure(policy):
+            log.adopt(policy)
+            if head.policy.is_deleted:
+                retention.truncate(log, -1)
+        case commands.Truncate(offset):
+            retention.truncate(log, offset)
+        case commands.Trim():
+            head.due_ms = _SPENT
+            return retention.trim(log)
+        case commands.Rewrite():
+            retention.rewrite(log, command)
+        case commands.EndCompaction():
+            head.due_ms = _SPENT
+            retention.end_compaction(log, command)
+    return Reply()
+
+
+def _save(log: Log) -> None:
+    """Write the head, whose timestamp so stays above all others, and the due row if it is late."""
+    head, rows = log.head, log.rows
+    due_ms = retention.next_due_ms(head, log.now_ms)
+    if due_ms is not None:
+        due_ms = min(max(due_ms, log.now_ms + _UPKEEP_DELAY_MS), NEVER_MS)
+    if head.due_ms == _SPENT or (due_ms is not None and due_ms < (head.due_ms or _SPENT)):
+        head.due_ms = due_ms
+        rows.get(DUE, int)  # A restore may have written it after the head.
+        rows.put(DUE, due_ms, due_ms=due_ms)
+    if head.policy.is_deleted and due_ms is None:
+        # Without a head, a backup can bring the log back.
+        rows.delete(HEAD)
+        rows.put(DELETED, Head(head.policy), expiry_ms=log.now_ms + _DELETED_MS)
+    else:
+        rows.put(HEAD, head)

@@ -1,0 +1,156 @@
+"""One log inside a program: appends batches, reads them, and finds them by time."""
+
+from bisect import bisect_left
+
+from anel.doors.kafka.errors import Code, KafkaError
+from anel.doors.kafka.logs import batches
+from anel.doors.kafka.logs.batches import Header
+from anel.doors.kafka.logs.commands import Append, Policy, Read, Reply, Search
+from anel.doors.kafka.logs.rows import Head, LogRows, Mark, Writer, mark_row, writer_row
+from anel.limits import KAFKA_PRODUCER_EXPIRY_MS, KAFKA_SLICE_BATCHES, KAFKA_SLICE_BYTES
+
+_RECENT_BATCHES = 5  # As many as an idempotent producer has in flight.
+
+
+def weight(size_bytes: int) -> int:
+    """Return what a batch counts for against `KAFKA_SLICE_BYTES`, which so bounds rows too."""
+    return max(size_bytes, KAFKA_SLICE_BYTES // KAFKA_SLICE_BATCHES)
+
+
+class Log:
+    """A method that raises `KafkaError` has changed nothing."""
+
+    def __init__(self, rows: LogRows, head: Head, now_ms: int) -> None:
+        self.rows = rows
+        self.head = head
+        self.now_ms = now_ms
+
+    def adopt(self, policy: Policy) -> None:
+        if policy.version > self.head.policy.version:
+            self.head.policy = policy
+
+    def append(self, command: Append) -> Reply:
+        header = batches.header_of(command.batch)
+        if header.attributes & batches.TRANSACTIONAL:
+            raise KafkaError(
+                Code.INVALID_TXN_STATE, "the producer has no open transaction here"
+            )
+        if header.producer_id >= 0:
+            earlier_offset = self._note_sequence(header, may_begin=command.may_begin)
+            if earlier_offset is not None:
+                return Reply(offset=earlier_offset)
+        self.adopt(command.policy)
+        return Reply(offset=self.store(header, command.batch))
+
+    def store(self, header: Header, batch: bytes) -> int:
+        """Put a batch at the end of the log, and return its base offset."""
+        head, offset = self.head, self.head.end
+        if head.unmarked_bytes >= KAFKA_SLICE_BYTES:
+            self.rows.put(mark_row(head.next_mark), Mark(offset, head.greatest_ms))
+            head.next_mark += 1
+            head.unmarked_bytes = 0
+        if head.trimmed == offset:
+            head.oldest_ms, head.oldest_bytes = self.now_ms, len(batch)
+        if head.dirty == offset:
+            head.dirty_ms = self.now_ms
+        head.end += header.last_offset_delta + 1
+        head.size_bytes += len(batch)
+        head.unmarked_bytes += weight(len(batch))
+        head.greatest_ms = max(head.greatest_ms, header.max_timestamp)
+        self.rows.put_batch(head.end - 1, self.now_ms, *batches.placed(batch, offset))
+        return offset
+
+    def _note_sequence(self, header: Header, *, may_begin: bool) -> int | None:
+        """Record a producer's next batch; for a repeated one, return the offset that it got."""
+        suffix = writer_row(header.producer_id)
+        writer = self.rows.get(suffix, Writer)
+        sequences = header.base_sequence, header.last_sequence
+        if writer is None:
+            writer, is_next = Writer(header.producer_epoch), may_begin
+        elif header.producer_epoch < writer.epoch:
+            raise KafkaError(
+                Code.INVALID_PRODUCER_EPOCH,
+                f"producer {header.producer_id} has epoch {writer.epoch} here, which is above "
+                f"the batch's {header.producer_epoch}",
+            )
+        elif header.producer_epoch > writer.epoch or not writer.recent:
+            is_next = header.base_sequence == 0
+        else:
+            for first, last, offset in writer.recent:
+                if (first, last) == sequences:
+                    return offset
+            is_next = header.base_sequence == (writer.recent[-1][1] + 1) % batches.SEQUENCES
+        if not is_next:
+            raise KafkaError(
+                Code.OUT_OF_ORDER_SEQUENCE_NUMBER,
+                f"sequence {header.base_sequence} is not the next of producer {header.producer_id}",
+            )
+        kept = (
+            writer.recent[1 - _RECENT_BATCHES :]
+            if header.producer_epoch == writer.epoch
+            else []
+        )
+        writer.epoch, writer.recent = (
+            header.producer_epoch,
+            [*kept, (*sequences, self.head.end)],
+        )
+        self.rows.put(suffix, writer, expiry_ms=self.now_ms + KAFKA_PRODUCER_EXPIRY_MS)
+        return None
+
+    def read(self, command: Read) -> Reply:
+        head, offset = self.head, command.offset
+        if not head.start <= offset <= head.end:
+            raise KafkaError(Code.OFFSET_OUT_OF_RANGE)
+        end = head.stable if command.is_committed else head.end
+        if offset >= end or command.bytes_max <= 0:
+            return Reply(offset=offset)
+        until_ms = command.appended_until_ms
+        found: list[memoryview] = []
+        size_bytes = 0
+        for batch in self.rows.batches(offset, end):
+            if isinstance(batch, int):
+                offset = batch
+                break
+            size_bytes += len(batch.data)
+            is_too_new = until_ms is not None and batch.appended_ms > until_ms
+            if is_too_new or (found and size_bytes > command.bytes_max):
+                break
+            found.append(batch.data)
+            offset = batch.header.last_offset + 1
+            if size_bytes >= command.bytes_max or len(found) == KAFKA_SLICE_BATCHES:
+                break
+        return Reply(offset=offset, records=b"".join(found))
+
+    def search(self, command: Search) -> Reply:
+        head = self.head
+        end = head.stable if command.is_committed else head.end
+        offset = max(command.offset, head.start)
+        if command.uses_marks:
+            offset = max(offset, self._last_offset_before(command.time_ms))
+        reply = Reply(offset=end)
+        budget = KAFKA_SLICE_BYTES
+        for batch in self.rows.batches(offset, end):
+            if isinstance(batch, int):
+                reply.offset = batch
+                break
+            header = batch.header
+            reply.offset = header.last_offset + 1
+            if header.max_timestamp >= command.time_ms:
+                reply.records = bytes(batch.data)
+                break
+            reply.time_ms = max(reply.time_ms, header.max_timestamp)
+            if (budget := budget - weight(len(batch.data))) <= 0:
+                break
+        return reply
+
+    def _last_offset_before(self, time_ms: int) -> int:
+        """Return an offset before which all records are earlier than a time."""
+        if self.head.greatest_ms < time_ms:
+            return self.head.end
+        numbers = range(self.head.first_mark, self.head.next_mark)
+        count = bisect_left(numbers, time_ms, key=lambda number: self.mark(number).greatest_ms)
+        return self.mark(numbers[count - 1]).offset if count else 0
+
+    def mark(self, number: int) -> Mark:
+        # One is missing only if a backup was taken while it was written.
+        return self.rows.get(mark_row(number), Mark) or Mark(0, -1)

@@ -1,0 +1,211 @@
+"""The records inside a batch, and their compression.
+
+::
+
+    record = length attributes(1) timestamp_delta offset_delta key value header_count header*
+    header = key value
+
+Numbers are zigzag varints, and keys and values begin with their length, or -1 for null. A batch
+is unpacked only where a rule needs its records, so the codecs are imported at their first use.
+"""
+
+import zlib
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from anel.doors.kafka.codec import MalformedError, read_varint, varint
+from anel.doors.kafka.errors import Code, KafkaError
+from anel.doors.kafka.logs import batches
+from anel.doors.kafka.logs.batches import Header
+from anel.limits import KAFKA_UNPACKED_BYTES_MAX, KAFKA_UNPACKED_RECORDS_MAX
+
+NONE, GZIP, SNAPPY, LZ4, ZSTD = range(5)
+
+_GZIP_FORMAT = 16 + zlib.MAX_WBITS
+# Java frames snappy as blocks behind this header; librdkafka sends one block without it.
+_XERIAL_HEADER = b"\x82SNAPPY\0\0\0\0\1\0\0\0\1"
+_XERIAL_BLOCK_BYTES = 32 * 1024
+
+
+class Record(NamedTuple):
+    """One record.
+
+    Attributes:
+        headers: Their count and the headers themselves, still encoded.
+    """
+
+    offset: int
+    timestamp: int
+    key: bytes | None
+    value: bytes | None
+    headers: bytes = b"\0"
+
+
+def unpack(batch: bytes) -> list[Record]:
+    """Return the records of a batch.
+
+    Raises:
+        KafkaError: They are malformed, or too large to unpack.
+    """
+    header = batches.header_of(batch)
+    if header.record_count > KAFKA_UNPACKED_RECORDS_MAX:
+        raise _too_large()
+    data = _decompress(header.attributes & batches.CODEC_BITS, batch[batches.HEADER_SIZE :])
+    has_append_time = header.attributes & batches.LOG_APPEND_TIME
+    records, end = [], 0
+    try:
+        for _ in range(header.record_count):
+            length, at = _read_number(data, end)
+            end = at + length
+            time_delta, at = _read_number(data, at + 1)
+            offset_delta, at = _read_number(data, at)
+            key, at = _read_bytes(data, at)
+            value, at = _read_bytes(data, at)
+            time = (
+                header.max_timestamp if has_append_time else header.base_timestamp + time_delta
+            )
+            if not (at < end and -(1 << 63) <= time < 1 << 63):
+                raise _malformed()
+            records.append(
+                Record(header.base_offset + offset_delta, time, key, value, data[at:end])
+            )
+    except (IndexError, MalformedError):
+        raise _malformed() from None
+    if end != len(data):
+        raise _malformed()
+    return records
+
+
+def pack(header: Header, records: Sequence[Record]) -> bytes:
+    """Return a batch of these records, with the header's offsets, producer and compression."""
+    if not records:
+        attributes = header.attributes & ~batches.CODEC_BITS
+        return batches.build(header._replace(attributes=attributes, record_count=0), b"")
+    base_time = records[0].timestamp
+    pieces: list[bytes] = []
+    for record in records:
+        deltas = _number(record.timestamp - base_time) + _number(
+            record.offset - header.base_offset
+        )
+        body = b"".join(
+            (b"\0", deltas, _sized(record.key), _sized(record.value), record.headers)
+        )
+        pieces += (_number(len(body)), body)
+    header = header._replace(
+        base_timestamp=base_time,
+        max_timestamp=max(record.timestamp for record in records),
+        record_count=len(records),
+    )
+    return batches.build(
+        header, _compress(header.attributes & batches.CODEC_BITS, b"".join(pieces))
+    )
+
+
+def _read_number(data: bytes, at: int) -> tuple[int, int]:
+    value, at = (data[at], at + 1) if data[at] < 0x80 else read_varint(data, at)
+    return (value >> 1) ^ -(value & 1), at
+
+
+def _read_bytes(data: bytes, at: int) -> tuple[bytes | None, int]:
+    size, at = _read_number(data, at)
+    return (None, at) if size < 0 else (data[at : at + size], at + size)
+
+
+def _number(value: int) -> bytes:
+    return varint(2 * value if value >= 0 else -2 * value - 1)
+
+
+def _sized(value: bytes | None) -> bytes:
+    return _number(-1) if value is None else _number(len(value)) + value
+
+
+def _malformed() -> KafkaError:
+    return KafkaError(Code.INVALID_RECORD, "the records of the batch are malformed")
+
+
+def _too_large() -> KafkaError:
+    return KafkaError(
+        Code.MESSAGE_TOO_LARGE,
+        f"a batch that the broker must unpack may have {KAFKA_UNPACKED_RECORDS_MAX} records "
+        f"and {KAFKA_UNPACKED_BYTES_MAX} uncompressed bytes",
+    )
+
+
+def _compress(codec: int, data: bytes) -> bytes:
+    if codec == NONE:
+        return data
+    if codec == GZIP:
+        return zlib.compress(data, 1, _GZIP_FORMAT)
+    if codec == LZ4:
+        import lz4.frame
+
+        # Java reads only independent blocks.
+        return bytes(lz4.frame.compress(data, block_linked=False, store_size=False))
+    import cramjam
+
+    if codec == ZSTD:
+        return bytes(cramjam.zstd.compress(data))
+    pieces = [_XERIAL_HEADER]
+    for at in range(0, len(data), _XERIAL_BLOCK_BYTES):
+        block = bytes(cramjam.snappy.compress_raw(data[at : at + _XERIAL_BLOCK_BYTES]))
+        pieces += (len(block).to_bytes(4, "big"), block)
+    return b"".join(pieces)
+
+
+def _decompress(codec: int, data: bytes) -> bytes:
+    if codec == NONE:
+        return data
+    decompress = {GZIP: _gunzip, SNAPPY: _unsnappy, LZ4: _unlz4, ZSTD: _unzstd}[codec]
+    try:
+        plain = decompress(data, KAFKA_UNPACKED_BYTES_MAX + 1)
+    except (KafkaError, ImportError):
+        raise
+    except Exception as error:  # Each library has errors of its own.
+        raise KafkaError(
+            Code.INVALID_RECORD, f"the batch does not decompress: {error}"
+        ) from error
+    if len(plain) > KAFKA_UNPACKED_BYTES_MAX:
+        raise _too_large()
+    return plain
+
+
+def _gunzip(data: bytes, bytes_max: int) -> bytes:
+    return zlib.decompressobj(_GZIP_FORMAT).decompress(data, bytes_max)
+
+
+def _unlz4(data: bytes, bytes_max: int) -> bytes:
+    import lz4.frame
+
+    # The library allocates the whole limit, and LZ4 shrinks nothing more than 255 times.
+    limit = min(bytes_max, 255 * len(data))
+    return bytes(lz4.frame.LZ4FrameDecompressor().decompress(data, limit))
+
+
+def _unsnappy(data: bytes, bytes_max: int) -> bytes:
+    import cramjam
+
+    blocks = [data]
+    if data.startswith(_XERIAL_HEADER[:8]):
+        blocks, at = [], len(_XERIAL_HEADER)
+        while at < len(data) and len(blocks) < KAFKA_UNPACKED_RECORDS_MAX:
+            start = at + 4
+            at = start + int.from_bytes(data[at:start], "big")
+            blocks.append(data[start:at])
+    if sum(map(cramjam.snappy.decompress_raw_len, blocks)) >= bytes_max:
+        raise _too_large()
+    return b"".join(bytes(cramjam.snappy.decompress_raw(block)) for block in blocks)
+
+
+def _unzstd(data: bytes, bytes_max: int) -> bytes:
+    import cramjam
+
+    # A frame need not state its size, and only a buffer of fixed size bounds the library.
+    size = 8 * len(data) + 1024
+    while True:
+        buffer = bytearray(min(size, bytes_max))
+        try:
+            return bytes(memoryview(buffer)[: cramjam.zstd.decompress_into(data, buffer)])
+        except cramjam.DecompressionError:
+            if size >= bytes_max:
+                raise
+            size *= 8

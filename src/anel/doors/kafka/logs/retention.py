@@ -1,0 +1,141 @@
+"""What removes records from a log, inside a program: retention, and the writes of compaction.
+
+A batch's age counts from its append, not from the timestamps of its records, so records with
+times in the past are kept as long as any others.
+"""
+
+from anel.doors.kafka.errors import Code, KafkaError
+from anel.doors.kafka.logs.commands import Compaction, EndCompaction, Reply, Rewrite
+from anel.doors.kafka.logs.log import Log, weight
+from anel.doors.kafka.logs.rows import Head, StoredBatch, mark_row
+from anel.limits import KAFKA_SLICE_BATCHES, KAFKA_SLICE_BYTES
+
+
+def truncate(log: Log, offset: int) -> None:
+    head = log.head
+    if not -1 <= offset <= head.end:
+        raise KafkaError(Code.OFFSET_OUT_OF_RANGE)
+    head.start = head.end if offset == -1 else max(head.start, offset)
+    head.is_truncated = head.trimmed < head.start
+
+
+def trim(log: Log) -> Reply:
+    """Remove the oldest batches that need not be kept, and the marks among them."""
+    head = log.head
+    budget = KAFKA_SLICE_BYTES
+    is_unfinished = True
+    for batch in log.rows.batches(head.trimmed, head.end):
+        if isinstance(batch, int):
+            head.trimmed = batch
+            is_unfinished = batch < head.end
+            break
+        head.oldest_ms, head.oldest_bytes = batch.appended_ms, len(batch.data)
+        if not _is_obsolete(log, batch):
+            is_unfinished = False
+            break
+        if budget <= 0:
+            break
+        budget -= weight(len(batch.data))
+        log.rows.delete_batch(batch.header.last_offset)
+        head.trimmed = batch.header.last_offset + 1
+        head.size_bytes -= len(batch.data)
+        if head.trimmed <= head.dirty:
+            head.clean_bytes = max(head.clean_bytes - len(batch.data), 0)
+        head.start = max(head.start, head.trimmed)
+    if head.trimmed == head.end:
+        head.start, head.size_bytes, head.clean_bytes = head.end, 0, 0
+    head.dirty = max(head.dirty, head.start)
+    head.is_truncated = is_unfinished = not _remove_marks(log) or is_unfinished
+    compaction = None if is_unfinished else _due_compaction(head, log.now_ms)
+    return Reply(is_unfinished=is_unfinished, compaction=compaction)
+
+
+def _is_obsolete(log: Log, batch: StoredBatch) -> bool:
+    head, policy = log.head, log.head.policy
+    return (
+        batch.header.last_offset < head.start
+        or 0 <= policy.retention_ms <= log.now_ms - batch.appended_ms
+        or 0 <= policy.retention_bytes <= head.size_bytes - len(batch.data)
+    )
+
+
+def _remove_marks(log: Log) -> bool:
+    """Remove some marks of removed batches; return whether that was all of them."""
+    head = log.head
+    for _ in range(KAFKA_SLICE_BATCHES):
+        if head.first_mark == head.next_mark or log.mark(head.first_mark).offset > head.trimmed:
+            return True
+        log.rows.delete(mark_row(head.first_mark))
+        head.first_mark += 1
+    return False
+
+
+def next_due_ms(head: Head, now_ms: int) -> int | None:
+    """Return when the log will next have something to remove or compact, if nothing is appended."""
+    policy = head.policy
+    if head.is_truncated:
+        return now_ms
+    if head.trimmed == head.end:
+        return None
+    if 0 <= policy.retention_bytes <= head.size_bytes - head.oldest_bytes:
+        return now_ms
+    times = _compaction_times(head)
+    if policy.retention_ms >= 0:
+        times.append(head.oldest_ms + policy.retention_ms)
+    return min(times, default=None)
+
+
+def _compaction_times(head: Head) -> list[int]:
+    policy = head.policy
+    if not policy.compacts:
+        return []
+    times = [head.tombstones_ms] if head.tombstones_before else []
+    if head.dirty < head.stable:
+        dirty_bytes = head.size_bytes - head.clean_bytes
+        wait_ms = policy.max_lag_ms
+        if dirty_bytes >= policy.min_dirty_ratio * head.size_bytes:
+            wait_ms = (
+                0 if dirty_bytes >= policy.active_bytes else min(wait_ms, policy.active_ms)
+            )
+        times.append(head.dirty_ms + max(wait_ms, policy.min_lag_ms))
+    return times
+
+
+def _due_compaction(head: Head, now_ms: int) -> Compaction | None:
+    if not any(time_ms <= now_ms for time_ms in _compaction_times(head)):
+        return None
+    tombstones_before = head.tombstones_before if head.tombstones_ms <= now_ms else 0
+    return Compaction(head.dirty, now_ms - head.policy.min_lag_ms, tombstones_before)
+
+
+def rewrite(log: Log, command: Rewrite) -> None:
+    head = log.head
+    if not head.policy.compacts:
+        raise KafkaError(Code.POLICY_VIOLATION, "the topic is not compacted")
+    stored = [log.rows.batch(last_offset) for last_offset, _, _ in command.batches]
+    # A pass that goes on from stale rows could bring records back, or remove a null value while
+    # an older value of its key is still there.
+    for old, (_, crc, _) in zip(stored, command.batches, strict=True):
+        if old is not None and old.header.crc != crc:
+            raise KafkaError(Code.OPERATION_NOT_ATTEMPTED, "another pass is compacting the log")
+    for old, (last_offset, _, new) in zip(stored, command.batches, strict=True):
+        if old is None:
+            continue
+        head.size_bytes += len(new) - len(old.data)
+        if new:
+            log.rows.put_batch(last_offset, old.appended_ms, new)
+        else:
+            log.rows.delete_batch(last_offset)
+
+
+def end_compaction(log: Log, command: EndCompaction) -> None:
+    head = log.head
+    if command.offset < head.dirty:
+        return
+    head.dirty, head.dirty_ms = command.offset, log.now_ms
+    head.clean_bytes = min(command.kept_bytes, head.size_bytes)
+    if command.begun.tombstones_before == head.tombstones_before:
+        # The wait starts only now that the older values are gone. So a consumer that has read
+        # one of those has all of `delete.retention.ms` to reach the null value.
+        head.tombstones_before = command.offset if command.has_tombstones else 0
+        head.tombstones_ms = log.now_ms + head.policy.delete_retention_ms

@@ -1,0 +1,176 @@
+"""How a log is stored: the rows of its partition in the table `logs`.
+
+::
+
+    batch, last offset   the time of its append, then the batch as it came, with its offset set
+    mark, number         an offset, and the greatest timestamp before it; for searches by time
+    writer, producer     the epoch and the last five batches of an idempotent producer; expires
+    deleted              stands in for the head of a deleted log, until no node has it cached
+    head                 the log's bounds and counters
+    due                  due when there are batches to remove or to compact
+
+A batch is keyed by its last offset, so the one around any offset is the first row of a forward
+scan. The head sorts behind the rows that it counts, so that a restore brings it after them.
+"""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+import msgspec
+
+from anel.data import row
+from anel.doors.kafka.logs import batches
+from anel.doors.kafka.logs.batches import Header
+from anel.doors.kafka.logs.commands import Policy
+from anel.doors.kit.object_rows import ObjectRows, suffix_of
+from anel.limits import KAFKA_SKIPPED_ROWS_MAX
+from anel.programs.program import Moment
+from anel.programs.rows import ManyDeletedError, Rows
+from anel.storage.store import Record
+
+_CELL = b"\0batch"  # On disk, like the suffixes and the types below: never change.
+_SHAPE = row.shape_of(row.encode([row.cell(_CELL, b"", 0)]))
+_TIME_AT = row.HEADER_SIZE + len(_SHAPE) + 4
+_BATCH_AT = _TIME_AT + 8
+
+DELETED, HEAD, DUE = suffix_of(b"x"), suffix_of(b"y"), suffix_of(b"z")
+
+
+def batch_row(last_offset: int) -> bytes:
+    return suffix_of(b"b%016x" % last_offset)
+
+
+def mark_row(number: int) -> bytes:
+    return suffix_of(b"m%016x" % number)
+
+
+def writer_row(producer_id: int) -> bytes:
+    return suffix_of(b"w%016x" % producer_id)
+
+
+_OFFSET_AT = batch_row(0).index(b"0" * 16)
+
+
+class Head(msgspec.Struct, array_like=True):
+    """A log's bounds and counters. Every change of the log rewrites it.
+
+    Attributes:
+        start, end: The first offset that can be read, and the one that the next record gets.
+        trimmed: The batches that end before this offset have been removed.
+        size_bytes: Of the stored batches.
+        oldest_ms, oldest_bytes: When the oldest of them was appended, and its size.
+        is_truncated: Rows from before `start` may be left to remove.
+        greatest_ms: The greatest timestamp that any record has had.
+        first_mark, next_mark: The numbers of the stored marks.
+        unmarked_bytes: Appended since the last mark, where small batches count for more.
+        due_ms: The time in the due row, if there is one.
+        dirty, dirty_ms: The first offset that was never compacted, and since when there is one.
+        clean_bytes: Of the batches before it.
+        tombstones_before, tombstones_ms: Compaction may remove the null values before this
+            offset at this time; the offset is 0 if there are none.
+    """
+
+    policy: Policy = Policy()
+    start: int = 0
+    end: int = 0
+    trimmed: int = 0
+    size_bytes: int = 0
+    oldest_ms: int = 0
+    oldest_bytes: int = 0
+    is_truncated: bool = False
+    greatest_ms: int = -1
+    first_mark: int = 0
+    next_mark: int = 0
+    unmarked_bytes: int = 0
+    due_ms: int | None = None
+    dirty: int = 0
+    dirty_ms: int = 0
+    clean_bytes: int = 0
+    tombstones_before: int = 0
+    tombstones_ms: int = 0
+
+    @property
+    def stable(self) -> int:
+        """The end of the log for consumers that read only committed records."""
+        return self.end
+
+
+class Mark(NamedTuple):
+    offset: int
+    greatest_ms: int
+
+
+class Writer(msgspec.Struct, array_like=True):
+    """An idempotent producer.
+
+    Attributes:
+        recent: The first sequence, last sequence and base offset of its latest batches.
+    """
+
+    epoch: int
+    recent: list[tuple[int, int, int]] = []
+
+
+class StoredBatch(NamedTuple):
+    header: Header
+    appended_ms: int
+    data: memoryview
+
+
+class LogRows(ObjectRows):
+    """The rows of one log. Batches are read as they were before this program."""
+
+    def __init__(self, rows: Rows, moment: Moment) -> None:
+        super().__init__(rows, moment)
+        self._batches: dict[bytes, bytes] = {}
+
+    @property
+    def is_changed(self) -> bool:
+        return bool(self._batches) or super().is_changed
+
+    def batch(self, last_offset: int) -> StoredBatch | None:
+        raw = self._rows.read(batch_row(last_offset))
+        return _stored(raw) if raw and not row.is_deleted(raw) else None
+
+    def batches(self, first: int, end: int) -> Iterator[StoredBatch | int]:
+        """Yield the batches whose last offset is at least `first` and below `end`.
+
+        The last item is the offset that the scan has reached. That is `end`, unless it stopped
+        in a long gap that compaction has left.
+        """
+        found = self._rows.scan(
+            batch_row(first), batch_row(end), deleted_max=KAFKA_SKIPPED_ROWS_MAX
+        )
+        try:
+            for _, raw in found:
+                yield _stored(raw)
+        except ManyDeletedError as gap:
+            yield int(gap.suffix[_OFFSET_AT : _OFFSET_AT + 16], 16) + 1
+        else:
+            yield end
+
+    def put_batch(
+        self, last_offset: int, appended_ms: int, *pieces: bytes | memoryview
+    ) -> None:
+        value = b"".join((appended_ms.to_bytes(8, "big"), *pieces))
+        raw = row.simple_row(_SHAPE, self._moment.timestamp, [value])
+        self._batches[batch_row(last_offset)] = raw
+
+    def delete_batch(self, last_offset: int) -> None:
+        # The cell's tombstone replaces the value at once; a deletion alone keeps it until a purge.
+        now = self._moment.timestamp
+        entries = [row.row_deletion(now, now), row.tombstone(_CELL, now, now)]
+        self._batches[batch_row(last_offset)] = row.encode(entries)
+
+    def records(self) -> tuple[Record, ...]:
+        return (*self._batches.items(), *super().records())
+
+
+def _stored(raw: bytes) -> StoredBatch:
+    if raw[1] != row.SIMPLE:  # It was restored over its own deletion.
+        value = row.live(row.decode(raw), 0).cells[_CELL, b""].value
+        raw = row.simple_row(_SHAPE, 0, [value])
+    appended_ms = int.from_bytes(raw[_TIME_AT:_BATCH_AT], "big")
+    return StoredBatch(
+        batches.header_of(raw, _BATCH_AT), appended_ms, memoryview(raw)[_BATCH_AT:]
+    )

@@ -1,0 +1,42 @@
+"""Opens the Kafka door, and lists the requests that it serves."""
+
+from functools import partial
+
+from anel.doors.kafka.apis import (
+    configs,
+    fetch,
+    metadata,
+    offsets,
+    produce,
+    producers,
+    sasl,
+    topics,
+)
+from anel.doors.kafka.broker import Broker
+from anel.doors.kafka.cluster import DOOR
+from anel.doors.kafka.session import KafkaSession
+from anel.doors.kit.door import Host, OpenDoor
+from anel.limits import KAFKA_CONNECTIONS_MAX
+from anel.registry import DOORS
+
+HANDLERS = [
+    *metadata.HANDLERS,
+    *sasl.HANDLERS,
+    *produce.HANDLERS,
+    *producers.HANDLERS,
+    *fetch.HANDLERS,
+    *offsets.HANDLERS,
+    *topics.HANDLERS,
+    *configs.HANDLERS,
+]
+
+
+def open_door(host: Host) -> OpenDoor:
+    broker = Broker(host)
+    broker.handlers = {handler.api.key: handler for handler in HANDLERS}
+    return OpenDoor(
+        session=partial(KafkaSession, broker),
+        connections_max=KAFKA_CONNECTIONS_MAX,
+        measures=lambda: [(name, "", broker.counts[name]) for name in DOORS[DOOR].metrics],
+        shared=broker,
+    )

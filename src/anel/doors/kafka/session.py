@@ -1,0 +1,216 @@
+"""One Kafka connection: cuts frames, starts their handlers, and sends the responses in order.
+
+::
+
+    request  = size(4) api_key(2) version(2) correlation_id(4) client_id [tags] body
+    response = size(4) correlation_id(4) [tags] body
+
+A request starts when all earlier ones have ended; only Produce requests overlap. The protocol has
+no error for a frame that cannot be understood, so that closes the connection, as in Kafka.
+"""
+
+import logging
+import struct
+from collections import deque
+from dataclasses import dataclass
+from functools import partial
+
+from anel.doors.kafka.broker import Broker, Call, Client, Handler
+from anel.doors.kafka.codec import MalformedError, Message, skip_tags
+from anel.doors.kafka.errors import kafka_error
+from anel.doors.kit.door import Connection
+from anel.doors.kit.session import PacedSession
+from anel.flow import Flow
+from anel.limits import (
+    KAFKA_BYTES_IN_FLIGHT_MAX,
+    KAFKA_FRAME_BYTES_MAX,
+    KAFKA_GUEST_FRAME_BYTES_MAX,
+    KAFKA_IN_FLIGHT_MAX,
+)
+
+log = logging.getLogger("anel.kafka")
+
+_PRODUCE, _API_VERSIONS = 0, 18
+_PRODUCE_KEY = _PRODUCE.to_bytes(2, "big")
+_SIZE = struct.Struct(">I")
+_REQUEST_HEADER = struct.Struct(">Ihhih")
+_RESPONSE_HEADER = struct.Struct(">Ii")
+
+
+@dataclass(slots=True)
+class _Slot:
+    """A request's place in the order of responses."""
+
+    size_bytes: int
+    call: Call | None = None
+    response: bytes | None = None
+    admits_produce: bool = False
+
+
+class KafkaSession(PacedSession):
+    """Implements `anel.doors.kit.door.Session`."""
+
+    __slots__ = ("_broker", "_bytes_in_flight", "_client", "_input", "_slots")
+
+    def __init__(self, broker: Broker, connection: Connection) -> None:
+        super().__init__(connection.write, connection.close)
+        self._broker = broker
+        self._client = Client(connection.client, broker.backend.logins.at_first)
+        self._input = bytearray()
+        self._slots: deque[_Slot] = deque()
+        self._bytes_in_flight = 0
+
+    @property
+    def paused(self) -> bool:
+        # Reading goes on behind a long poll, since that is how a closed connection is noticed.
+        is_backed_up = bool(self._slots) and len(self._input) >= KAFKA_BYTES_IN_FLIGHT_MAX
+        return self._is_held or is_backed_up
+
+    @property
+    def is_idle(self) -> bool:
+        """No request is in flight but one that only waits; clients send such a request again."""
+        return all(slot.call is not None and slot.call.is_waiting for slot in self._slots)
+
+    @property
+    def is_stranger(self) -> bool:
+        return self._client.principal is None
+
+    @property
+    def unfinished_bytes(self) -> int:
+        return len(self._input)
+
+    def receive(self, data: bytes) -> None:
+        if not self.is_over:
+            self._input += data
+            self._advance()
+
+    def closed(self) -> None:
+        super().closed()
+        self._input.clear()
+        for slot in list(self._slots):
+            if slot.call is not None:
+                slot.call.abandon()
+
+    def _advance(self) -> None:
+        while len(self._input) >= _SIZE.size and not (self.is_over or self._is_held):
+            if self._slots and not self._may_overlap():
+                return
+            size = _SIZE.size + _SIZE.unpack_from(self._input)[0]
+            if size > (
+                KAFKA_GUEST_FRAME_BYTES_MAX if self.is_stranger else KAFKA_FRAME_BYTES_MAX
+            ):
+                self._drop(f"a frame of {size} bytes is too large")
+                return
+            if len(self._input) < size:
+                return
+            with memoryview(self._input) as view:
+                frame = bytes(view[:size])
+            del self._input[:size]
+            try:
+                self._begin(frame)
+            except (MalformedError, IndexError, struct.error) as error:
+                self._drop(str(error))
+
+    def _may_overlap(self) -> bool:
+        return (
+            self._slots[-1].admits_produce
+            and self._input[_SIZE.size : _SIZE.size + 2] == _PRODUCE_KEY
+            and len(self._slots) < KAFKA_IN_FLIGHT_MAX
+            and self._bytes_in_flight < KAFKA_BYTES_IN_FLIGHT_MAX
+        )
+
+    def _begin(self, frame: bytes) -> None:
+        slot = _Slot(len(frame))
+        if self._client.is_login_unframed:
+            serve = partial(self._serve_unframed_login, slot, frame[_SIZE.size :])
+        else:
+            _, key, version, correlation_id, id_size = _REQUEST_HEADER.unpack_from(frame)
+            handler = self._handler_of(key, version)
+            at = _REQUEST_HEADER.size + max(id_size, 0)
+            client_id = frame[_REQUEST_HEADER.size : at].decode(errors="ignore")
+            request = {}
+            if version in handler.api.versions:
+                if version >= handler.api.flexible:
+                    at, _ = skip_tags(frame, at)
+                request = handler.api.request.decode(version, frame, at)
+            admit = partial(self._admit_produce, slot)
+            slot.call = Call(self._broker, self._client, version, client_id, admit)
+            serve = partial(self._serve, slot, handler, correlation_id, request)
+        self._slots.append(slot)
+        self._bytes_in_flight += slot.size_bytes
+        Flow(self._broker.backend, serve)
+
+    def _handler_of(self, key: int, version: int) -> Handler:
+        handler = self._broker.handlers.get(key)
+        # ApiVersions answers in any version, so that a newer client learns which to use.
+        if handler is None or (version not in handler.api.versions and key != _API_VERSIONS):
+            raise MalformedError(f"API {key} in version {version} is not supported")
+        if handler.needs_login and (self.is_stranger or self._client.login is not None):
+            raise MalformedError(f"{handler.api.name} came before the SASL login")
+        return handler
+
+    async def _serve(
+        self, slot: _Slot, handler: Handler, correlation_id: int, request: Message
+    ) -> None:
+        call = slot.call
+        assert call is not None
+        try:
+            try:
+                if handler.needs_login:
+                    await self._broker.check_ring()
+                response = await handler.run(call, request)
+            except Exception as raised:  # noqa: BLE001 - It fails this request alone.
+                error = kafka_error(raised, handler.retriable)
+                if handler.refuse is None:
+                    response = handler.api.refusal(request, error.code, error.message)
+                else:
+                    response = handler.refuse(call, request, error)
+            frame = b"" if response is None else _frame(handler, call, correlation_id, response)
+        except Exception as raised:  # noqa: BLE001 - There is no response to send.
+            self._drop(str(kafka_error(raised).message))
+        else:
+            self._respond(slot, frame)
+
+    async def _serve_unframed_login(self, slot: _Slot, token: bytes) -> None:
+        assert self._client.login is not None
+        try:
+            reply = await self._client.login(token)
+        except Exception as raised:  # noqa: BLE001 - This old form has no response for errors.
+            self._drop(str(kafka_error(raised).message))
+        else:
+            self._respond(slot, _SIZE.pack(len(reply)) + reply)
+
+    def _admit_produce(self, slot: _Slot) -> None:
+        slot.admits_produce = True
+        self._go_on()
+
+    def _respond(self, slot: _Slot, frame: bytes) -> None:
+        slot.response = frame
+        slots = self._slots
+        while slots and (response := slots[0].response) is not None:
+            self._bytes_in_flight -= slots.popleft().size_bytes
+            if not self.is_over:
+                self._write(response)
+        if self._client.must_close and not slots:
+            self._end()
+        self._go_on()
+
+    def _go_on(self) -> None:
+        was_paused = self.paused
+        self._advance()
+        if was_paused and not self.is_over:
+            self._write(b"")  # Makes the listener check `paused` again.
+
+    def _drop(self, reason: str) -> None:
+        self._broker.counts["anel_kafka_protocol_errors_total"] += 1
+        log.debug("closing the connection of %s: %s", self._client.address, reason)
+        self._end()
+
+
+def _frame(handler: Handler, call: Call, correlation_id: int, response: Message) -> bytes:
+    api = handler.api
+    pieces = api.response.encode(call.version if call.version in api.versions else 0, response)
+    if call.version >= api.flexible and api.key != _API_VERSIONS:
+        pieces.insert(0, b"\0")
+    size = sum(map(len, pieces)) + _RESPONSE_HEADER.size - _SIZE.size
+    return b"".join((_RESPONSE_HEADER.pack(size, correlation_id), *pieces))

@@ -1,0 +1,1 @@
+"""The catalog of topics, and their settings."""

@@ -1,0 +1,183 @@
+"""A node's view of the topics: it caches them for Produce and Fetch, and changes them.
+
+The cache may be stale. That is safe because a deletion marks the topic's logs before it is
+acknowledged, and a log refuses requests for longer than a topic can stay in a cache.
+"""
+
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from functools import partial
+
+import msgspec
+from msgspec.structs import replace
+
+from anel.doors.kafka.errors import Code, KafkaError
+from anel.doors.kafka.logs.access import log_program
+from anel.doors.kafka.logs.commands import Configure
+from anel.doors.kafka.news import News, announce
+from anel.doors.kafka.tables import own_table, partition_prefix
+from anel.doors.kafka.topics import evaluator
+from anel.doors.kafka.topics.evaluator import Command, Reply
+from anel.doors.kafka.topics.topic import Topic, is_valid_name
+from anel.doors.kit.backend import Backend, Table
+from anel.doors.kit.object_rows import object_in
+from anel.doors.kit.ring import Ring
+from anel.env import Callback
+from anel.errors import AnelError, Overloaded
+from anel.flow import Flow
+from anel.limits import (
+    FANOUT_MAX,
+    KAFKA_PARTITIONS_MAX,
+    KAFKA_SLICE_BATCHES,
+    KAFKA_TOPIC_CACHE_MS_MAX,
+    KAFKA_TOPICS_MAX,
+)
+from anel.programs.program import Language, Program
+
+TOPICS = "topics"
+_KEY = b"topics"  # Of the catalog's partition: never change.
+_NEWS = b"topic/"
+_REFRESH_NS = 5_000_000_000  # A topic in use is read again this often, in case news was lost.
+_SWAPS_MAX = 8  # Attempts of one change while others change the same topic.
+
+
+def unknown_topic() -> KafkaError:
+    return KafkaError(
+        Code.UNKNOWN_TOPIC_OR_PARTITION, "This server does not host this topic-partition."
+    )
+
+
+class Catalog:
+    def __init__(self, ring: Ring, news: News, draw: Callable[[int], bytes]) -> None:
+        self._ring = ring
+        self._news = news
+        self._draw = draw
+        self._cache: dict[
+            str, tuple[Topic, int]
+        ] = {}  # With the time at which it was asked for.
+        self._changes = 0  # A read that overlaps with news is not cached.
+        self._is_refreshing = False
+        news.listeners.append(self._on_news)
+
+    async def find(self, names: Iterable[str], *, fresh: bool = False) -> dict[str, Topic]:
+        """Return those of the named topics that exist; with `fresh`, bypass the cache."""
+        wanted = list(dict.fromkeys(names))
+        found = {} if fresh else self.cached(wanted)
+        if len(found) < len(wanted):
+            missing = [name for name in wanted if name not in found and is_valid_name(name)]
+            for at in range(0, len(missing), KAFKA_SLICE_BATCHES):
+                found |= await self._read(missing[at : at + KAFKA_SLICE_BATCHES])
+        return found
+
+    async def all(self) -> dict[str, Topic]:
+        """Read all topics, in order of name."""
+        return await self._read(None)
+
+    def cached(self, names: Iterable[str]) -> dict[str, Topic]:
+        """Return those of the named topics that this node has read recently enough."""
+        now_ns = self._ring.backend.now_ns()
+        found, aging = {}, []
+        for name in names:
+            topic, read_ns = self._cache.get(name, (None, 0))
+            if topic is not None and now_ns - read_ns < KAFKA_TOPIC_CACHE_MS_MAX * 1_000_000:
+                found[name] = topic
+                if now_ns - read_ns > _REFRESH_NS:
+                    aging.append(name)
+        if aging and not self._is_refreshing:
+            self._is_refreshing = True
+            Flow(self._ring.backend, partial(self._refresh, aging))
+        return found
+
+    def forget(self, name: str) -> None:
+        """Drop a topic from the cache, because a partition of it turned out not to exist."""
+        self._changes += 1
+        self._cache.pop(name, None)
+
+    async def create(self, name: str, partitions: int, settings: dict[str, str]) -> Topic:
+        """Create a topic from a valid name and valid settings."""
+        topic = Topic(name, self._draw(16), partitions, settings)
+        if not await self._swap(None, topic):
+            raise KafkaError(Code.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.")
+        return topic
+
+    async def change(
+        self, name: str, change: Callable[[Topic], Topic], *, is_dry_run: bool = False
+    ) -> Topic:
+        """Replace a topic by a function of it, which may raise and may be called again."""
+        for _ in range(_SWAPS_MAX):
+            old = (await self.find([name], fresh=True)).get(name)
+            if old is None:
+                raise unknown_topic()
+            new = replace(change(old), version=old.version + 1)
+            if is_dry_run or await self._swap(old, new):
+                return new
+        raise Overloaded(f"topic {name} is being changed by other requests: nothing was done")
+
+    async def _swap(self, old: Topic | None, new: Topic) -> bool:
+        try:
+            reply = await _run(self._ring, evaluator.Swap(old, new))
+        finally:
+            announce(self._ring.backend, _NEWS + new.name.encode())
+        if reply.code == Code.POLICY_VIOLATION:
+            raise KafkaError(
+                Code.POLICY_VIOLATION,
+                f"a ring has at most {KAFKA_TOPICS_MAX} topics with {KAFKA_PARTITIONS_MAX} "
+                "partitions in all",
+            )
+        if not reply.code and evaluator.concerns_logs(old, new):
+            await _tell_logs(self._ring, new, self._news.notify)
+        return not reply.code
+
+    async def _read(self, names: list[str] | None) -> dict[str, Topic]:
+        changes, asked_ns = self._changes, self._ring.backend.now_ns()
+        reply = await _run(self._ring, evaluator.Find(names))
+        found = {topic.name: topic for topic in reply.topics}
+        if changes == self._changes:
+            if names is None or len(self._cache) > 2 * KAFKA_TOPICS_MAX:
+                self._cache.clear()
+            for name in names or ():
+                self._cache.pop(name, None)
+            self._cache.update((name, (topic, asked_ns)) for name, topic in found.items())
+        return found
+
+    async def _refresh(self, names: list[str]) -> None:
+        with suppress(AnelError, KafkaError):
+            await self.find(names, fresh=True)
+        self._is_refreshing = False
+
+    def _on_news(self, key: bytes) -> None:
+        if key.startswith(_NEWS):
+            self.forget(key.removeprefix(_NEWS).decode(errors="replace"))
+
+
+def finish_overdue(
+    backend: Backend, table: Table, key: bytes, value: bytes, done: Callback
+) -> None:
+    """Finish a change whose node has died; see `Door.due_rows`."""
+
+    async def finish() -> None:
+        if topic := object_in(value, Topic, backend.now_ms()):
+            with suppress(AnelError, KafkaError):  # The row stays due.
+                await _tell_logs(Ring(backend), topic, partial(announce, backend))
+
+    Flow(backend, finish, done)
+
+
+async def _run(ring: Ring, command: Command) -> Reply:
+    table = own_table(ring.backend, TOPICS)
+    payload, writes = msgspec.msgpack.encode(command), not isinstance(command, evaluator.Find)
+    program = Program(Language.KAFKA_TOPICS, partition_prefix(table, _KEY), (), payload, writes)
+    return evaluator.decode_reply(await ring.run(table, program))
+
+
+async def _tell_logs(ring: Ring, topic: Topic, notify: Callable[[bytes], None]) -> None:
+    keys = [topic.log_key(partition) for partition in range(topic.partitions)]
+    for at in range(0, len(keys), FANOUT_MAX):
+        some = keys[at : at + FANOUT_MAX]
+        programs = [log_program(ring.backend, key, [Configure(topic.policy)]) for key in some]
+        for key, answer in zip(some, await ring.run_all(programs), strict=True):
+            if isinstance(answer, AnelError):
+                raise answer
+            if topic.is_deleted:
+                notify(key)
+    await _run(ring, evaluator.EndChange(topic))

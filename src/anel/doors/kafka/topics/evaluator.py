@@ -1,0 +1,113 @@
+"""The language KAFKA_TOPICS: reads and swaps the rows of the catalog, which is one partition.
+
+::
+
+    change, topic id   a topic whose logs have yet to hear of its new settings or deletion; due
+    topic, name        a topic
+    totals             how many topics and partitions there are
+"""
+
+from collections.abc import Mapping
+from typing import NamedTuple, TypeAlias
+
+import msgspec
+
+from anel.doors.kafka.errors import Code
+from anel.doors.kafka.topics.topic import Topic
+from anel.doors.kit.object_rows import ObjectRows, suffix_of
+from anel.limits import KAFKA_PARTITIONS_MAX, KAFKA_TOPICS_MAX
+from anel.programs.program import Moment, Outcome
+from anel.programs.rows import Rows
+
+_TOTALS = suffix_of(b"z")  # On disk, like the other suffixes: never change.
+_FOLLOW_UP_MS = 5_000  # The node that made a change has this long before the sweeper helps.
+
+
+class Find(msgspec.Struct, frozen=True, array_like=True, tag=0):
+    """Returns the topics with these names, or with None all."""
+
+    names: list[str] | None
+
+
+class Swap(msgspec.Struct, frozen=True, array_like=True, tag=1):
+    """Stores or deletes a topic, if its row still holds `old`."""
+
+    old: Topic | None
+    new: Topic
+
+
+class EndChange(msgspec.Struct, frozen=True, array_like=True, tag=2):
+    """Notes that all logs of a topic know this version of it."""
+
+    topic: Topic
+
+
+Command: TypeAlias = Find | Swap | EndChange
+
+
+class Reply(msgspec.Struct, frozen=True, array_like=True):
+    """The topics that were found; or for a swap that was not made, why not."""
+
+    topics: list[Topic] = []
+    code: int = Code.NONE
+
+
+class _Totals(NamedTuple):
+    topics: int = 0
+    partitions: int = 0
+
+
+_decode_command = msgspec.msgpack.Decoder(Command).decode
+decode_reply = msgspec.msgpack.Decoder(Reply).decode
+
+
+def concerns_logs(old: Topic | None, new: Topic) -> bool:
+    return old is not None and (new.is_deleted or new.settings != old.settings)
+
+
+def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
+    """Evaluate a program; see `anel.programs.program.Evaluator`."""
+    assert isinstance(rows, Rows)
+    stored = ObjectRows(rows, moment)
+    reply = Reply()
+    match _decode_command(payload):
+        case Find(None):
+            found = stored.scan(suffix_of(b"t"), suffix_of(b"u"), Topic)
+            reply = Reply([topic for _, topic in found])
+        case Find(list(names)):
+            named = (stored.get(_topic_row(name), Topic) for name in names)
+            reply = Reply([topic for topic in named if topic is not None])
+        case Swap(old, new):
+            reply = Reply(code=_swap(stored, old, new, moment.now_ms))
+        case EndChange(topic):
+            pending = stored.get(_change_row(topic), Topic)
+            if pending is not None and pending.version <= topic.version:
+                stored.delete(_change_row(topic))
+    return Outcome(msgspec.msgpack.encode(reply), stored.records())
+
+
+def _swap(rows: ObjectRows, old: Topic | None, new: Topic, now_ms: int) -> Code:
+    if rows.get(_topic_row(new.name), Topic) != old:
+        return Code.TOPIC_ALREADY_EXISTS
+    before = rows.get(_TOTALS, _Totals) or _Totals()
+    topics, partitions = before
+    if old is not None:
+        topics, partitions = topics - 1, partitions - old.partitions
+    if not new.is_deleted:
+        topics, partitions = topics + 1, partitions + new.partitions
+    if topics > KAFKA_TOPICS_MAX or partitions > KAFKA_PARTITIONS_MAX:
+        return Code.POLICY_VIOLATION
+    # A merged backup adds topics without counting them.
+    rows.put(_TOTALS, _Totals(max(topics, 0), max(partitions, 0)))
+    rows.put(_topic_row(new.name), None if new.is_deleted else new)
+    if concerns_logs(old, new):
+        rows.put(_change_row(new), new, due_ms=now_ms + _FOLLOW_UP_MS)
+    return Code.NONE
+
+
+def _topic_row(name: str) -> bytes:
+    return suffix_of(b"t" + name.encode())
+
+
+def _change_row(topic: Topic) -> bytes:
+    return suffix_of(b"c" + topic.id)
