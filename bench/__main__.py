@@ -21,6 +21,7 @@ from bench import parts, report, sizes
 from bench.conditional import conditional
 from bench.dynamodb import dynamodb, dynamodb_sizes
 from bench.indexes import indexes
+from bench.kafka import kafka, kafka_starts
 from bench.nodes import by_nodes
 from bench.pops import pops
 
@@ -83,6 +84,24 @@ def dynamodb_line(result: dict[str, Any]) -> str:
         f"RF {result['copies']}, {result['items']:9,} items  {result['what']:22}"
         f"{result['ops_per_s']:9,.0f} ops/s  {result['cpu_us']:6.1f} us CPU an operation{ratio}"
     )
+
+
+def kafka_line(result: dict[str, Any]) -> str:
+    """Return one line: what appending or fetching one batch costs."""
+    peer = result["peer"]
+    ratio = f", {peer['cpu_us'] / result['cpu_us']:.2f} of Kafka" if peer else ""
+    return (
+        f"RF {result['copies']}, {result['what']:7}{result['batch_bytes']:8,} B"
+        f"{result['ops_per_s']:10,.0f} batches/s  {result['cpu_us']:7.1f} us CPU a batch{ratio}"
+    )
+
+
+def kafka_start_line(start: dict[str, Any]) -> str:
+    """Return one line: how soon a server acknowledges its first record."""
+    added = (
+        "" if start["port_mb"] is None else f", of which {start['port_mb']:.1f} for the port"
+    )
+    return f"first record, {start_line(start)}{added}"
 
 
 def judged_line(load: dict[str, Any]) -> str:
@@ -152,6 +171,8 @@ PARTS = {
     "sets": Part(sizes.by_sets, set_line),
     "dynamodb": Part(dynamodb, dynamodb_line),
     "dynamodb-sizes": Part(dynamodb_sizes, dynamodb_line),
+    "kafka": Part(kafka, kafka_line),
+    "kafka-starts": Part(kafka_starts, kafka_start_line),
     "nodes": Part(by_nodes, nodes_line),
 }
 

@@ -38,12 +38,12 @@ class Workload:
     keys: int = 100_000
     value_bytes: int = 100
     seed: int = 1
-    protocol: Literal["resp", "cql", "collections", "dynamodb"] = "resp"
+    protocol: Literal["resp", "cql", "collections", "dynamodb", "kafka"] = "resp"
     """Of collections, too, are commands of the Redis door."""
     level: str = "ONE"
     """CQL's consistency level; with RESP it is a setting of the ring."""
     table: str = "bench.bench"
-    """The table of CQL or DynamoDB."""
+    """The table of CQL or DynamoDB, or the topic of Kafka."""
     elements: int = 1
     """Of CQL's table of sets: how many of the numbers below `keys` FILL adds to each."""
 

@@ -14,6 +14,7 @@ from statistics import fmean
 from bench.collection_load import CollectionGenerator
 from bench.cql_load import CqlGenerator
 from bench.dynamodb_load import DynamoDbGenerator
+from bench.kafka_load import KafkaGenerator
 from bench.load import Generator, Load, Workload
 from bench.processes import cpu_s
 from bench.servers import ROOT, Server
@@ -62,6 +63,7 @@ def main() -> None:
         "cql": CqlGenerator,
         "collections": CollectionGenerator,
         "dynamodb": DynamoDbGenerator,
+        "kafka": KafkaGenerator,
     }
     print(json.dumps(asdict(generators.get(workload.protocol, Generator)(workload).run())))
 

@@ -29,6 +29,10 @@ CQL_RATIOS = {"SET": 2.0, "GET": 3.5}  # Operations per CPU second, one copy, to
 REDIS_RATIO = 0.3  # Likewise to that of redis-server.
 GROUP_BOUNDS = {"SET, groups": 300, "GET, groups": 110}  # CPU us over three copies.
 CONDITIONAL_RATIO = 1.5  # CPU of one to that of a QUORUM write and a QUORUM read.
+KAFKA_RATIOS = {
+    "append": {200: 0.8, 16_384: 0.6, 262_144: 0.3},
+    "fetch": {200: 0.1, 16_384: 0.4, 262_144: 0.4},
+}
 DYNALITE_RATIO = 3.0  # PutItem and GetItem per CPU second, one copy, to dynalite's.
 GROWTH_MAX = 1.5  # Their CPU in a large table, to that with a thousand items.
 BEGIN, END = "<!-- made by `make bench`: begin -->", "<!-- made by `make bench`: end -->"
@@ -193,6 +197,37 @@ def dynamodb_table(results: list[dict[str, Any]]) -> str:
     return table(head, rows)
 
 
+def kafka_table(results: list[dict[str, Any]]) -> str:
+    """Write what appending and fetching Kafka's batches costs."""
+    rows = [
+        [
+            f"{each['what']}, RF {each['copies']}",
+            thousands(each["batch_bytes"]),
+            thousands(each["ops_per_s"]),
+            f"{each['p50_us'] / 1000:.1f}",
+            f"{each['cpu_us']:.1f}",
+            f"{each['peer']['cpu_us'] / each['cpu_us']:.2f}" if each["peer"] else "-",
+        ]
+        for each in results
+    ]
+    head = ["one partition, group", "bytes", "batches/s", "p50 ms", "CPU us/batch", "to Kafka"]
+    return table(head, rows)
+
+
+def kafka_start_table(starts: list[dict[str, Any]]) -> str:
+    """Write how soon the first record is acknowledged, and the memory of a node then."""
+    rows = [
+        [
+            each["what"],
+            f"{each['seconds']:.2f}",
+            f"{each['resident_mb']:.0f}",
+            "-" if each["port_mb"] is None else f"{each['port_mb']:.1f}",
+        ]
+        for each in starts
+    ]
+    return table(["first record", "seconds", "MB a node", "MB for the port"], rows)
+
+
 def judged_table(loads: list[dict[str, Any]]) -> str:
     """Write what redis-benchmark found of one node and of redis-server."""
     rows = [
@@ -318,6 +353,7 @@ def aims(run: dict[str, Any]) -> Iterator[Aim]:
                 each["cpu_us"] <= bound_us,
             )
     yield from dynamodb_aims(run.get("dynamodb", []), run.get("dynamodb-sizes", []))
+    yield from kafka_aims(run.get("kafka", []), run.get("kafka-starts", []))
     yield from start_aims(run.get("starts", []))
 
 
@@ -372,6 +408,22 @@ def dynamodb_aims(results: list[dict[str, Any]], sizes: list[dict[str, Any]]) ->
         yield what, f"<= {GROWTH_MAX:.2f}", f"{ratio:.2f}", ratio <= GROWTH_MAX
 
 
+def kafka_aims(results: list[dict[str, Any]], starts: list[dict[str, Any]]) -> Iterator[Aim]:
+    """Yield the aims of Kafka's door with one copy, and of its first record."""
+    for each in results:
+        if each["peer"]:
+            ratio = each["peer"]["cpu_us"] / each["cpu_us"]
+            least = KAFKA_RATIOS[each["what"]][each["batch_bytes"]]
+            what = f"{each['what']} of {each['batch_bytes']:,} bytes, RF 1: to Kafka"
+            yield what, f">= {least:.2f}", f"{ratio:.2f}", ratio >= least
+    for each in starts:
+        if (megabytes := each["port_mb"]) is not None:
+            took = each["seconds"]
+            yield f"first record, {each['what']}", "<= 1.0 s", f"{took:.2f} s", took <= 1
+            what = f"memory of Kafka's port, {each['what']}"
+            yield what, "<= 10 MB", f"{megabytes:.1f} MB", megabytes <= 10
+
+
 def start_aims(starts: list[dict[str, Any]]) -> Iterator[Aim]:
     """Yield the aims of a start."""
     for what, bound in START_BOUNDS.items():
@@ -416,6 +468,8 @@ TABLES: dict[str, tuple[str, Callable[[list[dict[str, Any]]], str]]] = {
     "sets": ("Adding to CQL's sets", set_table),
     "dynamodb": ("DynamoDB", dynamodb_table),
     "dynamodb-sizes": ("DynamoDB from a thousand items on", dynamodb_table),
+    "kafka": ("Kafka's protocol", kafka_table),
+    "kafka-starts": ("The first record of Kafka's protocol", kafka_start_table),
     "nodes": ("From three nodes on, simulated", nodes_table),
     "starts": ("Start and memory", start_table),
 }

@@ -17,9 +17,10 @@ from typing import Any, Literal
 ROOT = Path(__file__).resolve().parent.parent
 START_WAIT_S = 90
 STOP_WAIT_S = 10
-PORTS = (4566, 6379, 7000, 8000, 8500, 9042)  # What `anel up` adds its offset to.
+PORTS = (4566, 6379, 7000, 8000, 8500, 9042, 9092)  # What `anel up` adds its offset to.
 PING = b"*1\r\n$4\r\nPING\r\n"
 SET = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n"
+API_VERSIONS = b"\0\0\0\x0a\0\x12\0\0\0\0\0\1\0\0"
 HTTP_GET = b"GET / HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"
 
 Durability = Literal["group", "periodic", "none"]
@@ -37,6 +38,7 @@ class Server:
     cql: list[tuple[str, int]] = field(default_factory=list)
     """Its CQL doors."""
     aws: list[tuple[str, int]] = field(default_factory=list)
+    kafka: list[tuple[str, int]] = field(default_factory=list)
 
 
 def anel() -> str:
@@ -56,7 +58,7 @@ def free_offset(nodes: int) -> int:
     for offset in range(20_000, 30_000, 100):
         if all_free([base + offset + node for base in PORTS for node in range(nodes)]):
             return offset
-    raise OSError("no hundred free ports between 24566 and 39142")
+    raise OSError("no hundred free ports between 24566 and 39192")
 
 
 def all_free(ports: list[int]) -> bool:
@@ -145,6 +147,7 @@ def ring(
             answered - started,
             doors(told, "cql"),
             doors(told, "aws"),
+            doors(told, "kafka"),
         )
     shutil.rmtree(data, ignore_errors=True)
 
@@ -191,6 +194,42 @@ def dynalite(folder: Path) -> Iterator[Server | None]:
     with running(command, folder / "dynalite.log") as child:
         answered = first_answer(address, HTTP_GET, b"HTTP/1.1", started + START_WAIT_S)
         yield Server("dynalite", [], [child.pid], answered - started, aws=[address])
+    shutil.rmtree(data, ignore_errors=True)
+
+
+@contextlib.contextmanager
+def kafka_broker(folder: Path) -> Iterator[Server | None]:
+    """Run one Apache Kafka on loopback; yields None unless ANEL_KAFKA_JARS names its jars' folder.
+
+    Maven fetches them: `mvn dependency:copy-dependencies` for org.apache.kafka:kafka_2.13:4.1.0.
+    """
+    jars = os.environ.get("ANEL_KAFKA_JARS")
+    if jars is None:
+        yield None
+        return
+    address, controller = ("127.0.0.1", free_port()), f"127.0.0.1:{free_port()}"
+    data, settings = folder / "kafka", folder / "kafka.properties"
+    settings.write_text(f"""
+        node.id=0
+        process.roles=broker,controller
+        listeners=PLAINTEXT://127.0.0.1:{address[1]},CONTROLLER://{controller}
+        controller.listener.names=CONTROLLER
+        controller.quorum.voters=0@{controller}
+        log.dirs={data}
+        group.initial.rebalance.delay.ms=0
+        offsets.topic.num.partitions=1
+        offsets.topic.replication.factor=1
+        transaction.state.log.min.isr=1
+        transaction.state.log.num.partitions=1
+        transaction.state.log.replication.factor=1
+    """)
+    java = ["java", "-Xmx1g", "-cp", f"{jars}/*"]
+    formatting = ["kafka.tools.StorageTool", "format", "-t", "QW5lbCBiZW5jaG1hcmtzLg"]
+    subprocess.run([*java, *formatting, "-c", str(settings)], check=True, capture_output=True)
+    started = time.perf_counter()
+    with running([*java, "kafka.Kafka", str(settings)], folder / "kafka.log") as child:
+        answered = first_answer(address, API_VERSIONS, b"\0", started + START_WAIT_S)
+        yield Server("Kafka", [], [child.pid], answered - started, kafka=[address])
     shutil.rmtree(data, ignore_errors=True)
 
 

@@ -22,7 +22,7 @@ from anel.security.roles import Principal
 
 log = logging.getLogger("anel.kafka")
 
-_RESOURCE = keyspace_path(KAFKA)
+RESOURCE = keyspace_path(KAFKA)
 
 
 class Broker:
@@ -38,6 +38,7 @@ class Broker:
         self.draw = host.draw
         self.config = host.config.kafka
         self._address = host.addresses[DOOR]
+        self.meter = host.activity.meter(DOOR)
         self.ring = Ring(backend)
         self.news = News(backend)
         self.topics = Catalog(self.ring, self.news, host.draw)
@@ -105,7 +106,7 @@ class Call:
     def client_host(self) -> str:
         return self.client.address.rpartition(":")[0]
 
-    def may(self, permission: Permission, resource: str = _RESOURCE) -> bool:
+    def may(self, permission: Permission, resource: str = RESOURCE) -> bool:
         principal = self.client.principal
         return principal is not None and principal.may(permission, resource)
 

@@ -61,6 +61,8 @@ class News:
                 except Exception as error:  # noqa: BLE001 - It is raised again below.
                     outcome = error
                 done(outcome)
+                if outcome is None:
+                    when_gone(poll.cancel)
 
             Flow(self._backend, run)
 
@@ -68,7 +70,6 @@ class News:
             self.watches, keys, begin, ended.fire, timeout_ms=timeout_ms, group=None
         )
         poll.start()
-        when_gone(poll.cancel)
         if isinstance(outcome := await ended, Exception):
             raise outcome
 

@@ -5,6 +5,7 @@ from functools import partial
 from anel.doors.kafka.apis import (
     configs,
     fetch,
+    inventory,
     metadata,
     offsets,
     produce,
@@ -28,6 +29,7 @@ HANDLERS = [
     *offsets.HANDLERS,
     *topics.HANDLERS,
     *configs.HANDLERS,
+    *inventory.HANDLERS,
 ]
 
 

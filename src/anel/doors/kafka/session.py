@@ -15,9 +15,9 @@ from collections import deque
 from dataclasses import dataclass
 from functools import partial
 
-from anel.doors.kafka.broker import Broker, Call, Client, Handler
+from anel.doors.kafka.broker import RESOURCE, Broker, Call, Client, Handler
 from anel.doors.kafka.codec import MalformedError, Message, skip_tags
-from anel.doors.kafka.errors import kafka_error
+from anel.doors.kafka.errors import Code, kafka_error
 from anel.doors.kit.door import Connection
 from anel.doors.kit.session import PacedSession
 from anel.flow import Flow
@@ -32,6 +32,8 @@ log = logging.getLogger("anel.kafka")
 
 _PRODUCE, _API_VERSIONS = 0, 18
 _PRODUCE_KEY = _PRODUCE.to_bytes(2, "big")
+# These codes are steps of the protocol, not failures.
+_ROUTINE = (Code.NONE, Code.MEMBER_ID_REQUIRED, Code.REBALANCE_IN_PROGRESS)
 _SIZE = struct.Struct(">I")
 _REQUEST_HEADER = struct.Struct(">Ihhih")
 _RESPONSE_HEADER = struct.Struct(">Ii")
@@ -155,16 +157,7 @@ class KafkaSession(PacedSession):
         call = slot.call
         assert call is not None
         try:
-            try:
-                if handler.needs_login:
-                    await self._broker.check_ring()
-                response = await handler.run(call, request)
-            except Exception as raised:  # noqa: BLE001 - It fails this request alone.
-                error = kafka_error(raised, handler.retriable)
-                if handler.refuse is None:
-                    response = handler.api.refusal(request, error.code, error.message)
-                else:
-                    response = handler.refuse(call, request, error)
+            response = await _run(handler, call, request)
             frame = b"" if response is None else _frame(handler, call, correlation_id, response)
         except Exception as raised:  # noqa: BLE001 - There is no response to send.
             self._drop(str(kafka_error(raised).message))
@@ -205,6 +198,48 @@ class KafkaSession(PacedSession):
         self._broker.counts["anel_kafka_protocol_errors_total"] += 1
         log.debug("closing the connection of %s: %s", self._client.address, reason)
         self._end()
+
+
+async def _run(handler: Handler, call: Call, request: Message) -> Message | None:
+    """Run a handler, turn what it raises into a response, and count the request."""
+    measured = call.broker.meter.begin(call.client.address)
+    measured.describe(handler.api.name, _target(request), call.client.principal, (RESOURCE,))
+    try:
+        if handler.needs_login:
+            await call.broker.check_ring()
+        response = await measured.follow(handler.run(call, request))
+        code, message = _first_error(response or {})
+    except Exception as raised:  # noqa: BLE001 - It fails this request alone.
+        error = kafka_error(raised, handler.retriable)
+        code, message = error.code, error.message
+        if handler.refuse is None:
+            response = handler.api.refusal(request, code, message)
+        else:
+            response = handler.refuse(call, request, error)
+    measured.is_waiting = call.is_waiting
+    measured.end("" if code in _ROUTINE else f"{Code(code).name} {message or ''}".rstrip())
+    return response
+
+
+def _target(request: Message) -> str:
+    """Return the group, transaction or first topic that a request names."""
+    topic = (request.get("topics") or [""])[0]
+    name = topic if isinstance(topic, str) else topic.get("name")
+    return request.get("group_id") or name or request.get("transactional_id") or ""
+
+
+def _first_error(response: Message) -> tuple[int, str | None]:
+    """Return the first error of a response, its topics or their partitions."""
+    if code := response.get("error_code"):
+        return code, response.get("error_message")
+    for part in response.get("topics") or _listed(response.get("partitions")):
+        if (found := _first_error(part))[0]:
+            return found
+    return Code.NONE, None
+
+
+def _listed(partitions: object) -> list[Message]:
+    return partitions if isinstance(partitions, list) else []  # CreateTopics has their number.
 
 
 def _frame(handler: Handler, call: Call, correlation_id: int, response: Message) -> bytes:

@@ -33,10 +33,12 @@ def clean_overdue(
     backend: Backend, table: Table, key: bytes, value: bytes, done: Callback
 ) -> None:
     """Handle the due row of a log; see `Door.due_rows`. The door may be closed on this node."""
-    Flow(backend, _Cleaner(Ring(backend), partition_key(key)).run, done)
+    Flow(backend, Cleaner(Ring(backend), partition_key(key)).run, done)
 
 
-class _Cleaner:
+class Cleaner:
+    """One pass over one log."""
+
     def __init__(self, ring: Ring, key: bytes) -> None:
         self._ring = ring
         self._key = key

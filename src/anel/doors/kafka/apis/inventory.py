@@ -1,0 +1,109 @@
+"""What dashboards ask about a broker: the sizes of its logs, and its ACLs, of which it has none."""
+
+from anel.data.schema.schema import KAFKA
+from anel.doors.kafka.apis.partitions import for_each_partition
+from anel.doors.kafka.broker import Call, Handler
+from anel.doors.kafka.codec import Api, Message
+from anel.doors.kafka.errors import Code, KafkaError
+from anel.doors.kafka.logs.commands import Describe
+from anel.doors.kafka.topics.topic import Topic
+from anel.limits import KAFKA_SLICE_BATCHES
+from anel.security.permissions import Permission
+
+DESCRIBE_LOG_DIRS = Api(
+    35,
+    "DescribeLogDirs",
+    (1, 3),
+    flexible=2,
+    request="""
+        topics []?
+            name string
+            partitions [int32]
+    """,
+    response="""
+        throttle_time_ms int32
+        error_code int16 3+
+        directories []
+            error_code int16
+            path string
+            topics []
+                name string
+                partitions []
+                    index int32
+                    size_bytes int64
+                    offset_lag int64
+                    is_future bool
+    """,
+)
+DESCRIBE_ACLS = Api(
+    29,
+    "DescribeAcls",
+    (1, 3),
+    flexible=2,
+    request="""
+        resource_type int8
+        resource_name string?
+        pattern_type int8
+        principal string?
+        host string?
+        operation int8
+        permission_type int8
+    """,
+    response="""
+        throttle_time_ms int32
+        error_code int16
+        error_message string?
+        resources []
+            type int8
+            name string
+            pattern_type int8
+            acls []
+                principal string
+                host string
+                operation int8
+                permission_type int8
+    """,
+)
+
+
+async def describe_log_dirs(call: Call, request: Message) -> Message:
+    """Report the logs of which this node has a replica, as one directory."""
+    call.require(Permission.SELECT, Code.CLUSTER_AUTHORIZATION_FAILED)
+    broker = call.broker
+    wanted = {each["name"]: set(each["partitions"]) for each in request["topics"] or ()}
+    is_all = request["topics"] is None
+    topics = await (broker.topics.all() if is_all else broker.topics.find(wanted))
+    cluster = broker.cluster()
+    held = []
+    for topic in topics.values():
+        partitions = []
+        for index in range(topic.partitions):
+            is_wanted = is_all or index in wanted[topic.name]
+            if is_wanted and cluster.own in cluster.replicas(topic.log_key(index)):
+                partitions.append({"index": index})
+            if index % KAFKA_SLICE_BATCHES == 0:
+                await broker.ring.let_others_run()
+        if partitions:
+            held.append({"name": topic.name, "partitions": partitions})
+
+    async def measure(topic: Topic, partition: Message) -> Message:
+        reply = await broker.logs.run(topic.log_key(partition["index"]), Describe())
+        return {"size_bytes": reply.checked().size_bytes}
+
+    directory = await for_each_partition(call, {"topics": held}, measure)
+    for each in directory["topics"]:  # A partition has no field for an error.
+        each["partitions"] = [found for found in each["partitions"] if "size_bytes" in found]
+    return {"directories": [directory | {"path": KAFKA}]}
+
+
+async def describe_acls(call: Call, request: Message) -> Message:
+    raise KafkaError(
+        Code.SECURITY_DISABLED,
+        f"there are no ACLs; grant roles permissions on keyspace {KAFKA}",
+    )
+
+
+HANDLERS = [
+    Handler(DESCRIBE_LOG_DIRS, describe_log_dirs),
+    Handler(DESCRIBE_ACLS, describe_acls),
+]

@@ -1,0 +1,268 @@
+"""One log, its retention and its compaction, on a partition in memory with a clock to move."""
+
+import random
+from types import SimpleNamespace
+
+import pytest
+from msgspec.structs import replace
+
+from anel.doors.kafka.errors import Code
+from anel.doors.kafka.logs import commands, records, rows, upkeep
+from anel.doors.kafka.logs.commands import Append, Configure, Policy, Read, Search, Truncate
+from anel.doors.kafka.logs.evaluator import evaluate
+from anel.doors.kafka.topics.topic import Topic
+from anel.limits import KAFKA_PRODUCER_EXPIRY_MS
+from tests.kit.kafka import batch, records_in
+from tests.kit.partition import Partition
+
+HOUR_MS = 3_600_000
+EAGER = {
+    "cleanup_policy": "compact",
+    "max_compaction_lag_ms": 1,
+    "delete_retention_ms": HOUR_MS,
+}
+
+
+class Log(Partition):
+    """A log with a topic's settings; `pass_time` does the sweeper's work."""
+
+    def __init__(self, monkeypatch, **settings):
+        super().__init__(evaluate)
+        named = {name.replace("_", "."): str(value) for name, value in settings.items()}
+        self.policy = Topic("t", b"", 1, named).policy
+        self.before_command = lambda command: None
+
+        async def run_command(ring, key, command):
+            self.before_command(command)
+            return self.ask(command)
+
+        monkeypatch.setattr(upkeep, "run_command", run_command)
+
+    def ask(self, command):
+        answer = self.run(commands.encode([command]))
+        return commands.decode_reply(commands.split_replies(answer)[0])
+
+    def append(self, *items, **options):
+        return self.ask(Append(batch(*items, **options), self.policy))
+
+    def read(self):
+        bounds = self.ask(commands.Describe())
+        found, offset = [], bounds.start
+        while offset < bounds.end:
+            reply = self.ask(Read(offset, 1 << 20)).checked()
+            found += [each for each in records_in(reply.records) if each.offset >= bounds.start]
+            offset = reply.offset
+        return found
+
+    def pairs(self):
+        return [(each.key, each.value) for each in self.read()]
+
+    def clean(self):
+        async def at_once():
+            pass
+
+        ring = SimpleNamespace(let_others_run=at_once, backend=SimpleNamespace(ready=True))
+        with pytest.raises(StopIteration):
+            upkeep.Cleaner(ring, b"").run().send(None)
+
+    def pass_time(self, duration_ms):
+        until_ms = self.now_ms + duration_ms
+        for _ in range(100):
+            due_ms = self.due().get(rows.DUE)
+            if due_ms is None or due_ms > until_ms:
+                self.now_ms = until_ms
+                return
+            self.now_ms = max(self.now_ms, due_ms)
+            self.clean()
+        raise AssertionError("the log stays due")
+
+    def stored_bytes(self):
+        return sum(map(len, self.rows.values()))
+
+
+@pytest.fixture
+def new_log(monkeypatch):
+    return lambda **settings: Log(monkeypatch, **settings)
+
+
+def test_a_producer_is_fenced_by_a_newer_epoch_which_starts_at_zero(new_log):
+    log = new_log()
+    codes = [
+        log.append(b"x", producer=(1, epoch, sequence)).code
+        for epoch, sequence in ((1, 0), (1, 2), (0, 1), (2, 1), (2, 0), (1, 1))
+    ]
+    assert codes == [0, 45, 47, 45, 0, 47]
+    assert len(log.read()) == 2
+
+
+def test_a_silent_producer_is_forgotten(new_log):
+    log = new_log()
+    log.append(b"x", producer=(1, 0, 0))
+    log.now_ms += KAFKA_PRODUCER_EXPIRY_MS + 1
+    assert log.append(b"x", producer=(1, 0, 9)).offset == 1
+
+
+def test_a_batch_behind_a_failed_first_one_does_not_begin_in_its_place(new_log):
+    log = new_log()
+    second = Append(batch(b"second", producer=(1, 0, 1)), log.policy, may_begin=False)
+    assert log.ask(second).code == Code.OUT_OF_ORDER_SEQUENCE_NUMBER
+    log.append(b"first", producer=(1, 0, 0))
+    assert log.ask(second).offset == 1
+
+
+def test_retention_by_time_counts_from_the_append_and_frees_the_bytes(new_log):
+    log = new_log(retention_ms=HOUR_MS)
+    for _ in range(600):
+        log.append(bytes(5_000), time_ms=1)
+    log.pass_time(HOUR_MS // 2)
+    log.append(b"young", time_ms=1)
+    assert len(log.read()) == 601
+    log.pass_time(HOUR_MS // 2)
+    assert [each.offset for each in log.read()] == [600]
+    assert log.ask(Read(599, 1)).code == Code.OFFSET_OUT_OF_RANGE
+    assert log.stored_bytes() < 600 * 50
+    log.pass_time(HOUR_MS)
+    assert (log.live(), log.due()) == ([rows.HEAD], {})
+    assert log.append(b"next").offset == 601
+
+
+def test_retention_by_size_keeps_at_least_that_many_bytes(new_log):
+    size_bytes = len(batch(bytes(1_000)))
+    log = new_log(retention_bytes=3 * size_bytes + 1)
+    for _ in range(10):
+        log.append(bytes(1_000))
+    log.pass_time(2_000)
+    assert [each.offset for each in log.read()] == [6, 7, 8, 9]
+
+
+def test_a_shorter_retention_applies_to_an_idle_log_and_a_stale_policy_does_not(new_log):
+    log = new_log()
+    log.append(b"old")
+    log.ask(Configure(replace(log.policy, version=2, retention_ms=5_000)))
+    log.append(b"through a node with the old settings")
+    log.pass_time(6_000)
+    assert log.read() == []
+
+
+def test_deleted_records_are_hidden_at_once_and_removed_by_whole_batches(new_log):
+    log = new_log(retention_ms=-1)
+    log.append(b"a", b"b")
+    log.append(b"c", b"d")
+    assert [log.ask(Truncate(offset)).start for offset in (3, 1)] == [3, 3]
+    assert log.ask(Truncate(5)).code == Code.OFFSET_OUT_OF_RANGE
+    log.pass_time(2_000)
+    assert (log.live(), log.pairs()) == ([rows.batch_row(3), rows.HEAD], [(None, b"d")])
+
+
+def test_a_deleted_log_refuses_stale_nodes_and_then_leaves_nothing(new_log):
+    log = new_log()
+    for _ in range(700):
+        log.append(b"x")
+    log.ask(Configure(Policy(version=2, is_deleted=True)))
+    for _ in range(2):
+        assert log.append(b"late").code == Code.UNKNOWN_TOPIC_OR_PARTITION
+        log.pass_time(5_000)
+    log.pass_time(HOUR_MS)
+    assert (log.live(), log.due()) == ([], {})
+
+
+def test_a_search_by_time_finds_the_first_batch_without_reading_the_whole_log(new_log):
+    log, chance = new_log(), random.Random(1)
+    times = [10 * number + chance.randrange(500) for number in range(1_500)]
+    for time_ms in times:
+        log.append(b"x", time_ms=time_ms)
+    for wanted in (0, *chance.sample(times, 30), max(times) + 1):
+        reply = log.ask(Search(wanted, 0, is_committed=False))
+        expected = [offset for offset, time_ms in enumerate(times) if time_ms >= wanted][:1]
+        assert [each.offset for each in records_in(reply.records)] == expected
+
+
+def test_new_records_stay_uncompacted_like_those_of_an_active_segment(new_log):
+    log = new_log(cleanup_policy="compact", segment_ms=HOUR_MS)
+    log.append((b"k", b"1"), (b"k", b"2"))
+    log.pass_time(HOUR_MS - 1)
+    assert len(log.read()) == 2
+    log.pass_time(2_000)
+    assert log.read() == [records.Record(1, 1_001, b"k", b"2")]
+    assert log.due() == {}
+
+
+def test_compaction_spares_records_younger_than_the_minimum_lag(new_log):
+    log = new_log(cleanup_policy="compact", segment_ms=1, min_compaction_lag_ms=HOUR_MS)
+    log.append((b"k", b"1"), (b"k", b"2"))
+    log.pass_time(HOUR_MS // 2)
+    log.append((b"k", b"3"))
+    log.pass_time(HOUR_MS // 2 + 2_000)
+    assert log.pairs() == [(b"k", b"2"), (b"k", b"3")]
+
+
+def test_a_null_value_outlives_the_older_values_by_the_delete_retention(new_log):
+    log = new_log(**EAGER | {"max_compaction_lag_ms": 5 * HOUR_MS})
+    log.append((b"k", b"1"), (b"other", b"2"))
+    log.append((b"k", None))
+    log.pass_time(6 * HOUR_MS - 1)
+    assert log.pairs() == [(b"other", b"2"), (b"k", None)]
+    log.pass_time(2_000)
+    assert (log.pairs(), log.due()) == ([(b"other", b"2")], {})
+
+
+def test_a_read_stops_in_a_long_gap_and_says_where_to_go_on(new_log, monkeypatch):
+    monkeypatch.setattr(rows, "KAFKA_SKIPPED_ROWS_MAX", 10)
+    log = new_log(**EAGER)
+    for number in range(30):
+        log.append((b"k", b"%d" % number))
+    log.pass_time(2_000)
+    reply = log.ask(Read(0, 1_000))
+    assert (reply.records, reply.offset, log.pairs()) == (b"", 11, [(b"k", b"29")])
+
+
+def test_a_pass_that_another_has_overtaken_brings_no_record_back(new_log):
+    log = new_log(**EAGER)
+    log.append((b"a", b"old"), (b"b", b"old"), (b"c", b"kept"))
+    log.append((b"a", b"new"))
+
+    def overtake(command):
+        if isinstance(command, commands.Rewrite):
+            log.before_command = lambda command: None
+            log.append((b"b", None))
+            log.pass_time(2 * HOUR_MS)
+
+    log.before_command = overtake
+    log.pass_time(2_000)
+    assert log.pairs() == [(b"c", b"kept"), (b"a", b"new")]
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_a_compacted_log_always_replays_to_the_latest_value_of_each_key(
+    new_log, monkeypatch, seed
+):
+    monkeypatch.setattr(upkeep, "KAFKA_COMPACTED_KEYS_MAX", 5)
+    monkeypatch.setattr(upkeep, "_READ_BYTES", 300)
+    log, chance, sent = new_log(**EAGER), random.Random(seed), []
+
+    def latest(pairs):
+        return {key: value for key, value in dict(pairs).items() if value is not None}
+
+    def interfere(command):
+        if chance.random() < 0.1 and len(sent) < 150:
+            values = chance.choices((None, b"%d" % len(sent)), k=chance.randrange(1, 5))
+            pairs = [(b"%d" % chance.randrange(12), value) for value in values]
+            log.append(*pairs, attributes=chance.randrange(5))
+            sent.extend(pairs)
+        if isinstance(command, commands.Trim | commands.EndCompaction):
+            assert all(sent[each.offset] == each[2:4] for each in log.read())
+            assert latest(log.pairs()) == latest(sent)
+
+    log.before_command = interfere
+    while len(sent) < 150:
+        interfere(None)
+        log.pass_time(chance.choice((100, 1_000, 1_000, 1_000, HOUR_MS)))
+    log.pass_time(3 * HOUR_MS)
+    assert sorted(log.pairs()) == sorted(latest(sent).items())
+    stored = sum(len(log.ask(Read(offset, 1)).records) for offset in last_offsets(log))
+    assert log.ask(commands.Describe()).size_bytes == stored
+
+
+def last_offsets(log):
+    end, live = log.ask(commands.Describe()).end, set(log.live())
+    return [offset for offset in range(end) if rows.batch_row(offset) in live]
