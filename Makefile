@@ -18,7 +18,7 @@ QUICK := $(addprefix tests/,unit vectors conformance formats scenarios docs simu
 SMOKE := $(wildcard tests/unit tests/vectors)
 # Of the tests of real processes those that no busy machine upsets: what CI runs.
 STEADY := $(patsubst %,tests/process/test_%.py,backup bad_bytes cluster cql_fixture \
-	files kubernetes node_process passwords planted_bugs programs \
+	files functions kubernetes node_process passwords planted_bugs programs \
 	pytest_plugin start_imports sync_before_ack tcp_machines tls up up_orders upgrade)
 PARALLEL := -n auto --maxprocesses 4
 # Followed by names: puts those of the programs that this machine lacks into .venv/bin.
@@ -39,7 +39,7 @@ tools: $(VENV)/.tools  ## Install cqlsh, redis-cli, and the Python clients of CQ
 demo: $(VENV)/.tools  ## Load real data through redis-py and CQL, kill a node in the middle, check all
 	@$(BIN)/python -m demo $(ARGS)
 
-example: $(VENV)/.tools  ## Run an example on a ring of its own: NAME=cart, twissandra, single_table or model_share
+example: $(VENV)/.tools  ## Run an example on a ring of its own: NAME=cart, twissandra, single_table, pipeline or model_share
 	@exec $(BIN)/python -m examples.$(NAME) $(ARGS)
 
 test: $(VENV)/.test  ## Every quick test, in a minute or two, without root

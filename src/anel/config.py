@@ -17,6 +17,7 @@ import msgspec
 
 from anel.env import Address, NodeId
 from anel.errors import ConfigurationError
+from anel.function_config import FunctionConfig, check_function
 from anel.limits import (
     ANTI_ENTROPY_BYTES_PER_S,
     CAPACITY_MAX,
@@ -166,6 +167,7 @@ class NodeConfig(Strict, frozen=True):
     kafka: Kafka = Kafka()
     tls: Tls = Tls()
     limits: Limits = Limits()
+    functions: dict[str, FunctionConfig] = {}
     initial_ring: list[InitialMember] = []
 
     def address(self, door: str) -> Address | None:
@@ -214,20 +216,14 @@ def load(path: Path, variables: Mapping[str, str] | None = None) -> NodeConfig:
     Raises:
         ConfigurationError: The file cannot be read, or a setting is wrong: its path is named.
     """
-    try:
-        settings = tomllib.loads(decode_text(path.read_bytes()))
-    except OSError as error:
-        raise ConfigurationError(
-            f"{path} cannot be read ({error.strerror}); "
-            "`anel config > anel.toml` writes a commented default"
-        ) from error
-    except ValueError as error:
-        raise ConfigurationError(f"{path} is not valid TOML: {error}") from error
+    settings = _read(path, "; `anel config > anel.toml` writes a commented default")
+    folder = path.parent.resolve()
+    if isinstance(file := settings.get("functions"), str):
+        settings["functions"] = msgspec.to_builtins(load_functions(folder / file))
     try:
         config = check(settings, variables or {})
     except ConfigurationError as error:
         raise ConfigurationError(f"{path}: {error.args[0]}") from error
-    folder = path.parent.resolve()
     files = {
         name: str(folder / text)
         for name in ("certificate", "key", "ca")
@@ -239,7 +235,55 @@ def load(path: Path, variables: Mapping[str, str] | None = None) -> NodeConfig:
         data=str((folder / config.data).resolve()),
         encryption_keys=str(folder / keys) if keys else "",
         tls=msgspec.structs.replace(config.tls, **files),
+        functions={name: each.resolved(folder) for name, each in config.functions.items()},
     )
+
+
+def load_functions(path: Path) -> dict[str, FunctionConfig]:
+    """Read a file that has only tables `[functions.NAME]`; its relative paths start beside it.
+
+    Raises:
+        ConfigurationError: As `load` does.
+    """
+    settings = _read(path)
+    try:
+        _refuse_unknown(settings, {"functions": None}, "")
+        functions = check_functions(settings.get("functions", {}))
+    except ConfigurationError as error:
+        raise ConfigurationError(f"{path}: {error.args[0]}") from error
+    return {name: each.resolved(path.parent.resolve()) for name, each in functions.items()}
+
+
+def check_functions(tables: object) -> dict[str, FunctionConfig]:
+    """Turn the table `functions`, as TOML gives it, into checked settings."""
+    if not isinstance(tables, dict) or not all(isinstance(t, dict) for t in tables.values()):
+        raise ConfigurationError(
+            "functions: expected a table [functions.NAME] for each function"
+        )
+    functions = {}
+    for name, table in tables.items():
+        prefix = f"functions.{name}"
+        _refuse_unknown(table, dict.fromkeys(FunctionConfig.__struct_fields__), f"{prefix}.")
+        if table.get("starting_position", "LATEST") not in ("TRIM_HORIZON", "LATEST"):
+            raise ConfigurationError(
+                f"{prefix}.starting_position: accepted: TRIM_HORIZON, LATEST"
+            )
+        try:
+            functions[name] = msgspec.convert(table, FunctionConfig)
+        except msgspec.ValidationError as error:
+            text, _, place = str(error).replace(" | null", "").partition(" - at `$")
+            raise ConfigurationError(_reason(f"{text} - at `$.{prefix}{place}")) from error
+        check_function(name, functions[name])
+    return functions
+
+
+def _read(path: Path, advice: str = "") -> dict[str, Any]:
+    try:
+        return tomllib.loads(decode_text(path.read_bytes()))
+    except OSError as error:
+        raise ConfigurationError(f"{path} cannot be read ({error.strerror}){advice}") from error
+    except ValueError as error:
+        raise ConfigurationError(f"{path} is not valid TOML: {error}") from error
 
 
 def check(settings: dict[str, Any], variables: Mapping[str, str]) -> NodeConfig:
@@ -247,6 +291,7 @@ def check(settings: dict[str, Any], variables: Mapping[str, str]) -> NodeConfig:
     if isinstance(internode := settings.get("advertise"), str):
         settings["advertise"] = {INTERNODE: internode}
     _refuse_unknown(settings, _form(NodeConfig), "")
+    check_functions(settings.get("functions", {}))
     for path, text in _overrides(variables):
         table, _, name = path.rpartition(".")
         if path == "advertise":
@@ -299,7 +344,7 @@ def setting_paths() -> dict[str, Any]:
     for name, kind in _form(NodeConfig).items():
         if isinstance(kind, dict):
             paths.update({f"{name}.{inner}": kind[inner] for inner in kind})
-        elif name != "initial_ring":
+        elif name not in ("functions", "initial_ring"):
             paths[name] = kind
     paths["advertise"] = str  # Short for advertise.internode.
     return paths
@@ -531,6 +576,10 @@ def _check_replaces(config: NodeConfig) -> None:
 
 
 def _check_values(config: NodeConfig) -> None:
+    if config.functions and config.address("aws") is None:
+        raise ConfigurationError(
+            'functions need the AWS port, which their handlers use: set listen.aws = "127.0.0.1:4566"'
+        )
     if config.redis_database_0 == "single" and config.new_agreement != "groups":
         raise ConfigurationError('redis_database_0 = "single" needs agreement = "groups"')
     if not config.cluster_name or len(config.cluster_name) > 48:

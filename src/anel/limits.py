@@ -377,6 +377,19 @@ KAFKA_PARTITIONS_MAX = 100_000  # Of all topics: one response lists them all.
 KAFKA_SETTING_CHARS_MAX = 256  # Of a value, so that all topics fit into one program.
 KAFKA_TOPIC_CACHE_MS_MAX = 600_000  # A node serves a topic this long without the catalog.
 
+# Functions. A number without a reason is Lambda's own quota.
+FUNCTION_TIMEOUT_S_MAX = 900
+FUNCTION_IMPORT_S_MAX = 60  # Large libraries take many seconds on a busy machine.
+FUNCTION_WINDOW_S_MAX = 300
+FUNCTION_BATCH_RECORDS_MAX = 10_000
+FUNCTION_BATCH_BYTES = 4 * MIB  # With its last read, a batch stays near Lambda's 6 MB.
+FUNCTION_RESPONSE_BYTES_MAX = MIB  # A node reads only `batchItemFailures`.
+FUNCTION_CONCURRENCY_MAX = 64  # Processes of one function on one node.
+FUNCTION_FAILURE_PAYLOAD_BYTES_MAX = 256 * KIB  # Escaped as text, it still fits into a message.
+FUNCTION_LINES_KEPT = 1_000  # Of one function's output on one node, in memory.
+FUNCTION_LINE_CHARS_MAX = 4_000  # Enough for a printed event with a few records.
+FUNCTION_LOG_REPLY_CHARS_MAX = 256 * KIB  # One node's lines go to another in one message.
+
 # Chord machines (overlays and the lab; no node of a ring uses them for ownership).
 CHORD_CALLS_MAX = 1_024  # Questions of one machine that wait for answers.
 CHORD_LOST_MAX = 16  # Contacts remembered that did not answer; the oldest go first.

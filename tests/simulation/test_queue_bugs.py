@@ -24,6 +24,8 @@ ONCE = [Try(0)]
 class Story(QueueStorm):
     """Three nodes in good weather, whose clients follow a story; node 0 takes their requests."""
 
+    has_functions = False
+
     def __init__(self, story, monkeypatch):
         script = self.draw_script(0, nodes=3, duration_ms=1, faults=())
         options = replace(script.options, replication=3)

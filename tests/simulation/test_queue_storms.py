@@ -19,7 +19,7 @@ def test_storms_keep_every_promise_while_consumers_fail():
         assert verdict.complaints == [], options.command(None)
         counts.update(verdict.counts)
     assert counts["done"] > 2 * (counts["unknown"] + counts["refused"])
-    for event in ("messages", "retried", "redeliveries", "dead letters"):
+    for event in ("messages", "retried", "redeliveries", "dead letters", "handled again"):
         assert counts[event] >= 2, event
 
 

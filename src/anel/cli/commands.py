@@ -13,7 +13,13 @@ from typing import Any, TypeVar
 import click
 
 import anel
-from anel.cli.admin import certs_commands, dht_commands, ring_commands, role_commands
+from anel.cli.admin import (
+    certs_commands,
+    dht_commands,
+    function_commands,
+    ring_commands,
+    role_commands,
+)
 from anel.cli.backup import backup_commands
 from anel.cli.failures import EXIT_FAILED, EXIT_USAGE
 from anel.cli.files import file_commands
@@ -182,6 +188,11 @@ def cli(ca: str | None, user: str | None, password_file: str | None) -> None:
     "--protocols",
     metavar="LIST",
     help=f"Ports to open, separated by commas. Default: {','.join(door_titles())}.",
+)
+@click.option(
+    "--functions",
+    metavar="FILE",
+    help="Run the Lambda handlers that this TOML file names, in tables [functions.NAME].",
 )
 @click.option("--in-process", is_flag=True, help="Run all nodes as threads of one process.")
 @click.option(
@@ -363,6 +374,7 @@ for _command in (
     certs_commands.certs,
     file_commands.files,
     file_commands.seed,
+    function_commands.functions,
     role_commands.role,
 ):
     cli.add_command(_command)

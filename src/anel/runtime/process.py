@@ -216,6 +216,8 @@ def main(argv: Sequence[str]) -> int:
     gc.disable()  # Until the node has settled: nothing of a start is garbage.
     try:
         config = load(Path(path), os.environ)
+        if "--watch-fd" not in options and not _may_start_with_functions(config):
+            return EXIT_USAGE  # `anel up`, which passes that option, has checked them itself.
         raise_limit()
         log_to(Path(config.data) / "anel.log")
     except (AnelError, OSError) as error:
@@ -235,6 +237,22 @@ def main(argv: Sequence[str]) -> int:
     finally:
         loop.close()
         logging.shutdown()
+
+
+def _may_start_with_functions(config: NodeConfig) -> bool:
+    """Report handlers that cannot be imported. They must not keep a replica's data away, though."""
+    if not config.functions:
+        return True
+    from anel.runtime.functions.launch import import_errors
+
+    errors = import_errors(config.functions)
+    has_data = Path(config.data, "node.json").exists()
+    if errors:
+        outcome = (
+            "the node holds data, so it starts anyway" if has_data else "nothing was started"
+        )
+        _tell(f"anel: {errors}\n{outcome}")
+    return has_data or not errors
 
 
 class LogFile(logging.FileHandler):

@@ -11,19 +11,20 @@ server then starts over with the same addresses, and the store comes up empty, `
 import asyncio
 import logging
 import socket
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterable, Iterator
 from functools import partial
 from pathlib import Path
 from random import Random
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from anel import __version__
 from anel.config import NodeConfig, parse_address
 from anel.doors.kit.activity import Activity
 from anel.doors.kit.door import OpenDoor
 from anel.doors.resp.server.script_runs import run_script
-from anel.env import Address, address_text
+from anel.env import Address, address_text, short
 from anel.errors import ConfigurationError, CorruptData
+from anel.function_config import FunctionConfig
 from anel.internode.handshake import Hello
 from anel.node.node import Node
 from anel.registry import DOORS, INTERNODE
@@ -62,6 +63,9 @@ from anel.security.encryption import EncryptionKeys
 from anel.security.logins import Logins
 from anel.storage.records import RecordStore
 
+if TYPE_CHECKING:
+    from anel.functions.runner import Runner
+
 log = logging.getLogger("anel.server")
 
 WAITS_MS = 1_000  # So long a start may take before the node tells that it waits.
@@ -69,6 +73,8 @@ SEEDS_AGAIN_MS = 5_000  # Names may lead elsewhere by then: each attempt looks t
 _REBINDS_MAX = 100
 _REBIND_PAUSE_S = 0.005
 _PROPOSING_S = 0.02
+_FUNCTIONS_DRAIN_S = 2.0  # A call that takes longer is killed, and repeated by another node.
+_FUNCTIONS = "anel.runtime.functions.hosting"
 
 
 class NodeServer:
@@ -88,6 +94,7 @@ class NodeServer:
         addresses: Where each door, and `internode`, listens or will listen.
         reached: Where others reach it.
         failure: What `on_fatal` was told.
+        functions: Runs the node's functions, if it has any.
         links: What makes the node's transport.
         departure, leaving: How the node left its ring, and what lets its clients go then.
         when_gone: Called with that once the node has stopped.
@@ -114,6 +121,8 @@ class NodeServer:
         self.departure: Departure | None = None
         self.leaving: asyncio.Task[None] | None = None
         self.when_gone: list[Callable[[Departure], None]] = []
+        self.functions: Runner | None = None
+        self._sources: dict[str, object] = {}
         self._loop = loop
         self._machine = machine
         self._settings = settings
@@ -240,6 +249,7 @@ class NodeServer:
         Returns:
             True when no request was cut off.
         """
+        await self._drain_functions()  # First, since their handlers are clients of this node.
         self._is_draining = True
         for backend in self._backends:
             backend.ready = False
@@ -256,6 +266,14 @@ class NodeServer:
             if not is_asked:
                 break
         return all(ended) and not self._is_proposing()
+
+    async def _drain_functions(self) -> None:
+        until_s = self._loop.time() + _FUNCTIONS_DRAIN_S
+        if (functions := self.functions) is not None:
+            functions.drain()
+            while not functions.has_drained and self._loop.time() < until_s:
+                await asyncio.sleep(_PROPOSING_S)
+            functions.close()
 
     def _is_known_to_be_here(self) -> bool:
         return self._node is not None and bool(self._node.membership.unheard())
@@ -477,6 +495,7 @@ class NodeServer:
             own_measures=self._own_measures,
             clock_conflicts=self.transport.clock_conflicts,
             faults_at=self._faults_at,
+            function_states=lambda: self.functions.states() if self.functions else {},
         )
         return partial(
             DoorHost,
@@ -533,6 +552,12 @@ class NodeServer:
                 self._open_on_first_use(name)
             else:
                 await self._open_door(name)
+        if self.config.functions:
+            await load(self._loop, [_FUNCTIONS])
+            from anel.runtime.functions.hosting import start_functions
+
+            runner = await self.function_runner(self.config.functions.values())
+            start_functions(runner, self.config, self.reached["aws"], self._loop)
         assert self._readiness is not None
         self._readiness.opened()
         self._is_serving.set()
@@ -541,20 +566,33 @@ class NodeServer:
         )
         log.info("node ready seconds=%.3f %s", self._uptime_s, ports)
 
+    async def function_runner(self, functions: Iterable[FunctionConfig]) -> "Runner":
+        """Open the doors that some functions need, and return the runner to add them to."""
+        from anel.functions.runner import Runner
+
+        for name in (door for function in functions for door in function.doors):
+            if name in self._unused_ports:
+                self._open_late(name)
+        await asyncio.gather(*self._late_openings)
+        if self.functions is None:
+            assert self.env is not None
+            assert self._logins is not None
+            backend, own = DoorBackend(self.node, self.env, self._logins), self.node.settings
+            name = short(own.node) if own.number is None else str(own.number)
+            self.functions = Runner(backend, self._sources, own.node, name, self._machine.draw)
+        return self.functions
+
     def _open_on_first_use(self, name: str) -> None:
         """Import and open a door when a client connects; the client waits in the backlog."""
-
-        def on_connect() -> None:
-            self._loop.remove_reader(self._unused_ports.pop(name))
-            if not self._is_draining:
-                self._late_openings.append(
-                    task := self._loop.create_task(self._open_door(name))
-                )
-                task.add_done_callback(self._ended)
-
         self._bound[name].listen()
         self._unused_ports[name] = self._bound[name].fileno()
-        self._loop.add_reader(self._unused_ports[name], on_connect)
+        self._loop.add_reader(self._unused_ports[name], self._open_late, name)
+
+    def _open_late(self, name: str) -> None:
+        self._loop.remove_reader(self._unused_ports.pop(name))
+        if not self._is_draining:
+            self._late_openings.append(task := self._loop.create_task(self._open_door(name)))
+            task.add_done_callback(self._ended)
 
     async def _open_door(self, name: str) -> None:
         door, taken = DOORS[name], self._bound[name]
@@ -562,6 +600,7 @@ class NodeServer:
         assert self._make_host is not None
         opened: OpenDoor = door.open(self._make_host(opens=partial(self._admit, name)))
         self.stand_between(name, opened.shared)
+        self._sources[name] = opened.sources
         assert self._quota is not None
         self.listeners[name] = listener = Listener(
             self._loop, name, opened, self._quota, self._disk.log_buffer
@@ -602,6 +641,8 @@ class NodeServer:
         if self._activity is not None:
             for door in filter(DOORS.__contains__, self.addresses):
                 yield from request_measures(door, self._activity.meter(door))
+        if self.functions is not None:
+            yield from self.functions.measures()
         if self._logins is not None:
             yield from login_measures(self._logins)
 
@@ -641,6 +682,10 @@ class NodeServer:
             self._loop.remove_reader(self._unused_ports.popitem()[1])
         while self._late_openings:
             self._late_openings.pop().cancel()
+        if self.functions is not None:
+            self.functions.close()
+            self.functions = None
+        self._sources.clear()
         for door in self.listeners.values():
             door.abort()
         self.listeners.clear()

@@ -5,9 +5,9 @@ import os
 import shutil
 import tempfile
 import uuid
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Literal, Self, TypedDict, TypeVar, Unpack
+from typing import Any, Literal, Self, TypedDict, TypeVar, Unpack
 
 import msgspec
 
@@ -400,6 +400,10 @@ class LocalRing:
     def call(self, function: Callable[[], T]) -> T:
         """Run a function on the ring's event loop and return its result."""
         return self._thread.call(function)
+
+    def wait(self, steps: Coroutine[Any, Any, T]) -> T:
+        """Run a coroutine on the ring's event loop and return its result."""
+        return self._thread.wait(steps)
 
     def until(self, holds: Callable[[], bool], seconds: float = SETTLE_SECONDS_MAX) -> bool:
         """Wait on the ring's loop until something holds; tell whether it came to it in time."""

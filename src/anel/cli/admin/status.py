@@ -1,5 +1,6 @@
 """`anel status`: each node's own word, what works now, what lags, what to do next."""
 
+from collections import Counter
 from typing import Any
 
 from anel.cli.contact import Contact, ask_all
@@ -54,6 +55,9 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
     report["clock_lead_seconds"] = max(
         own.get("clock_lead_seconds", 0) for own in owns.values()
     )
+    # If nodes differ, "failing" is shown before "running", and that before "waiting".
+    states = sorted(each for own in owns.values() for each in own.get("functions", {}).items())
+    report["functions"] = dict(reversed(states))
     report["asked_all"] = all(answers.values())  # Some may want another login.
     report["nodes"] = numbered(folder, report["nodes"])
     for node in report["nodes"]:
@@ -232,6 +236,10 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
         pairs.append(("by Chord", _lookups(report["chord"])))
     if report["debt"]["writes"]:
         pairs.append(("debt", debt_text(report["debt"], nodes)))
+    if report.get("functions"):
+        counts = sorted(Counter(report["functions"].values()).items())
+        summary = ", ".join(f"{count} {state}" for state, count in counts)
+        pairs.append(("functions", f"{summary}; see `anel functions`"))
     if report.get("log"):  # A node of an earlier release says nothing of it.
         pairs.append(("ring log", str(report["log"])))
     damage = [f"{node['id'][:8]}: {node['damage']}" for node in nodes if node["damage"]]

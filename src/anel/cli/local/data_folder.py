@@ -362,6 +362,7 @@ def place(folder: DataFolder, ring: dict[str, Any], offset: int, options: UpOpti
     ring["durability"] = options.durability
     ring["routing"] = options.routing
     ring["faults"] = options.faults
+    ring["functions"] = options.functions and os.path.abspath(options.functions)
     for node in ring["nodes"]:
         give_addresses(ring, node)
     if not folder.ring_file.exists():  # Whatever stops this start, the nodes' ring is known.
@@ -410,6 +411,8 @@ tokens = {member["tokens"]}
         )
     )
     doors = [door for door in base_ports() if door in node or door in required_ports()]
+    file = ring.get("functions")
+    functions = f"functions = {json.dumps(file, ensure_ascii=False)}\n" if file else ""
     listen = "\n".join(f'{door} = "{node.get(door, "off")}"' for door in doors)
     return f"""\
 # Node {node["node"]}, rewritten by each `anel up`: changes made here are lost.
@@ -428,7 +431,7 @@ routing = "{ring["routing"]}"
 agreement = "{ring.get("agreement", "rounds")}"
 redis_database_0 = "{ring.get("redis_database_0", "spread")}"
 replication = {0 if ring.get("grows") else ring["replication"]}
-{"faults = true" if ring.get("faults") else ""}
+{functions}{"faults = true" if ring.get("faults") else ""}
 [listen]
 {listen}
 {members}"""

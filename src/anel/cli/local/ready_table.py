@@ -56,9 +56,11 @@ def _hints(
     connect = [
         hint.format(*first[door].split(":")) for door, hint in _CONNECT.items() if door in first
     ]
+    functions = f"anel functions{where}    output: anel functions logs --follow{where}"
     return [
         ("connect", "\n".join(connect)),
         ("look", f"anel status{where}    or open http://{first['http']}/"),
+        *([("functions", functions)] if ring.get("functions") else []),
         ("data", f"{folder.path}    logs: {folder.path}/nodeK/anel.log"),
         ("writes", ACKNOWLEDGED[ring["durability"]]),
         ("break it", f"anel kill 0{where}    likewise start, stop, pause, resume"),

@@ -36,8 +36,23 @@ def run(options: UpOptions, started_at: float) -> int:
     Raises:
         AnelError: It cannot start; the message says why and what to do.
     """
+    if options.functions and not _can_import(options.functions):
+        return 1
     if options.detach:
         from anel.cli.local.detach import run_detached
 
         return run_detached(options, started_at)
     return serve(options, started_at, show=lambda text, _: write(text), say=teller(options))
+
+
+def _can_import(file: str) -> bool:
+    """Check a file of functions and their handlers; print the tracebacks of those that fail."""
+    from pathlib import Path
+
+    from anel.config import load_functions
+    from anel.runtime.functions.launch import import_errors
+
+    errors = import_errors(load_functions(Path(file)))
+    if errors:
+        sys.stderr.write(f"{errors}\nnothing was started\n")
+    return not errors

@@ -29,6 +29,7 @@ class UpOptions:
         "detach",
         "durability",
         "faults",
+        "functions",
         "in_process",
         "json",
         "node_ids",
@@ -56,6 +57,7 @@ class UpOptions:
         self.replication: int | None = None
         self.port_offset: int | None = None
         self.protocols: str | None = None
+        self.functions: str | None = None
         self.faults = False
         self.in_process = False
         self.detach = False
@@ -83,6 +85,7 @@ _VALUES = {
     "--replication": "replication",
     "--port-offset": "port_offset",
     "--protocols": "protocols",
+    "--functions": "functions",
 }
 _CHOICES = {
     "agreement": AGREEMENTS,

@@ -1,6 +1,6 @@
 """The language AWS_DOCUMENT: small versioned documents, listed in the order of their names.
 
-A collection is a table with one partition, and a document is one row. A deleted document keeps
+A collection is one partition of a table, and a document is one row. A deleted document keeps
 its version for an hour, so that a late write of an older version cannot bring it back.
 """
 
@@ -42,11 +42,12 @@ class _Request(NamedTuple):
 
 
 class Collection:
-    """The documents of one table of the door's keyspace."""
+    """The documents of one table of the door's keyspace, or of one `partition` of that."""
 
-    def __init__(self, ring: Ring, table_name: str) -> None:
+    def __init__(self, ring: Ring, table_name: str, *, partition: str = "") -> None:
         self._ring = ring
         self._table_name = table_name
+        self._partition = partition or table_name
 
     async def get(self, name: str) -> Document:
         answer = await self._run(_Request(name))
@@ -82,7 +83,7 @@ class Collection:
     def _place(self) -> tuple[Table, bytes]:
         definition = TableDefinition(_COLUMNS, serial=True)
         table = self._ring.own_table(AWS, self._table_name, definition)
-        key = self._table_name.encode()
+        key = self._partition.encode()
         return table, prefix_of(table.id, murmur3_token(key), key)
 
     async def _run(self, request: _Request) -> bytes:

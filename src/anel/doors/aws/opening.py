@@ -2,11 +2,12 @@
 
 from collections.abc import Sequence
 from functools import partial
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from anel.doors.aws.door import AwsDoor
 from anel.doors.aws.dynamodb.service import DynamoDb
 from anel.doors.aws.dynamodb.streams import service as streams
+from anel.doors.aws.dynamodb.streams.watches import ShardWatches
 from anel.doors.aws.service import Service
 from anel.doors.aws.sns.service import Sns
 from anel.doors.aws.sqs.broker import Broker
@@ -23,6 +24,13 @@ class AwsHost(Host, Protocol):
     @property
     def names(self) -> Sequence[str]:
         """The node's host names."""
+
+
+class AwsSources(NamedTuple):
+    """What functions share with the door, so that its clients' writes wake them."""
+
+    broker: Broker
+    shard_watches: ShardWatches
 
 
 def open_door(host: AwsHost) -> OpenDoor:
@@ -45,5 +53,6 @@ def open_door(host: AwsHost) -> OpenDoor:
         refusal=door.encode(full, keep_alive=False, with_body=True),
         idle_s_max=AWS_IDLE_S_MAX,
         serves_half_closed=True,
+        sources=AwsSources(broker, ShardWatches(host.backend)),
         shared=door,
     )

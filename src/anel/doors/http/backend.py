@@ -12,6 +12,7 @@ import msgspec
 
 from anel.doors.http.buckets.buckets import Buckets
 from anel.doors.http.files.store import FileStore
+from anel.doors.http.functions import Functions
 from anel.doors.http.restore import RestorePort
 from anel.errors import RequestFailed, RequestRefused
 
@@ -141,6 +142,7 @@ class StatusReport(msgspec.Struct):
         faults_at: The answering node's folder, where `anel chaos` reaches it; empty: the node
             takes no faults.
         clock_lead_seconds: How far timestamps are ahead of the answering node's wall clock.
+        functions: The state of each function on the answering node.
     """
 
     cluster_name: str
@@ -161,6 +163,7 @@ class StatusReport(msgspec.Struct):
     chord: LookupsReport | None = None
     faults_at: str = ""
     clock_lead_seconds: float = 0.0
+    functions: dict[str, str] = {}
 
 
 class RangeReport(msgspec.Struct):
@@ -240,11 +243,13 @@ class AdminBackend(Protocol):
         restoring: Takes rows of a backup.
         buckets: The keys under `/kv/`.
         files: What is under `/files/`.
+        functions: Reports on the functions of all nodes.
     """
 
     restoring: RestorePort
     buckets: Buckets
     files: FileStore
+    functions: Functions
 
     @property
     def is_ready(self) -> bool:

@@ -8,6 +8,7 @@ import msgspec
 
 from anel.coordinator.fault import fault
 from anel.data.token import TOKEN_BITS
+from anel.doors.http import functions
 from anel.doors.http.backend import AdminBackend, Answer, LookupReport, RingWish
 from anel.doors.http.buckets import endpoint as buckets
 from anel.doors.http.failure import failure
@@ -99,6 +100,8 @@ class Endpoints:
         self._data: dict[str, Callable[[Request, Respond], None]] = {
             buckets.ROOT: buckets.BucketEndpoint(backend.buckets).answer,
             files.ROOT: files.FileEndpoint(backend.files).answer,
+            functions.LIST_PATH: self._functions,
+            functions.ROOT: self._functions,
             ANNOUNCE: tracker.announce,
             SCRAPE: tracker.scrape,
             SEEDS: tracker.register,
@@ -149,6 +152,9 @@ class Endpoints:
         from anel.doors.http.page import page  # Built only for people's browsers.
 
         return page(self._backend.status(), self._backend.ring_report(), request.user)
+
+    def _functions(self, request: Request, respond: Respond) -> None:
+        self._backend.functions.answer(request, respond)
 
     def _healthz(self, _: Request) -> Response:
         if self._backend.is_ready:

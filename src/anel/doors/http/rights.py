@@ -3,12 +3,14 @@
 /kv/..., /files/...          SELECT or MODIFY on the table of buckets, or of files' names
 POST /seeds                  SELECT on files' names: a seed gives what it may read
 POST /keyspaces              what the statement of CQL needs: CREATE, ALTER, DROP
+/functions...                a superuser: errors and output may quote any data
 everything else by POST      a superuser
 """
 
 import msgspec
 
 from anel.data.schema.schema import BUCKETS, BUCKETS_TABLE, FILES
+from anel.doors.http import functions
 from anel.doors.http.buckets import endpoint as buckets
 from anel.doors.http.endpoints import KeyspaceChange
 from anel.doors.http.files import endpoint as files
@@ -38,7 +40,7 @@ def refusal_of(who: Principal, request: Request) -> NotAuthorised | None:
         return _lacking(who, Permission.SELECT if is_read else Permission.MODIFY, table)
     if request.path == SEEDS:
         return _lacking(who, Permission.SELECT, _TABLES[files.ROOT])
-    if request.method in _READS:
+    if request.method in _READS and not request.path.startswith(functions.LIST_PATH):
         return None
     if request.path == "/keyspaces":
         return _refusal_of_change(who, request.body)

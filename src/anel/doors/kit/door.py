@@ -134,6 +134,7 @@ class OpenDoor:
         reads_ahead: Keep reading from a client that does not read its replies, unless its session
             is `paused`. Clients that send a whole pipeline before they read need this.
         measures: Returns the current values of the metrics in the door's registration.
+        sources: What functions read its queues, streams or topics through (`anel.functions`).
         shared: The state that all its sessions share, for tests to inspect.
     """
 
@@ -144,4 +145,5 @@ class OpenDoor:
     serves_half_closed: bool = False
     reads_ahead: bool = False
     measures: Callable[[], Iterable[Measure]] = tuple
+    sources: object = None
     shared: object = None

@@ -85,9 +85,29 @@ class PeerCalls:
         return b"" if function is None else msgspec.msgpack.encode(function(peer, *arguments))
 
 
-def broadcast(door: str, calls: DoorCalls, name: str, *arguments: object) -> None:
-    """Call a function on every live node whose door is open, even if this node's is not."""
+def broadcast(
+    door: str,
+    calls: DoorCalls,
+    name: str,
+    *arguments: object,
+    done: Callable[[list[Any]], None] | None = None,
+) -> None:
+    """Call a function on every live node whose door is open, even if this node's is not.
+
+    `done` receives the results that come in time.
+    """
     message = msgspec.msgpack.encode((name, *arguments))
+    answer = calls.answerers.get(door)
+    own = answer(SELF, message) if answer else b""
+
+    def on_replies(replies: dict[NodeId, bytes]) -> None:
+        if done is not None:
+            done([msgspec.msgpack.decode(each) for each in (own, *replies.values()) if each])
+
+    calls.ask(door, message, on_replies)
+
+
+def tell_self(door: str, calls: DoorCalls, name: str, *arguments: object) -> None:
+    """Call a function on this node, if its door is open."""
     if answer := calls.answerers.get(door):
-        answer(SELF, message)
-    calls.ask(door, message, lambda _: None)
+        answer(SELF, msgspec.msgpack.encode((name, *arguments)))

@@ -26,6 +26,7 @@ from anel.doors.http.backend import (
 from anel.doors.http.buckets.buckets import Buckets
 from anel.doors.http.files.store import FileStore
 from anel.doors.http.files.sweeper import Sweeper
+from anel.doors.http.functions import Functions
 from anel.doors.http.restore import RestorePort
 from anel.doors.resp.databases import SINGLE
 from anel.env import NodeId, address_text, short
@@ -75,6 +76,7 @@ class NodeAdmin:
         lag_ms: How late the loop has been.
         own_measures: What the process measures beside the node.
         clock_conflicts: Lists the peers that it cannot talk to because of a clock.
+        function_states: Returns the state of each of its functions.
     """
 
     def __init__(
@@ -88,6 +90,7 @@ class NodeAdmin:
         own_measures: Callable[[], Iterable[tuple[str, str, float]]],
         clock_conflicts: Callable[[], Iterable[ClockConflict]] = tuple,
         faults_at: str = "",
+        function_states: Callable[[], dict[str, str]] = dict,
     ) -> None:
         self._node = node
         self._cluster_name = cluster_name
@@ -97,6 +100,8 @@ class NodeAdmin:
         self._own_measures = own_measures
         self._clock_conflicts = clock_conflicts
         self._faults_at = faults_at
+        self._function_states = function_states
+        self.functions = Functions(node.door_calls)
         self._partitioner = Murmur3Partitioner()
         self.restoring: RestorePort = Restoring(node)
         self.buckets = Buckets(BucketNode(node))
@@ -133,6 +138,7 @@ class NodeAdmin:
             change=change_report(node),
             chord=node.chord.lookups_report() if node.settings.routing == "chord" else None,
             faults_at=self._faults_at,
+            functions=self._function_states(),
             clock_lead_seconds=round(node.clock.lead_us / 1e6, 3),
         )
         report.behind = list(self._behind(report))

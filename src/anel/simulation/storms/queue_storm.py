@@ -7,7 +7,8 @@
     news.fifo --+--> steps.fifo -> steps-dead.fifo
                 +--> copies.fifo
 
-After the calm all queues are emptied, and the history is checked (`checkers.queues`).
+After the calm all queues are emptied, and the history is checked (`checkers.queues`). Functions
+run beside all this, on a stream and a queue of their own (`workloads.functions`).
 
 Source: decision 0053.
 """
@@ -36,6 +37,7 @@ from anel.simulation.storms.purge_storm import Purged
 from anel.simulation.storms.service_storm import ServiceStorm
 from anel.simulation.workloads.aws_sdk import THROTTLED, Sdk, is_final
 from anel.simulation.workloads.client_flows import Try, draw_tries
+from anel.simulation.workloads.functions import FunctionWorkload
 
 # Sources come before their targets, which is the order in which they are emptied.
 NAMES = (
@@ -73,12 +75,14 @@ class QueueStorm(ServiceStorm):
     subject = "FIFO groups in SQS"
     key_counts: ClassVar[tuple[int, ...]] = (1, 2, 4)
     feature = Feature.QUEUES
+    has_functions = True
 
     def __init__(
         self, script: Script, *, parts: Parts | None = None, progress: Progress | None = None
     ) -> None:
         super().__init__(script, parts=parts, progress=progress)
         self.sdk = Sdk(self.ring)
+        self.functions = FunctionWorkload(self.ring, self.sdk) if self.has_functions else None
         self.calls: list[Call] = []
         has_steps = any(step.kind is Kind.CLOCK_STEP for step in script.steps)
         has_true_clocks = Fault.CLOCKS not in script.faults and not has_steps
@@ -105,6 +109,8 @@ class QueueStorm(ServiceStorm):
                     else _attribute("RawMessageDelivery", "true")
                 )
                 self.sdk.succeed("Subscribe", {"Endpoint": arn("sqs", queue), **form})
+        if self.functions:
+            self.functions.begin()
         self.world.run(DDL_MS_MAX, self.ring.has_one_schema)
 
     # ------------------------------------------------------------------ the storm
@@ -112,6 +118,8 @@ class QueueStorm(ServiceStorm):
     def _client(self) -> None:
         role = self._random.choices((self._produce, self._consume, self._redrive), (10, 12, 1))
         self.sdk.start(partial(role[0], self._random))
+        if self.functions and self._random.random() < 0.5:
+            self.sdk.start(partial(self.functions.client, self._random))
 
     async def _produce(self, random: Random) -> None:
         for _ in range(random.randint(1, 3)):
@@ -239,13 +247,16 @@ class QueueStorm(ServiceStorm):
     # ------------------------------------------------------------------ afterwards
 
     def _is_healed(self) -> bool:
-        return self.sdk.is_idle and super()._is_healed()
+        is_at_rest = self.sdk.is_idle and (not self.functions or self.functions.is_at_rest())
+        return is_at_rest and super()._is_healed()
 
     def judge_history(self, checker: HistoryChecker) -> list[str]:
         del checker  # Nobody uses the plain table.
         complaints = [] if self.sdk.is_idle else ["a request was never answered"]
         for queue in NAMES:
             complaints += self._empty(queue)
+        if self.functions:
+            complaints += self.functions.check()
         return complaints + self.history.check()
 
     def _empty(self, queue: str) -> Iterator[str]:
@@ -301,6 +312,7 @@ class QueueStorm(ServiceStorm):
             "redeliveries": sum(each.receives > 1 for each in deliveries),
             "dead letters": len({each.id for each in deliveries if "-dead" in each.queue}),
             "redriven": len({each.id for each in deliveries if "-redriven" in each.queue}),
+            **(self.functions.counts() if self.functions else {}),
         }
 
     def events(self) -> Iterator[tuple[int, str]]:
@@ -313,9 +325,10 @@ class QueuePurgeStorm(Purged, QueueStorm):
     """The same, while deleted messages are purged all the time."""
 
     def _purged_tables(self, machine: Machine) -> list[bytes]:
-        """Leave out the queues' table, whose deduplication ids expire long after the run."""
+        """Leave out deduplication ids and stream records, which expire long after the run."""
         keyspace = machine.node and machine.node.schema.keyspace(AWS)
-        return [t.id for t in keyspace.tables if t.name != QUEUES] if keyspace else []
+        tables = keyspace.tables if keyspace else ()
+        return [table.id for table in tables if table.name not in (QUEUES, "streams")]
 
 
 def _attribute(name: str, value: str) -> dict[str, str]:

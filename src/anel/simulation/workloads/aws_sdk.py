@@ -3,13 +3,15 @@
 from collections.abc import Callable, Sequence
 from functools import partial
 from random import Random
-from typing import Any, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 import msgspec
 
 from anel.doors.aws.dynamodb import service as dynamodb
 from anel.doors.aws.dynamodb.streams import service as streams
+from anel.doors.aws.dynamodb.streams.watches import ShardWatches
 from anel.doors.aws.errors import AwsError, from_ring_error
+from anel.doors.aws.opening import AwsSources
 from anel.doors.aws.service import Caller, Service
 from anel.doors.aws.shapes import Json
 from anel.doors.aws.sns import service as sns
@@ -33,12 +35,20 @@ THROTTLED = "ThrottlingException"
 _WATCH_MS = 200
 
 
+class OpenServices(NamedTuple):
+    """The AWS door of one node: its service for each operation, and what functions read."""
+
+    services: dict[str, Service]
+    caller: Caller
+    sources: AwsSources
+
+
 class Sdk(ClientFlows):
     """The connections of all clients to the nodes of one ring."""
 
     def __init__(self, ring: SimulatedRing) -> None:
         super().__init__(ring)
-        self._services: dict[SimEnv, tuple[dict[str, Service], Caller]] = {}
+        self._services: dict[SimEnv, OpenServices] = {}
         self._tries: list[tuple[SimEnv, Flow]] = []
         self._travelling = self._calls = 0
 
@@ -50,6 +60,13 @@ class Sdk(ClientFlows):
             and super().is_idle
             and all(flow.done or not env.is_alive for env, flow in self._tries)
         )
+
+    def door_of(self, machine: Machine) -> OpenServices:
+        """Return the door of a node that serves; it opens at its first use."""
+        assert machine.env is not None
+        if machine.env not in self._services:
+            self._services[machine.env] = _open_services(machine, machine.env)
+        return self._services[machine.env]
 
     def succeed(self, operation: str, request: Json) -> Json:
         """Send a request in good weather, where it must succeed, and wait for its response."""
@@ -103,9 +120,7 @@ class Sdk(ClientFlows):
         if env is None or not machine.serves:
             respond(None)
             return
-        if env not in self._services:
-            self._services[env] = _open_services(machine, env)
-        services, caller = self._services[env]
+        services, caller, _ = self.door_of(machine)
         service = services[operation]
         watch = names["when_gone"]
         names = names | {"when_gone": lambda watcher: watch(partial(env.post, watcher))}
@@ -142,7 +157,7 @@ def is_final(response: Response) -> bool:
     return response is not None
 
 
-def _open_services(machine: Machine, env: SimEnv) -> tuple[dict[str, Service], Caller]:
+def _open_services(machine: Machine, env: SimEnv) -> OpenServices:
     """Return a node's service for each operation; DynamoDB has those that SNS names alike."""
     node, draw = machine.node, Random(machine.index << 48 ^ env.now_ns()).randbytes
     assert node is not None
@@ -155,7 +170,8 @@ def _open_services(machine: Machine, env: SimEnv) -> tuple[dict[str, Service], C
         **dict.fromkeys(tables, dynamodb.DynamoDb(ring, tables)),
     }
     assert logins.at_first is not None
-    return services, Caller(logins.at_first, "us-east-1", "localhost")
+    caller = Caller(logins.at_first, "us-east-1", "localhost")
+    return OpenServices(services, caller, AwsSources(broker, ShardWatches(ring.backend)))
 
 
 def _sent(document: Json) -> Json:

@@ -20,7 +20,7 @@ def test_every_option_is_read_in_both_forms() -> None:
     numbers += ["--datacenters", "2", "--racks=3", "--bits", "5"]
     texts = ["--data=here", "--durability", "none", "--node-ids=1,4,9,11,14", "--capacity=1,2"]
     texts += ["--routing", "chord", "--agreement", "groups"]
-    texts += ["--redis-database-0=single"]
+    texts += ["--redis-database-0=single", "--functions", "functions.toml"]
     options = read([*numbers, *texts, "--faults", "--in-process", "--detach", "--json"])
     assert options is not None
     assert as_dict(options) == {
@@ -38,6 +38,7 @@ def test_every_option_is_read_in_both_forms() -> None:
         "racks": 3,
         "replication": 2,
         "port_offset": 0,
+        "functions": "functions.toml",
         "faults": True,
         "in_process": True,
         "detach": True,

@@ -44,8 +44,8 @@ class Broker:
         self._backend = backend = ring.backend
         self._batcher = KeyBatcher[str, Command](backend.post)
         calls = PeerCalls(CALLS, backend.door_calls)
-        self._watches = Watches(backend, calls)
-        calls.functions[FILLED] = lambda _, key: self._watches.notify([key])
+        self.watches = Watches(backend, calls)
+        calls.functions[FILLED] = lambda _, key: self.watches.notify([key])
         self._opened_ns = backend.now_ns()
 
     async def check_ring(self, service: str) -> None:
@@ -95,7 +95,7 @@ class Broker:
         ended: Signal[Found | AnelError | None] = Signal()
         attempt = partial(self._attempt, name, command)
         poll = LongPoll[Found](
-            self._watches, [name.encode()], attempt, ended.fire, timeout_ms=1000 * wait_s
+            self.watches, [name.encode()], attempt, ended.fire, timeout_ms=1000 * wait_s
         )
         is_gone = False
 
@@ -113,7 +113,7 @@ class Broker:
             await self._release(name, found)
             return []
         if found:  # More may be ready, and only the first message of a list wakes a poll.
-            self._watches.notify([name.encode()])
+            self.watches.notify([name.encode()])
         return found
 
     async def _release(self, name: str, deliveries: list[Delivery]) -> None:
@@ -154,7 +154,7 @@ class Broker:
         if self._backend.now_ns() - self._opened_ns < _UNSUBSCRIBED_NS:
             announce(self._backend, name)
         else:
-            self._watches.notify([name.encode()])
+            self.watches.notify([name.encode()])
 
 
 def _weight(command: Command) -> int:

@@ -8,6 +8,7 @@ from anel.data.mutation import TABLE_SIZE, prefix_of_key, suffix_in
 from anel.doors.aws.dynamodb.evaluator import Clear, ItemResult, decode_result, encode
 from anel.doors.aws.dynamodb.streams.outbox import ItemChange, Shard
 from anel.doors.aws.dynamodb.streams.shards import Append, shard_program, streams_table
+from anel.doors.aws.dynamodb.streams.watches import announce
 from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.key_batcher import BatchDone, KeyBatcher, Request
 from anel.doors.kit.ring import Ring, call
@@ -81,6 +82,7 @@ class Relay:
 
     def _append(self, shard: Shard, batch: Sequence[list[ItemChange]], done: BatchDone) -> None:
         def ended(answer: bytes | AnelError) -> None:
+            announce(self._ring.backend, shard)
             done(answer if isinstance(answer, AnelError) else [answer] * len(batch))
 
         table = streams_table(self._ring)

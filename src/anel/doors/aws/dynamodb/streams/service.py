@@ -27,6 +27,7 @@ from anel.doors.aws.dynamodb.streams.shards import (
 from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.errors import AwsError, ValidationError, shown
 from anel.doors.aws.shapes import Document, Integer, Json, OneOf, Structure, Text
+from anel.doors.kit.ring import Ring
 from anel.security.permissions import Permission
 
 ITERATOR_LASTS_MS = 15 * 60_000
@@ -71,7 +72,7 @@ async def describe_stream(context: Context, request: Json) -> Json:
         "Shards": [await _describe_shard(context, stream, shard) for shard in page],
     }
     if len(page) < len(found):
-        description["LastEvaluatedShardId"] = _shard_id(page[-1])
+        description["LastEvaluatedShardId"] = shard_id(page[-1])
     return {"StreamDescription": description}
 
 
@@ -84,7 +85,7 @@ async def get_shard_iterator(context: Context, request: Json) -> Json:
             "Must either specify (1) AT_SEQUENCE_NUMBER or AFTER_SEQUENCE_NUMBER and a "
             "SequenceNumber or (2) TRIM_HORIZON or LATEST and no SequenceNumber."
         )
-    records = await read_shard(context, shard, start=0, count=0)
+    records = await read_shard(context.ring, shard, start=0, count=0)
     number = records.end if kind == "LATEST" else 0
     if sequence_number is not None:
         number = int(sequence_number) - _SEQUENCE_BASE
@@ -103,15 +104,17 @@ async def get_records(context: Context, request: Json) -> Json:
     iterator = _ITERATOR.fullmatch(request["ShardIterator"])
     if iterator is None or not _ARN.fullmatch(iterator[1]):
         raise ValidationError("Invalid ShardIterator")
-    arn, shard_id, start, issued_ms = iterator.groups()
+    arn, name, start, issued_ms = iterator.groups()
     _, stream = find_stream(context, arn, Permission.SELECT)
-    shard = _find_shard(stream, shard_id)
+    shard = _find_shard(stream, name)
     if context.ring.backend.now_ms() > int(issued_ms) + ITERATOR_LASTS_MS:
         raise AwsError("ExpiredIteratorException", "Iterator expired")
     is_closed = _is_closed(
         context, stream
     )  # Before the read, so that it misses no last record.
-    records = await read_shard(context, shard, int(start), request.get("Limit", _RECORDS_MAX))
+    records = await read_shard(
+        context.ring, shard, int(start), request.get("Limit", _RECORDS_MAX)
+    )
     numbered = enumerate(records.changes, records.first)
     response: Json = {"Records": [record_of(*each, context.caller.region) for each in numbered]}
     following = records.first + len(records.changes)
@@ -135,17 +138,17 @@ def find_stream(
     raise AwsError("ResourceNotFoundException", message)
 
 
-async def read_shard(context: Context, shard: Shard, start: int, count: int) -> Records:
-    table = streams_table(context.ring)
+async def read_shard(ring: Ring, shard: Shard, start: int, count: int) -> Records:
+    table = streams_table(ring)
     program = shard_program(table, shard, ReadRecords(shard, start, count))
-    return decode_records(await context.ring.run(table, program))
+    return decode_records(await ring.run(table, program))
 
 
 def record_of(number: int, change: ItemChange, region: str) -> Json:
     """Return a change as GetRecords shows it."""
     feed = change.feed
     images = {"Keys": feed.key, "OldImage": change.old, "NewImage": change.new}
-    name = f"{_shard_id(feed.shard)}/{number}".encode()
+    name = f"{shard_id(feed.shard)}/{number}".encode()
     record: Json = {
         "eventID": blake2b(name, digest_size=16).hexdigest(),
         "eventName": change.event,
@@ -167,12 +170,12 @@ def record_of(number: int, change: ItemChange, region: str) -> Json:
 
 async def _describe_shard(context: Context, stream: Stream, shard: Shard) -> Json:
     is_closed = _is_closed(context, stream)
-    records = await read_shard(context, shard, start=0, count=0)
+    records = await read_shard(context.ring, shard, start=0, count=0)
     numbers = {"StartingSequenceNumber": str(_SEQUENCE_BASE + records.first)}
     if is_closed:
         last = max(records.first, records.end - 1)
         numbers["EndingSequenceNumber"] = str(_SEQUENCE_BASE + last)
-    return {"ShardId": _shard_id(shard), "SequenceNumberRange": numbers}
+    return {"ShardId": shard_id(shard), "SequenceNumberRange": numbers}
 
 
 def _readable(context: Context, table: ItemTable) -> list[Stream]:
@@ -185,16 +188,16 @@ def _is_closed(context: Context, stream: Stream) -> bool:
     return stream.disabled_ms is not None and now_ms >= stream.disabled_ms + CLOSES_AFTER_MS
 
 
-def _shard_id(shard: Shard) -> str:
+def shard_id(shard: Shard) -> str:
     return f"shardId-{shard.enabled_ms:020d}-{shard.stream_id[:4]}{shard.index:04x}"
 
 
 def _shards(stream: Stream) -> dict[str, Shard]:
-    return {_shard_id(shard): shard for shard in map(stream.shard, range(stream.shards))}
+    return {shard_id(shard): shard for shard in map(stream.shard, range(stream.shards))}
 
 
-def _find_shard(stream: Stream, shard_id: str) -> Shard:
-    shard = _shards(stream).get(shard_id)
+def _find_shard(stream: Stream, name: str) -> Shard:
+    shard = _shards(stream).get(name)
     if shard is None:
         raise AwsError(
             "ResourceNotFoundException", "Requested resource not found: Shard does not exist"
@@ -203,7 +206,7 @@ def _find_shard(stream: Stream, shard_id: str) -> Shard:
 
 
 def _iterator(context: Context, arn: str, shard: Shard, number: int) -> str:
-    return f"{arn}|{_shard_id(shard)}|{number}|{context.ring.backend.now_ms()}"
+    return f"{arn}|{shard_id(shard)}|{number}|{context.ring.backend.now_ms()}"
 
 
 _STREAM_ARN, _SHARD_ID, _LIMIT = Text(37, 1_024), Text(28, 65), Integer(1, _PAGE)

@@ -1,0 +1,1 @@
+"""An order goes through a table, a topic, two queues and three functions."""

@@ -1,0 +1,55 @@
+"""The shop's tables, topic and queues, and what its customers do: they only write to a table."""
+
+from typing import Any
+
+
+class Shop:
+    """Creates everything through a boto3 session."""
+
+    def __init__(self, session: Any) -> None:
+        dynamodb = session.resource("dynamodb")
+        stream = {"StreamEnabled": True, "StreamViewType": "NEW_IMAGE"}
+        self._orders = _create_table(dynamodb, "orders", ["id"], StreamSpecification=stream)
+        self._actions = _create_table(dynamodb, "actions", ["id", "action"])
+        topic = session.resource("sns").create_topic(Name="orders")
+        for name in ("billing", "shipping"):
+            queue = session.resource("sqs").create_queue(QueueName=name)
+            topic.subscribe(
+                Protocol="sqs",
+                Endpoint=queue.attributes["QueueArn"],
+                Attributes={"RawMessageDelivery": "true"},
+            )
+
+    def place(self, order: str, items: list[str]) -> None:
+        self._orders.put_item(Item={"id": order, "state": "placed", "items": items})
+
+    def complain(self, order: str, unwanted: str) -> None:
+        """Report an item that the customer did not mean to buy."""
+        self._orders.update_item(
+            Key={"id": order},
+            UpdateExpression="SET #state = :wrong, unwanted = :item",
+            ExpressionAttributeNames={"#state": "state"},
+            ExpressionAttributeValues={":wrong": "wrong", ":item": unwanted},
+        )
+
+    def actions(self, order: str) -> dict[str, str]:
+        """Return what the functions have done about an order."""
+        found = self._actions.query(
+            KeyConditionExpression="id = :id",
+            ExpressionAttributeValues={":id": order},
+            ConsistentRead=True,
+        )
+        return {item["action"]: item["what"] for item in found["Items"]}
+
+
+def _create_table(dynamodb: Any, name: str, key: list[str], **more: object) -> Any:
+    return dynamodb.create_table(
+        TableName=name,
+        KeySchema=[
+            {"AttributeName": attribute, "KeyType": kind}
+            for attribute, kind in zip(key, ("HASH", "RANGE"), strict=False)
+        ],
+        AttributeDefinitions=[{"AttributeName": each, "AttributeType": "S"} for each in key],
+        BillingMode="PAY_PER_REQUEST",
+        **more,
+    )

@@ -1,0 +1,117 @@
+"""The settings of one function: a table `[functions.NAME]`, with Lambda's meanings and defaults."""
+
+import os
+import re
+import sys
+from pathlib import Path
+from typing import Annotated, Any, Literal
+
+import msgspec
+from msgspec import Meta
+
+from anel.errors import ConfigurationError
+from anel.limits import (
+    FUNCTION_BATCH_RECORDS_MAX,
+    FUNCTION_CONCURRENCY_MAX,
+    FUNCTION_TIMEOUT_S_MAX,
+    FUNCTION_WINDOW_S_MAX,
+)
+
+_NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
+_HANDLER = re.compile(r"[^./\s]+([./][^./\s]+)*\.\w+")
+_QUEUE = r"sqs:([A-Za-z0-9_-]{1,80}|[A-Za-z0-9_-]{1,75}\.fifo)"
+_SOURCE = re.compile(rf"{_QUEUE}|dynamodb:[A-Za-z0-9_.-]{{3,255}}")
+_SOURCES = "dynamodb:TABLE or sqs:QUEUE"
+_ONLY_FOR_LOGS = ("starting_position", "retries", "record_age_s", "bisect", "on_failure")
+
+
+class FunctionConfig(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
+    """docs/reference/functions.md describes each setting."""
+
+    handler: str
+    source: str
+    folder: str = "."
+    python: str = ""
+    environment: dict[str, str] = {}
+    region: Annotated[str, Meta(pattern="^[a-z0-9-]{1,64}$")] = "us-east-1"
+    timeout_s: Annotated[float, Meta(gt=0, le=FUNCTION_TIMEOUT_S_MAX)] = 3
+    memory_mb: Annotated[int, Meta(ge=32, le=1 << 20)] = 128
+    concurrency: Annotated[int, Meta(ge=1, le=FUNCTION_CONCURRENCY_MAX)] = 2
+    batch_size: Annotated[int, Meta(ge=1, le=FUNCTION_BATCH_RECORDS_MAX)] | None = None
+    batch_window_s: Annotated[float, Meta(ge=0, le=FUNCTION_WINDOW_S_MAX)] = 0
+    partial_failures: bool = False
+    filters: list[str | dict[str, Any]] = []
+    starting_position: Literal["TRIM_HORIZON", "LATEST"] = "TRIM_HORIZON"
+    retries: Annotated[int, Meta(ge=-1)] = -1
+    record_age_s: Annotated[int, Meta(ge=-1)] = -1
+    bisect: bool = False
+    on_failure: str = ""
+
+    @property
+    def source_kind(self) -> str:
+        return self.source.partition(":")[0]
+
+    @property
+    def source_name(self) -> str:
+        return self.source.partition(":")[2]
+
+    @property
+    def doors(self) -> tuple[str, ...]:
+        """The doors that its node must have open."""
+        return ("aws",)
+
+    @property
+    def batch_records(self) -> int:
+        return self.batch_size or (10 if self.source_kind == "sqs" else 100)
+
+    def resolved(self, base: Path) -> "FunctionConfig":
+        """Return the settings with absolute paths, where relative ones start at `base`."""
+        python = self.python or sys.executable
+        if "/" in python:  # A link is not followed: that would leave its virtual environment.
+            python = os.path.abspath(base / python)
+        folder = os.path.abspath(base / self.folder)
+        return msgspec.structs.replace(self, folder=folder, python=python)
+
+
+def check_function(name: str, config: FunctionConfig) -> None:
+    """Refuse what the types of the settings let through.
+
+    Raises:
+        ConfigurationError: It names the setting, and what that accepts.
+    """
+
+    def refuse(setting: str, accepted: str) -> ConfigurationError:
+        value = getattr(config, setting)
+        return ConfigurationError(
+            f"functions.{name}.{setting} is {value!r}; accepted: {accepted}"
+        )
+
+    if not _NAME.fullmatch(name):
+        raise ConfigurationError(
+            f"invalid function name {name!r}: use up to 64 letters, digits, - and _"
+        )
+    if not _HANDLER.fullmatch(config.handler):
+        raise refuse("handler", 'MODULE.FUNCTION, such as "app.handler"')
+    if not _SOURCE.fullmatch(config.source):
+        raise refuse("source", _SOURCES)
+    if config.on_failure and not re.fullmatch(_QUEUE, config.on_failure):
+        raise refuse("on_failure", "sqs:QUEUE")
+    if config.on_failure.endswith(".fifo"):
+        raise refuse("on_failure", "a standard queue")
+    never_gives_up = config.retries == config.record_age_s == -1
+    if config.on_failure and never_gives_up and config.source_kind != "sqs":
+        raise ConfigurationError(
+            f"functions.{name}.on_failure would never be used, since a failed batch is "
+            "retried for ever; set retries or record_age_s"
+        )
+    for variable, value in config.environment.items():
+        if not variable or "=" in variable or "\0" in variable + value:
+            raise refuse("environment", "names without =, and no NUL characters")
+    if config.source_kind == "sqs":
+        defaults = FunctionConfig(config.handler, config.source)
+        for setting in _ONLY_FOR_LOGS:
+            if getattr(config, setting) != getattr(defaults, setting):
+                raise ConfigurationError(
+                    f"functions.{name}.{setting} does not apply to a queue, whose visibility "
+                    "timeout and RedrivePolicy decide about retries"
+                )

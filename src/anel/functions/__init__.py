@@ -1,0 +1,14 @@
+"""Functions: calls Lambda handlers with the records of streams, topics and queues.
+
+::
+
+    Runner                  the functions of one node
+      Function              calls the handler through an `Invoker`; keeps counters and output
+        QueuePoller         receives, calls, and deletes what succeeded
+        ShardFinder         waits for the stream or topic, and starts for each shard a
+          ShardLease        which stores owner and checkpoint, and while it is held runs a
+            ShardPoller     which reads, calls, retries, and moves the position
+
+Nothing here starts a process, so all of it runs in the simulation. `anel.runtime.functions` has
+the processes. Decision 0056 gives the reasons.
+"""

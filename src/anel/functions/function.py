@@ -1,0 +1,223 @@
+"""One function on one node: calls its handler, and remembers how that went."""
+
+import logging
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple, Protocol
+
+import msgspec
+
+from anel.doors.aws.errors import AwsError
+from anel.doors.aws.service import Caller
+from anel.doors.aws.shapes import Json
+from anel.doors.aws.sns import filters
+from anel.doors.http.functions import LogLine
+from anel.doors.kit.ring import Ring
+from anel.env import Callback
+from anel.errors import ConfigurationError
+from anel.flow import Signal
+from anel.function_config import FunctionConfig
+from anel.limits import FUNCTION_LINE_CHARS_MAX, FUNCTION_LINES_KEPT
+from anel.security.roles import OWNER
+
+log = logging.getLogger("anel.functions")
+
+
+class Result(NamedTuple):
+    """How a call ended: with the handler's return value, or else with a line about its error."""
+
+    value: Any = None
+    error: str = ""
+
+
+class Invoker(Protocol):
+    """Runs a handler: in processes, in a test's threads, or in the simulation."""
+
+    def invoke(self, request_id: str, event: bytes, done: Callable[[Result], None]) -> Callback:
+        """Start a call with an event in JSON; return a callback that abandons the call."""
+
+    def close(self) -> None:
+        """Abandon all calls, and release what runs them."""
+
+
+class Activity(Protocol):
+    """A `Poller`, as its function sees it."""
+
+    failures: int
+
+    @property
+    def is_idle(self) -> bool: ...
+
+    def interrupt(self) -> None: ...
+
+    def close(self) -> None: ...
+
+
+class Output:
+    """The last lines that a handler printed on this node, and what happened to its calls."""
+
+    def __init__(self, function: str, node: str, now_ms: Callable[[], int]) -> None:
+        self._function = function
+        self._node = node
+        self._now_ms = now_ms
+        self._last_us = 0
+        self.lines: deque[LogLine] = deque(maxlen=FUNCTION_LINES_KEPT)
+
+    def add(self, text: str) -> None:
+        now_us = self._now_ms() * 1_000
+        for line in text.splitlines()[-FUNCTION_LINES_KEPT:]:
+            self._last_us = max(now_us, self._last_us + 1)  # Readers use it as a cursor.
+            if len(line) > FUNCTION_LINE_CHARS_MAX:
+                line = f"{line[:FUNCTION_LINE_CHARS_MAX]} ... (cut)"
+            self.lines.append(LogLine(self._last_us, self._node, self._function, line))
+
+
+class Function:
+    """What all pollers of a function share.
+
+    Attributes:
+        lags: The records that wait, by the queue or by the shards that this node polls.
+        waiting_for: The source, while it does not exist.
+        is_hurried: Batches are not held back to fill their window.
+        is_stopping: The node is draining, so pollers end after their present step.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        config: FunctionConfig,
+        ring: Ring,
+        invoker: Invoker,
+        output: Output,
+        draw: Callable[[int], bytes],
+    ) -> None:
+        self.name = name
+        self.config = config
+        self.ring = ring
+        self.output = output
+        self.caller = Caller(OWNER, config.region, "localhost")
+        self.pollers: dict[Activity, None] = {}
+        self.lags: dict[str, int] = {}
+        self.waiting_for = self.last_error = ""
+        self.calls = self.errors = self.records = self.discarded = self.last_error_ms = 0
+        self.is_hurried = self.is_stopping = False
+        self._invoker = invoker
+        self._draw = draw
+        self._filters = parse_filters(name, config)
+        self._running = 0
+        self._queued: list[Signal[None]] = []
+
+    @property
+    def arn(self) -> str:
+        return self.caller.arn("lambda", f"function:{self.name}")
+
+    @property
+    def failures(self) -> int:
+        """The longest run of failures that one of its pollers is in."""
+        return max((poller.failures for poller in self.pollers), default=0)
+
+    def wants(self, fields: Callable[[], Json]) -> bool:
+        """Return whether a record passes the filters; `fields` decodes it, if there are any."""
+        if not self._filters:
+            return True
+        document = fields()
+        try:
+            return any(filters.matches(policy, document) for policy in self._filters)
+        except AwsError:  # Too many comparisons. The handler can still ignore the record.
+            return True
+
+    def request_id(self) -> str:
+        digits = self._draw(16).hex()
+        return "-".join((digits[:8], digits[8:12], digits[12:16], digits[16:20], digits[20:]))
+
+    async def call(self, request_id: str, event: Json, identifiers: Sequence[str]) -> set[str]:
+        """Call the handler, and return the identifiers of the records that have failed."""
+        value, error = await self._invoke(request_id, msgspec.json.encode(event))
+        self.calls += 1
+        failed: set[str] = set()
+        if not error and self.config.partial_failures:
+            try:
+                failed = _reported_failures(value, set(identifiers))
+            except ValueError as problem:
+                error = f"invalid response: {problem}"
+        if error:
+            failed = set(identifiers)
+        elif failed:
+            error = (
+                f"the handler reported {len(failed)} of {len(identifiers)} records as failed"
+            )
+        if error:
+            self.report_error(error)
+        return failed
+
+    def report_error(self, text: str) -> None:
+        if not self.failures:  # The node's log must not hold records, which errors may quote.
+            log.warning("function failed name=%s; see `anel functions logs`", self.name)
+        self.errors += 1
+        self.last_error = " ".join(text.split())[:FUNCTION_LINE_CHARS_MAX]
+        self.last_error_ms = self.ring.backend.now_ms()
+        self.output.add(f"[anel] {self.last_error}")
+
+    def interrupt(self) -> None:
+        """End every wait, so that the pollers look at their sources and retry at once."""
+        for poller in list(self.pollers):
+            poller.interrupt()
+
+    def close(self) -> None:
+        for poller in list(self.pollers):
+            poller.close()
+        self._invoker.close()
+
+    async def _invoke(self, request_id: str, event: bytes) -> Result:
+        while self._running >= self.config.concurrency:
+            self._queued.append(turn := Signal[None]())
+            await turn
+        ended: Signal[Result] = Signal()
+        abandon = self._invoker.invoke(request_id, event, ended.fire)
+        self._running += 1
+        try:
+            return await ended
+        except GeneratorExit:  # The poller was closed, so another node may be taking over.
+            abandon()
+            raise
+        finally:
+            self._running -= 1
+            queued, self._queued = self._queued, []
+            for turn in queued:
+                turn.fire(None)
+
+
+def parse_filters(name: str, config: FunctionConfig) -> list[filters.Policy]:
+    """Parse a function's filters, which have the syntax of SNS's filter policies."""
+    texts = (
+        each if isinstance(each, str) else msgspec.json.encode(each).decode()
+        for each in config.filters
+    )
+    try:
+        return [filters.parse(text, is_for_body=True) for text in texts]
+    except AwsError as error:
+        reason = error.message.partition("FilterPolicy: ")[2]
+        raise ConfigurationError(f"functions.{name}.filters: {reason}") from None
+
+
+def json_or_text(text: str) -> object:
+    """Decode a message's content for the filters, which can look into it if it is JSON."""
+    try:
+        decoded = msgspec.json.decode(text)
+    except (msgspec.DecodeError, RecursionError):
+        return text
+    return decoded if isinstance(decoded, dict) else text
+
+
+def _reported_failures(response: object, identifiers: set[str]) -> set[str]:
+    """Read `batchItemFailures` by Lambda's rules: an empty or missing list is a success."""
+    failures = response.get("batchItemFailures") if isinstance(response, dict) else None
+    if not isinstance(failures, list | None):
+        raise ValueError("batchItemFailures must be a list")
+    failed = set()
+    for each in failures or ():
+        identifier = each.get("itemIdentifier") if isinstance(each, dict) else None
+        if not isinstance(identifier, str) or identifier not in identifiers:
+            raise ValueError(f"{each!r} has no itemIdentifier of a record in this batch")
+        failed.add(identifier)
+    return failed

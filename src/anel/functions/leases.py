@@ -1,0 +1,156 @@
+"""Decides which node polls each shard of a function, and stores how far it has got.
+
+One document for each function and shard holds the owner and the checkpoint, and every write is a
+compare-and-set of its version. The owner writes it after progress, and at least every RENEW_MS.
+Another node takes over once it has seen the same version for LEASE_MS on its own monotonic clock,
+and the owner stops before then. So no wall clocks are compared.
+"""
+
+import msgspec
+
+from anel.data.schema.schema import AWS
+from anel.doors.aws.documents import Collection, Document
+from anel.env import Timer
+from anel.functions.function import Function
+from anel.functions.log_source import LogShard, LogSource
+from anel.functions.poller import Poller
+from anel.functions.queue_poller import Queue
+from anel.functions.shard_poller import ShardPoller
+
+CHECKPOINTS = "checkpoints"  # The table in `anel_aws`.
+RENEW_MS = 1_500
+LEASE_MS = 6_000  # Outlasts an election, so that a new Raft leader abandons no call.
+_HELD_MS = LEASE_MS - 500  # The margin covers a late timer.
+_SAVE_EVERY_MS = 100  # Checkpoints of a busy shard share a write.
+_FIND_EVERY_MS = 1_000
+_STOPPING_MS = 10
+
+
+class Checkpoint(msgspec.Struct, frozen=True):
+    """On disk: never rename a field. `owner` is a node's id, and empty after a clean stop."""
+
+    owner: str
+    position: int
+
+
+class ShardFinder(Poller):
+    """Keeps a `ShardLease` for each shard of a source, which may come and go."""
+
+    def __init__(
+        self, function: Function, source: LogSource, node_id: str, failure_queue: Queue | None
+    ) -> None:
+        super().__init__(function)
+        self.source = source
+        self.node_id = node_id
+        self.failure_queue = failure_queue
+        self._leases: dict[str, ShardLease] = {}
+
+    async def step(self) -> None:
+        backend = self.backend
+        shards = {shard.name: shard for shard in await self.source.shards()}
+        self.failures = 0
+        self.function.waiting_for = "" if shards else self.source.description
+        if shards and not (
+            backend.table(AWS, CHECKPOINTS) or backend.all_nodes_support("QUEUES")
+        ):
+            shards, self.function.waiting_for = {}, "all nodes to run a release with functions"
+        for name in [name for name in self._leases if name not in shards]:
+            self._leases.pop(name).close()
+        for name, shard in shards.items():
+            if name not in self._leases:
+                self._leases[name] = ShardLease(self, shard)
+        await self.wait(_FIND_EVERY_MS)
+
+
+class ShardLease(Poller):
+    """Competes for one shard, and runs a `ShardPoller` while it holds the lease."""
+
+    def __init__(self, finder: ShardFinder, shard: LogShard) -> None:
+        function = finder.function
+        super().__init__(function)
+        self._finder = finder
+        self._shard = shard
+        self._documents = Collection(function.ring, CHECKPOINTS, partition=function.name)
+        self._written: Document | None = (
+            None  # Our last write, if it is known to be the latest.
+        )
+        self._seen_version = self._seen_ns = 0
+        self._poller: ShardPoller | None = None
+        self._expiry: Timer | None = None
+
+    async def step(self) -> None:
+        document = self._written or await self._documents.get(self._shard.name)
+        self._written = None
+        stored = _checkpoint_in(document)
+        if stored is not None and stored.owner not in ("", self._finder.node_id):
+            self._stop_polling()
+            if (left_ms := self._left_of_lease_ms(document.version)) > 0:
+                self.failures = 0
+                await self.wait(min(left_ms, RENEW_MS))
+                return
+        if self._poller is not None:
+            position = self._poller.position
+        else:
+            position = await self._starting_position() if stored is None else stored.position
+        sent_ns = self.backend.now_ns()
+        if await self._write(document, Checkpoint(self._finder.node_id, position)):
+            self.failures = 0
+            self._poll(position, _HELD_MS - (self.backend.now_ns() - sent_ns) // 1_000_000)
+            await self.sleep(_SAVE_EVERY_MS)
+            await self.wait(RENEW_MS - _SAVE_EVERY_MS)
+
+    async def finish(self) -> None:
+        """Store the last position and release the lease, so that another node need not wait."""
+        while self._poller is not None and not self._poller.is_closed:
+            await self.function.ring.sleep(_STOPPING_MS)
+        if self._poller is not None and self._written is not None:
+            await self._write(self._written, Checkpoint("", self._poller.position))
+        self._stop_polling()
+
+    def close(self) -> None:
+        super().close()
+        self._stop_polling()
+
+    def _left_of_lease_ms(self, version: int) -> int:
+        now_ns = self.backend.now_ns()
+        if version != self._seen_version:
+            self._seen_version, self._seen_ns = version, now_ns
+        return LEASE_MS - (now_ns - self._seen_ns) // 1_000_000
+
+    async def _starting_position(self) -> int:
+        if self.function.config.starting_position == "LATEST":
+            return (await self._shard.read(0, 0)).end
+        return 0
+
+    async def _write(self, document: Document, checkpoint: Checkpoint) -> bool:
+        content = msgspec.json.encode(checkpoint)
+        if await self._documents.replace(document, content):
+            self._written = Document(document.name, document.version + 1, content)
+            return True
+        return False
+
+    def _poll(self, position: int, for_ms: int) -> None:
+        if self._expiry is not None:
+            self._expiry.cancel()
+        if for_ms <= 0:  # The answer came too late to rely on it.
+            self._stop_polling()
+            return
+        self._expiry = self.backend.set_timer(for_ms, self._stop_polling)
+        if self._poller is None:
+            finder, shard = self._finder, self._shard
+            self._poller = ShardPoller(
+                self.function, shard, position, finder.failure_queue, self.wake
+            )
+            self._poller.watch(finder.source.watches, shard.watch_key)
+
+    def _stop_polling(self) -> None:
+        if self._expiry is not None:
+            self._expiry.cancel()
+        if self._poller is not None:
+            self._poller.close()
+            self._poller = None
+            self.function.lags.pop(self._shard.name, None)
+
+
+def _checkpoint_in(document: Document) -> Checkpoint | None:
+    return msgspec.json.decode(document.content, type=Checkpoint) if document.content else None

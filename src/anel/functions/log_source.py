@@ -1,0 +1,68 @@
+"""What streams and topics have in common: shards of records with increasing positions."""
+
+from collections.abc import Sequence
+from typing import NamedTuple, Protocol
+
+from anel.doors.aws.shapes import Json
+from anel.doors.kit.watches import Watches
+
+
+class Record(NamedTuple):
+    """One record of a shard.
+
+    Attributes:
+        identifier: How a handler names it in `batchItemFailures`.
+        content: The record as it appears in Lambda's event.
+    """
+
+    position: int
+    identifier: str
+    time_ms: int
+    size_bytes: int
+    content: Json
+
+
+class Page(NamedTuple):
+    """The result of a read; `following` is where to read on, and `end` follows the last record."""
+
+    records: list[Record]
+    following: int
+    end: int
+
+
+class LogShard(Protocol):
+    """A shard of a stream, or a partition of a topic."""
+
+    @property
+    def name(self) -> str:
+        """Names its checkpoint, so a source that is deleted and made again must use another."""
+
+    @property
+    def watch_key(self) -> bytes: ...
+
+    async def read(self, position: int, count: int) -> Page:
+        """Read up to `count` records from a position on, or from the oldest one that is left."""
+
+    def event(self, records: Sequence[Record]) -> Json:
+        """Return Lambda's event for a batch."""
+
+    def fields(self, record: Record) -> Json:
+        """Return a record as filters see it."""
+
+    def batch_info(self, records: Sequence[Record]) -> Json:
+        """Return the part of a failure message that says where a batch lies."""
+
+
+class LogSource(Protocol):
+    """The stream or topic of one function."""
+
+    @property
+    def description(self) -> str:
+        """Completes "waiting for ..."."""
+
+    @property
+    def watches(self) -> Watches:
+        """Wakes those who watch a shard's key when the shard has new records."""
+
+    async def shards(self) -> Sequence[LogShard]:
+        """List its shards; there are none while it does not exist."""

@@ -1,0 +1,177 @@
+"""Feeds a function from one shard: one batch at a time, in order, until each has succeeded.
+
+The position moves past a record only once the handler has taken it, a filter has dropped it, or it
+has been discarded by the function's settings and the queue for failures knows of that.
+
+Source: AWS Lambda Developer Guide, "Process DynamoDB records with Lambda".
+"""
+
+from datetime import UTC, datetime
+from functools import partial
+from itertools import takewhile
+
+import msgspec
+
+from anel.doors.aws.errors import AwsError
+from anel.doors.aws.shapes import Json
+from anel.env import Callback
+from anel.errors import AnelError
+from anel.functions.function import Function
+from anel.functions.log_source import LogShard, Record
+from anel.functions.poller import Poller
+from anel.functions.queue_poller import Queue
+from anel.limits import FUNCTION_BATCH_BYTES, FUNCTION_FAILURE_PAYLOAD_BYTES_MAX
+
+_IDLE_MS = 2_000  # An append wakes the poller, unless it was made on a node without the door.
+
+
+class ShardPoller(Poller):
+    """Runs while this node holds the shard's lease.
+
+    Args:
+        failure_queue: Is told of the records that are discarded.
+        on_progress: Called when the position has moved.
+
+    Attributes:
+        position: All records before it are done with.
+    """
+
+    def __init__(
+        self,
+        function: Function,
+        shard: LogShard,
+        position: int,
+        failure_queue: Queue | None,
+        on_progress: Callback,
+    ) -> None:
+        super().__init__(function)
+        self.position = position
+        self._shard = shard
+        self._failure_queue = failure_queue
+        self._on_progress = on_progress
+        self._end = position
+
+    async def step(self) -> None:
+        function = self.function
+        records, following = await self._gather()
+        wanted = [each for each in records if function.wants(partial(self._shard.fields, each))]
+        if await self._deliver(wanted):
+            self.failures = 0
+            self._advance(following)
+            if following >= self._end:
+                await self.wait(_IDLE_MS)
+
+    async def _gather(self) -> tuple[list[Record], int]:
+        """Read a batch; return it, and the position that follows it."""
+        records: list[Record] = []
+        following, most = self.position, self.function.config.batch_records
+        size_bytes = started_ns = 0
+        while len(records) < most and size_bytes < FUNCTION_BATCH_BYTES:
+            page = await self._shard.read(following, most - len(records))
+            # After a restore the shard may end before the checkpoint.
+            following, self._end = min(page.following, page.end), page.end
+            records += page.records
+            size_bytes += sum(record.size_bytes for record in page.records)
+            started_ns = started_ns or self.backend.now_ns()
+            is_short = following >= page.end and len(records) < most
+            if is_short and not (records and await self.fill_window(started_ns)):
+                break
+        self._advance(records[0].position if records else following)
+        return records, following
+
+    async def _deliver(self, batch: list[Record]) -> bool:
+        """Call until all of a batch is handled or discarded; return False if the node drains."""
+        function, config = self.function, self.function.config
+        tries = 0
+        while batch:
+            if function.is_stopping:
+                return False
+            request_id = function.request_id()
+            if expired := list(takewhile(self._is_too_old, batch)):
+                if not await self._discard(expired, "RecordAgeExceeded", request_id, tries):
+                    return False
+                batch = batch[len(expired) :]
+                continue
+            identifiers = [record.identifier for record in batch]
+            failed = await function.call(request_id, self._shard.event(batch), identifiers)
+            handled = list(takewhile(lambda each: each.identifier not in failed, batch))  # noqa: B023
+            if handled:
+                function.records += len(handled)
+                self._advance(handled[-1].position + 1)
+                batch, tries, self.failures = batch[len(handled) :], 0, 0
+            if not batch:
+                break
+            if config.bisect and len(batch) > 1:  # Splitting does not count as a retry.
+                half = len(batch) // 2
+                return await self._deliver(batch[:half]) and await self._deliver(batch[half:])
+            tries += 1
+            if 0 <= config.retries < tries:
+                return await self._discard(batch, "RetryAttemptsExhausted", request_id, tries)
+            await self.back_off()
+            self._end = (await self._shard.read(self.position, 0)).end
+            self._advance(self.position)
+        return True
+
+    def _is_too_old(self, record: Record) -> bool:
+        age_s = self.function.config.record_age_s
+        return age_s >= 0 and self.backend.now_ms() - record.time_ms > 1_000 * age_s
+
+    async def _discard(
+        self, batch: list[Record], condition: str, request_id: str, tries: int
+    ) -> bool:
+        """Skip records once the queue for failures has them; return False if the node drains."""
+        function, queue = self.function, self._failure_queue
+        body = self._failure_message(batch, condition, request_id, tries)
+        while queue is not None:
+            if function.is_stopping:
+                return False
+            try:
+                if await queue.ask("SendMessage", MessageBody=body) is not None:
+                    break
+                reason = "it does not exist"
+            except (AwsError, AnelError) as error:
+                reason = str(error)
+            function.report_error(f"cannot send a failure to the queue {queue.name}: {reason}")
+            await self.back_off()
+        function.discarded += len(batch)
+        span = f"{batch[0].identifier} to {batch[-1].identifier}"
+        function.output.add(f"[anel] {condition}: discarded the records {span}")
+        self._advance(batch[-1].position + 1)
+        return True
+
+    def _failure_message(
+        self, batch: list[Record], condition: str, request_id: str, tries: int
+    ) -> str:
+        message: Json = {
+            "requestContext": {
+                "requestId": request_id,
+                "functionArn": self.function.arn,
+                "condition": condition,
+                "approximateInvokeCount": tries,
+            },
+            "responseContext": {
+                "statusCode": 200,
+                "executedVersion": "$LATEST",
+                "functionError": "Unhandled" if tries else None,
+            },
+            "version": "1.0",
+            "timestamp": iso_time(self.backend.now_ms(), "milliseconds"),
+            **self._shard.batch_info(batch),
+        }
+        payload = msgspec.json.encode(self._shard.event(batch))
+        if len(payload) <= FUNCTION_FAILURE_PAYLOAD_BYTES_MAX:
+            message["payload"] = payload.decode()
+        text = msgspec.json.encode(message).decode()
+        # SQS refuses these two characters.
+        return text.replace("\ufffe", "\\ufffe").replace("\uffff", "\\uffff")
+
+    def _advance(self, position: int) -> None:
+        self.function.lags[self._shard.name] = max(0, self._end - position)
+        if position != self.position:
+            self.position = position
+            self._on_progress()
+
+
+def iso_time(time_ms: int, precision: str) -> str:
+    moment = datetime.fromtimestamp(time_ms / 1_000, UTC)
+    return moment.isoformat(timespec=precision).replace("+00:00", "Z")

@@ -1,0 +1,1 @@
+"""The processes in which the handlers of functions run; `anel.functions` decides when."""

@@ -1,0 +1,218 @@
+"""The program of a function's process: imports one handler, and calls it for each event.
+
+It runs in the function's own Python, which may be older and lack Anel, so it uses only the
+standard library. Messages on the socket are JSON, after their length in four bytes::
+
+    child   {"ready": true} or {"error": ...}       after the import
+    node    {"id": ..., "event": ...}
+    child   {"value": ...} or {"error": ...}        or {"stale": true}: its code has changed
+
+Source: AWS Lambda Developer Guide, "Using the Lambda context object to retrieve Python function
+information".
+"""
+
+from __future__ import annotations
+
+import contextlib
+import decimal
+import fcntl
+import importlib
+import json
+import logging
+import os
+import resource
+import signal
+import socket
+import sys
+import time
+import traceback
+from collections.abc import Callable
+from types import SimpleNamespace
+from typing import Any
+
+SIZE_BYTES = 4
+_ERROR_CHARS_MAX = 2_000
+
+
+class Context:
+    """The handler's second argument."""
+
+    def __init__(
+        self, name: str, arn: str, memory_mb: int, request_id: str, timeout_s: float
+    ) -> None:
+        self.function_name = name
+        self.function_version = "$LATEST"
+        self.invoked_function_arn = arn
+        self.memory_limit_in_mb = str(memory_mb)  # Text at Lambda, too.
+        self.aws_request_id = request_id
+        self.log_group_name = f"/aws/lambda/{name}"
+        self.log_stream_name = f"[$LATEST]{os.getpid()}"
+        self.identity = SimpleNamespace(cognito_identity_id=None, cognito_identity_pool_id=None)
+        self.client_context = self.tenant_id = None
+        self._deadline_s = time.monotonic() + timeout_s
+
+    def get_remaining_time_in_millis(self) -> int:
+        return max(0, int((self._deadline_s - time.monotonic()) * 1_000))
+
+    def log(self, message: object) -> None:
+        sys.stdout.write(str(message))
+
+
+class Sources:
+    """The files of the imported modules, apart from the standard library and installed packages."""
+
+    def __init__(self) -> None:
+        self._started_ns = time.time_ns()
+        self._modules = set(sys.modules)
+        self._stamps: dict[str, object] = {}
+
+    def note_imports(self) -> None:
+        for name in set(sys.modules) - self._modules:
+            self._modules.add(name)
+            try:  # Lazy modules run code for any attribute that is asked of them.
+                path = object.__getattribute__(sys.modules[name], "__dict__")["__file__"]
+            except (AttributeError, KeyError):
+                continue
+            if isinstance(path, str) and not _is_installed(path):
+                stamp = _stamp_of(path)
+                # If it was edited since the start, nobody knows which version was imported.
+                is_unsure = stamp is not None and self._started_ns <= stamp[0] <= time.time_ns()
+                self._stamps[path] = "unsure" if is_unsure else stamp
+
+    def have_changed(self) -> bool:
+        return any(_stamp_of(path) != stamp for path, stamp in self._stamps.items())
+
+
+def _is_installed(path: str) -> bool:
+    standard = os.path.dirname(os.__file__) + os.sep
+    return path.startswith(standard) or "site-packages" in path or "dist-packages" in path
+
+
+def _stamp_of(path: str) -> tuple[int, int, int] | None:
+    try:
+        found = os.stat(path)
+    except OSError:
+        return None
+    return found.st_ctime_ns, found.st_size, found.st_ino
+
+
+def error_line(error: BaseException) -> str:
+    return f"{type(error).__name__}: {error}"[:_ERROR_CHARS_MAX].rstrip(": ")
+
+
+def response_of(value: object) -> object:
+    """Return the part of a handler's result that matters; like Lambda, refuse what is not JSON."""
+    decoded = json.loads(json.dumps(value, default=_marshal))
+    if isinstance(decoded, dict):
+        return {"batchItemFailures": decoded.get("batchItemFailures")}
+    return None
+
+
+def _marshal(value: object) -> object:
+    if isinstance(value, decimal.Decimal):
+        return float(value)
+    if isinstance(value, bytes):
+        return value.decode()
+    raise TypeError(f"the handler returned a {type(value).__name__}, which JSON cannot hold")
+
+
+def _failure(error: BaseException) -> dict[str, object]:
+    """Print an error's traceback without the frames of this file and of the import system."""
+    trace = error.__traceback__
+    while trace and (
+        trace.tb_frame.f_code.co_filename == __file__
+        or "importlib" in trace.tb_frame.f_code.co_filename
+    ):
+        trace = trace.tb_next
+    traceback.print_exception(type(error), error, trace)
+    return {"error": error_line(error).encode(errors="replace").decode()}
+
+
+def _import(name: str) -> Callable[[Any, Context], object]:
+    module, _, function = name.replace("/", ".").rpartition(".")
+    handler: Callable[[Any, Context], object] = getattr(
+        importlib.import_module(module), function
+    )
+    if not callable(handler):
+        raise TypeError(f"{name} is not a function")
+    return handler
+
+
+def _confine(lifeline: int, memory_mb: int) -> None:
+    """Make sure that this process ends with its node, and cannot take the node's memory."""
+    # The kernel kills the process group when the pipe closes, even if the handler holds the GIL.
+    fcntl.fcntl(lifeline, fcntl.F_SETOWN, -os.getpid())
+    if hasattr(fcntl, "F_SETSIG"):
+        fcntl.fcntl(lifeline, fcntl.F_SETSIG, signal.SIGKILL)
+    fcntl.fcntl(lifeline, fcntl.F_SETFL, os.O_ASYNC)
+    # The node measures resident memory now and then. This stops a sudden leak in between, and
+    # leaves room for stacks and arenas that are reserved but never touched.
+    most_bytes = (2 * memory_mb + 2_048) << 20
+    with contextlib.suppress(OSError, ValueError):
+        resource.setrlimit(resource.RLIMIT_DATA, (most_bytes, most_bytes))
+    with contextlib.suppress(OSError), open("/proc/self/oom_score_adj", "w") as score:
+        score.write("1000")
+
+
+def _stop_at_network(event: str, _: object) -> None:
+    """End a check whose import starts to use the network: the ring is not running yet."""
+    if event in ("socket.connect", "socket.getaddrinfo", "socket.gethostbyname"):
+        os._exit(0)
+
+
+def _prepare(folder: str) -> None:
+    sys.path[0] = folder
+    sys.dont_write_bytecode = True  # A cached file misses a second edit within one second.
+    logging.basicConfig(format="[%(levelname)s] %(message)s")
+
+
+def check(settings: dict[str, Any]) -> None:
+    """Import the handler; if that fails, print the traceback and exit with 1."""
+    _prepare(settings["folder"])
+    sys.addaudithook(_stop_at_network)
+    try:
+        _import(settings["handler"])
+    except BaseException as error:  # noqa: BLE001
+        _failure(error)
+        os._exit(1)
+    os._exit(0)  # The handler's threads must not keep it alive.
+
+
+def serve(settings: dict[str, Any]) -> None:
+    link = socket.socket(fileno=settings["link"])
+    link.set_inheritable(False)
+    incoming = link.makefile("rb")
+    _confine(settings["lifeline"], settings["memory_mb"])
+    _prepare(settings["folder"])
+
+    def send(message: dict[str, object]) -> None:
+        data = json.dumps(message).encode()
+        link.sendall(len(data).to_bytes(SIZE_BYTES, "big") + data)
+
+    sources = Sources()
+    try:
+        handler = _import(settings["handler"])
+    except BaseException as error:  # noqa: BLE001
+        send(_failure(error))
+        return
+    sources.note_imports()
+    send({"ready": True})
+    is_first = True  # The first call always runs, so that constant edits cannot starve it.
+    while size := incoming.read(SIZE_BYTES):
+        call = json.loads(incoming.read(int.from_bytes(size, "big")))
+        if not is_first and sources.have_changed():
+            send({"stale": True})
+            return
+        is_first = False
+        limits = settings["memory_mb"], call["id"], settings["timeout_s"]
+        context = Context(settings["name"], settings["arn"], *limits)
+        try:
+            answer: dict[str, object] = {"value": response_of(handler(call["event"], context))}
+        except BaseException as error:  # noqa: BLE001
+            answer = _failure(error)
+        sources.note_imports()
+        send(answer)
+
+
+if __name__ == "__main__":
+    {"check": check, "serve": serve}[sys.argv[1]](json.loads(sys.argv[2]))

@@ -1,0 +1,28 @@
+"""Starts the functions of a node's settings; the node imports this only if it has any."""
+
+import asyncio
+from collections.abc import Mapping
+from functools import partial
+
+from anel.config import NodeConfig
+from anel.env import Address, address_text
+from anel.functions.runner import Runner
+from anel.runtime.functions.processes import Processes
+
+
+def start_functions(
+    runner: Runner, config: NodeConfig, aws: Address, loop: asyncio.AbstractEventLoop
+) -> None:
+    """Give each function its processes, whose SDKs use the node's AWS port at `aws`."""
+    endpoint = _endpoint_variables(config, aws)
+    for name, function in config.functions.items():
+        runner.add(name, function, partial(Processes, loop, name, function, endpoint))
+
+
+def _endpoint_variables(config: NodeConfig, aws: Address) -> Mapping[str, str]:
+    # The certificate names the host as it is advertised.
+    address = config.advertise.get("aws") or address_text(aws)
+    if config.tls.for_clients != "required":
+        return {"AWS_ENDPOINT_URL": f"http://{address_text(aws)}"}
+    trust = {"AWS_CA_BUNDLE": config.tls.ca} if config.tls.ca else {}
+    return {"AWS_ENDPOINT_URL": f"https://{address}", **trust}

@@ -1,0 +1,293 @@
+"""The processes of one function: started on demand, kept warm, and killed when they misbehave.
+
+Each runs one call at a time. Whatever it does, the node only reads a socket and a pipe without
+blocking, at a bounded rate. A process is no sandbox, though: it runs as the node's user.
+"""
+
+import asyncio
+import contextlib
+import os
+import signal
+import socket
+import subprocess
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from anel.env import Callback
+from anel.function_config import FunctionConfig
+from anel.functions.function import Output, Result
+from anel.limits import FUNCTION_IMPORT_S_MAX, FUNCTION_RESPONSE_BYTES_MAX
+from anel.runtime.functions import launch
+from anel.runtime.functions.child import SIZE_BYTES
+
+_READ_BYTES = 1 << 16  # What a pipe holds.
+_OUTPUT_PAUSE_S = (
+    0.02  # Between reads, so a handler that prints over 3 MB a second has to wait.
+)
+_MEMORY_EVERY_S = 0.25
+_REAP_EVERY_S = 0.005
+_SPARE_IDLE_S = 60  # Then an idle process ends, unless it is its function's last one.
+
+
+@dataclass(eq=False)
+class _Call:
+    message: bytes
+    done: Callable[[Result], None]
+
+
+class _Process:
+    """One process with its group. It is among its pool's `idle` ones between calls."""
+
+    def __init__(self, pool: "Processes") -> None:
+        self.call: _Call | None = None
+        self._pool = pool
+        self._loop = pool.loop
+        self._is_ready = False
+        self._is_over = False
+        self._input = bytearray()
+        self._unsent = bytearray()
+        self._line = b""
+        self._timers: dict[str, asyncio.TimerHandle] = {}
+        with contextlib.ExitStack() as ours, contextlib.ExitStack() as theirs:
+            self._link, link = socket.socketpair()
+            ours.enter_context(self._link)
+            theirs.enter_context(link)
+            self._printed, output = _pipe(ours, theirs)
+            lifeline, _ = _pipe(theirs, ours)
+            self._popen = subprocess.Popen(
+                launch.command(
+                    "serve", pool.name, pool.config, link=link.fileno(), lifeline=lifeline
+                ),
+                cwd=pool.config.folder,
+                env=pool.environment,
+                pass_fds=(link.fileno(), lifeline),
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+                start_new_session=True,
+            )
+            self._descriptors = ours.pop_all()
+        self._link.setblocking(False)
+        os.set_blocking(self._printed, False)
+        self._loop.add_reader(self._link, self._on_readable)
+        self._loop.add_reader(self._printed, self._on_output)
+        too_slow = f"the import has not ended after {FUNCTION_IMPORT_S_MAX} s"
+        self._after("deadline", FUNCTION_IMPORT_S_MAX, partial(self.end, too_slow))
+        self._after("memory", _MEMORY_EVERY_S, self._watch_memory)
+
+    def run(self, call: _Call) -> None:
+        self.call = call
+        if self._is_ready:
+            timeout_s = self._pool.config.timeout_s
+            late = f"Task timed out after {timeout_s:.2f} seconds"
+            self._after("deadline", timeout_s, partial(self.end, late))
+            self._unsent += len(call.message).to_bytes(SIZE_BYTES, "big") + call.message
+            self._on_writable()
+
+    def end(self, error: str | None = None) -> None:
+        """Kill the group. Its call fails with `error`, or else with how the process has ended."""
+        if self._is_over:
+            return
+        self._is_over = True
+        with contextlib.suppress(
+            OSError
+        ):  # It has not been reaped, so the id is still its own.
+            os.killpg(self._popen.pid, signal.SIGKILL)
+        self._read_output(to_end=True)
+        for timer in self._timers.values():
+            timer.cancel()
+        self._loop.remove_reader(self._link)
+        self._loop.remove_writer(self._link)
+        self._loop.remove_reader(self._printed)
+        self._descriptors.close()
+        self._pool.retire(self)
+        self._reap(error)
+
+    def close(self) -> None:
+        """Kill it and wait for that, since the event loop may be about to stop."""
+        self.call = None
+        self.end()
+        self._popen.wait()
+        for timer in self._timers.values():
+            timer.cancel()
+
+    def _reap(self, error: str | None) -> None:
+        status = self._popen.poll()
+        if status is None:  # Waiting would block the node while the kernel frees the memory.
+            self._after("reap", _REAP_EVERY_S, partial(self._reap, error))
+            return
+        self._pool.forget(self)
+        if self.call is not None:
+            how = f"signal {-status}" if status < 0 else f"exit status {status}"
+            self.call.done(Result(error=error or f"the function's process has ended: {how}"))
+        elif error:
+            self._pool.output.add(f"[anel] {error}")
+
+    def _on_writable(self) -> None:
+        try:
+            while self._unsent:
+                del self._unsent[: self._link.send(self._unsent)]
+        except BlockingIOError:
+            self._loop.add_writer(self._link, self._on_writable)
+            return
+        except OSError:
+            self._unsent.clear()  # The reader learns of it too.
+        self._loop.remove_writer(self._link)
+
+    def _on_readable(self) -> None:
+        try:
+            data = self._link.recv(_READ_BYTES)
+        except BlockingIOError:
+            return
+        except OSError:
+            data = b""
+        if not data:
+            self.end()
+            return
+        self._input += data
+        size = int.from_bytes(self._input[:SIZE_BYTES], "big")
+        if size > FUNCTION_RESPONSE_BYTES_MAX:
+            self.end(f"the response has more than {FUNCTION_RESPONSE_BYTES_MAX} bytes")
+        elif len(self._input) >= SIZE_BYTES + size:
+            data, self._input = bytes(self._input[SIZE_BYTES:]), bytearray()
+            try:
+                message = msgspec.json.decode(data, type=dict[str, Any])
+            except (msgspec.MsgspecError, RecursionError, UnicodeError):
+                self.end("the response is not valid JSON")
+            else:
+                self._on_message(message)
+
+    def _on_message(self, message: dict[str, Any]) -> None:
+        call, error = self.call, str(message.get("error", ""))
+        if call is None:
+            self.end("the function's process has answered twice")
+        elif not self._is_ready and error:
+            self.end(f"cannot import {self._pool.config.handler}: {error}")
+        elif not self._is_ready:
+            self._is_ready = True
+            self.run(call)
+        elif "stale" in message:
+            self.call = None
+            self.end()
+            self._pool.output.add("[anel] the code has changed, and is loaded again")
+            self._pool.start(call)
+        else:
+            self.call = None
+            self._read_output(to_end=True)
+            self._after("deadline", _SPARE_IDLE_S, partial(self._pool.end_if_spare, self))
+            self._pool.idle.append(self)
+            call.done(Result(message.get("value"), error))
+
+    def _on_output(self) -> None:
+        self._loop.remove_reader(self._printed)
+        if self._read_output(to_end=False):
+            resume = partial(self._loop.add_reader, self._printed, self._on_output)
+            self._after("output", _OUTPUT_PAUSE_S, resume)
+
+    def _read_output(self, *, to_end: bool) -> bool:
+        """Pass on what was printed, with `to_end` even half a line; return False at its end."""
+        try:
+            data = os.read(self._printed, _READ_BYTES)
+            is_open = bool(data)
+        except BlockingIOError:
+            data, is_open = b"", True
+        text, _, self._line = (self._line + data).rpartition(b"\n")
+        if self._line and (to_end or len(self._line) >= _READ_BYTES):
+            text, self._line = (text + b"\n" if text else b"") + self._line, b""
+        self._pool.output.add(text.decode(errors="replace"))
+        return is_open
+
+    def _watch_memory(self) -> None:
+        most_mb = self._pool.config.memory_mb
+        if (used_mb := _resident_bytes(self._popen.pid) >> 20) > most_mb:
+            self.end(f"the function's process used {used_mb} MB, and memory_mb is {most_mb}")
+        else:
+            self._after("memory", _MEMORY_EVERY_S, self._watch_memory)
+
+    def _after(self, name: str, delay_s: float, callback: Callback) -> None:
+        if name in self._timers:
+            self._timers[name].cancel()
+        self._timers[name] = self._loop.call_later(delay_s, callback)
+
+
+class Processes:
+    """Implements `Invoker`; the function's `concurrency` bounds the number of processes.
+
+    Args:
+        endpoint: The variables that send AWS's SDKs to this node.
+    """
+
+    def __init__(
+        self,
+        loop: asyncio.AbstractEventLoop,
+        name: str,
+        config: FunctionConfig,
+        endpoint: Mapping[str, str],
+        output: Output,
+    ) -> None:
+        self.loop = loop
+        self.name = name
+        self.config = config
+        self.environment = launch.environment(name, config, endpoint)
+        self.output = output
+        self.idle: list[_Process] = []
+        self._all: list[_Process] = []
+
+    def invoke(self, request_id: str, event: bytes, done: Callable[[Result], None]) -> Callback:
+        call = _Call(msgspec.json.encode({"id": request_id, "event": msgspec.Raw(event)}), done)
+        self.start(call)
+        return partial(self._abandon, call)
+
+    def close(self) -> None:
+        for process in list(self._all):
+            process.close()
+
+    def start(self, call: _Call) -> None:
+        if self.idle:
+            self.idle.pop().run(call)
+            return
+        try:
+            self._all.append(process := _Process(self))
+        except OSError as error:
+            call.done(Result(error=f"cannot start the function's process: {error}"))
+        else:
+            process.run(call)
+
+    def end_if_spare(self, process: _Process) -> None:
+        if len(self._all) > 1:
+            process.end()
+
+    def retire(self, process: _Process) -> None:
+        if process in self.idle:
+            self.idle.remove(process)
+
+    def forget(self, process: _Process) -> None:
+        self._all.remove(process)
+
+    def _abandon(self, call: _Call) -> None:
+        for process in list(self._all):
+            if process.call is call:
+                process.call = None
+                process.end("a call was abandoned, since this node gave up its source")
+
+
+def _pipe(reader: contextlib.ExitStack, writer: contextlib.ExitStack) -> tuple[int, int]:
+    """Make a pipe, each of whose ends is closed by its stack."""
+    ends = os.pipe()
+    reader.callback(os.close, ends[0])
+    writer.callback(os.close, ends[1])
+    return ends
+
+
+def _resident_bytes(pid: int) -> int:
+    """Return 0 where the system does not tell."""
+    try:
+        pages = int(Path(f"/proc/{pid}/statm").read_bytes().split()[1])
+    except (OSError, IndexError, ValueError):
+        return 0
+    return pages * os.sysconf("SC_PAGE_SIZE")

@@ -1,0 +1,73 @@
+"""Functions whose handlers run in a test's own process, where mocks and breakpoints work."""
+
+import json
+import threading
+import traceback
+from collections.abc import Callable
+from functools import partial
+from typing import Any, TypeAlias
+
+from anel.env import Callback
+from anel.function_config import FunctionConfig
+from anel.functions.function import Result
+from anel.runtime.functions.child import Context, error_line, response_of
+from anel.runtime.functions.launch import arn_of
+
+Handler: TypeAlias = Callable[[Any, Any], object]
+
+
+class LocalFunction:
+    """What `anel_aws.function()` returns.
+
+    Attributes:
+        events: Those of all calls so far, retries included.
+        errors: What the handler has raised.
+    """
+
+    def __init__(self, name: str, config: FunctionConfig, handler: Handler) -> None:
+        self.name = name
+        self.config = config
+        self.events: list[dict[str, Any]] = []
+        self.errors: list[BaseException] = []
+        self._handler = handler
+
+    @property
+    def records(self) -> list[dict[str, Any]]:
+        """The records of all events, in the order of the calls."""
+        return [record for event in self.events for record in event["Records"]]
+
+    def call(self, request_id: str, event: bytes) -> Result:
+        config = self.config
+        arn = arn_of(self.name, config)
+        context = Context(self.name, arn, config.memory_mb, request_id, config.timeout_s)
+        self.events.append(json.loads(event))
+        try:
+            return Result(response_of(self._handler(json.loads(event), context)))
+        except BaseException as error:  # noqa: BLE001 - Also `pytest.fail`.
+            self.errors.append(error)
+            traceback.print_exception(error)  # pytest shows it if the test fails.
+            return Result(error=error_line(error))
+
+
+class Threads:
+    """Implements `Invoker` with a thread for each call, which no timeout ends.
+
+    Args:
+        post: Runs a callback on the node's loop, from any thread.
+    """
+
+    def __init__(self, function: LocalFunction, post: Callable[[Callback], None]) -> None:
+        self._function = function
+        self._post = post
+
+    def invoke(self, request_id: str, event: bytes, done: Callable[[Result], None]) -> Callback:
+        def run() -> None:
+            self._post(partial(done, self._function.call(request_id, event)))
+
+        threading.Thread(
+            target=run, name=f"function {self._function.name}", daemon=True
+        ).start()
+        return lambda: None
+
+    def close(self) -> None:
+        """A thread cannot be ended; its result is dropped."""
