@@ -377,6 +377,22 @@ KAFKA_PARTITIONS_MAX = 100_000  # Of all topics: one response lists them all.
 KAFKA_SETTING_CHARS_MAX = 256  # Of a value, so that all topics fit into one program.
 KAFKA_TOPIC_CACHE_MS_MAX = 600_000  # A node serves a topic this long without the catalog.
 
+# Kafka's groups and transactions. A number without a reason is the default of Kafka's broker.
+KAFKA_ID_BYTES_MAX = 1_024  # Of a group id or a transactional id, which is part of every key.
+KAFKA_GROUP_MEMBERS_MAX = 1_000  # Each program reads the head, which has 100 bytes for each.
+KAFKA_GROUP_BYTES_MAX = 8 * MIB  # Of all subscriptions, and of all assignments: one program's.
+KAFKA_GROUP_PROTOCOLS_MAX = 16  # That one member offers; clients have up to four.
+KAFKA_GROUP_NAME_CHARS_MAX = 249  # Of an instance id or a protocol, as clients check.
+KAFKA_GROUP_KEPT_MS = 7 * 86_400_000  # With its offsets, after its last member or commit.
+KAFKA_SESSION_MS_MIN = 6_000
+KAFKA_SESSION_MS_MAX = 1_800_000
+KAFKA_OFFSET_METADATA_BYTES_MAX = 4_096
+KAFKA_OFFSETS_SLICE = 512  # That one program reads or writes: about 5 ms.
+KAFKA_TRANSACTION_MS_MAX = 900_000
+KAFKA_TRANSACTION_PARTITIONS_MAX = 2_048  # Of one transaction; its offsets are one row.
+KAFKA_TRANSACTIONAL_ID_KEPT_MS = 7 * 86_400_000
+KAFKA_OPEN_TRANSACTIONS_MAX = 1_000  # In one partition, whose head lists them; more wait.
+
 # Functions. A number without a reason is Lambda's own quota.
 FUNCTION_TIMEOUT_S_MAX = 900
 FUNCTION_IMPORT_S_MAX = 60  # Large libraries take many seconds on a busy machine.

@@ -228,10 +228,14 @@ register(
         evaluators={
             "KAFKA_LOG": "anel.doors.kafka.logs.evaluator:evaluate",
             "KAFKA_TOPICS": "anel.doors.kafka.topics.evaluator:evaluate",
+            "KAFKA_GROUP": "anel.doors.kafka.groups.evaluator:evaluate",
+            "KAFKA_TRANSACTION": "anel.doors.kafka.transactions.record:evaluate",
         },
         due_rows={
             "anel_kafka.logs": "anel.doors.kafka.logs.upkeep:clean_overdue",
             "anel_kafka.topics": "anel.doors.kafka.topics.catalog:finish_overdue",
+            "anel_kafka.groups": "anel.doors.kafka.transactions.upkeep:clean_group",
+            "anel_kafka.transactions": "anel.doors.kafka.transactions.upkeep:recover_transaction",
         },
         metrics={
             "anel_kafka_produced_records_total": "Records acknowledged to Kafka producers.",

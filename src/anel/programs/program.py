@@ -34,8 +34,10 @@ class Language(IntEnum):
     QUEUE = 10  # The queues of SQS; since `Feature.QUEUES`, like the next.
     AWS_DOCUMENT = 11  # The list of queues, and the topics of SNS.
     KAFKA_LOG = 13  # The logs of topics; since `Feature.KAFKA`, like all of its languages.
+    KAFKA_GROUP = 14  # Consumer groups.
     DYNAMODB_TOKEN = 15  # Idempotency tokens of DynamoDB's transactions.
     TRANSACTION = 16  # The steps of a transaction over several partitions.
+    KAFKA_TRANSACTION = 17  # The records of Kafka's transactional ids.
     RESP_FUNCTIONS = 18  # Redis's libraries of functions; since `Feature.RESP_FUNCTIONS`.
     KAFKA_TOPICS = 19  # The catalog of topics.
     EXTERNAL = 255  # Reserved for a door that is registered from outside this package.

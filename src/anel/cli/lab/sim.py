@@ -59,6 +59,7 @@ class SimOptions:
     buckets: bool = False
     dynamodb: bool = False
     queues: bool = False
+    kafka: bool = False
     shrink: bool = False
     plays: int = PLAYS_MAX
     steps: tuple[int, ...] | None = None

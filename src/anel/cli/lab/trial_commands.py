@@ -110,6 +110,11 @@ def _steps(_context: object, _option: object, text: str | None) -> tuple[int, ..
     help="Clients use SQS and SNS, which must keep every message and the order of FIFO groups.",
 )
 @click.option(
+    "--kafka",
+    is_flag=True,
+    help="Clients use Kafka's producers, groups and transactions, and copy a topic exactly once.",
+)
+@click.option(
     "--shrink",
     is_flag=True,
     help=("Shrink a failing run to fewer steps and show what happens in it."),

@@ -10,9 +10,11 @@ from anel.data.schema.schema import KAFKA
 from anel.doors.kafka.cluster import DOOR, Cluster
 from anel.doors.kafka.codec import Api, Message
 from anel.doors.kafka.errors import Code, KafkaError
+from anel.doors.kafka.groups.store import Groups
 from anel.doors.kafka.logs.access import Logs
 from anel.doors.kafka.news import News
 from anel.doors.kafka.topics.catalog import Catalog
+from anel.doors.kafka.transactions.coordinator import Coordinator
 from anel.doors.kit.door import Host
 from anel.doors.kit.ring import Ring
 from anel.env import Callback
@@ -43,6 +45,8 @@ class Broker:
         self.news = News(backend)
         self.topics = Catalog(self.ring, self.news, host.draw)
         self.logs = Logs(self.ring, self.news)
+        self.groups = Groups(self.ring, self.news.notify)
+        self.transactions = Coordinator(self.ring, self.news.notify)
         self.handlers: dict[int, Handler] = {}
         self.counts = Counter[str]()
         self._last_refusal = ""

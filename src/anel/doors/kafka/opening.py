@@ -15,7 +15,9 @@ from anel.doors.kafka.apis import (
 )
 from anel.doors.kafka.broker import Broker
 from anel.doors.kafka.cluster import DOOR
+from anel.doors.kafka.groups import admin_requests, member_requests, offset_requests
 from anel.doors.kafka.session import KafkaSession
+from anel.doors.kafka.transactions import requests as transaction_requests
 from anel.doors.kit.door import Host, OpenDoor
 from anel.limits import KAFKA_CONNECTIONS_MAX
 from anel.registry import DOORS
@@ -30,6 +32,10 @@ HANDLERS = [
     *topics.HANDLERS,
     *configs.HANDLERS,
     *inventory.HANDLERS,
+    *member_requests.HANDLERS,
+    *offset_requests.HANDLERS,
+    *admin_requests.HANDLERS,
+    *transaction_requests.HANDLERS,
 ]
 
 

@@ -1,8 +1,9 @@
-"""InitProducerId for idempotent producers. An id is drawn at random, so no node keeps a counter."""
+"""InitProducerId. An id is drawn at random, so no node keeps a counter."""
 
-from anel.doors.kafka.broker import Broker, Call, Handler
+from anel.doors.kafka.broker import Broker, Call
 from anel.doors.kafka.codec import Api, Message
-from anel.doors.kafka.errors import Code, KafkaError
+from anel.doors.kafka.errors import Code
+from anel.doors.kafka.transactions.requests import fencing_handler, init_transactional
 from anel.security.permissions import Permission
 
 INIT_PRODUCER_ID = Api(
@@ -31,10 +32,10 @@ def new_producer_id(broker: Broker) -> int:
 
 
 async def init_producer_id(call: Call, request: Message) -> Message:
-    call.require(Permission.MODIFY, Code.CLUSTER_AUTHORIZATION_FAILED)
     if request["transactional_id"] is not None:
-        raise KafkaError(Code.INVALID_REQUEST)
+        return await init_transactional(call, request, new_producer_id(call.broker))
+    call.require(Permission.MODIFY, Code.CLUSTER_AUTHORIZATION_FAILED)
     return {"producer_id": new_producer_id(call.broker), "producer_epoch": 0}
 
 
-HANDLERS = [Handler(INIT_PRODUCER_ID, init_producer_id, Code.COORDINATOR_NOT_AVAILABLE)]
+HANDLERS = [fencing_handler(INIT_PRODUCER_ID, init_producer_id, 4)]

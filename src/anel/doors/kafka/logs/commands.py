@@ -9,6 +9,7 @@ from typing import TypeAlias
 import msgspec
 
 from anel.doors.kafka.errors import KafkaError
+from anel.doors.kafka.transactions.participant import Decision, TransactionRef
 
 
 class Policy(msgspec.Struct, frozen=True, array_like=True):
@@ -129,8 +130,26 @@ class EndCompaction(msgspec.Struct, frozen=True, array_like=True, tag=8):
     has_tombstones: bool
 
 
+class OpenTransaction(msgspec.Struct, frozen=True, array_like=True, tag=20):
+    transaction: TransactionRef
+
+
+class CloseTransaction(msgspec.Struct, frozen=True, array_like=True, tag=21):
+    decision: Decision
+
+
 Command: TypeAlias = (
-    Append | Read | Describe | Search | Configure | Truncate | Trim | Rewrite | EndCompaction
+    Append
+    | Read
+    | Describe
+    | Search
+    | Configure
+    | Truncate
+    | Trim
+    | Rewrite
+    | EndCompaction
+    | OpenTransaction
+    | CloseTransaction
 )
 READ_ONLY = (Read, Describe, Search)
 
@@ -144,6 +163,7 @@ class Reply(msgspec.Struct, array_like=True):
         stable: The first offset of the oldest open transaction, or else `end`.
         aborted: The producer and first offset of each aborted transaction among `records`.
         is_unfinished, compaction: After `Trim`: more is left to remove; a compaction is due.
+        overdue: After `Trim`: the open transactions that should have been closed by now.
     """
 
     code: int = 0
@@ -158,6 +178,7 @@ class Reply(msgspec.Struct, array_like=True):
     aborted: list[tuple[int, int]] = []
     is_unfinished: bool = False
     compaction: Compaction | None = None
+    overdue: list[TransactionRef] = []
 
     def checked(self) -> "Reply":
         """Return the reply, or raise the `KafkaError` that it holds."""

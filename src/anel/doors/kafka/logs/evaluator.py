@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from anel.derived.due_index import NEVER_MS
 from anel.doors.kafka.errors import Code, KafkaError
-from anel.doors.kafka.logs import commands, retention
+from anel.doors.kafka.logs import commands, retention, transactions
 from anel.doors.kafka.logs.commands import Command, Reply
 from anel.doors.kafka.logs.log import Log
 from anel.doors.kafka.logs.rows import DELETED, DUE, HEAD, Head, LogRows
@@ -47,7 +47,14 @@ def _run(log: Log, command: Command) -> Reply:
         case commands.Append():
             return log.append(command)
         case commands.Read():
-            return log.read(command)
+            reply = log.read(command)
+            if command.is_committed and head.last_abort >= command.offset:
+                reply.aborted = transactions.aborted_among(log, reply.records)
+            return reply
+        case commands.OpenTransaction(transaction):
+            transactions.open_transaction(log, transaction)
+        case commands.CloseTransaction(decision):
+            transactions.close_transaction(log, decision)
         case commands.Search():
             return log.search(command)
         case commands.Describe():
@@ -55,12 +62,15 @@ def _run(log: Log, command: Command) -> Reply:
         case commands.Configure(policy):
             log.adopt(policy)
             if head.policy.is_deleted:
+                head.transactions.clear()
                 retention.truncate(log, -1)
         case commands.Truncate(offset):
             retention.truncate(log, offset)
         case commands.Trim():
             head.due_ms = _SPENT
-            return retention.trim(log)
+            reply = retention.trim(log)
+            reply.overdue = transactions.overdue(log)
+            return reply
         case commands.Rewrite():
             retention.rewrite(log, command)
         case commands.EndCompaction():
@@ -73,6 +83,8 @@ def _save(log: Log) -> None:
     """Write the head, whose timestamp so stays above all others, and the due row if it is late."""
     head, rows = log.head, log.rows
     due_ms = retention.next_due_ms(head, log.now_ms)
+    for transaction in head.transactions.values():
+        due_ms = min(transaction.ref.overdue_ms, NEVER_MS if due_ms is None else due_ms)
     if due_ms is not None:
         due_ms = min(max(due_ms, log.now_ms + _UPKEEP_DELAY_MS), NEVER_MS)
     if head.due_ms == _SPENT or (due_ms is not None and due_ms < (head.due_ms or _SPENT)):

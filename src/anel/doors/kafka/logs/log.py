@@ -6,7 +6,15 @@ from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.logs import batches
 from anel.doors.kafka.logs.batches import Header
 from anel.doors.kafka.logs.commands import Append, Policy, Read, Reply, Search
-from anel.doors.kafka.logs.rows import Head, LogRows, Mark, Writer, mark_row, writer_row
+from anel.doors.kafka.logs.rows import (
+    Head,
+    LogRows,
+    Mark,
+    OpenTransaction,
+    Writer,
+    mark_row,
+    writer_row,
+)
 from anel.limits import KAFKA_PRODUCER_EXPIRY_MS, KAFKA_SLICE_BATCHES, KAFKA_SLICE_BYTES
 
 _RECENT_BATCHES = 5  # As many as an idempotent producer has in flight.
@@ -31,15 +39,14 @@ class Log:
 
     def append(self, command: Append) -> Reply:
         header = batches.header_of(command.batch)
-        if header.attributes & batches.TRANSACTIONAL:
-            raise KafkaError(
-                Code.INVALID_TXN_STATE, "the producer has no open transaction here"
-            )
+        transaction = self._transaction_of(header)
         if header.producer_id >= 0:
             earlier_offset = self._note_sequence(header, may_begin=command.may_begin)
             if earlier_offset is not None:
                 return Reply(offset=earlier_offset)
         self.adopt(command.policy)
+        if transaction is not None and transaction.first_offset is None:
+            transaction.first_offset = self.head.end
         return Reply(offset=self.store(header, command.batch))
 
     def store(self, header: Header, batch: bytes) -> int:
@@ -59,6 +66,21 @@ class Log:
         head.greatest_ms = max(head.greatest_ms, header.max_timestamp)
         self.rows.put_batch(head.end - 1, self.now_ms, *batches.placed(batch, offset))
         return offset
+
+    def _transaction_of(self, header: Header) -> OpenTransaction | None:
+        """Return the open transaction that a batch belongs to; raise if it may not be appended."""
+        transaction = self.head.transactions.get(header.producer_id)
+        if not header.attributes & batches.TRANSACTIONAL:
+            if transaction is None:
+                return None
+            raise KafkaError(Code.INVALID_TXN_STATE, "the producer is in a transaction here")
+        if transaction is not None and transaction.ref.epoch == header.producer_epoch:
+            return transaction
+        writer = self.rows.get(writer_row(header.producer_id), Writer)
+        epoch = max(transaction.ref.epoch if transaction else 0, writer.epoch if writer else 0)
+        if header.producer_epoch < epoch:
+            raise KafkaError(Code.INVALID_PRODUCER_EPOCH, "the producer has been fenced")
+        raise KafkaError(Code.INVALID_TXN_STATE, "the producer has no open transaction here")
 
     def _note_sequence(self, header: Header, *, may_begin: bool) -> int | None:
         """Record a producer's next batch; for a repeated one, return the offset that it got."""

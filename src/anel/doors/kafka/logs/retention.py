@@ -36,7 +36,7 @@ def trim(log: Log) -> Reply:
         if budget <= 0:
             break
         budget -= weight(len(batch.data))
-        log.rows.delete_batch(batch.header.last_offset)
+        log.rows.delete_batch(batch.header)
         head.trimmed = batch.header.last_offset + 1
         head.size_bytes -= len(batch.data)
         if head.trimmed <= head.dirty:
@@ -125,7 +125,7 @@ def rewrite(log: Log, command: Rewrite) -> None:
         if new:
             log.rows.put_batch(last_offset, old.appended_ms, new)
         else:
-            log.rows.delete_batch(last_offset)
+            log.rows.delete_batch(old.header)
 
 
 def end_compaction(log: Log, command: EndCompaction) -> None:

@@ -2,12 +2,13 @@
 
 ::
 
+    abort, producer, at  the first offset and the marker of an aborted transaction
     batch, last offset   the time of its append, then the batch as it came, with its offset set
     mark, number         an offset, and the greatest timestamp before it; for searches by time
     writer, producer     the epoch and the last five batches of an idempotent producer; expires
     deleted              stands in for the head of a deleted log, until no node has it cached
     head                 the log's bounds and counters
-    due                  due when there are batches to remove or to compact
+    due                  due when there are batches to remove or to compact, or a transaction is overdue
 
 A batch is keyed by its last offset, so the one around any offset is the first row of a forward
 scan. The head sorts behind the rows that it counts, so that a restore brings it after them.
@@ -22,7 +23,8 @@ from anel.data import row
 from anel.doors.kafka.logs import batches
 from anel.doors.kafka.logs.batches import Header
 from anel.doors.kafka.logs.commands import Policy
-from anel.doors.kit.object_rows import ObjectRows, suffix_of
+from anel.doors.kafka.transactions.participant import TransactionRef
+from anel.doors.kit.object_rows import ObjectRows, object_in, suffix_of
 from anel.limits import KAFKA_SKIPPED_ROWS_MAX
 from anel.programs.program import Moment
 from anel.programs.rows import ManyDeletedError, Rows
@@ -34,6 +36,10 @@ _TIME_AT = row.HEADER_SIZE + len(_SHAPE) + 4
 _BATCH_AT = _TIME_AT + 8
 
 DELETED, HEAD, DUE = suffix_of(b"x"), suffix_of(b"y"), suffix_of(b"z")
+
+
+def abort_row(producer_id: int, marker: int) -> bytes:
+    return suffix_of(b"a%016x%016x" % (producer_id, marker))
 
 
 def batch_row(last_offset: int) -> bytes:
@@ -49,6 +55,16 @@ def writer_row(producer_id: int) -> bytes:
 
 
 _OFFSET_AT = batch_row(0).index(b"0" * 16)
+
+
+class OpenTransaction(msgspec.Struct, array_like=True):
+    ref: TransactionRef
+    first_offset: int | None = None
+
+
+class Abort(NamedTuple):
+    first_offset: int
+    marker: int
 
 
 class Head(msgspec.Struct, array_like=True):
@@ -68,6 +84,8 @@ class Head(msgspec.Struct, array_like=True):
         clean_bytes: Of the batches before it.
         tombstones_before, tombstones_ms: Compaction may remove the null values before this
             offset at this time; the offset is 0 if there are none.
+        transactions: The open ones, by producer id.
+        last_abort: The offset of the latest marker that has aborted any records.
     """
 
     policy: Policy = Policy()
@@ -88,11 +106,16 @@ class Head(msgspec.Struct, array_like=True):
     clean_bytes: int = 0
     tombstones_before: int = 0
     tombstones_ms: int = 0
+    transactions: dict[int, OpenTransaction] = {}
+    last_abort: int = -1
 
     @property
     def stable(self) -> int:
         """The end of the log for consumers that read only committed records."""
-        return self.end
+        if not self.transactions:
+            return self.end
+        firsts = (each.first_offset for each in self.transactions.values())
+        return max(self.start, min((at for at in firsts if at is not None), default=self.end))
 
 
 class Mark(NamedTuple):
@@ -105,10 +128,12 @@ class Writer(msgspec.Struct, array_like=True):
 
     Attributes:
         recent: The first sequence, last sequence and base offset of its latest batches.
+        closed: The number of its last transaction that has ended here.
     """
 
     epoch: int
     recent: list[tuple[int, int, int]] = []
+    closed: int = 0
 
 
 class StoredBatch(NamedTuple):
@@ -149,6 +174,16 @@ class LogRows(ObjectRows):
         else:
             yield end
 
+    def next_abort(self, producer_id: int, offset: int) -> Abort | None:
+        """Return a producer's first abort whose marker is at an offset or behind it.
+
+        Raises:
+            ManyDeletedError: That abort has been removed.
+        """
+        bounds = abort_row(producer_id, offset), abort_row(producer_id + 1, 0)
+        _, raw = next(self._rows.scan(*bounds, deleted_max=0), (b"", b""))
+        return object_in(raw, Abort, self._moment.now_ms)
+
     def put_batch(
         self, last_offset: int, appended_ms: int, *pieces: bytes | memoryview
     ) -> None:
@@ -156,7 +191,11 @@ class LogRows(ObjectRows):
         raw = row.simple_row(_SHAPE, self._moment.timestamp, [value])
         self._batches[batch_row(last_offset)] = raw
 
-    def delete_batch(self, last_offset: int) -> None:
+    def delete_batch(self, header: Header) -> None:
+        last_offset = header.last_offset
+        abort = abort_row(header.producer_id, last_offset)
+        if header.attributes & batches.CONTROL and self.get(abort, Abort) is not None:
+            self.delete(abort)
         # The cell's tombstone replaces the value at once; a deletion alone keeps it until a purge.
         now = self._moment.timestamp
         entries = [row.row_deletion(now, now), row.tombstone(_CELL, now, now)]

@@ -1,4 +1,4 @@
-"""What the sweeper does with a log that is due: it trims the log, and then compacts it.
+"""What the sweeper does with a log that is due: trim it, close overdue transactions, compact it.
 
 Compaction reads the log outside of any program, so that appends go on meanwhile::
 
@@ -19,6 +19,7 @@ from anel.doors.kafka.logs.batches import Header
 from anel.doors.kafka.logs.commands import Command, Compaction, Reply
 from anel.doors.kafka.logs.records import Record
 from anel.doors.kafka.tables import partition_key
+from anel.doors.kafka.transactions.coordinator import Coordinator
 from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.ring import Ring
 from anel.env import Callback
@@ -48,6 +49,10 @@ class Cleaner:
         try:
             while (reply := await self._ask(commands.Trim())).is_unfinished:
                 pass
+            for transaction in reply.overdue:
+                coordinator = Coordinator(self._ring)
+                if decision := await coordinator.decision_on(transaction):
+                    await coordinator.close_in_log(self._key, decision)
             if reply.compaction is not None:
                 end = await self._map_keys(reply.compaction)
                 await self._rewrite(reply.compaction, reply.start, end)

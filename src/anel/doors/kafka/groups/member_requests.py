@@ -1,0 +1,167 @@
+"""The requests with which a consumer finds its group, joins it, stays in it and leaves it."""
+
+from uuid import UUID
+
+from anel.doors.kafka.broker import Call, Handler
+from anel.doors.kafka.codec import Message
+from anel.doors.kafka.errors import Code, KafkaError
+from anel.doors.kafka.groups import apis, commands
+from anel.doors.kafka.groups.commands import Command, Identity, Reply, Subscription
+from anel.doors.kafka.groups.store import news_key
+from anel.limits import (
+    KAFKA_GROUP_BYTES_MAX,
+    KAFKA_GROUP_MEMBERS_MAX,
+    KAFKA_GROUP_NAME_CHARS_MAX,
+    KAFKA_GROUP_PROTOCOLS_MAX,
+    KAFKA_SESSION_MS_MAX,
+    KAFKA_SESSION_MS_MIN,
+)
+from anel.security.permissions import Permission
+
+RETRY = Code.COORDINATOR_NOT_AVAILABLE
+_GROUP, _TRANSACTION = 0, 1
+_WAIT_MS_MAX = 1_000  # The group's next deadline may move, and news may be lost.
+
+
+def identity_in(request: Message) -> Identity:
+    generation = request.get("generation_id", -1)
+    return Identity(request["member_id"], request.get("group_instance_id"), generation)
+
+
+def require_reader(call: Call) -> None:
+    """Whoever may read topics may also use groups, as with Kafka's READ on a group."""
+    call.require(Permission.SELECT, Code.GROUP_AUTHORIZATION_FAILED)
+
+
+async def find_coordinator(call: Call, request: Message) -> Message:
+    if request["key_type"] not in (_GROUP, _TRANSACTION):
+        raise KafkaError(Code.INVALID_REQUEST, "only groups and transactions have coordinators")
+    cluster = call.broker.cluster()
+
+    def coordinator(key: str) -> Message:
+        leader = cluster.leader(key.encode())
+        return {"key": key, "node_id": leader.id, "host": leader.host, "port": leader.port}
+
+    batched = [coordinator(key) for key in request["coordinator_keys"]]
+    return coordinator(request["key"]) | {"coordinators": batched}
+
+
+def _refuse_find(call: Call, request: Message, error: KafkaError) -> Message:
+    batched = [{"key": key} | error.fields for key in request["coordinator_keys"]]
+    return error.fields | {"coordinators": batched}
+
+
+async def join_group(call: Call, request: Message) -> Message:
+    require_reader(call)
+    group_id, command = request["group_id"], _join_command(call, request)
+    reply = await call.broker.groups.run(group_id, command)
+    member_id = reply.member_id or request["member_id"]
+    if reply.wait_ms:
+        who = command.who._replace(member_id=member_id)
+        reply = await _wait(call, group_id, commands.AwaitJoin(who, reply.ticket), reply)
+    group = reply.group
+    return {
+        "error_code": reply.error,
+        "generation_id": group.generation,
+        "protocol_type": group.protocol_type or None,
+        "protocol_name": group.protocol or None,
+        "leader": group.leader,
+        "member_id": member_id,
+        "members": [
+            {
+                "member_id": m.member_id,
+                "group_instance_id": m.instance_id,
+                "metadata": m.metadata,
+            }
+            for m in group.members
+        ],
+    }
+
+
+def _join_command(call: Call, request: Message) -> commands.Join:
+    who, session_ms = identity_in(request), request["session_timeout_ms"]
+    if not KAFKA_SESSION_MS_MIN <= session_ms <= KAFKA_SESSION_MS_MAX:
+        raise KafkaError(Code.INVALID_SESSION_TIMEOUT)
+    protocols = {each["name"]: each["metadata"] for each in request["protocols"]}
+    if not request["protocol_type"] or not 0 < len(protocols) <= KAFKA_GROUP_PROTOCOLS_MAX:
+        raise KafkaError(Code.INCONSISTENT_GROUP_PROTOCOL)
+    names = (who.instance_id or "", request["protocol_type"], *protocols)
+    if max(map(len, names)) > KAFKA_GROUP_NAME_CHARS_MAX:
+        raise KafkaError(Code.INVALID_REQUEST)
+    if sum(map(len, protocols.values())) > KAFKA_GROUP_BYTES_MAX:
+        raise KafkaError(Code.GROUP_MAX_SIZE_REACHED)
+    # Clients recognize a static member by this prefix.
+    prefix = who.instance_id or call.client_id[:KAFKA_GROUP_NAME_CHARS_MAX]
+    rebalance_ms = request["rebalance_timeout_ms"]
+    return commands.Join(
+        who,
+        new_member_id=f"{prefix}-{UUID(bytes=call.broker.draw(16), version=4)}",
+        requires_id=call.version >= 4,
+        protocol_type=request["protocol_type"],
+        subscription=Subscription(call.client_id, f"/{call.client_host}", protocols),
+        session_ms=session_ms,
+        rebalance_ms=session_ms if rebalance_ms < 0 else rebalance_ms,
+    )
+
+
+async def sync_group(call: Call, request: Message) -> Message:
+    require_reader(call)
+    group_id, who = request["group_id"], identity_in(request)
+    assignments = {each["member_id"]: each["assignment"] for each in request["assignments"]}
+    if sum(len(name) + len(each) for name, each in assignments.items()) > KAFKA_GROUP_BYTES_MAX:
+        raise KafkaError(Code.GROUP_MAX_SIZE_REACHED)
+    command = commands.Sync(
+        who, request["protocol_type"], request["protocol_name"], assignments
+    )
+    reply = await call.broker.groups.run(group_id, command)
+    if reply.wait_ms:
+        reply = await _wait(call, group_id, commands.Sync(who), reply)
+    return {
+        "error_code": reply.error,
+        "protocol_type": reply.group.protocol_type or None,
+        "protocol_name": reply.group.protocol or None,
+        "assignment": reply.assignment,
+    }
+
+
+async def heartbeat(call: Call, request: Message) -> Message:
+    require_reader(call)
+    command = commands.Heartbeat(identity_in(request))
+    return {"error_code": (await call.broker.groups.run(request["group_id"], command)).error}
+
+
+async def leave_group(call: Call, request: Message) -> Message:
+    require_reader(call)
+    members = request["members"] if call.version >= 3 else [request]
+    if len(members) > KAFKA_GROUP_MEMBERS_MAX:
+        raise KafkaError(Code.INVALID_REQUEST)
+    command = commands.Leave([identity_in(member) for member in members])
+    errors = (await call.broker.groups.run(request["group_id"], command)).errors
+    if call.version < 3:
+        return {"error_code": errors[0]}
+    return {"members": [m | {"error_code": e} for m, e in zip(members, errors, strict=True)]}
+
+
+async def _wait(call: Call, group_id: str, command: Command, reply: Reply) -> Reply:
+    """Repeat a command at each news of its group and at each deadline, until it has a result."""
+
+    async def attempt() -> bool:
+        nonlocal reply
+        reply = await call.broker.groups.run(group_id, command)
+        return not reply.wait_ms
+
+    while reply.wait_ms:
+        if call.is_gone:
+            raise KafkaError(RETRY)
+        wait_ms = min(reply.wait_ms, _WAIT_MS_MAX)
+        await call.broker.news.wait_for([news_key(group_id)], attempt, wait_ms, call.when_gone)
+    return reply
+
+
+HANDLERS = [
+    Handler(apis.FIND_COORDINATOR, find_coordinator, RETRY, _refuse_find),
+    Handler(apis.JOIN_GROUP, join_group, RETRY),
+    Handler(apis.SYNC_GROUP, sync_group, RETRY),
+    Handler(apis.HEARTBEAT, heartbeat, RETRY),
+    Handler(apis.LEAVE_GROUP, leave_group, RETRY),
+]

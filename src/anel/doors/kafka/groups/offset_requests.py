@@ -1,0 +1,146 @@
+"""The requests that commit, fetch and delete a group's offsets."""
+
+from collections.abc import Iterator, Mapping
+
+from anel.doors.kafka.broker import Call, Handler
+from anel.doors.kafka.codec import Message
+from anel.doors.kafka.errors import Code, KafkaError, kafka_error
+from anel.doors.kafka.groups import apis, commands
+from anel.doors.kafka.groups.commands import Offset, TopicPartition
+from anel.doors.kafka.groups.member_requests import RETRY, identity_in, require_reader
+from anel.doors.kafka.groups.store import Committed, check_group_id
+from anel.limits import KAFKA_OFFSET_METADATA_BYTES_MAX, KAFKA_OFFSETS_SLICE
+from anel.security.permissions import Permission
+
+# Some clients give up on an OffsetFetch that fails with COORDINATOR_NOT_AVAILABLE.
+_RETRY_FETCH = Code.NOT_COORDINATOR
+
+
+async def offset_commit(
+    call: Call, request: Message, transaction: tuple[int, int] | None = None
+) -> Message:
+    """Serve OffsetCommit, or TxnOffsetCommit for the producer id and number in `transaction`."""
+    require_reader(call)
+    group_id, who = request["group_id"], identity_in(request)
+    check_group_id(group_id)
+    topics = await call.broker.topics.find([topic["name"] for topic in request["topics"]])
+    errors: dict[TopicPartition, Code] = {}
+    offsets: list[Offset] = []
+    for at, asked in _partitions_in(request):
+        topic, metadata = topics.get(at.topic), asked["committed_metadata"] or ""
+        if topic is None or not 0 <= at.partition < topic.partitions:
+            errors[at] = Code.UNKNOWN_TOPIC_OR_PARTITION
+        elif len(metadata.encode()) > KAFKA_OFFSET_METADATA_BYTES_MAX:
+            errors[at] = Code.OFFSET_METADATA_TOO_LARGE
+        else:
+            position = asked["committed_offset"], asked["committed_leader_epoch"]
+            offsets.append(Offset(at, topic.id, *position, metadata))
+    for first in range(0, len(offsets), KAFKA_OFFSETS_SLICE):
+        some = offsets[first : first + KAFKA_OFFSETS_SLICE]
+        reply = await call.broker.groups.run(group_id, commands.Commit(who, some, transaction))
+        errors |= {offset.at: reply.error for offset in some}
+    return _with_errors(request, errors)
+
+
+async def offset_delete(call: Call, request: Message) -> Message:
+    call.require(Permission.DROP, Code.GROUP_AUTHORIZATION_FAILED)
+    topics = await call.broker.topics.find([topic["name"] for topic in request["topics"]])
+    errors = {at: Code.UNKNOWN_TOPIC_OR_PARTITION for at, _ in _partitions_in(request)}
+    known = [
+        at
+        for at in errors
+        if at.topic in topics and 0 <= at.partition < topics[at.topic].partitions
+    ]
+    for first in range(0, max(len(known), 1), KAFKA_OFFSETS_SLICE):
+        some = known[first : first + KAFKA_OFFSETS_SLICE]
+        reply = await call.broker.groups.run(request["group_id"], commands.DeleteOffsets(some))
+        if reply.error:
+            return {"error_code": reply.error}
+        errors.update(zip(some, reply.errors, strict=True))
+    return _with_errors(request, errors)
+
+
+async def offset_fetch(call: Call, request: Message) -> Message:
+    if call.version < 8:
+        return await _fetch(call, request, request["require_stable"])
+    groups = []
+    for asked in request["groups"]:
+        try:
+            found = await _fetch(call, asked, request["require_stable"])
+        except Exception as error:  # noqa: BLE001 - It fails this group alone.
+            found = kafka_error(error, _RETRY_FETCH).fields
+        groups.append(found | {"group_id": asked["group_id"]})
+    return {"groups": groups}
+
+
+def _refuse_fetch(call: Call, request: Message, error: KafkaError) -> Message:
+    # Version 1 has no error for the whole request.
+    asked = request["topics"] or () if call.version < 2 else ()
+    topics = [
+        topic | {"partitions": [{"partition_index": i} | error.fields for i in indexes]}
+        for topic in asked
+        for indexes in [topic["partition_indexes"]]
+    ]
+    groups = [{"group_id": group["group_id"]} | error.fields for group in request["groups"]]
+    return error.fields | {"topics": topics, "groups": groups}
+
+
+async def _fetch(call: Call, asked: Message, requires_stable: bool) -> Message:
+    require_reader(call)
+    groups, group_id = call.broker.groups, asked["group_id"]
+    check_group_id(group_id)
+    if asked["topics"] is None:
+        committed = await groups.committed(group_id)
+        topics = await call.broker.topics.find(sorted({at.topic for at in committed.offsets}))
+        wanted = None
+    else:
+        topics = await call.broker.topics.find([topic["name"] for topic in asked["topics"]])
+        wanted = [
+            TopicPartition(topic["name"], index)
+            for topic in asked["topics"]
+            for index in topic["partition_indexes"]
+        ]
+        committed = await groups.committed(
+            group_id, [at for at in wanted if at.topic in topics]
+        )
+    valid = {
+        at: offset
+        for at, offset in committed.offsets.items()
+        if at.topic in topics and topics[at.topic].id == offset.topic_id
+    }
+    committed = Committed(valid, committed.unstable if requires_stable else set())
+    by_topic: dict[str, list[Message]] = {}
+    for at in valid if wanted is None else wanted:
+        by_topic.setdefault(at.topic, []).append(_fetched(at, committed))
+    return {"topics": [{"name": name, "partitions": each} for name, each in by_topic.items()]}
+
+
+def _fetched(at: TopicPartition, committed: Committed) -> Message:
+    found: Message = {"partition_index": at.partition}
+    if at in committed.unstable:
+        found["error_code"] = Code.UNSTABLE_OFFSET_COMMIT
+    elif offset := committed.offsets.get(at):
+        found["committed_offset"] = offset.offset
+        found["committed_leader_epoch"] = offset.leader_epoch
+        found["metadata"] = offset.metadata
+    return found
+
+
+def _partitions_in(request: Message) -> Iterator[tuple[TopicPartition, Message]]:
+    for topic in request["topics"]:
+        for partition in topic["partitions"]:
+            yield TopicPartition(topic["name"], partition["partition_index"]), partition
+
+
+def _with_errors(request: Message, errors: Mapping[TopicPartition, Code]) -> Message:
+    """Answer each partition of a request, in the order in which it names them."""
+    for at, partition in _partitions_in(request):
+        partition["error_code"] = errors[at]
+    return {"topics": request["topics"]}
+
+
+HANDLERS = [
+    Handler(apis.OFFSET_COMMIT, offset_commit, RETRY),
+    Handler(apis.OFFSET_FETCH, offset_fetch, _RETRY_FETCH, _refuse_fetch),
+    Handler(apis.OFFSET_DELETE, offset_delete, RETRY),
+]

@@ -1,0 +1,153 @@
+"""The commands on a group's offsets, including those that wait in an open transaction."""
+
+from collections.abc import Iterable
+from itertools import islice
+
+from anel.doors.kafka.errors import Code
+from anel.doors.kafka.groups import commands
+from anel.doors.kafka.groups.commands import Identity, Offset, Reply, State, TopicPartition
+from anel.doors.kafka.groups.membership import Membership
+from anel.doors.kafka.groups.rows import OFFSETS, PRODUCERS, Producer, offset_row, producer_row
+from anel.doors.kafka.transactions.participant import Decision, TransactionRef
+from anel.doors.kit.object_rows import ObjectRows
+from anel.limits import (
+    KAFKA_OFFSETS_SLICE,
+    KAFKA_PRODUCER_EXPIRY_MS,
+    KAFKA_TRANSACTION_PARTITIONS_MAX,
+)
+from anel.programs.program import Moment
+
+
+class Offsets:
+    """The offsets of one group, within one program."""
+
+    def __init__(self, rows: ObjectRows, membership: Membership, moment: Moment) -> None:
+        self._rows = rows
+        self._membership = membership
+        self._moment = moment
+
+    def commit(self, command: commands.Commit) -> Code:
+        """Check the committer's generation and take its offsets, as one step."""
+        if error := self._check_committer(command.who, command.transaction is not None):
+            return error
+        for offset in command.offsets:
+            self._committed(offset.at)  # Read it, so that our timestamp is above its stamp.
+            offset.stamp = self._moment.timestamp
+        if command.transaction is not None:
+            return self._stage(*command.transaction, command.offsets)
+        for offset in command.offsets:
+            self._rows.put(offset_row(offset.at), offset)
+        return Code.NONE
+
+    def read(self, command: commands.ReadOffsets) -> Reply:
+        producers = self._rows.scan(*PRODUCERS, Producer)
+        unstable = [offset.at for _, producer in producers for offset in producer.offsets]
+        if command.partitions is not None:
+            found = filter(None, map(self._committed, command.partitions))
+            return Reply(offsets=list(found), unstable=unstable)
+        page, cursor = self._page(command.cursor)
+        return Reply(offsets=page, unstable=unstable, cursor=cursor)
+
+    def delete(self, partitions: list[TopicPartition]) -> Reply:
+        head = self._membership.head
+        if head.members and head.protocol_type != "consumer":
+            return Reply(Code.NON_EMPTY_GROUP)
+        subscribed = {
+            topic
+            for subscription in self._membership.subscriptions()
+            for metadata in subscription.protocols.values()
+            for topic in _topics_in(metadata)
+        }
+        errors = []
+        for at in partitions:
+            is_in_use = at.topic.encode() in subscribed
+            errors.append(Code.GROUP_SUBSCRIBED_TO_TOPIC if is_in_use else Code.NONE)
+            if not is_in_use and self._committed(at):
+                self._rows.delete(offset_row(at))
+        return Reply(errors=errors)
+
+    def delete_slice(self) -> bytes:
+        """Delete some offsets of a group that is being deleted; return a cursor if any are left."""
+        page, cursor = self._page(b"")
+        for offset in page:
+            self._rows.delete(offset_row(offset.at))
+        for _, producer in self._rows.scan(*PRODUCERS, Producer):
+            if producer.open is not None and producer.offsets:
+                self._save(producer.open.producer_id, Producer(producer.closed, producer.open))
+        return cursor
+
+    def open(self, transaction: TransactionRef) -> Code:
+        producer = self._producer(transaction.producer_id)
+        open_number = producer.open.number if producer.open else 0
+        if transaction.number <= producer.closed or transaction.number < open_number:
+            return Code.CONCURRENT_TRANSACTIONS
+        if transaction.number > open_number:
+            self._save(transaction.producer_id, Producer(producer.closed, transaction))
+        return Code.NONE
+
+    def close(self, decision: Decision) -> None:
+        producer = self._producer(decision.producer_id)
+        open_number = producer.open.number if producer.open else 0
+        if decision.number <= producer.closed or decision.number < open_number:
+            return
+        if decision.commits and decision.number == open_number:
+            for offset in producer.offsets:
+                committed = self._committed(offset.at)
+                if committed is None or committed.stamp < offset.stamp:
+                    self._rows.put(offset_row(offset.at), offset)
+        self._save(decision.producer_id, Producer(decision.number))
+
+    def _check_committer(self, who: Identity, is_transactional: bool) -> Code:
+        head = self._membership.head
+        if who.generation < 0 and head.state is State.EMPTY:
+            return (
+                Code.NONE
+            )  # A consumer that assigns partitions to itself, or an administrator.
+        if is_transactional and who == Identity(""):
+            return Code.NONE  # Producers from before KIP-447 do not name their consumer.
+        if error := self._membership.check(who):
+            return error
+        if not is_transactional and head.state is State.COMPLETING_REBALANCE:
+            return Code.REBALANCE_IN_PROGRESS
+        self._membership.rebalancer.hear_from(head.members[who.member_id])
+        return Code.NONE
+
+    def _stage(self, producer_id: int, number: int, offsets: list[Offset]) -> Code:
+        producer = self._producer(producer_id)
+        if producer.open is None or producer.open.number != number:
+            return Code.INVALID_TXN_STATE
+        staged = {offset.at: offset for offset in (*producer.offsets, *offsets)}
+        if len(staged) > KAFKA_TRANSACTION_PARTITIONS_MAX:
+            return Code.INVALID_COMMIT_OFFSET_SIZE
+        self._save(producer_id, Producer(producer.closed, producer.open, list(staged.values())))
+        return Code.NONE
+
+    def _committed(self, at: TopicPartition) -> Offset | None:
+        return self._rows.get(offset_row(at), Offset)
+
+    def _page(self, cursor: bytes) -> tuple[list[Offset], bytes]:
+        rows = self._rows.scan(cursor or OFFSETS[0], OFFSETS[1], Offset)
+        page = [offset for _, offset in islice(rows, KAFKA_OFFSETS_SLICE)]
+        return page, next((suffix for suffix, _ in rows), b"")
+
+    def _producer(self, producer_id: int) -> Producer:
+        return self._rows.get(producer_row(producer_id), Producer) or Producer()
+
+    def _save(self, producer_id: int, producer: Producer) -> None:
+        suffix = producer_row(producer_id)
+        if producer.open is None:
+            expiry_ms = self._moment.now_ms + KAFKA_PRODUCER_EXPIRY_MS
+            self._rows.put(suffix, producer, expiry_ms=expiry_ms)
+        else:
+            self._rows.put(suffix, producer, due_ms=producer.open.overdue_ms)
+
+
+def _topics_in(metadata: bytes) -> Iterable[bytes]:
+    """Yield the topics of a consumer's subscription: a version, then an array of strings."""
+    position = 6
+    for _ in range(int.from_bytes(metadata[2:position], "big")):
+        start = position + 2
+        position = start + int.from_bytes(metadata[position:start], "big")
+        if position > len(metadata):
+            return
+        yield metadata[start:position]

@@ -1,0 +1,9 @@
+"""Kafka's transactions: two-phase commit, with each transactional id as one partition of the ring.
+
+::
+
+    requests      the wire's requests
+    coordinator   the steps across partitions, run by whichever node is asked or sweeps
+    record        a program: the state of one transactional id, where the decision is taken
+    participant   what logs and groups are told about a transaction
+"""

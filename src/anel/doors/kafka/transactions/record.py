@@ -1,0 +1,224 @@
+"""The language KAFKA_TRANSACTION: the one row of a transactional id, where decisions are taken.
+
+::
+
+    idle -> open        the first participant is added; due at the transaction's deadline
+    open -> decided     by EndTxn, by the deadline, or by a new producer; due until it is finished
+    decided -> idle     every participant has been told; expires if nobody uses the id
+
+Each program first aborts a transaction whose deadline has passed. An abort that the producer did
+not ask for raises the epoch, which fences that producer.
+
+Source: KIP-98, and KIP-360 for producers that raise their own epoch.
+"""
+
+from collections.abc import Callable, Mapping
+from typing import NamedTuple
+
+import msgspec
+
+from anel.doors.kafka.errors import Code
+from anel.doors.kafka.transactions.participant import Decision, TransactionRef
+from anel.doors.kit.object_rows import ObjectRows, suffix_of
+from anel.limits import KAFKA_TRANSACTION_PARTITIONS_MAX, KAFKA_TRANSACTIONAL_ID_KEPT_MS
+from anel.programs.program import Moment, Outcome
+from anel.programs.rows import Rows
+
+RECORD = suffix_of(b"t")  # On disk, like the types below: add fields only at the end.
+_EPOCH_MAX = 32_766  # One below the greatest, which is left for fencing.
+_TAKEOVER_MS = (
+    1_000  # The node that decided has so long to finish, before the sweeper joins in.
+)
+
+
+class Producer(NamedTuple):
+    id: int
+    epoch: int
+
+
+class Record(msgspec.Struct, array_like=True):
+    """A transactional id.
+
+    Attributes:
+        replaced: The producer that itself asked for the present epoch, so that it may ask again.
+        transaction, decision: The latest transaction, and its end once that is known.
+        logs, groups: Its participants, until all of them have been told the decision.
+    """
+
+    producer: Producer
+    timeout_ms: int
+    replaced: Producer | None = None
+    transaction: TransactionRef | None = None
+    decision: Decision | None = None
+    logs: list[bytes] = []
+    groups: list[str] = []
+
+    @property
+    def is_open(self) -> bool:
+        return self.transaction is not None and self.decision is None
+
+    @property
+    def is_unfinished(self) -> bool:
+        """Whether there is a decision that some participant may not know."""
+        return self.decision is not None and bool(self.logs or self.groups)
+
+
+class _Command(msgspec.Struct, array_like=True, tag=True):
+    pass
+
+
+class Init(_Command):
+    """Fence the present producer; `expected` is set if it asks for that itself."""
+
+    new_producer_id: int
+    timeout_ms: int
+    expected: Producer | None = None
+
+
+class Add(_Command):
+    transactional_id: str
+    producer: Producer
+    logs: list[bytes] = []
+    groups: list[str] = []
+
+
+class Read(_Command):
+    """Read the record as it is stored, and check that the producer is its present one."""
+
+    producer: Producer
+
+
+class End(_Command):
+    """Decide a transaction. It is named, so that a delayed program cannot decide the next one."""
+
+    producer: Producer
+    number: int
+    commits: bool
+
+
+class Finish(_Command):
+    """Note that all participants of a transaction have its decision."""
+
+    number: int
+
+
+class Expire(_Command):
+    """Do only what every program does first."""
+
+
+Command = Init | Add | Read | End | Finish | Expire
+
+
+class Reply(NamedTuple):
+    error: Code
+    record: Record | None
+
+
+encode = msgspec.msgpack.Encoder().encode
+decode_reply: Callable[[bytes], Reply] = msgspec.msgpack.Decoder(Reply).decode
+_decode_command = msgspec.msgpack.Decoder(Command).decode
+
+
+def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
+    """Evaluate a program; see `anel.programs.program.Evaluator`."""
+    assert isinstance(rows, Rows)
+    command, stored = _decode_command(payload), ObjectRows(rows, moment, [RECORD])
+    record = stored.get(RECORD, Record)
+    before = encode(record)
+    if record is not None:
+        error = _apply(command, record, moment)
+    elif isinstance(command, Init):
+        error, record = (
+            Code.NONE,
+            Record(Producer(command.new_producer_id, 0), command.timeout_ms),
+        )
+    else:
+        error = Code.INVALID_PRODUCER_ID_MAPPING
+    if record is not None and encode(record) != before:
+        _save(stored, record, moment.now_ms)
+    return Outcome(encode(Reply(error, record)), stored.records())
+
+
+def _apply(command: Command, record: Record, moment: Moment) -> Code:
+    if isinstance(command, Read):
+        return _check(record, command.producer)
+    if record.transaction is not None and record.transaction.deadline_ms <= moment.now_ms:
+        _fence_if_open(record)
+    match command:
+        case Init():
+            return _init(record, command)
+        case Add():
+            return _check(record, command.producer) or _add(record, command, moment)
+        case End():
+            return _check(record, command.producer) or _end(record, command)
+        case Finish(number) if record.decision and record.decision.number == number:
+            record.logs, record.groups = [], []
+    return Code.NONE
+
+
+def _check(record: Record, producer: Producer) -> Code:
+    if producer.id != record.producer.id:
+        return Code.INVALID_PRODUCER_ID_MAPPING
+    is_present = producer.epoch == record.producer.epoch <= _EPOCH_MAX
+    return Code.NONE if is_present else Code.PRODUCER_FENCED
+
+
+def _fence_if_open(record: Record) -> bool:
+    if record.transaction is None or record.decision is not None:
+        return False
+    record.producer = Producer(record.producer.id, record.producer.epoch + 1)
+    record.replaced = None
+    record.decision = Decision(*record.producer, record.transaction.number, commits=False)
+    return True
+
+
+def _init(record: Record, command: Init) -> Code:
+    if command.expected is not None and command.expected != record.producer:
+        return Code.NONE if command.expected == record.replaced else Code.PRODUCER_FENCED
+    if not _fence_if_open(record):
+        record.producer = Producer(record.producer.id, record.producer.epoch + 1)
+    if record.producer.epoch > _EPOCH_MAX:
+        record.producer = Producer(command.new_producer_id, 0)
+    record.replaced, record.timeout_ms = command.expected, command.timeout_ms
+    return Code.NONE
+
+
+def _add(record: Record, command: Add, moment: Moment) -> Code:
+    if record.is_unfinished:
+        return Code.CONCURRENT_TRANSACTIONS
+    logs = list(dict.fromkeys(record.logs + command.logs))
+    groups = list(dict.fromkeys(record.groups + command.groups))
+    if len(logs) + len(groups) > KAFKA_TRANSACTION_PARTITIONS_MAX:
+        return Code.POLICY_VIOLATION
+    if not record.is_open:
+        # The timestamp keeps numbers growing even where a restore brought back an older record.
+        number = max(
+            moment.timestamp, record.transaction.number + 1 if record.transaction else 0
+        )
+        deadline_ms = moment.now_ms + record.timeout_ms
+        record.transaction = TransactionRef(
+            command.transactional_id, *record.producer, number, deadline_ms
+        )
+        record.decision = None
+    record.logs, record.groups = logs, groups
+    return Code.NONE
+
+
+def _end(record: Record, command: End) -> Code:
+    transaction = record.transaction
+    if transaction is None or transaction.number != command.number:
+        return Code.INVALID_TXN_STATE
+    if (transaction.producer_id, transaction.epoch) != command.producer:
+        return Code.INVALID_TXN_STATE  # It is an earlier producer's.
+    if record.decision is None:
+        record.decision = Decision(*command.producer, command.number, command.commits)
+    return Code.NONE if record.decision.commits == command.commits else Code.INVALID_TXN_STATE
+
+
+def _save(stored: ObjectRows, record: Record, now_ms: int) -> None:
+    if record.transaction is not None and record.is_open:
+        stored.put(RECORD, record, due_ms=record.transaction.deadline_ms)
+    elif record.is_unfinished:
+        stored.put(RECORD, record, due_ms=now_ms + _TAKEOVER_MS)
+    else:
+        stored.put(RECORD, record, expiry_ms=now_ms + KAFKA_TRANSACTIONAL_ID_KEPT_MS)

@@ -1,0 +1,62 @@
+// A producer or a member of a group, with Kafka's own client; it is called as ../python_member.py is.
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.Future;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.serialization.StringDeserializer;
+import org.apache.kafka.common.serialization.StringSerializer;
+
+public class Member {
+    static final int PARTITIONS = 6;
+    static volatile boolean stopped;
+
+    public static void main(String[] arguments) throws Exception {
+        String action = arguments[1], topic = arguments[3];
+        Map<String, Object> config = new HashMap<>(Map.of("bootstrap.servers", arguments[2]));
+        if (action.equals("consume")) {
+            consume(config, topic);
+            return;
+        }
+        String[] values = new String(System.in.readAllBytes()).split("\n");
+        if (action.equals("transact")) config.put("transactional.id", topic);
+        try (var producer = new KafkaProducer<>(config, new StringSerializer(), new StringSerializer())) {
+            if (action.equals("produce")) {
+                send(producer, topic, values);
+                return;
+            }
+            producer.initTransactions();
+            for (Runnable end : List.<Runnable>of(producer::abortTransaction, producer::commitTransaction)) {
+                producer.beginTransaction();
+                send(producer, topic, values);
+                end.run();
+            }
+        }
+    }
+
+    static void send(KafkaProducer<String, String> producer, String topic, String[] values) throws Exception {
+        List<Future<?>> sent = new ArrayList<>();
+        for (int n = 0; n < values.length; n++) {
+            sent.add(producer.send(new ProducerRecord<>(topic, n % PARTITIONS, null, values[n])));
+        }
+        for (Future<?> each : sent) each.get();
+    }
+
+    static void consume(Map<String, Object> config, String topic) {
+        config.putAll(Map.of(
+            "group.id", topic, "auto.offset.reset", "earliest", "isolation.level", "read_committed",
+            "heartbeat.interval.ms", 200, "auto.commit.interval.ms", 200));
+        sun.misc.Signal.handle(new sun.misc.Signal("TERM"), signal -> stopped = true);
+        try (var consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
+            consumer.subscribe(List.of(topic));
+            while (!stopped) {
+                consumer.poll(Duration.ofMillis(200)).forEach(record -> System.out.println(record.value()));
+            }
+        }
+    }
+}

@@ -1,0 +1,125 @@
+"""A producer or a member of a group, with one of Python's clients; see `test_group_clients.py`.
+
+    python_member.py CLIENT produce|transact BROKERS TOPIC     sends the lines of its input
+    python_member.py CLIENT consume BROKERS TOPIC              prints values until SIGTERM
+
+Lines are spread over six partitions. `transact` first sends them in a transaction that it aborts.
+The group has the topic's name. Intervals are short so that the test is; all else is the default.
+"""
+
+import asyncio
+import signal
+import sys
+import threading
+
+PARTITIONS = 6
+QUICK = {"heartbeat_interval_ms": 200, "auto_commit_interval_ms": 200}
+READING = {"auto_offset_reset": "earliest", "isolation_level": "read_committed", **QUICK}
+stopped = threading.Event()
+
+
+def kafka_python(action, brokers, topic, values):
+    import kafka
+
+    if action == "consume":
+        consumer = kafka.KafkaConsumer(
+            topic, bootstrap_servers=brokers, group_id=topic, **READING
+        )
+        while not stopped.is_set():
+            for records in consumer.poll(200).values():
+                for record in records:
+                    print(record.value.decode(), flush=True)
+        consumer.close()
+        return
+
+    def send():
+        for sent in [producer.send(topic, value, partition=at) for at, value in values]:
+            sent.get()
+
+    if action == "produce":
+        producer = kafka.KafkaProducer(bootstrap_servers=brokers)
+        send()
+    else:
+        producer = kafka.KafkaProducer(bootstrap_servers=brokers, transactional_id=topic)
+        producer.init_transactions()
+        for end in (producer.abort_transaction, producer.commit_transaction):
+            producer.begin_transaction()
+            send()
+            end()
+    producer.close()
+
+
+async def aiokafka(action, brokers, topic, values):
+    from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
+
+    if action == "consume":
+        consumer = AIOKafkaConsumer(topic, bootstrap_servers=brokers, group_id=topic, **READING)
+        async with consumer:
+            while not stopped.is_set():
+                for records in (await consumer.getmany(timeout_ms=200)).values():
+                    for record in records:
+                        print(record.value.decode(), flush=True)
+        return
+
+    async def send():
+        await asyncio.gather(*[await producer.send(topic, v, partition=at) for at, v in values])
+
+    name = topic if action == "transact" else None
+    async with AIOKafkaProducer(bootstrap_servers=brokers, transactional_id=name) as producer:
+        if action == "produce":
+            await send()
+            return
+        for end in (producer.abort_transaction, producer.commit_transaction):
+            await producer.begin_transaction()
+            await send()
+            await end()
+
+
+def confluent_kafka(action, brokers, topic, values):
+    from confluent_kafka import Consumer, Producer
+
+    config = {"bootstrap.servers": brokers}
+    if action == "consume":
+        config |= {name.replace("_", "."): value for name, value in READING.items()}
+        config |= {"group.id": topic, "partition.assignment.strategy": "cooperative-sticky"}
+        consumer = Consumer(config)
+        consumer.subscribe([topic])
+        while not stopped.is_set():
+            if (record := consumer.poll(0.2)) is not None:
+                assert not record.error(), record.error()
+                print(record.value().decode(), flush=True)
+        consumer.close()
+        return
+
+    def send():
+        for at, value in values:
+            producer.produce(topic, value, partition=at)
+        assert producer.flush() == 0
+
+    if action == "produce":
+        producer = Producer(config)
+        send()
+        return
+    producer = Producer(config | {"transactional.id": topic})
+    producer.init_transactions()
+    for end in (producer.abort_transaction, producer.commit_transaction):
+        producer.begin_transaction()
+        send()
+        end()
+
+
+def main(client, action, brokers, topic):
+    lines = []
+    if action == "consume":
+        signal.signal(signal.SIGTERM, lambda *_: stopped.set())
+    else:
+        lines = sys.stdin.buffer.read().splitlines()
+    arguments = action, brokers, topic, [(n % PARTITIONS, line) for n, line in enumerate(lines)]
+    if client == "aiokafka":
+        asyncio.run(aiokafka(*arguments))
+    else:
+        {"kafka-python": kafka_python, "confluent-kafka": confluent_kafka}[client](*arguments)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,142 @@
+"""Consumer groups request by request, through different nodes of one ring."""
+
+import pytest
+
+from anel.doors.kafka.errors import Code
+from anel.doors.kafka.groups import apis, offset_requests, offsets, store
+from tests.kit.kafka import Wire, checked, first_partition
+from tests.kit.kafka_groups import Member
+from tests.process.waiting import wait_until
+
+
+@pytest.fixture
+def group(request):
+    return request.node.name
+
+
+@pytest.mark.parametrize("version", apis.JOIN_GROUP.versions)
+def test_members_on_two_nodes_rebalance_in_every_version(wire, other_wire, group, version):
+    first, second = Member(wire, group).join_alone(), Member(other_wire, group)
+    second_joined = second.send_join(version)
+    wait_until(lambda: first.heartbeat(min(version, 4)) == Code.REBALANCE_IN_PROGRESS)
+    assert [each["metadata"] for each in first.send_join(version)()["members"]] == [
+        b"subscription"
+    ] * 2
+    joined = second_joined()
+    assert (joined["generation_id"], joined["protocol_name"]) == (2, "range")
+    assert (joined["leader"], joined["members"]) == (first.who["member_id"], [])
+    second_synced = second.send_sync(version=min(version, 5))
+    assert first.send_sync([(first, b"0"), (second, b"1")])()["assignment"] == b"0"
+    assert second_synced()["assignment"] == b"1"
+    checked(first.leave(min(version, 4)))
+    assert second.heartbeat() == Code.REBALANCE_IN_PROGRESS
+
+
+def test_a_waiting_join_ends_when_the_others_have_had_their_time(wire, other_wire, group):
+    silent = Member(wire, group).join_alone(rebalance_timeout_ms=100)
+    joined = Member(other_wire, group).send_join(rebalance_timeout_ms=100)()
+    assert (joined["generation_id"], len(joined["members"])) == (2, 1)
+    assert silent.commit(wire.create(), 1)["error_code"] == Code.UNKNOWN_MEMBER_ID
+
+
+def test_a_static_member_keeps_its_assignment_across_a_restart(wire, other_wire, group):
+    old, new = Member(wire, group, "pod-0").join_alone(), Member(other_wire, group, "pod-0")
+    assert new.send_join()()["generation_id"] == 1
+    assert new.send_sync()()["assignment"] == b"all"
+    assert old.heartbeat() == Code.FENCED_INSTANCE_ID
+    (member,) = new.describe()["members"]
+    assert (member["group_instance_id"], member["client_id"]) == ("pod-0", "test")
+    assert (member["client_host"], member["member_assignment"]) == ("/127.0.0.1", b"all")
+
+
+@pytest.mark.parametrize(
+    ("name", "change", "code"),
+    [
+        ("", {}, Code.INVALID_GROUP_ID),
+        ("g" * 1025, {}, Code.INVALID_GROUP_ID),
+        ("g", {"session_timeout_ms": 5_999}, Code.INVALID_SESSION_TIMEOUT),
+        ("g", {"protocols": []}, Code.INCONSISTENT_GROUP_PROTOCOL),
+        ("g", {"protocol_type": ""}, Code.INCONSISTENT_GROUP_PROTOCOL),
+        ("g", {"protocols": [{"name": "p" * 250}]}, Code.INVALID_REQUEST),
+        (
+            "g",
+            {"protocols": [{"name": "p", "metadata": bytes(9 << 20)}]},
+            Code.GROUP_MAX_SIZE_REACHED,
+        ),
+    ],
+    ids=range(7),
+)
+def test_a_bad_join_is_refused(wire, name, change, code):
+    assert Member(wire, name).send_join(**change)()["error_code"] == code
+
+
+@pytest.mark.parametrize("version", range(2, 8))
+def test_offsets_are_kept_with_their_metadata(wire, other_wire, group, version):
+    topic = wire.create(partitions=2)
+    checked(Member(wire, group).commit(topic, 5, metadata="é", version=version))
+    reader = Member(other_wire, group)
+    found = [reader.committed(topic, index, version=version - 1) for index in (0, 1)]
+    assert [(each["committed_offset"], each["metadata"]) for each in found] == [
+        (5, "é"),
+        (-1, ""),
+    ]
+    assert reader.all_committed() == {(topic, 0): (5, "é")}
+
+
+def test_a_commit_is_refused_for_an_unknown_partition_or_long_metadata(wire, group):
+    member, topic = Member(wire, group), wire.create()
+    assert member.commit("missing", 1)["error_code"] == Code.UNKNOWN_TOPIC_OR_PARTITION
+    assert member.commit(topic, 1, 1)["error_code"] == Code.UNKNOWN_TOPIC_OR_PARTITION
+    assert (
+        member.commit(topic, 1, 0, "m" * 4_097)["error_code"] == Code.OFFSET_METADATA_TOO_LARGE
+    )
+    assert member.describe()["group_state"] == "Dead"
+
+
+def test_a_topic_that_is_made_again_has_no_offsets(wire, group):
+    member, topic = Member(wire, group), wire.create()
+    checked(member.commit(topic, 5))
+    wire.delete(topic)
+    wire.create(topic)
+    assert (member.committed(topic)["committed_offset"], member.all_committed()) == (-1, {})
+
+
+def test_many_offsets_are_written_read_and_deleted_in_slices(wire, group, monkeypatch):
+    for module in (offset_requests, offsets, store):
+        monkeypatch.setattr(module, "KAFKA_OFFSETS_SLICE", 2)
+    member, topic = Member(wire, group), wire.create(partitions=8)
+    partitions = [{"partition_index": n, "committed_offset": n} for n in range(8)]
+    wire.ask(
+        apis.OFFSET_COMMIT, **member.who, topics=[{"name": topic, "partitions": partitions}]
+    )
+    topics = [{"name": topic, "partitions": partitions[:3]}]
+    checked(first_partition(wire.ask(apis.OFFSET_DELETE, group_id=group, topics=topics)))
+    assert member.all_committed() == {(topic, n): (n, "") for n in range(3, 8)}
+    checked(member.delete_group())
+    assert member.all_committed() == {}
+
+
+def test_a_deleted_group_is_dead_and_cannot_be_deleted_again(wire, other_wire, group):
+    member = Member(wire, group).join_alone()
+    checked(member.commit(wire.create(), 1))
+    assert member.delete_group()["error_code"] == Code.NON_EMPTY_GROUP
+    checked(member.leave())
+    assert [member.delete_group()["error_code"] for _ in range(2)] == [0, 69]
+    assert checked(Member(other_wire, group).describe())["group_state"] == "Dead"
+
+
+def test_each_group_is_listed_by_its_coordinator_alone(ring, wire, monkeypatch):
+    monkeypatch.setattr(store, "_PAGE_ROWS", 2)
+    names, topic = [f"listed-{n}" for n in range(8)], wire.create()
+    for number, name in enumerate(names):
+        member = Member(wire, name)
+        checked((member.join_alone() if number % 2 else member).commit(topic, 1))
+    found = wire.ask(apis.FIND_COORDINATOR, coordinator_keys=names)["coordinators"]
+    for node in ring.nodes:
+        own = [each["key"] for each in found if each["port"] == node.address("kafka")[1]]
+        with Wire(node.address("kafka")) as connection:
+            for states, expected in (([], names), (["stable"], names[1::2])):
+                groups = connection.ask(apis.LIST_GROUPS, states_filter=states)["groups"]
+                listed = [each["group_id"] for each in groups if each["group_id"] in names]
+                assert listed == [name for name in own if name in expected]
+    assert all(each["node_id"] >= 0 for each in found)

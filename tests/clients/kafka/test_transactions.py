@@ -1,0 +1,159 @@
+"""Transactions request by request, through different nodes of one ring."""
+
+from contextlib import suppress
+
+import pytest
+
+from anel.doors.kafka.apis.producers import INIT_PRODUCER_ID
+from anel.doors.kafka.errors import Code, KafkaError
+from anel.doors.kafka.logs import batches, records
+from anel.doors.kafka.transactions import requests
+from tests.kit.kafka import checked
+from tests.kit.kafka_groups import Member, Producer, read_committed
+from tests.process.waiting import wait_until
+
+COMMITTED = {"isolation_level": 1}
+
+
+@pytest.fixture
+def topic(wire):
+    return wire.create(partitions=2)
+
+
+@pytest.fixture
+def producer(wire, topic):
+    return Producer(wire, topic).init()
+
+
+def test_a_commit_shows_records_and_offsets_together(wire, other_wire, topic, producer):
+    member = Member(other_wire, topic)
+    for index in (0, 1):
+        producer.write(topic, b"inside", index=index)
+    wire.append(topic, b"behind")
+    checked(producer.commit_offset(member, topic, 7))
+    assert read_committed(other_wire, topic) == []
+    assert member.committed(topic)["committed_offset"] == -1
+    checked(producer.end(commits=True))
+    assert [read_committed(other_wire, topic, 0, n) for n in (0, 1)] == [
+        ["inside", "behind"],
+        ["inside"],
+    ]
+    assert member.committed(topic, is_stable=True)["committed_offset"] == 7
+
+
+def test_a_commit_wakes_a_consumer_that_waits(other_wire, topic, producer):
+    producer.write(topic, b"a")
+    fetched = other_wire.send_fetch(topic, 0, max_wait_ms=600_000, **COMMITTED)
+    producer.end(commits=True)
+    header, marker = list(batches.split(fetched()["records"]))[-1]
+    assert header.attributes == batches.CONTROL | batches.TRANSACTIONAL
+    assert records.unpack(marker)[0][2:4] == (b"\0\0\0\1", bytes(6))
+
+
+def test_aborted_records_are_hidden_from_wherever_a_fetch_begins(wire, topic, producer):
+    other = Producer(wire, f"{topic}-other").init()
+    other.write(topic, b"long")
+    for number in range(4):
+        producer.write(topic, b"%d" % number), producer.write(topic, b"%d again" % number)
+        checked(producer.end(commits=number % 2 == 1))
+    other.write(topic, b"long again")
+    checked(other.end(commits=False))
+    visible = {4: "1", 5: "1 again", 10: "3", 11: "3 again"}
+    for start in range(wire.bounds(topic)[1]):
+        assert read_committed(wire, topic, start) == [
+            v for at, v in visible.items() if at >= start
+        ]
+    assert wire.fetch(topic, 0)["aborted_transactions"] is None
+
+
+def test_offsets_of_an_open_transaction_are_not_listed_as_committed(wire, topic, producer):
+    assert checked(wire.fetch(topic, 0, **COMMITTED))["last_stable_offset"] == 0
+    producer.write(topic, b"a")
+    assert [wire.list_offset(topic, at, **COMMITTED)["offset"] for at in (1_000, -1)] == [-1, 0]
+    assert [wire.list_offset(topic, at)["offset"] for at in (1_000, -1)] == [0, 1]
+
+
+@pytest.mark.parametrize("timeout_ms", [0, 900_001])
+def test_a_timeout_out_of_range_is_refused(wire, timeout_ms):
+    request = {"transactional_id": "id", "transaction_timeout_ms": timeout_ms}
+    assert wire.ask(INIT_PRODUCER_ID, **request)["error_code"] == 50
+
+
+def test_a_transaction_ends_although_its_producer_never_returns(wire, topic):
+    member = Member(wire, topic)
+    checked(member.commit(topic, 3))
+    producer = Producer(wire, topic).init()
+    checked(producer.commit_offset(member, topic, 7))
+    assert member.committed(topic, is_stable=True)["error_code"] == 88
+
+    def stages_in_time(timeout_ms):
+        producer.init(timeout_ms)
+        with suppress(KafkaError):
+            producer.write(topic, b"a")
+            return checked(producer.commit_offset(member, topic, 8))
+
+    assert any(map(stages_in_time, (500, 5_000, 20_000)))
+    wire.append(topic, b"behind")
+    wait_until(lambda: read_committed(wire, topic) == ["behind"])
+    wait_until(lambda: member.committed(topic, is_stable=True)["committed_offset"] == 3)
+    assert producer.end(commits=True)["error_code"] == Code.PRODUCER_FENCED
+
+
+def test_a_new_producer_fences_the_old_one_in_every_request(wire, other_wire, topic, producer):
+    producer.write(topic, b"zombie")
+    new = Producer(other_wire, topic).init()
+    assert producer.produce(topic, b"late")["error_code"] == Code.INVALID_PRODUCER_EPOCH
+    for version, code in ((1, Code.INVALID_PRODUCER_EPOCH), (2, Code.PRODUCER_FENCED)):
+        assert producer.add(topic, version=version)["error_code"] == code
+        assert producer.end(commits=True, version=version)["error_code"] == code
+    new.write(topic, b"new")
+    checked(new.end(commits=True))
+    assert read_committed(wire, topic) == ["new"]
+
+
+def test_requests_out_of_turn_are_refused_and_an_end_may_be_repeated(topic, producer):
+    assert producer.end(commits=True)["error_code"] == Code.INVALID_TXN_STATE
+    assert producer.produce(topic, b"not added")["error_code"] == Code.INVALID_TXN_STATE
+    producer.write(topic, b"a")
+    assert (
+        producer.produce(topic, b"plain", attributes=0)["error_code"] == Code.INVALID_TXN_STATE
+    )
+    assert [producer.end(commits=each)["error_code"] for each in (True, True, False)] == [
+        0,
+        0,
+        48,
+    ]
+    assert producer.produce(topic, b"late")["error_code"] == Code.INVALID_TXN_STATE
+
+
+def test_no_partition_is_added_if_one_is_unknown(wire, topic, producer):
+    topics = [{"name": topic, "partitions": [0, 2]}]
+    response = wire.ask(requests.ADD_PARTITIONS_TO_TXN, **producer.who, topics=topics)
+    assert [each["error_code"] for each in response["topics"][0]["partitions"]] == [55, 3]
+
+
+def test_a_transaction_commits_although_one_of_its_topics_was_deleted(wire, topic, producer):
+    doomed = wire.create()
+    producer.write(doomed, b"a"), producer.write(topic, b"b")
+    wire.delete(doomed)
+    checked(producer.end(commits=True))
+    assert read_committed(wire, topic) == ["b"]
+
+
+def test_compaction_keeps_the_last_committed_value_and_removes_aborted_ones(wire):
+    topic = wire.create(
+        cleanup_policy="compact", max_compaction_lag_ms=1, delete_retention_ms=0
+    )
+    producer = Producer(wire, topic).init()
+    for value in (b"old", b"aborted", b"last", b"aborted too"):
+        producer.write(topic, (b"key", value))
+        checked(producer.end(commits=not value.startswith(b"aborted")))
+    producer.write(topic, (b"key", b"open"))
+
+    def is_compacted():
+        assert read_committed(wire, topic)[-1] == "last"
+        return len(list(batches.split(wire.fetch(topic, 0)["records"]))) == 3
+
+    wait_until(is_compacted)
+    checked(producer.end(commits=False))
+    assert read_committed(wire, topic) == ["last"]
