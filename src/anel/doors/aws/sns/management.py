@@ -103,7 +103,9 @@ async def create_topic(context: Context, form: Form) -> Json:
             raise invalid("Attributes Reason: Topic already exists with different attributes")
         if topic and tags and tags != topic.tags:
             raise invalid("Tags Reason: Topic already exists with different tags")
-        return topic or Topic(defaults | attributes, tags, {})
+        return topic or Topic(
+            defaults | attributes, tags, {}, context.broker.ring.backend.now()
+        )
 
     await context.replace(name, create)
     return {"TopicArn": context.arn(name)}

@@ -107,7 +107,7 @@ def _notification(context: Context, name: str, topic: Topic, form: Form) -> _Not
     receipt = {"MessageId": str(UUID(bytes=context.draw(16), version=4))}
     once = ""
     if is_fifo(name):
-        once = f"{name}:{_deduplicated(topic, message)}"
+        once = f"{name}:{topic.created}:{_deduplicated(topic, message)}"
         receipt["SequenceNumber"] = sequence_number(backend.now())
     elif message.deduplication_id:
         raise invalid("MessageDeduplicationId Reason: It is not valid for this topic type")

@@ -27,11 +27,15 @@ class Subscription(msgspec.Struct, array_like=True):
 
 
 class Topic(msgspec.Struct, array_like=True):
-    """Stored: add fields only at the end. Subscriptions are keyed by their ids."""
+    """Stored: add fields only at the end. Subscriptions are keyed by their ids.
+
+    `created` is a timestamp that tells the topic from earlier ones of its name.
+    """
 
     attributes: dict[str, str]
     tags: dict[str, str]
     subscriptions: dict[str, Subscription]
+    created: int = 0
 
 
 decode_topic = msgspec.msgpack.Decoder(Topic).decode
