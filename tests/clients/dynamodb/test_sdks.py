@@ -1,6 +1,7 @@
-"""AWS's other clients work unchanged: aioboto3, PynamoDB, the CLI, and those of Go and JavaScript.
+"""AWS's other clients work unchanged: those for Python, Go and JavaScript, the CLI, and Celery.
 
-Each program in `sdks/` takes the endpoint and a table's definition, and prints the steps it passed.
+Each program in `sdks/` takes the endpoint, and prints the steps it passed. Those for SQS and SNS
+are tested here too, since they share the installed SDKs.
 """
 
 import json
@@ -17,6 +18,7 @@ from tests.kit.aws import ISOLATED
 SDKS = Path(__file__).parent / "sdks"
 TABLE = SDKS / "table.json"
 STEPS = ["table", "items", "condition", "batch", "pages", "index", "transaction", "deletion"]
+QUEUE_STEPS = ["queue", "messages", "receipts", "topic", "deletion"]
 SECONDS_MAX = 300
 # Nothing else is inherited, so no profile, proxy or real key can reach a client.
 ENVIRONMENT = ISOLATED | {
@@ -39,9 +41,9 @@ def run(*command):
     )
 
 
-def check_steps(*command):
+def check_steps(*command, steps=STEPS):
     ended = run(*command)
-    assert (ended.returncode, ended.stdout.split()) == (0, STEPS), ended.stderr[-4000:]
+    assert (ended.returncode, ended.stdout.split()) == (0, steps), ended.stderr[-4000:]
 
 
 @pytest.fixture(scope="module")
@@ -57,12 +59,18 @@ def test_pynamodb_works(programs, url):
     check_steps(programs / "python", SDKS / "python" / "with_pynamodb.py", url)
 
 
+def test_celery_works_on_sqs(programs, url, tmp_path):
+    program = SDKS / "python" / "with_celery.py"
+    check_steps(programs / "python", program, url, tmp_path, steps=["sent", "done"])
+
+
 @pytest.mark.go
 def test_the_sdk_for_go_works(url, tmp_path):
     # Without optimizations the SDK's generated code compiles sooner.
     options = ["-mod=readonly", "-gcflags=github.com/aws/...=-N -l -dwarf=false"]
-    install(["go", "build", *options, "-o", str(tmp_path / "orders"), "."], SDKS / "go")
-    check_steps(tmp_path / "orders", url, TABLE)
+    install(["go", "build", *options, "-o", str(tmp_path), "./..."], SDKS / "go")
+    check_steps(tmp_path / "dynamodb", url, TABLE)
+    check_steps(tmp_path / "queues", url, steps=QUEUE_STEPS)
 
 
 @pytest.mark.node
@@ -71,6 +79,7 @@ def test_the_sdk_for_javascript_works_with_its_document_client(url, tmp_path):
     options = ["--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline"]
     install(["npm", "ci", *options], tmp_path)
     check_steps("node", tmp_path / "orders.mjs", url, TABLE)
+    check_steps("node", tmp_path / "queues.mjs", url, steps=QUEUE_STEPS)
 
 
 def test_the_aws_cli_works(programs, url):
