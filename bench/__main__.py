@@ -24,6 +24,7 @@ from bench.indexes import indexes
 from bench.kafka import kafka, kafka_starts
 from bench.nodes import by_nodes
 from bench.pops import pops
+from bench.sqs import sqs, sqs_idle
 
 SIZES_DEFAULT = 5
 
@@ -104,6 +105,19 @@ def kafka_start_line(start: dict[str, Any]) -> str:
     return f"first record, {start_line(start)}{added}"
 
 
+def sqs_line(result: dict[str, Any]) -> str:
+    """Return one line: what a request of SQS costs."""
+    ratios = "".join(f", {ratio:.2f} of {name}" for name, ratio in result["ratios"].items())
+    return (
+        f"RF {result['copies']}, {result['waiting']:9,} waiting, batches of {result['batch']:<3}"
+        f"{result['ops_per_s']:9,.0f} ops/s  {result['cpu_us']:6.1f} us CPU an operation{ratios}"
+    )
+
+
+def idle_line(result: dict[str, Any]) -> str:
+    return f"{result['polls']:4} long polls  {result['cpu_ms_per_s']:.1f} ms CPU a second"
+
+
 def judged_line(load: dict[str, Any]) -> str:
     """Tell one comparison by redis-benchmark in a line."""
     return (
@@ -173,6 +187,8 @@ PARTS = {
     "dynamodb-sizes": Part(dynamodb_sizes, dynamodb_line),
     "kafka": Part(kafka, kafka_line),
     "kafka-starts": Part(kafka_starts, kafka_start_line),
+    "sqs": Part(sqs, sqs_line),
+    "sqs-idle": Part(sqs_idle, idle_line),
     "nodes": Part(by_nodes, nodes_line),
 }
 

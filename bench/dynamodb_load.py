@@ -8,11 +8,13 @@ import random
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import closing
+from functools import cache
 from http.client import HTTPConnection
 from typing import Any
 
 from bench.load import RECEIVE_BYTES, REPLY_WAIT_S, Connection, Generator, Workload
 
+API = "DynamoDB_20120810"
 GROUP_ITEMS = 10
 BATCH_ITEMS = 25
 HEADERS = {
@@ -27,15 +29,28 @@ HEADERS = {
     "amz-sdk-invocation-id": "00000000-0000-0000-0000-000000000000",
     "amz-sdk-request": "attempt=1",
 }
-_HEAD = "".join(f"{name}: {value}\r\n" for name, value in HEADERS.items()).encode()
 _LENGTH = re.compile(rb"\r\ncontent-length: (\d+)", re.IGNORECASE)
 
 
-def call(address: tuple[str, int], operation: str, parameters: dict[str, Any]) -> Any:
+def _headers(api: str) -> dict[str, str]:
+    """moto finds the service in the signature's scope."""
+    service = "dynamodb" if api == API else "sqs"
+    return {name: value.replace("dynamodb", service) for name, value in HEADERS.items()}
+
+
+@cache
+def _head(api: str) -> bytes:
+    lines = "".join(f"{name}: {value}\r\n" for name, value in _headers(api).items())
+    return f"POST / HTTP/1.1\r\nHost: 127.0.0.1\r\n{lines}X-Amz-Target: {api}.".encode()
+
+
+def call(
+    address: tuple[str, int], operation: str, parameters: dict[str, Any], api: str = API
+) -> Any:
     """Send one request and return its result."""
     with closing(HTTPConnection(*address, timeout=REPLY_WAIT_S * 6)) as link:
-        target = {"X-Amz-Target": f"DynamoDB_20120810.{operation}"}
-        link.request("POST", "/", json.dumps(parameters), HEADERS | target)
+        target = {"X-Amz-Target": f"{api}.{operation}"}
+        link.request("POST", "/", json.dumps(parameters), _headers(api) | target)
         response = link.getresponse()
         body = response.read()
     if response.status != 200:
@@ -62,11 +77,8 @@ def create(address: tuple[str, int], table: str, *, is_indexed: bool = False) ->
     call(address, "CreateTable", definition)
 
 
-def request(operation: bytes, body: bytes) -> bytes:
-    return (
-        b"POST / HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Amz-Target: DynamoDB_20120810.%s\r\n"
-        b"%sContent-Length: %d\r\n\r\n%s" % (operation, _HEAD, len(body), body)
-    )
+def request(operation: bytes, body: bytes, api: str = API) -> bytes:
+    return b"%s%s\r\nContent-Length: %d\r\n\r\n%s" % (_head(api), operation, len(body), body)
 
 
 def requests(workload: Workload) -> Iterator[bytes]:
@@ -109,11 +121,11 @@ def requests(workload: Workload) -> Iterator[bytes]:
                 yield request(b"TransactWriteItems", body % (pair, random.getrandbits(128)))
 
 
-class DynamoDbGenerator(Generator):
-    """Counts a response as right if it has the status 200 and as many values as were asked for."""
+class HttpGenerator(Generator):
+    """Counts a response as right if it has the status 200 and `is_right` accepts its body."""
 
-    def talk(self) -> tuple[Iterator[bytes], bytes]:
-        return requests(self.workload), self.workload.value
+    def is_right(self, connection: Connection, body: bytes) -> bool:
+        raise NotImplementedError
 
     def take(self, connection: Connection) -> bool:
         received = connection.socket.recv(RECEIVE_BYTES)
@@ -124,11 +136,21 @@ class DynamoDbGenerator(Generator):
         length = _LENGTH.search(head)
         if not gap or (length and len(body) < int(length[1])):
             return False
-        # An unprocessed item of a batch comes back with its value, and so counts as an error.
-        values = {"GET": 1, "FIND": GROUP_ITEMS}.get(self.workload.operation, 0)
-        if not head.startswith(b"HTTP/1.1 200") or body.count(self.reply) != values:
+        if not head.startswith(b"HTTP/1.1 200") or not self.is_right(connection, body):
             self.errors += 1
             self.first_error = self.first_error or repr(head[:12] + body[:200])
         connection.received = b""
         self.answered(connection)
+        if b"\r\nconnection: close" in head.lower():  # moto's server takes one request each.
+            self.reconnect(connection)
         return True
+
+
+class DynamoDbGenerator(HttpGenerator):
+    def talk(self) -> tuple[Iterator[bytes], bytes]:
+        return requests(self.workload), self.workload.value
+
+    def is_right(self, connection: Connection, body: bytes) -> bool:
+        # An unprocessed item of a batch comes back with its value, and so counts as an error.
+        values = {"GET": 1, "FIND": GROUP_ITEMS}.get(self.workload.operation, 0)
+        return body.count(self.reply) == values

@@ -20,7 +20,7 @@ REPLY_WAIT_S = 10
 OK = b"+OK\r\n"
 
 Operation = Literal[
-    "GET", "SET", "CAS", "FILL", "FIND", "TRANSACT", "LPUSH+BRPOP", "HSET", "ZADD", "XADD"
+    "GET", "SET", "CAS", "FILL", "FIND", "TRANSACT", "CYCLE", "LPUSH+BRPOP", "HSET", "ZADD", "XADD"
 ]  # fmt: skip
 
 
@@ -31,14 +31,15 @@ class Workload:
     addresses: list[tuple[str, int]]
     operation: Operation
     """FILL sets each key once, in order, and ends with the last; CAS sets keys that exist; FIND
-    reads the rows of a group by an index; TRANSACT writes two of DynamoDB's items atomically."""
+    reads the rows of a group by an index; TRANSACT writes two of DynamoDB's items atomically;
+    CYCLE sends, receives and deletes messages of SQS."""
     seconds: float = 2.0
     connections: int = 64
     pipeline: int = 1
     keys: int = 100_000
     value_bytes: int = 100
     seed: int = 1
-    protocol: Literal["resp", "cql", "collections", "dynamodb", "kafka"] = "resp"
+    protocol: Literal["resp", "cql", "collections", "dynamodb", "kafka", "sqs"] = "resp"
     """Of collections, too, are commands of the Redis door."""
     level: str = "ONE"
     """CQL's consistency level; with RESP it is a setting of the ring."""
@@ -78,14 +79,18 @@ class Load:
 class Connection:
     """One connection with at most one batch in flight."""
 
-    __slots__ = ("received", "sent_at", "socket", "wanted")
+    __slots__ = ("address", "received", "sent_at", "socket", "wanted")
 
     def __init__(self, address: tuple[str, int]) -> None:
-        self.socket = socket.create_connection(address, timeout=REPLY_WAIT_S)
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.address = address
+        self.connect()
         self.received = b""
         self.wanted = 0
         self.sent_at = 0.0
+
+    def connect(self) -> None:
+        self.socket = socket.create_connection(self.address, timeout=REPLY_WAIT_S)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
 
 def commands(workload: Workload) -> Iterator[bytes]:
@@ -159,6 +164,12 @@ class Generator:
         connection.received = b""
         self.answered(connection)
         return True
+
+    def reconnect(self, connection: Connection) -> None:
+        self.selector.unregister(connection.socket)
+        connection.socket.close()
+        connection.connect()
+        self.selector.register(connection.socket, selectors.EVENT_READ, connection)
 
     def answered(self, connection: Connection) -> None:
         """Note that a batch is answered."""

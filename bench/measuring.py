@@ -18,6 +18,7 @@ from bench.kafka_load import KafkaGenerator
 from bench.load import Generator, Load, Workload
 from bench.processes import cpu_s
 from bench.servers import ROOT, Server
+from bench.sqs_load import SqsGenerator
 
 
 def generate(workload: Workload) -> Load:
@@ -64,6 +65,7 @@ def main() -> None:
         "collections": CollectionGenerator,
         "dynamodb": DynamoDbGenerator,
         "kafka": KafkaGenerator,
+        "sqs": SqsGenerator,
     }
     print(json.dumps(asdict(generators.get(workload.protocol, Generator)(workload).run())))
 

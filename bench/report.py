@@ -35,6 +35,8 @@ KAFKA_RATIOS = {
 }
 DYNALITE_RATIO = 3.0  # PutItem and GetItem per CPU second, one copy, to dynalite's.
 GROWTH_MAX = 1.5  # Their CPU in a large table, to that with a thousand items.
+# SQS's requests per CPU second, one copy, to the peers' and to those in a short queue.
+SQS_RATIOS = {"ElasticMQ": 1.0, "moto": 5.0, "short queue": 1 / GROWTH_MAX}
 BEGIN, END = "<!-- made by `make bench`: begin -->", "<!-- made by `make bench`: end -->"
 
 
@@ -228,6 +230,28 @@ def kafka_start_table(starts: list[dict[str, Any]]) -> str:
     return table(["first record", "seconds", "MB a node", "MB for the port"], rows)
 
 
+def sqs_table(results: list[dict[str, Any]]) -> str:
+    """Write what a request costs where clients send, receive and delete in turn."""
+    rows = [
+        [
+            f"{'batches of ten' if each['batch'] > 1 else 'single messages'}, RF {each['copies']}",
+            thousands(each["waiting"]),
+            thousands(each["ops_per_s"]),
+            f"{each['p50_us'] / 1000:.1f}",
+            f"{each['cpu_us']:.1f}",
+            *(f"{each['ratios'][n]:.2f}" if n in each["ratios"] else "-" for n in SQS_RATIOS),
+        ]
+        for each in results
+    ]
+    head = ["32 connections, group", "waiting", "ops/s", "p50 ms", "CPU us/op"]
+    return table([*head, *(f"to {name}" for name in SQS_RATIOS)], rows)
+
+
+def idle_table(results: list[dict[str, Any]]) -> str:
+    rows = [[str(each["polls"]), f"{each['cpu_ms_per_s']:.1f}"] for each in results]
+    return table(["long polls", "CPU ms a second, three nodes"], rows)
+
+
 def judged_table(loads: list[dict[str, Any]]) -> str:
     """Write what redis-benchmark found of one node and of redis-server."""
     rows = [
@@ -354,6 +378,7 @@ def aims(run: dict[str, Any]) -> Iterator[Aim]:
             )
     yield from dynamodb_aims(run.get("dynamodb", []), run.get("dynamodb-sizes", []))
     yield from kafka_aims(run.get("kafka", []), run.get("kafka-starts", []))
+    yield from sqs_aims(run.get("sqs", []))
     yield from start_aims(run.get("starts", []))
 
 
@@ -424,6 +449,13 @@ def kafka_aims(results: list[dict[str, Any]], starts: list[dict[str, Any]]) -> I
             yield what, "<= 10 MB", f"{megabytes:.1f} MB", megabytes <= 10
 
 
+def sqs_aims(results: list[dict[str, Any]]) -> Iterator[Aim]:
+    for each in results:
+        for name, ratio in each["ratios"].items() if each["batch"] == 1 else ():
+            what, least = f"SQS, {each['waiting']:,} waiting, RF 1: to {name}", SQS_RATIOS[name]
+            yield what, f">= {least:.2f}", f"{ratio:.2f}", ratio >= least
+
+
 def start_aims(starts: list[dict[str, Any]]) -> Iterator[Aim]:
     """Yield the aims of a start."""
     for what, bound in START_BOUNDS.items():
@@ -442,7 +474,7 @@ def aims_lists(run: dict[str, Any]) -> str:
     """List the aims that were missed, then those that were reached."""
     lists: dict[bool, list[str]] = {
         False: [
-            "Missed (requests at durability `periodic`, IF, XX and DynamoDB at `group`):",
+            "Missed (requests at durability `periodic`, IF, XX, DynamoDB and SQS at `group`):",
             "",
         ],
         True: ["Reached:", ""],
@@ -470,6 +502,8 @@ TABLES: dict[str, tuple[str, Callable[[list[dict[str, Any]]], str]]] = {
     "dynamodb-sizes": ("DynamoDB from a thousand items on", dynamodb_table),
     "kafka": ("Kafka's protocol", kafka_table),
     "kafka-starts": ("The first record of Kafka's protocol", kafka_start_table),
+    "sqs": ("SQS: send, receive and delete", sqs_table),
+    "sqs-idle": ("SQS: idle long polls", idle_table),
     "nodes": ("From three nodes on, simulated", nodes_table),
     "starts": ("Start and memory", start_table),
 }

@@ -183,18 +183,54 @@ def command_line(entry: Path) -> bytes:
 @contextlib.contextmanager
 def dynalite(folder: Path) -> Iterator[Server | None]:
     """Run dynalite with its items in LevelDB; yields None unless it is on the PATH."""
-    program = shutil.which("dynalite")
-    if program is None:
+    program, port, data = shutil.which("dynalite"), free_port(), folder / "dynalite"
+    options = ["--host", "127.0.0.1", "--port", str(port), "--path", str(data)]
+    command = [program, *options, "--createTableMs", "0"] if program else []
+    yield from _aws_peer("dynalite", command, port, folder)
+    shutil.rmtree(data, ignore_errors=True)
+
+
+@contextlib.contextmanager
+def moto(folder: Path) -> Iterator[Server | None]:
+    """Run moto's server; yields None unless it is on the PATH."""
+    program, port = shutil.which("moto_server"), free_port()
+    command = [program, "--host", "127.0.0.1", "--port", str(port)] if program else []
+    yield from _aws_peer("moto", command, port, folder)
+
+
+@contextlib.contextmanager
+def elasticmq(folder: Path) -> Iterator[Server | None]:
+    """Run ElasticMQ, in memory; yields None unless ANEL_ELASTICMQ is its class path.
+
+    Maven's `dependency:copy-dependencies` fetches `org.elasticmq:elasticmq-server_2.13`.
+    """
+    class_path, port = os.environ.get("ANEL_ELASTICMQ"), free_port()
+    settings = {
+        "rest-sqs.bind-hostname": "127.0.0.1",
+        "rest-sqs.bind-port": port,
+        "rest-stats.enabled": "false",
+        "node-address.host": "127.0.0.1",
+        "node-address.port": port,
+        "logback.configurationFile": folder / "logback.xml",
+    }
+    (folder / "logback.xml").write_text('<configuration><root level="OFF"/></configuration>')
+    options = [f"-D{name}={value}" for name, value in settings.items()]
+    command = (
+        ["java", *options, "-cp", class_path, "org.elasticmq.server.Main"] if class_path else []
+    )
+    yield from _aws_peer("ElasticMQ", command, port, folder)
+
+
+def _aws_peer(
+    name: str, command: list[str], port: int, folder: Path
+) -> Iterator[Server | None]:
+    if not command:
         yield None
         return
-    address, data = ("127.0.0.1", free_port()), folder / "dynalite"
-    command = [program, "--host", address[0], "--port", str(address[1])]
-    command += ["--path", str(data), "--createTableMs", "0"]
-    started = time.perf_counter()
-    with running(command, folder / "dynalite.log") as child:
+    address, started = ("127.0.0.1", port), time.perf_counter()
+    with running(command, folder / f"{name}.log") as child:
         answered = first_answer(address, HTTP_GET, b"HTTP/1.1", started + START_WAIT_S)
-        yield Server("dynalite", [], [child.pid], answered - started, aws=[address])
-    shutil.rmtree(data, ignore_errors=True)
+        yield Server(name, [], [child.pid], answered - started, aws=[address])
 
 
 @contextlib.contextmanager

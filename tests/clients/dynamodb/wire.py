@@ -1,4 +1,4 @@
-"""DynamoDB's JSON protocol without an SDK: cheap, and free to send what no SDK would."""
+"""AWS's JSON protocol without an SDK: cheap, and free to send what no SDK would."""
 
 import json
 from http.client import HTTPConnection
@@ -16,8 +16,9 @@ HEADERS = {
 class Wire(HTTPConnection):
     """One connection to a port of this machine."""
 
-    def __init__(self, port):
+    def __init__(self, port, api="DynamoDB_20120810"):
         super().__init__("127.0.0.1", port, timeout=60)
+        self._api = api
 
     def call(self, operation, request, headers=HEADERS):
         """Send a document, or bytes as they are; return the status and the decoded response."""
@@ -26,13 +27,11 @@ class Wire(HTTPConnection):
 
     def ask(self, operation, request, headers=HEADERS):
         body = request if isinstance(request, bytes) else json.dumps(request).encode()
-        self.request(
-            "POST", "/", body, {"X-Amz-Target": f"DynamoDB_20120810.{operation}", **headers}
-        )
+        self.request("POST", "/", body, {"X-Amz-Target": f"{self._api}.{operation}", **headers})
 
     def answer(self):
         response = self.getresponse()
-        text = response.read()
+        text, self.headers = response.read(), response.headers
         return response.status, json.loads(text) if text.startswith(b"{") else {}
 
 
