@@ -19,6 +19,7 @@ DOOR_DUE = (
 DUE_INDEX_ID = b"\0\0\0\0\0due"
 TIME_SIZE = 8
 NEVER_MS = 1 << 62
+_DUE_FIRST = row.shape_of(row.encode([row.cell(DUE, b"", 0)]))
 
 
 def time_key(due_ms: int) -> bytes:
@@ -41,8 +42,11 @@ def due_cell(due_ms: int | None, timestamp: int, name: bytes = DUE) -> row.Entry
 def by_due_cell(key: bytes, value: bytes) -> bytes | None:
     """Return the earliest time in a row's due cells; a `SortKey`."""
     del key
-    if value.find(DUE, 0, row.HEADER_SIZE + len(row.shape_of(value))) < 0:
+    shape = row.shape_of(value)
+    if DUE not in shape or row.is_deleted(value):
         return None
+    if value[1] == row.SIMPLE and shape.startswith(_DUE_FIRST) and DOOR_DUE not in shape:
+        return next(row.plain_values(value))  # As nearly all are; no need to decode the row.
     cells = row.live(row.decode(value), now_ms=0).cells
     found = (cells.get((name, b"")) for name in (DUE, DOOR_DUE))
     return min((cell.value for cell in found if cell is not None), default=None)

@@ -15,7 +15,7 @@ import msgspec
 from anel.data import row
 from anel.data.mutation import ROW
 from anel.data.types.scalars import BLOB
-from anel.derived.due_index import due_cell
+from anel.derived.due_index import TIME_SIZE, due_cell, time_key
 from anel.programs.program import Moment
 from anel.programs.rows import Rows
 from anel.storage.store import Record
@@ -23,6 +23,14 @@ from anel.storage.store import Record
 T = TypeVar("T")
 
 _CELL = b"\0entry"  # On disk: never change.
+# Nearly all rows have one of these shapes, with the object as their last value. Reading and writing
+# them directly, with the like in `by_due_cell`, halves the work of a queue for each message.
+_PLAIN = row.shape_of(row.encode([row.cell(_CELL, b"", 0)]))
+_WITH_DUE = row.shape_of(row.encode([row.cell(_CELL, b"", 0), due_cell(0, 0)]))
+_OBJECT_AT = {
+    _PLAIN: row.HEADER_SIZE + len(_PLAIN) + 4,
+    _WITH_DUE: row.HEADER_SIZE + len(_WITH_DUE) + 4 + TIME_SIZE + 4,
+}
 
 
 def suffix_of(key: bytes) -> bytes:
@@ -32,6 +40,10 @@ def suffix_of(key: bytes) -> bytes:
 
 def object_in(raw: bytes, kind: type[T], now_ms: int) -> T | None:
     """Decode a raw row; None if it is missing, deleted or expired."""
+    if not raw:
+        return None
+    if at := _OBJECT_AT.get(row.shape_of(raw)):
+        return msgspec.msgpack.decode(raw[at:], type=kind)
     cell = row.live(row.decode(raw), now_ms).cells.get((_CELL, b""))
     return None if cell is None else msgspec.msgpack.decode(cell.value, type=kind)
 
@@ -52,6 +64,7 @@ class ObjectRows:
         self._sometimes_due = sometimes_due
         self._values: dict[bytes, Any] = {}
         self._changed: dict[bytes, tuple[int | None, int | None]] = {}
+        self._erased: dict[bytes, None] = {}
 
     @property
     def is_changed(self) -> bool:
@@ -80,26 +93,36 @@ class ObjectRows:
         self._values[suffix] = value
         self._changed[suffix] = due_ms, expiry_ms
 
-    def delete(self, suffix: bytes) -> None:
+    def delete(self, suffix: bytes, *, is_large: bool = False) -> None:
+        """Delete a row. Its bytes stay on disk until a purge, unless it `is_large`."""
         self.put(suffix, None)
+        if is_large:
+            self._erased[suffix] = None
 
     def records(self) -> tuple[Record, ...]:
-        return tuple(
-            (suffix, row.encode(self._entries(suffix, *times)))
-            for suffix, times in self._changed.items()
-        )
-
-    def _entries(
-        self, suffix: bytes, due_ms: int | None, expiry_ms: int | None
-    ) -> list[row.Entry]:
         now = self._moment.timestamp
-        if self._values[suffix] is None:
-            return [row.row_deletion(now, now)]
-        value = msgspec.msgpack.encode(self._values[suffix])
-        if expiry_ms is None:
-            entries = [row.cell(_CELL, value, now)]
-        else:
+        deletion = b""
+        records = []
+        for suffix, (due_ms, expiry_ms) in self._changed.items():
+            if self._values[suffix] is not None:
+                raw = self._encoded(suffix, due_ms, expiry_ms)
+            elif suffix in self._erased:
+                raw = row.encode([row.row_deletion(now, now), row.tombstone(_CELL, now, now)])
+            else:
+                raw = deletion = deletion or row.encode([row.row_deletion(now, now)])
+            records.append((suffix, raw))
+        return tuple(records)
+
+    def _encoded(self, suffix: bytes, due_ms: int | None, expiry_ms: int | None) -> bytes:
+        now, value = self._moment.timestamp, msgspec.msgpack.encode(self._values[suffix])
+        if expiry_ms is not None:
             entries = [row.expiring_cell(_CELL, value, now, expiry_ms)]
+        elif due_ms is not None:
+            return row.simple_row(_WITH_DUE, now, (time_key(due_ms), value))
+        elif suffix not in self._sometimes_due:
+            return row.simple_row(_PLAIN, now, (value,))
+        else:
+            entries = [row.cell(_CELL, value, now)]
         if due_ms is not None or suffix in self._sometimes_due:
             entries.append(due_cell(due_ms, now))
-        return entries
+        return row.encode(entries)

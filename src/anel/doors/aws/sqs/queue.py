@@ -28,6 +28,7 @@ from anel.doors.aws.sqs.rows import (
 from anel.limits import SQS_SLICE_MESSAGES
 
 _TAKEN = (Phase.IN_FLIGHT, Phase.MOVING)
+_LARGE_CHARS = 1_024
 
 
 class Queue:
@@ -71,6 +72,7 @@ class Queue:
         self.head.counts[Phase.WAITING] += 1
         self.rows.put(body_row(number), message)
         state = State(number, self.head.generation, message.sent_ms)
+        state.is_large = len(message.body) >= _LARGE_CHARS
         if is_fifo(self.name):
             state.group = message.group
             self._link(state)
@@ -213,6 +215,6 @@ def remove_chain(rows: QueueRows, first: State, count: int, now_ms: int) -> None
 
 def _erase(rows: QueueRows, state: State) -> None:
     rows.delete(state_row(state.number))
-    rows.delete(body_row(state.number))
+    rows.delete(body_row(state.number), is_large=state.is_large)
     if state.position:
         rows.delete(ready_row(state.position))

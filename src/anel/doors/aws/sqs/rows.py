@@ -64,6 +64,7 @@ class State(msgspec.Struct, array_like=True):
         stamp: Of the program that last delivered it or began to move it.
         target, task_id: While it is moving: where to, and for which redrive, if any.
         is_returned: Its dead-letter queue was missing, so the next receive delivers it.
+        is_large: Its body is worth erasing at once, rather than at the next purge.
     """
 
     number: int
@@ -82,6 +83,7 @@ class State(msgspec.Struct, array_like=True):
     target: str = ""
     task_id: int = 0
     is_returned: bool = False
+    is_large: bool = False
 
 
 class Group(msgspec.Struct, array_like=True):
