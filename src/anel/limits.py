@@ -79,6 +79,7 @@ GROUP_ENTRY_PROGRAMS_MAX = 256  # Of one entry: about 3 ms of the leader's loop.
 GROUP_RUNNING_MAX = 256  # Programs asked of one node and under way; more wait for a place.
 GROUP_QUEUE_MAX = 8_192  # Programs waiting for one group; past it Overloaded.
 GROUP_PAGE_BYTES = 64 * KIB  # Of a snapshot: about 1 ms at each side.
+GROUP_RUN_BYTES = 512 * KIB  # That a snapshot compares by one hash; reading them takes as long.
 
 # Work that programs leave behind.
 DUE_ROWS_RUNNING_MAX = 64  # Handlers of due rows on one node: a quarter of GROUP_RUNNING_MAX.

@@ -5,6 +5,7 @@
     sender                                    receiver
     TABLE    a table and its leaves      ->   replies with the hash of each leaf
     ROWS     of the leaves that differ   ->   merges them into its store
+    COMPARE  a run of a large leaf       ->   replies whether it has exactly these rows
     ...      one page at a time; a handover then repeats the pass for what has changed
     and as the last page, one of:
     LOG      complete up to entry c      ->   its log continues after c
@@ -18,10 +19,13 @@ entry c keeps its log, since it may have acknowledged later entries.
 STAGED ends a handover (`anel.raft.ranges.handover`). Sealed rows do not change, so it is valid
 from any sender in any term.
 
-Source: Ongaro (2014), chapter 5; CORRECTNESS 1 and 7.
+A partition lies in one leaf, however large it is. So a leaf that fills more than one page is
+compared run by run, and only the runs that differ are sent.
+
+Source: Ongaro (2014), chapter 5; CORRECTNESS 1 and 7; decision 0055.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from functools import reduce
 from operator import xor
 from struct import Struct
@@ -33,14 +37,20 @@ from anel.data.mutation import KEY_TOKEN, TABLE_SIZE
 from anel.env import NodeId
 from anel.errors import CorruptData
 from anel.internode.messages import MessageType
-from anel.limits import GROUP_PAGE_BYTES, LEAVES
+from anel.limits import GROUP_PAGE_BYTES, GROUP_RUN_BYTES, LEAVES
 from anel.raft.member import GroupHost, Member
 from anel.raft.messages import APPEND_REPLY, SNAPSHOT, SNAPSHOT_REPLY
 from anel.raft.ranges.ownership import Open, RangeOwnership, Span, by_keyspace, leaves_in
 from anel.storage.store import Record
-from anel.storage.summary import leaf_bounds, leaf_of
+from anel.storage.summary import leaf_bounds, leaf_of, record_hash
 
-TABLE, ROWS, LOG, STAGED = range(4)  # Page kinds. They are on the wire: never renumber.
+TABLE, ROWS, LOG, STAGED, COMPARE = range(
+    5
+)  # Page kinds. They are on the wire: never renumber.
+# The replies to COMPARE. After ABSENT, the receiver has no row in the rest of the leaf.
+EQUAL, DIFFERENT, ABSENT = b"=", b"!", b"0"
+# Ends a reply to TABLE if the receiver knows COMPARE. Earlier releases read it as an empty leaf.
+_CAN_COMPARE = b"\0"
 RESEND_MS = 500
 ABANDONED_MS = 10_000  # A transfer without a page for this long is forgotten.
 STAGED_MS = 60_000  # Staged rows expire; a sender that still needs them sends them again.
@@ -58,6 +68,7 @@ _HASH_SIZE = 16
 _MS = 1_000_000
 
 _spans_decoder = msgspec.msgpack.Decoder(tuple[int, tuple[Span, ...]])
+_run_decoder = msgspec.msgpack.Decoder(tuple[bytes, bytes, bytes])  # Start, end and hash.
 
 LastPage: TypeAlias = tuple[int, bytes]
 """The kind and the body of a transfer's last page."""
@@ -108,6 +119,9 @@ class SnapshotSender:
         self._sent_ns = 0
         self._is_waiting = False
         self._work = 0
+        self._can_compare = False
+        self._unsent: list[bytes] = []  # The parts of the next page of rows.
+        self._unsent_bytes = 0
         self.heard_ns = env.now_ns()
         self.is_nearly_done = self.has_ended = self.is_done = self.is_lost = False
         self._remaining = self._pages()
@@ -142,6 +156,7 @@ class SnapshotSender:
                 if table not in remote:
                     yield TABLE, table + msgspec.msgpack.encode((number, self._spans))
                     remote[table] = dict(zip(leaves, _hashes_in(self._reply), strict=False))
+                    self._can_compare = len(self._reply) % _HASH_SIZE != 0
                 yield from self._rows(table, leaves, remote[table])
                 sums[table] = reduce(xor, remote[table].values(), 0)
             if end is not None:
@@ -160,37 +175,56 @@ class SnapshotSender:
         self, table: bytes, leaves: Sequence[int], remote: dict[int, int]
     ) -> Iterator[LastPage | None]:
         """Yield pages with the leaves whose hashes differ from `remote`, and update `remote`."""
-        host = self._host
-        store = host.store
-        page: list[bytes] = []
-        size = 0
         for leaf in leaves:
             self._work += 1
-            summary = store.summary(table)
+            summary = self._host.store.summary(table)
             local = summary.leaf(leaf)
             if remote.get(leaf, 0) != local or not summary.is_complete:
                 remote[leaf] = local
-                start, end = leaf_bounds(table, leaf)
-                while start < end:
-                    while host.bounds.is_dropping:
-                        yield None
-                    # The time of the read lets the receiver refuse rows from before a purge.
-                    if not page:
-                        page.append(_U64.pack(host.clock.last_us))
-                    found = store.page(start, end, _RECORDS_AT_ONCE, GROUP_PAGE_BYTES)
-                    self._work += _READ_COST
-                    for key, value in found.records:
-                        page += (_ROW.pack(len(key), len(value)), key, value)
-                        size += len(key) + len(value)
-                    start = found.records[-1][0] + b"\0" if found.more else end
-                    if size >= GROUP_PAGE_BYTES:
-                        yield ROWS, b"".join(page)
-                        page, size, self._work = [], 0, 0
+                yield from self._leaf(*leaf_bounds(table, leaf))
             if self._work >= _LEAVES_AT_ONCE:
-                yield ROWS, b"".join(page)
-                page, size, self._work = [], 0, 0
-        if page:
-            yield ROWS, b"".join(page)
+                yield self._take_page()
+        if self._unsent:
+            yield self._take_page()
+
+    def _leaf(self, start: bytes, end: bytes) -> Iterator[LastPage | None]:
+        """Copy the first rows of a leaf, and of the others those runs that the receiver lacks."""
+        start = yield from self._copy(start, end)
+        while start < end:
+            run_end = end
+            if self._can_compare:
+                run = self._host.store.page(start, end, _RECORDS_AT_ONCE, GROUP_RUN_BYTES)
+                run_end = run.records[-1][0] + b"\0" if run.more else end
+                yield COMPARE, msgspec.msgpack.encode((start, run_end, _hash_of(run.records)))
+                self._work = 0
+                if self._reply == EQUAL:
+                    start = run_end
+                elif self._reply == ABSENT:
+                    run_end = end
+            while start < run_end:
+                start = yield from self._copy(start, run_end)
+
+    def _copy(self, start: bytes, end: bytes) -> Generator[LastPage | None, None, bytes]:
+        """Add some rows to the next page, and yield it if it is full; return where to go on."""
+        host = self._host
+        while host.bounds.is_dropping:
+            yield None
+        # The time of the read lets the receiver refuse rows from before a purge.
+        if not self._unsent:
+            self._unsent.append(_U64.pack(host.clock.last_us))
+        found = host.store.page(start, end, _RECORDS_AT_ONCE, GROUP_PAGE_BYTES)
+        self._work += _READ_COST
+        for key, value in found.records:
+            self._unsent += (_ROW.pack(len(key), len(value)), key, value)
+            self._unsent_bytes += len(key) + len(value)
+        if self._unsent_bytes >= GROUP_PAGE_BYTES:
+            yield self._take_page()
+        return found.records[-1][0] + b"\0" if found.more else end
+
+    def _take_page(self) -> LastPage:
+        page = b"".join(self._unsent)
+        self._unsent, self._unsent_bytes, self._work = [], 0, 0
+        return ROWS, page
 
     def send_next(self) -> None:
         """Send the next page, or wait for the timer if none is ready."""
@@ -244,6 +278,11 @@ class SnapshotSender:
 def _hashes_in(reply: bytes) -> Iterator[int]:
     for at in range(0, len(reply), _HASH_SIZE):
         yield int.from_bytes(reply[at : at + _HASH_SIZE], "big")
+
+
+def _hash_of(records: Sequence[Record]) -> bytes:
+    hashes = [record_hash(key, value) for key, value in records]
+    return reduce(xor, hashes, 0).to_bytes(_HASH_SIZE, "big")
 
 
 def snapshot_end(member: Member) -> LastPage:
@@ -378,7 +417,7 @@ class SnapshotReceiver:
             keyspace, spans = _spans_decoder.decode(body[TABLE_SIZE:])
             self._transfers[key] = transfer._replace(spans=spans)
             leaves = [span for each, span in by_keyspace(spans) if each == keyspace]
-            packed += self._hashes(body[:TABLE_SIZE], leaves)
+            packed += self._hashes(body[:TABLE_SIZE], leaves) + _CAN_COMPARE
             if number > 1:
                 host.env.send(peer, packed)
             else:
@@ -391,6 +430,8 @@ class SnapshotReceiver:
                     leaf = max(transfer.leaf, leaf_of(first_key))
                     self._transfers[key] = transfer._replace(leaf=leaf)
                 host.env.send(peer, packed)
+        elif kind == COMPARE:
+            host.env.send(peer, packed + self._compare(*_run_decoder.decode(body)))
         elif kind == STAGED:
             opening = msgspec.msgpack.decode(body, type=Open)
             del self._transfers[key]
@@ -415,6 +456,15 @@ class SnapshotReceiver:
         host.batch.merge_stored(records)
         host.batch.write()
         return not host.batch.is_held_up
+
+    def _compare(self, start: bytes, end: bytes, remote: bytes) -> bytes:
+        """Compare the stored rows themselves, so it works while a summary is being rebuilt."""
+        store = self._host.store
+        run = store.page(start, end, _RECORDS_AT_ONCE, GROUP_RUN_BYTES)
+        if not run.more and _hash_of(run.records) == remote:
+            return EQUAL
+        leaf_end = leaf_bounds(start[:TABLE_SIZE], leaf_of(start))[1]
+        return DIFFERENT if run.records or store.page(end, leaf_end, 1, 1).records else ABSENT
 
     def _hashes(self, table: bytes, spans: Sequence[Span]) -> bytes:
         summary = self._host.store.summary(table)

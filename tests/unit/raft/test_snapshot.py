@@ -1,15 +1,72 @@
 """Under test: anel.raft.snapshot: rows on their way to a node that lacks them."""
 
+from random import Random
+
 import pytest
 
 from anel.data.mutation import TABLE_SIZE
-from anel.limits import GROUP_LOG_MS
+from anel.internode.messages import MessageType
+from anel.limits import GROUP_LOG_MS, GROUP_RUN_BYTES, KIB
+from anel.raft import snapshot
 from anel.raft.leader import Leader
+from anel.raft.messages import SNAPSHOT
 from anel.raft.snapshot import SnapshotReceiver, SnapshotSender
+from anel.simulation.workloads.conditional_clients import Partition
 from anel.storage.memory import MemoryStore
 from tests.kit.groups import GroupRing
 
 TABLES = 70
+KEYS, VALUE_BYTES = 400, 16 * KIB
+
+
+def catch_up(changed):
+    """Let a member miss changes to a large partition; return whether it has them, and the pages sent."""
+    town, random = GroupRing(), Random(1)
+
+    def write(numbers):
+        for number in numbers:
+            key = b"{%s}%04d" % (town.partition.tag, number)
+            town.partition = Partition(town.partition.tag, town.partition.workload, (key,))
+            assert town.run(0, b"set", key, random.randbytes(VALUE_BYTES)) == b"+OK\r\n"
+
+    def rows(index):
+        store = town.member(index).host.store
+        return store.page(town.prefix, town.prefix + b"\xff", 1 << 30, 1 << 30).records
+
+    def watch(source, peer, message):
+        if message[0] == MessageType.GROUP_SNAPSHOT:
+            pages.append(message)
+        return message[0] == MessageType.LEAVES  # Anti-entropy would hide a fault.
+
+    write(range(KEYS))
+    town.stop(2)
+    write(changed)
+    town.world.run(GROUP_LOG_MS + 1_000)
+    pages = []
+    town.loses = watch
+    town.start(2)
+    assert town.world.run(5_000, lambda: town.member(2).log.applied == town.member(0).log.last)
+    return rows(2) == rows(0), pages
+
+
+def test_a_member_is_sent_only_the_runs_of_a_large_partition_that_it_missed() -> None:
+    is_equal, pages = catch_up([150, KEYS, KEYS + 1])
+    assert is_equal
+    assert 3 * VALUE_BYTES < sum(map(len, pages)) < 3 * GROUP_RUN_BYTES < KEYS * VALUE_BYTES / 4
+
+
+def test_a_node_of_an_earlier_release_is_sent_whole_leaves(monkeypatch) -> None:
+    assert list(snapshot._hashes_in(snapshot._CAN_COMPARE)) == [0]  # As such a sender reads it.
+    monkeypatch.setattr(snapshot, "_CAN_COMPARE", b"")
+    is_equal, pages = catch_up([150])
+    assert is_equal
+    assert snapshot.COMPARE not in {SNAPSHOT.unpack_from(page)[-1] for page in pages}
+
+
+def test_comparing_runs_by_their_keys_alone_is_caught(monkeypatch) -> None:
+    record_hash = snapshot.record_hash
+    monkeypatch.setattr(snapshot, "record_hash", lambda key, _: record_hash(key, b""))
+    assert not catch_up([150])[0]
 
 
 def test_a_pass_over_many_tables_lets_others_run(monkeypatch: pytest.MonkeyPatch) -> None:

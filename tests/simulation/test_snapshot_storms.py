@@ -1,0 +1,48 @@
+"""Storms in which logs and pages are tiny, so that members often catch up by comparing runs."""
+
+from collections import Counter
+from dataclasses import replace
+
+import pytest
+
+from anel.raft import log, snapshot
+from anel.raft.snapshot import ABSENT, DIFFERENT, EQUAL, SnapshotReceiver
+from anel.simulation.script import Fault
+from anel.simulation.storms.conditional_storm import any_scripted
+from tests.process.evidence import by_length
+from tools.soak_courses import COURSES
+
+# Each queue is one partition with many rows. Seeds 4 and 7 of ten change the ring.
+SEEDS = range(1, by_length(5, 201))
+
+
+@pytest.fixture
+def replies(monkeypatch):
+    """Shrink logs, pages and runs, and count the replies to COMPARE."""
+    monkeypatch.setattr(log, "GROUP_LOG_BYTES_MAX", 4_096)
+    monkeypatch.setattr(snapshot, "GROUP_PAGE_BYTES", 512)
+    monkeypatch.setattr(snapshot, "GROUP_RUN_BYTES", 1_024)
+    counts, compare = Counter(), SnapshotReceiver._compare
+
+    def counted(*arguments):
+        reply = compare(*arguments)
+        counts[reply] += 1
+        return reply
+
+    monkeypatch.setattr(SnapshotReceiver, "_compare", counted)
+    return counts
+
+
+def complaints_of(seed):
+    options = replace(COURSES["queues"].options(seed), faults=(Fault.CRASHES, Fault.NETWORK))
+    return [f"seed {seed}: {each}" for each in any_scripted(options.script()).run().complaints]
+
+
+def test_queues_keep_their_promises_while_members_compare_runs(replies):
+    assert [complaint for seed in SEEDS for complaint in complaints_of(seed)] == []
+    assert min(replies[EQUAL], replies[DIFFERENT], replies[ABSENT]) > 0, replies
+
+
+def test_a_receiver_that_takes_every_run_for_equal_is_caught(replies, monkeypatch):
+    monkeypatch.setattr(SnapshotReceiver, "_compare", lambda *_: EQUAL)
+    assert any(map(complaints_of, range(1, 60)))
