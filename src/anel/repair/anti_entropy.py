@@ -46,6 +46,7 @@ RETRY_MS = 500  # While not in sync, after a turn that did not succeed.
 LOOK_MS = 1000  # How long a difference must last; any write in flight is over or hinted.
 SURELY_REAL = 1024  # So many differing leaves are no writes in flight.
 BUSY_RECORDS_PER_S = 500  # How fast a leaf is read, on average, while writes to it never pause.
+BUSY_BYTES_PER_S = 512 * 1024  # Likewise: a busy log of 1 GiB is read every half hour.
 _NS = 1_000_000_000
 
 _log = logging.getLogger("anel.repair")
@@ -304,11 +305,13 @@ class AntiEntropy:
         is_owed = self._swept is not None or turn.key not in self._compared
         return not is_owed and self._resting.get(turn.key, {}).get(leaf, 0) > self._env.now_ns()
 
-    def _rest(self, turn: Turn, leaves: list[int]) -> None:
+    def _rest(self, turn: Turn, read_bytes: dict[int, int]) -> None:
         now_ns = self._env.now_ns()
         records = self._services.store.summary(turn.table.id).records
         until = self._resting.get(turn.key, {}) | {
-            leaf: now_ns + records[leaf] // BUSY_RECORDS_PER_S * _NS for leaf in leaves
+            leaf: now_ns
+            + max(records[leaf] // BUSY_RECORDS_PER_S, size // BUSY_BYTES_PER_S) * _NS
+            for leaf, size in read_bytes.items()
         }
         self._resting[turn.key] = {leaf: ns for leaf, ns in until.items() if ns > now_ns}
 
@@ -316,13 +319,17 @@ class AntiEntropy:
         exchange = Exchange(
             self._services, self.totals, peer=turn.peer, table=turn.table, way=Way.BOTH
         )
+        read_bytes: dict[int, int] = {}  # By leaf; those of one span count alike.
         for span in runs_of(leaves):
+            before = exchange.read_bytes
             if not await exchange.reconcile(span):
                 _log.warning("repair with %s stopped: %s", short(turn.peer), exchange.failure)
                 return False
-            self.repaired_leaves += span[1] - span[0] + 1
+            run = range(span[0], span[1] + 1)
+            self.repaired_leaves += len(run)
+            read_bytes |= dict.fromkeys(run, (exchange.read_bytes - before) // len(run))
         self.differing[turn.peer] = 0
-        self._rest(turn, leaves)
+        self._rest(turn, read_bytes)
         return True
 
     # Whose turn it is, and whether all had theirs.

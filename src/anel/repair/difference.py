@@ -197,6 +197,7 @@ class Finder:
 
     Attributes:
         asked_bytes: Size of the questions so far, and of what came back.
+        read_bytes: Size of the own records that were read for them.
 
     Args:
         services: The node's ports.
@@ -208,7 +209,7 @@ class Finder:
         self._services = services
         self._peer = peer
         self._table = table
-        self.asked_bytes = 0
+        self.asked_bytes = self.read_bytes = 0
 
     async def look(self, start: bytes, end: bytes) -> Difference | str:
         """Find what differs from `start` on: of a page at most, so go on at `resume`.
@@ -220,6 +221,7 @@ class Finder:
             StorageError: The own store cannot be read.
         """
         page = _page(self._services, start, end)
+        self.read_bytes += sum(len(value) for _, value in page.records)
         upto = page.records[-1][0] + b"\0" if page.more else end
         if page.more:
             # A part of something large: probably equal, and said in 16 bytes.

@@ -106,6 +106,11 @@ class Exchange:
         self._read_at = 0
         self.failure = ""
 
+    @property
+    def read_bytes(self) -> int:
+        """How much of the own store has been read."""
+        return self._finder.read_bytes
+
     async def reconcile(self, span: Span) -> bool:
         """Make the leaves of a span equal; False when that failed (`failure` says why)."""
         start = leaf_bounds(self._table.id, span[0])[0]

@@ -14,7 +14,7 @@ Source: CORRECTNESS 5, 6 and 7.
 
 import logging
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, cast
@@ -25,13 +25,14 @@ from anel.errors import AnelError, CorruptData, DiskFailed, Overloaded
 from anel.limits import LEAVES, MIB
 from anel.storage.commit import Durability, GroupCommit
 from anel.storage.folder import StoreFolder, size_of
+from anel.storage.freed_ranges import FreedRanges
 from anel.storage.full_disk import FullDisk
 from anel.storage.large_rows import CHANGE_STATE
 from anel.storage.log_buffer import LogBuffer
 from anel.storage.opening import Opened, damage_in, open_folder, release
 from anel.storage.records import ENTRY_STATE, RecordStore
 from anel.storage.rocks_options import BLOBS_MOVE, STATES_FAMILY, TO_LAST_WHOLE, write_options
-from anel.storage.store import Changes, Page, Record
+from anel.storage.store import Changes, Page, Record, RowChanges
 from anel.storage.summary import DIRTY_STATE, LEAF_STATE, after, leaf_bounds
 from anel.storage.syncer import Syncer
 
@@ -71,6 +72,7 @@ class RocksStore(RecordStore):
         self._moving: set[str] = set()  # Families whose compactions move large values.
         self._garbage_share = _GARBAGE_SHARE
         self._to_compact: deque[Callable[[], None]] = deque()
+        self.freed = FreedRanges(_COMPACTED_BYTES)
         self._folder = folder
         self._ledger = opened.ledger
         self.database: Rdict = opened.database
@@ -204,22 +206,32 @@ class RocksStore(RecordStore):
 
         That removes the blob files without a live value; `_collect_garbage` handles the others.
         """
-        if self.compactor is None:
+        runs = min(LEAVES, 1 + self.disk_bytes() // _COMPACTED_BYTES)
+        bounds = [leaf_bounds(table, LEAVES * run // runs)[0] for run in range(runs)]
+        self._reclaim(list(zip(bounds, [*bounds[1:], after(table)], strict=True)))
+
+    def _reclaim(self, ranges: Sequence[tuple[bytes, bytes]]) -> None:
+        if self.compactor is None or not ranges:
             return
         self._garbage_share = _RECLAIMED_GARBAGE_SHARE
         is_busy = bool(self._to_compact)
-        runs = min(LEAVES, 1 + self.disk_bytes() // _COMPACTED_BYTES)
-        bounds = [leaf_bounds(table, LEAVES * run // runs)[0] for run in range(runs)]
-        for start, end in zip(bounds, [*bounds[1:], after(table)], strict=True):
+        for start, end in ranges:
             self._to_compact.append(partial(self._compact, self.database, start, end))
         # Conditional writes keep values among the states for a while.
         self._to_compact.append(partial(self._compact, self._states, b"", b"\xff"))
         if not is_busy:
             self._compact_next()
 
+    def write_rows(self, rows: RowChanges, changes: Changes) -> None:
+        """Write the rows of programs, and note where they have freed space."""
+        super().write_rows(rows, changes)
+        self.freed.note(rows)
+
     def work(self, until_ns: int) -> bool:
         """Do upkeep until this time; tell whether more is waiting."""
         now_ns = self._now_ns()
+        if not self.found_corrupt:
+            self._reclaim(self.freed.take(now_ns))
         if now_ns >= self.garbage_due_ns:
             self.garbage_due_ns = now_ns + _GARBAGE_PERIOD_NS
             self._collect_garbage()

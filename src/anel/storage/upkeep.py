@@ -34,6 +34,7 @@ SCAN_RECORDS = 100  # Records in one step: about 0.1 ms.
 SCAN_BYTES = 256 * 1024
 SCRUB_RECORDS_PER_S = 2_000  # 10**7 records in 83 minutes, at 0.3 % of a core.
 SCRUB_LEAF_RECORDS = 4  # What beginning a leaf costs, in records: 20 us.
+SCRUB_RECORD_BYTES = 1_024  # So many bytes cost as much as one more record: 2 MB a second.
 SCRUB_PERIOD_S_MAX = 86_400  # More than 1.7 * 10**8 records are read faster, to end in a day.
 SCRUB_BURST_NS = 200_000_000  # What was not used may be caught up with, this much at once.
 
@@ -55,6 +56,7 @@ class _Kept(Protocol):
     scrub_corrections: int
 
     def now_ns(self) -> int: ...
+    def disk_bytes(self) -> int: ...
     def tables(self) -> list[bytes]: ...
     def summary(self, table: bytes) -> TableSummary: ...
     def scan(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page: ...
@@ -90,6 +92,8 @@ class Upkeep:
         self._scrub_state = b""  # From which on states are read; empty: it is a table's turn.
         self._states_read = 0
         self._states = 0  # How many there were in the last round.
+        self._bytes_read = 0
+        self._bytes = 0  # Of the records in the last round; the disk holds them compressed.
 
     @property
     def scrub_period_s(self) -> float:
@@ -101,7 +105,7 @@ class Upkeep:
         store = self._store
         leaves = SCRUB_LEAF_RECORDS * LEAVES
         rows = sum(store.summary(table).rows + leaves for table in store.tables())
-        return rows + self._states
+        return rows + self._states + max(self._bytes, store.disk_bytes()) // SCRUB_RECORD_BYTES
 
     def record_ns(self) -> int:
         period_ns = self.scrub_period_s_max * _S
@@ -172,10 +176,14 @@ class Upkeep:
         end = leaf_bounds(summary.table, leaf)[1]
         page = self._store.scan(self._cursor, end, SCAN_RECORDS, SCAN_BYTES)
         self._cursor = summary.scanned(page.records)
+        is_scrub = summary.states[leaf] != SCANNING
+        if is_scrub:  # A leaf is read to its end, and the next one waits all the longer.
+            size_bytes = sum(len(value) for _, value in page.records)
+            self._bytes_read += size_bytes
+            self._scrub_due_ns += size_bytes // SCRUB_RECORD_BYTES * self.scrub_record_ns
         if page.more:
             return
         self._scanned = None
-        is_scrub = summary.states[leaf] != SCANNING
         if not summary.end_scan(leaf) and is_scrub:
             self._store.scrub_corrections += 1
             self._store.write((), ((mark_name(summary.table, leaf), b""),))
@@ -217,6 +225,7 @@ class Upkeep:
             self._scrub_table = later[0] if later else tables[0]
             if not later:
                 self._scrub_state = _FIRST_STATE
+                self._bytes, self._bytes_read = self._bytes_read, 0
         summary = self._store.summary(self._scrub_table)
         leaf = self._scrub_leaf
         self._scrub_leaf = leaf + 1

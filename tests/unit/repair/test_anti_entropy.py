@@ -18,7 +18,7 @@ from anel.data.timestamp import HybridClock
 from anel.env import NodeId
 from anel.internode.messages import MUTATE, REPLY, MessageType, pack_control
 from anel.limits import LEAVES, MIB
-from anel.repair.anti_entropy import BUSY_RECORDS_PER_S
+from anel.repair.anti_entropy import BUSY_BYTES_PER_S, BUSY_RECORDS_PER_S
 from anel.repair.leaves import Leaves, Verdict, shared_spans, verdict_on_purge
 from anel.repair.purge_bounds import PurgeBounds
 from anel.simulation.world import Weather
@@ -170,14 +170,17 @@ def test_a_leaf_that_never_rests_is_repaired_all_the_same() -> None:
     assert one.is_in_sync()
 
 
-@pytest.mark.parametrize("sweeps", [False, True])
+@pytest.mark.parametrize(("sweeps", "is_heavy"), [(False, False), (True, False), (False, True)])
 def test_a_large_leaf_that_never_rests_is_read_seldom_unless_a_purge_waits(
-    sweeps: bool,
+    sweeps: bool, is_heavy: bool
 ) -> None:
     ring = RepairRing(2)
     one, _ = ring.nodes
     rest_s = 60
     rows = [(ROW + key(n), _stamped(1)) for n in range(rest_s * BUSY_RECORDS_PER_S)]
+    if is_heavy:
+        value = row.encode([row.cell(b"v", bytes(BUSY_BYTES_PER_S), 1)])
+        rows = [(ROW + key(n), value) for n in range(rest_s)]
     for node in ring.nodes:
         node.write(encode(1, prefix(b"hot"), rows))
     keep_writing(ring)

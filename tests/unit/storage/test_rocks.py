@@ -12,6 +12,7 @@ from anel.data import mutation, row
 from anel.errors import DiskFailed, Overloaded
 from anel.limits import MIB
 from anel.storage.folder import size_of
+from anel.storage.freed_ranges import QUIET_NS
 from anel.storage.summary import after
 from anel.storage.syncer import Done, ImmediateSyncer
 from tests.unit.storage.rows import END, TABLE, key_of, numbers_in, open_store, put
@@ -184,6 +185,36 @@ def test_the_space_of_large_values_is_won_back(tmp_path: Path) -> None:
     deadline = time.monotonic() + PATIENCE_S
     while list(tmp_path.rglob("*.blob")):  # RocksDB removes files a little later.
         assert time.monotonic() < deadline
+        time.sleep(0.01)
+    store.close()
+
+
+@pytest.mark.parametrize("size", [16 * 1024, MIB // 4])
+def test_the_space_that_programs_have_freed_comes_back_without_more_writes(
+    tmp_path: Path, size: int
+) -> None:
+    now_ns = 0
+    store = open_store(tmp_path, now_ns=lambda: now_ns)
+    store.compactor = ImmediateSyncer()
+    random = Random(1)
+    keys = [key_of(1) + b"%08d" % number for number in range(24 * MIB // size)]
+    for key in keys:
+        store.write_rows(
+            {key: (b"", row.encode([row.cell(b"v", random.randbytes(size), 1)]))}, ()
+        )
+        if (key.endswith(b"0") and size > MIB // 8) or key.endswith(b"00"):
+            store.database.flush()  # A slow disk would have later writes refused.
+    store.database.compact_range(None, None)
+    gone = row.encode([row.tombstone(b"v", 2, 2)])
+    store.write_rows({key: (store.get(key), gone) for key in keys[:-4]}, ())
+    deadline = time.monotonic() + PATIENCE_S
+    while (
+        sum(size_of(each) for kind in ("*.blob", "*.sst") for each in tmp_path.rglob(kind))
+        > 4 * MIB
+    ):
+        assert time.monotonic() < deadline
+        now_ns += QUIET_NS
+        store.work(0)
         time.sleep(0.01)
     store.close()
 

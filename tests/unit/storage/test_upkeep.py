@@ -9,7 +9,7 @@ import pytest
 from anel.limits import LEAVES
 from anel.storage.memory import MemoryStore
 from anel.storage.summary import CLEAN, DIRTY, GROUP_LEAVES, PENDING, leaf_of, record_hash
-from anel.storage.upkeep import CHECKPOINT_PERIOD_NS, SCRUB_LEAF_RECORDS
+from anel.storage.upkeep import CHECKPOINT_PERIOD_NS, SCRUB_LEAF_RECORDS, SCRUB_RECORD_BYTES
 from tests.unit.storage.rows import END, TABLE, put
 
 S = 1_000_000_000
@@ -184,6 +184,21 @@ def test_the_scrub_keeps_to_its_rate(store: MemoryStore, clock: Clock) -> None:
         store.work(clock.ns + 1_000_000)
     read = scanned * SCRUB_LEAF_RECORDS
     assert 8 <= read / store.SCRUB_RECORDS_PER_S <= 11  # Ten seconds.
+
+
+def test_the_scrub_rests_after_a_leaf_of_large_records(
+    store: MemoryStore, clock: Clock
+) -> None:
+    rest_s = 5
+    for number in range(rest_s):
+        store.apply(in_one_leaf(number, bytes(store.SCRUB_RECORDS_PER_S * SCRUB_RECORD_BYTES)))
+    store.summary(TABLE).leaves[1] ^= 1
+    corrections = []
+    for _ in range(rest_s + 2):
+        clock.ns += S
+        store.work(clock.ns + 1)
+        corrections.append(store.scrub_corrections)
+    assert (corrections[rest_s - 2], corrections[-1]) == (0, 1)
 
 
 def test_many_records_are_read_again_within_the_greatest_period(
