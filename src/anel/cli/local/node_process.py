@@ -11,9 +11,13 @@ from anel.cli.node_shell import WORD
 WATCH_FD = 3
 ABOVE_STANDARD_FDS = 10
 SHELL = "from anel.cli.node_shell import main; main()"
-# RocksDB's buffers come and go by the megabyte: glibc is to give them back to the system, and
-# not to keep a heap for each of its threads. Costs nothing measurable, saves a tenth of a node.
-MALLOC = {"MALLOC_ARENA_MAX": "1", "MALLOC_MMAP_THRESHOLD_": "131072"}
+# glibc is not to keep a heap for each of RocksDB's threads, which saves a tenth of a node's memory.
+# Buffers up to 4 MiB come from the heap: a mapped one is faulted in page by page at each use.
+MALLOC = {
+    "MALLOC_ARENA_MAX": "1",
+    "MALLOC_MMAP_THRESHOLD_": "4194304",
+    "MALLOC_TRIM_THRESHOLD_": "8388608",
+}
 VARIABLES_KEPT = (
     "ANEL_ENCRYPTION_KEYS",
     "ANEL_LIMITS_",
