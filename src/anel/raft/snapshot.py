@@ -22,7 +22,7 @@ from any sender in any term.
 A partition lies in one leaf, however large it is. So a leaf that fills more than one page is
 compared run by run, and only the runs that differ are sent.
 
-Source: Ongaro (2014), chapter 5; CORRECTNESS 1 and 7; decision 0055.
+Source: Ongaro (2014), chapter 5; CORRECTNESS 1 and 7; decision 0058.
 """
 
 from collections.abc import Callable, Generator, Iterator, Sequence
