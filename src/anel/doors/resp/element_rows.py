@@ -11,6 +11,7 @@ They follow the key's head row (`layout`) in the same partition::
     hash          the same            value of `m`: the field's value
     sorted set    the same            value of `m`: the score, as text
                   s score member      the score again, in order
+                  r number            a node of the index of ranks (`programs.types.rank_index`)
     stream        see `programs.stream`
 
 A *life* is the timestamp at which a key was made. Whoever deletes or overwrites a key writes its
@@ -34,7 +35,7 @@ from anel.data.mutation import ROW
 from anel.data.redis_rows import PLACE, VALUE
 from anel.errors import CorruptData
 
-MEMBER, POSITION, SCORE = b"m", b"p", b"s"  # On disk: never change one.
+MEMBER, POSITION, RANK, SCORE = b"m", b"p", b"r", b"s"  # On disk: never change one.
 MIDDLE = 0x8080808080808080
 
 _STATE = Struct(">QQQ")

@@ -6,6 +6,7 @@ from itertools import islice
 from math import inf
 
 from anel.data.clustering import decode_bytes
+from anel.data.row import stamp_of
 from anel.doors.resp.element_rows import Element, element_of, element_row, escaped, life_start
 from anel.doors.resp.layout import deletion_row
 from anel.programs.rows import Rows, overlaid
@@ -45,6 +46,11 @@ class Elements:
         if suffix in self._changes:
             return self._changes[suffix]
         return element_of(self._rows.read(suffix))
+
+    def is_written_at(self, kind: bytes, name: bytes, timestamp: int) -> bool:
+        """Return whether an element that exists has a timestamp, or was written by this program."""
+        suffix = self._suffix(kind, name)
+        return suffix in self._changes or stamp_of(self._rows.read(suffix)) == timestamp
 
     def put(self, kind: bytes, name: bytes, value: bytes, place: bytes | None = None) -> None:
         """Write an element, whatever is there."""

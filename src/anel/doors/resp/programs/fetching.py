@@ -25,7 +25,7 @@ import msgspec
 from anel.data import row
 from anel.data.clustering import decode_bytes
 from anel.data.redis_rows import tag_of
-from anel.doors.resp.element_rows import POSITION, State, escaped, life_start, position
+from anel.doors.resp.element_rows import POSITION, RANK, State, escaped, life_start, position
 from anel.doors.resp.layout import NO_ELEMENT, KeyType, lasting_head_of, suffix_of
 from anel.doors.resp.programs.payload import FORMAT, Kind
 from anel.errors import InvalidRequest
@@ -113,6 +113,8 @@ def evaluate(payload: bytes, rows: Rows, moment: Moment) -> Outcome:
                     start + POSITION + escaped(position(at)) + NO_ELEMENT for at in ends
                 ]
             else:
+                if head.type == KeyType.SORTED_SET and state.length > _WITH_HEAD:
+                    elements.append(start + RANK + escaped(position(0)) + NO_ELEMENT)
                 ranges.append(
                     Range(start, start + _PAST_KINDS, False, _WITH_HEAD, is_guess=True)
                 )

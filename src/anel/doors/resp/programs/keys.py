@@ -7,6 +7,7 @@ from anel.doors.resp.element_rows import State
 from anel.doors.resp.layout import TYPE_NAMES, Head, KeyType
 from anel.doors.resp.programs.key_view import KeyView
 from anel.doors.resp.programs.options import copy_replaces
+from anel.doors.resp.programs.types.sorted_set import SortedSet
 from anel.doors.resp.protocol.failure import wrong_arity
 from anel.doors.resp.protocol.reply import OK, ONE, ZERO, error
 
@@ -86,6 +87,8 @@ def _copy(view: KeyView, source: bytes, head: Head, destination: bytes) -> None:
             elements.put(kind, name, element.value, element.place)
         value = State(view.new_life, state.length, state.first, state.rest).pack()
     view.put(destination, value, head.expire_at_ms, KeyType(head.type))
+    if head.type == KeyType.SORTED_SET:
+        SortedSet.open(view, destination).reindex()
 
 
 def fence(view: KeyView, words: list[bytes]) -> bytes:

@@ -1,13 +1,16 @@
 """A sorted set: members with scores, and a row for each in the order of the scores."""
 
 from collections.abc import Iterator
+from functools import cached_property
 from itertools import dropwhile, islice, takewhile
 from math import inf
 from typing import NamedTuple, TypeAlias
 
-from anel.doors.resp.element_rows import MEMBER, SCORE, ordered
+from anel.doors.resp.element_rows import MEMBER, SCORE, State, ordered
 from anel.doors.resp.layout import KeyType
+from anel.doors.resp.programs.key_view import KeyView
 from anel.doors.resp.programs.members import Members
+from anel.doors.resp.programs.types.rank_index import BUCKET, RankIndex
 from anel.programs.rows import ManyDeletedError
 
 Scored: TypeAlias = tuple[bytes, bytes]
@@ -17,6 +20,7 @@ _SCORE_SIZE = 8
 _BOUND_SIZE = 40  # Of a name kept in the head; a longer one is cut.
 _LOW_SIZE = 1
 _FEW_DELETED = 16
+_INDEXED_FROM = 512  # Members; the index is kept until half as many are left.
 _SORTED_MAX = 4_096  # Members that one walk may read and sort: some 40 ms.
 _SORTED_BYTES_MAX = 2 << 20
 
@@ -74,6 +78,53 @@ class SortedSet(Members):
 
     TYPE = KeyType.SORTED_SET
 
+    def __init__(
+        self, view: KeyView, key: bytes, state: State, expire_at_ms: int | None
+    ) -> None:
+        super().__init__(view, key, state, expire_at_ms)
+        self._saved_length = self.length
+        self._added = 0
+
+    @cached_property
+    def _index(self) -> RankIndex | None:
+        if self._saved_length < _INDEXED_FROM // 2:
+            return None
+        head = self._view.find(self.key)
+        assert head is not None
+        return RankIndex.find(self.elements, head.timestamp)
+
+    @property
+    def _ranks(self) -> RankIndex | None:
+        """The index, once it is complete; until then a walk from an end may be far shorter."""
+        return self._index if self._index is not None and self._index.is_complete else None
+
+    def save(self) -> None:
+        """Keep what has changed, and start or end the index of ranks."""
+        index = self._index
+        if index is None and self.length >= _INDEXED_FROM:
+            index = RankIndex.create(self.elements, self.length)
+        if index is not None and self.length < _INDEXED_FROM // 2:
+            index.discard()
+            index = None
+        if index is not None:
+            index.save(self._names_from, self._added)
+        self._index, self._added = index, 0
+        super().save()
+
+    def reindex(self) -> None:
+        """Index all members of a set whose rows this program has copied."""
+        self._index, self._added = None, self.length
+        if self.length >= _INDEXED_FROM:
+            self.save()
+
+    def _names_from(self, first: bytes) -> Iterator[bytes]:
+        return (ordered(float(score)) + member for member, score in self.walk(first))
+
+    def _delete_row(self, name: bytes) -> None:
+        self.elements.delete(SCORE, name)
+        if self._index is not None:
+            self._index.remove(name)
+
     def score(self, member: bytes) -> float | None:
         """Return a member's score, None where it is none."""
         value = self.get(member)
@@ -91,9 +142,12 @@ class SortedSet(Members):
             self.append(member, value)
         else:
             gone = ordered(before) + member
-            elements.delete(SCORE, gone)
+            self._delete_row(gone)
             elements.put(MEMBER, member, value, known.place)
         elements.put(SCORE, name, value)
+        self._added += 1
+        if self._index is not None:
+            self._index.add(name)
         low, high = self._bounds()
         if self.length == 1:
             self._keep(name, _end(name))
@@ -109,17 +163,17 @@ class SortedSet(Members):
         gone = self.remove(member)
         if gone is not None:
             name = ordered(float(gone.value)) + member
-            self.elements.delete(SCORE, name)
+            self._delete_row(name)
             self._tighten(name)
         return gone is not None
 
     def pop(self, count: int, *, backward: bool) -> list[Scored]:
         """Remove the members with the least or greatest scores and return them."""
-        found = list(islice(self.walk(backward=backward), count + 1))
+        found = list(islice(self.walk(backward=backward), min(count, self.length) + 1))
         after = found.pop() if len(found) > count else None
         for member, score in found:
             self.remove(member)
-            self.elements.delete(SCORE, ordered(float(score)) + member)
+            self._delete_row(ordered(float(score)) + member)
         if after is not None:  # Nothing else was at this end.
             low, high = self._bounds()
             name = ordered(float(after[1])) + after[0]
@@ -165,7 +219,12 @@ class SortedSet(Members):
         return names
 
     def ranked(self, start: int, stop: int, *, backward: bool) -> list[Scored]:
-        """Return the members from one rank up to another, walking from the nearer end."""
+        """Return the members from one rank up to another."""
+        if min(start, self.length - stop) > BUCKET and self._ranks is not None:
+            rank = self.length - stop if backward else start
+            first, before = self._ranks.bucket_at(rank)
+            found = list(islice(self.walk(first), rank - before, rank - before + stop - start))
+            return found[::-1] if backward else found
         if start <= self.length - stop:
             return list(islice(self.walk(backward=backward), start, stop))
         rest = islice(self.walk(backward=not backward), self.length - stop, self.length - start)
@@ -173,21 +232,58 @@ class SortedSet(Members):
 
     def within(self, wanted: ScoreRange | LexRange, *, backward: bool) -> Iterator[Scored]:
         """Return the members in a range of scores, or of names."""
+        names = self._names_of(wanted)
+        if names is not None:
+            return self.walk(*names, backward=backward)
+        assert isinstance(wanted, LexRange)
+        return self._among_scores(wanted, backward=backward)
+
+    def page(
+        self, wanted: ScoreRange | LexRange, *, backward: bool, offset: int = 0, limit: int = -1
+    ) -> list[Scored]:
+        """Return a part of `within`; with a negative limit, all from the offset on."""
+        if not 0 <= offset < self.length:
+            return []
+        stop = offset + (self.length if limit < 0 else min(limit, self.length))
+        names = self._names_of(wanted)
+        if names is None or offset <= BUCKET or self._ranks is None:
+            return list(islice(self.within(wanted, backward=backward), offset, stop))
+        low, high = map(self._count_before, names)
+        if backward:
+            low, high = self.length - high, self.length - low
+        start, stop = low + offset, min(low + stop, high)
+        return self.ranked(start, stop, backward=backward) if start < stop else []
+
+    def count(self, wanted: ScoreRange | LexRange) -> int:
+        """Return how many members are in a range."""
+        names = self._names_of(wanted)
+        if names is None or self._ranks is None:
+            return sum(1 for _ in self.within(wanted, backward=False))
+        first, last = names
+        return max(self._count_before(last) - self._count_before(first), 0)
+
+    def _names_of(self, wanted: ScoreRange | LexRange) -> tuple[bytes, bytes] | None:
+        """Return a range's first name and the first after it; None for names of several scores."""
         if isinstance(wanted, ScoreRange):
-            return self.walk(*wanted.names, backward=backward)
+            return wanted.names
         if wanted.is_empty:
-            return iter(())
+            return b"", b""
         low, high = self._bounds()
-        if low[:_SCORE_SIZE] == high[:_SCORE_SIZE]:  # All have one score, as they should.
-            first = low[:_SCORE_SIZE] + (wanted.low or b"")
-            last = None if wanted.high is None else low[:_SCORE_SIZE] + wanted.high + b"\0"
-            found = self.walk(first, last, backward=backward)
-        elif wanted.is_before_high(next(self.walk())) and wanted.is_past_low(
-            next(self.walk(backward=True))
-        ):
-            found = self.walk(backward=backward)
-        else:
+        score = low[:_SCORE_SIZE]
+        if score != high[:_SCORE_SIZE]:
+            return None
+        if wanted.low is not None:
+            low = score + wanted.low + b"\0" * wanted.is_low_out
+        if wanted.high is not None:
+            high = score + wanted.high + b"\0" * (not wanted.is_high_out)
+        return low, high
+
+    def _among_scores(self, wanted: LexRange, *, backward: bool) -> Iterator[Scored]:
+        """Return a range of names as Redis does where the members' scores differ."""
+        first, last = next(self.walk()), next(self.walk(backward=True))
+        if not (wanted.is_before_high(first) and wanted.is_past_low(last)):
             return iter(())
+        found = self.walk(backward=backward)
         if backward:
             later = dropwhile(lambda each: not wanted.is_before_high(each), found)
             return takewhile(wanted.is_past_low, later)
@@ -200,8 +296,14 @@ class SortedSet(Members):
         if score is None:
             return None
         name = ordered(score) + member
-        before = self.walk(last=name) if not backward else self.walk(name + b"\0")
-        return sum(1 for _ in before)
+        if backward and self._ranks is None:
+            return sum(1 for _ in self.walk(name + b"\0"))
+        before = self._count_before(name)
+        return self.length - 1 - before if backward else before
+
+    def _count_before(self, name: bytes) -> int:
+        first, before = (b"", 0) if self._ranks is None else self._ranks.bucket_of(name)
+        return before + sum(1 for _ in self.walk(first, name))
 
     def _bounds(self) -> tuple[bytes, bytes]:
         """Return a name that none is before, and one that all are before."""

@@ -4,7 +4,6 @@ Source: redis-server 7.0.15's answers.
 """
 
 from collections.abc import Sequence
-from itertools import islice
 from math import inf, isnan
 from typing import NamedTuple
 
@@ -274,11 +273,8 @@ class _Query(NamedTuple):
         if found is None:
             return []
         if isinstance(self.wanted, ScoreRange | LexRange):
-            if self.offset < 0:
-                return []
-            end = None if self.limit < 0 else self.offset + self.limit
-            return list(
-                islice(found.within(self.wanted, backward=self.backward), self.offset, end)
+            return found.page(
+                self.wanted, backward=self.backward, offset=self.offset, limit=self.limit
             )
         start, stop = bounds(*self.wanted, found.length)
         return found.ranked(start, stop, backward=self.backward) if start < stop else []
@@ -438,7 +434,7 @@ def _count(view: KeyView, key: bytes, wanted: ScoreRange | LexRange) -> bytes:
         return ZERO
     if wanted in (ScoreRange(-inf, inf), LexRange(None, None)):
         return b":%d\r\n" % found.length
-    return b":%d\r\n" % sum(1 for _ in found.within(wanted, backward=False))
+    return b":%d\r\n" % found.count(wanted)
 
 
 def zremrangebyrank(view: KeyView, words: list[bytes]) -> bytes:
