@@ -158,6 +158,12 @@ LMOVE any any side side|RPOPLPUSH any any|LMPOP 2 any any side|LMPOP 1 key side 
 LPOP key -1|LPOP key x|LPOS key a RANK 0|LPOS key a FOO 1|LMPOP 0 key LEFT|LMPOP 3 key LEFT
 LLEN|LMOVE key key LEFT UP|LMPOP x key LEFT|LMPOP 1 key LEFT COUNT
 """,
+    "blocking": """
+RPUSH key element*|RPUSH key element*|LPUSH key element*|RPUSH key element*|ZADD ranked scored*|ZADD ranked scored*|ZADD ranked scored*
+BLPOP key* 0.001|BRPOP any* 0.001|BLMOVE key any side side 0.001|BRPOPLPUSH key key 0.001|BLMPOP 0.001 2 key any side COUNT count
+BZPOPMIN ranked* 0.001|BZPOPMAX ranked any 0.001|BZMPOP 0.001 2 ranked ranked least COUNT count|LRANGE key 0 -1|ZCARD ranked
+BLPOP key -1|BLPOP key x|BLPOP key inf|BZMPOP 1e300 1 ranked MIN|LLEN key|WAIT x 1|MEMORY USAGE none SAMPLES count|OBJECT REFCOUNT none
+""",
     "hash": """
 HSET key pair*|HSET key pair*|HSET key pair*|HSET any pair*|HMSET key pair*|HSETNX any field element
 HSET key number integer|HSET key number integer|HGET any field|HGET key field|HMGET any field*

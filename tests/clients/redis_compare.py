@@ -1,11 +1,11 @@
 """Random commands, sent to Anel and to a real redis-server, whose answers must be the same.
 
     python -m tests.clients.redis_compare [--group list] [--commands 100000] [--seed 1]
-                                           [--anel ring | HOST:PORT]
+                                           [--anel ring | HOST:PORT] [--spread] [--mistakes]
 
 The reference is the server that ANEL_REDIS names, as host:port, whose database 0 is emptied;
-else a redis-server is started. Anel is its Redis port on rows in memory, unless --anel names a
-running node, or `ring`: three nodes of our own, asked by two of them. Every difference is
+else a redis-server is started. Anel is its Redis port on rows in memory, unless --anel names
+running nodes, separated by commas, or `ring`: three nodes of our own, asked by two of them. Every difference is
 printed, and how many answers said something: neither errors nor empty.
 """
 
@@ -22,6 +22,7 @@ from typing import NamedTuple, Protocol, TypeAlias
 from anel import testing
 from tests.clients.redis_collections import GROUPS, TIMED, CollectionGenerator, is_unordered
 from tests.clients.redis_fuzz import BRIEF_MS, CONNECTIONS, SECOND, CommandGenerator, Said
+from tests.clients.redis_mistakes import mistaken, spread
 from tests.clients.redis_server import RedisServer
 from tests.unit.doors.resp.fake_lua import Interpreters, serve_scripts
 from tests.unit.doors.resp.fake_node import FakeConnection, FakeNode, open_door
@@ -35,6 +36,7 @@ SHOWN_MAX = 40
 _AGO = re.compile(rb"(?<=idle\r\n:)\d+|(?<=:)\d+(?=\r\n:\d)|(?<=:)1\d{12}")
 _WALKS = {b"KEYS": 0, b"SCAN": 1, b"HSCAN": 2, b"SSCAN": 2, b"ZSCAN": 2}
 """Commands on many keys or members, and where their cursor stands."""
+_ID_OVERFLOW = b"-ERR Elements are too large to be stored\r\n"  # Redis 7.0 says so by mistake.
 _EMPTY = (
     b"$-1\r\n",
     b"*-1\r\n",
@@ -216,6 +218,8 @@ def same(words: Words, theirs: bytes, ours: bytes, *, seconds: float) -> bool:
     name = words[0].upper()
     if is_unordered(words) and sorted(strings_of(theirs)) == sorted(strings_of(ours)):
         return _shape(theirs) == _shape(ours)
+    if theirs == _ID_OVERFLOW:
+        return ours.startswith(b"-ERR The ID specified in XADD is equal or smaller")
     if name in TIMED:
         return _AGO.sub(b"", theirs) == _AGO.sub(b"", ours)
     if name == b"DBSIZE":  # Redis counts expired keys until it removes them.
@@ -290,7 +294,7 @@ def anel(named: str) -> Iterator[Server]:
     if not named:
         yield InMemory()
     elif named != "ring":
-        yield Connections([_address(named)])
+        yield Connections([_address(each) for each in named.split(",")])
     else:
         with testing.cluster(3, agreement="groups") as started:
             yield Connections([node.address("resp") for node in started.nodes])
@@ -308,7 +312,11 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--group", choices=["string", *GROUPS], help="all, unless one is named")
     parser.add_argument("--anel", default="", metavar="ring|HOST:PORT")
+    parser.add_argument("--spread", action="store_true", help="keys have different hash tags")
+    parser.add_argument("--mistakes", action="store_true", help="with wrong and extreme words")
     options = parser.parse_args()
+    if options.spread and not options.anel:
+        parser.error("--spread needs --anel")
     differ = 0
     with reference() as address:
         for group in [options.group] if options.group else ["string", *GROUPS]:
@@ -316,9 +324,14 @@ def main() -> int:
                 theirs = Connections([address])
                 for server in (theirs, ours):
                     empty(server)
-                compared = compare(
-                    theirs, ours, generator(group, options.seed, options.commands)
+                commands = generator(
+                    group,
+                    options.seed,
+                    options.commands,
+                    is_spread=options.spread,
+                    has_mistakes=options.mistakes,
                 )
+                compared = compare(theirs, ours, commands)
                 theirs.close()
             differ += len(compared.differences)
             for number, said, expected, got in compared.differences[:SHOWN_MAX]:
@@ -332,11 +345,15 @@ def main() -> int:
     return bool(differ)
 
 
-def generator(group: str, seed: int, count: int) -> Iterator[Said]:
+def generator(
+    group: str, seed: int, count: int, *, is_spread: bool = False, has_mistakes: bool = False
+) -> Iterator[Said]:
     """Return the commands of a group."""
-    if group == "string":
-        return CommandGenerator(seed).commands(count)
-    return CollectionGenerator(group, seed).commands(count)
+    source = CommandGenerator(seed) if group == "string" else CollectionGenerator(group, seed)
+    commands = source.commands(count)
+    if has_mistakes:
+        commands = mistaken(commands, seed, has_scripts=group == "script")
+    return spread(commands) if is_spread else commands
 
 
 if __name__ == "__main__":

@@ -52,7 +52,7 @@ class RedisServer:
                 return self
 
     def __exit__(self, *_: object) -> None:
-        self._process.terminate()
+        self._process.kill()  # It does not see SIGTERM within an endless command.
         self._process.wait()
         self._ports.close()
         self._folder.cleanup()

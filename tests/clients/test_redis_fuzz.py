@@ -7,7 +7,14 @@ import pytest
 from anel import testing
 from anel.testing.local_ring import LocalRing
 from tests.clients.redis_collections import GROUPS, CollectionGenerator
-from tests.clients.redis_compare import Connections, InMemory, compare, empty, reference
+from tests.clients.redis_compare import (
+    Connections,
+    InMemory,
+    compare,
+    empty,
+    generator,
+    reference,
+)
 from tests.clients.redis_fuzz import CommandGenerator, Said
 
 pytestmark = pytest.mark.redis_server
@@ -74,6 +81,16 @@ def test_a_live_ring_answers_them_so_too(
 ) -> None:
     ours = Connections([node.address("resp") for node in grouped.nodes])
     commands = CollectionGenerator(group, 1_000).commands(COMMANDS)
+    assert compare_live(theirs, ours, commands) == []
+    ours.close()
+
+
+@pytest.mark.parametrize("group", ["string", *GROUPS])
+def test_keys_of_any_tags_and_wrong_arguments_too(
+    theirs: Connections, grouped: LocalRing, group: str
+) -> None:
+    ours = Connections([node.address("resp") for node in grouped.nodes])
+    commands = generator(group, 2_000, COMMANDS, is_spread=True, has_mistakes=True)
     assert compare_live(theirs, ours, commands) == []
     ours.close()
 

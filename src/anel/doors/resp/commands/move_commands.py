@@ -16,7 +16,7 @@ from anel.doors.resp.layout import check_keys, check_written
 from anel.doors.resp.plan import Plan, plan_of
 from anel.doors.resp.programs.keys import SAME_KEY
 from anel.doors.resp.programs.payload import replies_of, transaction
-from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX, failure
+from anel.doors.resp.protocol.failure import NOT_32_BITS, NOT_AN_INTEGER, SYNTAX, failure
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import NULLS, OK, ONE, ZERO, error
 from anel.doors.resp.running import run_planned
@@ -24,7 +24,6 @@ from anel.errors import AnelError, NotSupported, WriteTimeout
 from anel.programs.transactions.coordinator import Decision, Locks, TransactionResult
 
 _DB_RANGE = error("ERR DB index is out of range")
-_INT_RANGE = error("ERR value is out of range, value must between -2147483648 and 2147483647")
 _ALONE = "is not allowed in a transaction or script: send it separately"
 _PER_BYTE = "O(N) for N bytes of the value"
 
@@ -99,7 +98,7 @@ def _database_in(word: bytes) -> int | bytes:
     if number is None:
         return NOT_AN_INTEGER
     if not -(1 << 31) <= number < 1 << 31:
-        return _INT_RANGE
+        return NOT_32_BITS
     return number if 0 <= number < len(DATABASES) else _DB_RANGE
 
 

@@ -9,6 +9,7 @@ from itertools import islice
 from anel.doors.resp.element_rows import State
 from anel.doors.resp.layout import Head, KeyType
 from anel.doors.resp.programs.key_view import KeyView
+from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import ONE, bulk, error
 
@@ -44,6 +45,12 @@ def memory(view: KeyView, words: list[bytes]) -> bytes:
     """MEMORY USAGE key [SAMPLES count]."""
     if words[1].upper() != b"USAGE":
         return _unknown(words)
+    for at in range(3, len(words), 2):
+        if words[at].upper() != b"SAMPLES" or at + 1 == len(words):
+            return SYNTAX
+        count = integer_of(words[at + 1])
+        if count is None or count < 0:
+            return NOT_AN_INTEGER if count is None else SYNTAX
     key = words[2]
     head = view.find(key)
     if head is None:

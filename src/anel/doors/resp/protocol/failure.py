@@ -22,6 +22,7 @@ from anel.limits import RESP_REPLY_BYTES_MAX
 
 SYNTAX = error("ERR syntax error")
 NOT_AN_INTEGER = error("ERR value is not an integer or out of range")
+NOT_32_BITS = error("ERR value is out of range, value must between -2147483648 and 2147483647")
 WRONG_TYPE = error("WRONGTYPE Operation against a key holding the wrong kind of value")
 
 # The first class, from the error's own upwards, that is in here decides.

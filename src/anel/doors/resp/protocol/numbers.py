@@ -43,11 +43,9 @@ def cursor_of(word: bytes) -> int | None:
 
 
 def unsigned_of(word: bytes) -> int | None:
-    """Read an unsigned 64-bit integer; None for anything else."""
-    if not word.isdigit() or len(word) > _CURSOR_DIGITS_MAX:
-        return None
-    number = int(word)
-    return number if number <= UNSIGNED_MAX else None
+    """Read an unsigned 64-bit integer, which blanks and a plus may precede; else None."""
+    digits = word.lstrip().removeprefix(b"+")
+    return cursor_of(digits) if digits.isdigit() else None
 
 
 def double_of(word: bytes, *, clips: bool = False) -> float | None:

@@ -5,7 +5,7 @@ from functools import partial
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.resp.client import REDIS_VERSION, Client, Operation
 from anel.doors.resp.commands.command import ANY_TIME, SESSION, Command
-from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, wrong_arity
+from anel.doors.resp.protocol.failure import NOT_32_BITS, NOT_AN_INTEGER, wrong_arity
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Value, bulk, bulks, encode, error
 from anel.doors.resp.server.login import log_in
@@ -39,6 +39,8 @@ def select(client: Client, words: list[bytes]) -> bytes:
     index = integer_of(words[1])
     if index is None:
         return NOT_AN_INTEGER
+    if not -(1 << 31) <= index < 1 << 31:
+        return NOT_32_BITS
     databases = client.door.databases
     if not 0 <= index < len(databases):
         return error("ERR DB index is out of range")

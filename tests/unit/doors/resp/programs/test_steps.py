@@ -42,7 +42,7 @@ def test_steps_write_where_commands_do() -> None:
             continue
         command = BY_NAME[name.decode()]
         # A container has no flags: its subcommands have.
-        for each in command.subcommands or (command,):
+        for each in [sub for sub in command.subcommands if sub.plan] or (command,):
             assert step.writes == ("write" in each.flags), each.name
             assert step.writes != ("readonly" in each.flags), each.name
 

@@ -23,7 +23,7 @@ from anel.doors.resp.programs.streams.streams import (
     keyed_reply,
 )
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER
-from anel.doors.resp.protocol.numbers import integer_of
+from anel.doors.resp.protocol.numbers import INTEGER_MAX, integer_of
 from anel.doors.resp.protocol.reply import OK, ONE, ZERO, array, bulk, error
 
 _NO_KEY = error(
@@ -223,7 +223,7 @@ def _deliver(
 ) -> None:
     for id_, _ in entries:
         if group.read != NOT_KNOWN and not stream.has_gaps_after(id_):
-            group.read += 1
+            group.read = min(group.read + 1, INTEGER_MAX)
         else:
             group.read = stream.count_up_to(id_)
         group.last = id_

@@ -18,7 +18,7 @@ from anel.doors.resp.element_rows import State
 from anel.doors.resp.layout import KeyType
 from anel.doors.resp.programs.collection import Collection
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
-from anel.doors.resp.protocol.numbers import unsigned_of
+from anel.doors.resp.protocol.numbers import INTEGER_MAX, unsigned_of
 from anel.doors.resp.protocol.reply import error
 
 _ENTRY = b"e"  # On disk: never change it.
@@ -120,7 +120,7 @@ class Stream(Collection):
         if not self.length:
             self.begin = id_
         self.length += 1
-        self.added += 1
+        self.added = min(self.added + 1, INTEGER_MAX)
         self.last = id_
 
     def between(self, first: Id, last: Id, *, backward: bool = False) -> Iterator[Entry]:

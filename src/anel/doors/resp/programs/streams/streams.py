@@ -87,7 +87,7 @@ def _next_id(word: bytes, last: Id, now_ms: int) -> Id:
         id_ = id_of(word)
         if id_ == ZERO_ID:
             raise RefusalError(_ABOVE_ZERO)
-    if id_ <= last:
+    if id_ <= last or id_.number > NUMBER_MAX:
         raise RefusalError(_TOO_SMALL)
     return id_
 
@@ -113,10 +113,10 @@ def _range(
 ) -> bytes:
     first, last = interval_of(start, end)
     count = None
-    if len(words) > 4:
-        if len(words) != 6 or words[4].upper() != b"COUNT":
+    for at in range(4, len(words), 2):
+        if words[at].upper() != b"COUNT" or at + 1 == len(words):
             return SYNTAX
-        count = integer_of(words[5])
+        count = integer_of(words[at + 1])
         if count is None:
             return NOT_AN_INTEGER
     found = Stream.find(view, words[1])
@@ -163,9 +163,8 @@ def entry_reply(entry: Entry) -> bytes:
 
 def xdel(view: KeyView, words: list[bytes]) -> bytes:
     """XDEL key id [id ...]."""
-    gone = [id_of(word) for word in words[2:]]
     found = Stream.find(view, words[1])
-    removed = 0 if found is None else found.delete(gone)
+    removed = 0 if found is None else found.delete([id_of(word) for word in words[2:]])
     if found is not None and removed:
         found.save()
     return b":%d\r\n" % removed

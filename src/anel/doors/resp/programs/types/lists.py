@@ -261,15 +261,17 @@ def pop_options(words: list[bytes], sides: tuple[bytes, bytes]) -> tuple[bytes, 
         RefusalError: They are wrong.
     """
     side = words[0].upper() if words else b""
-    if side not in sides or len(words) not in (1, 3):
+    if side not in sides:
         raise RefusalError(SYNTAX)
     if len(words) == 1:
         return side, 1
-    if words[1].upper() != b"COUNT":
+    if words[1].upper() != b"COUNT" or len(words) == 2:
         raise RefusalError(SYNTAX)
     count = integer_of(words[2])
     if count is None or count < 1:
         raise RefusalError(error("ERR count should be greater than 0"))
+    if len(words) > 3:
+        raise RefusalError(SYNTAX)
     return side, count
 
 

@@ -166,12 +166,14 @@ def sintercard(view: KeyView, words: list[bytes]) -> bytes:
 
 def limit_of(words: list[bytes]) -> int | bytes:
     """Read [LIMIT limit], 0 for none, or give the error to answer."""
-    if not words:
-        return 0
-    if len(words) != 2 or words[0].upper() != b"LIMIT":
-        return SYNTAX
-    limit = integer_of(words[1])
-    return _NEGATIVE_LIMIT if limit is None or limit < 0 else limit
+    limit: int | None = 0
+    for at in range(0, len(words), 2):
+        if words[at].upper() != b"LIMIT" or at + 1 == len(words):
+            return SYNTAX
+        limit = integer_of(words[at + 1])
+        if limit is None or limit < 0:
+            return _NEGATIVE_LIMIT
+    return limit or 0
 
 
 def _inter(view: KeyView, keys: list[bytes]) -> Iterable[bytes]:

@@ -3,6 +3,7 @@
 Source: redis-server 7.0.15's answers.
 """
 
+import sys
 from dataclasses import dataclass, field
 
 from anel.data.redis_rows import tag_of
@@ -139,7 +140,7 @@ def _number(value: bytes | None) -> float:
     if not text:
         return 0.0
     number = double_of(text.lstrip())
-    if number is None:
+    if number is None or 0 < abs(number) < sys.float_info.min:  # C reports an underflow.
         raise RefusalError(_NOT_NUMBERS)
     return number
 
