@@ -1,5 +1,6 @@
 """What this process uses of its machine."""
 
+import os
 import resource
 import sys
 from pathlib import Path
@@ -17,4 +18,4 @@ def usage() -> Usage:
     resident_bytes = peak_bytes
     if _STATM.exists():
         resident_bytes = int(_STATM.read_text().split()[1]) * resource.getpagesize()
-    return Usage(resident_bytes, peak_bytes, spent.ru_utime, spent.ru_stime)
+    return Usage(resident_bytes, peak_bytes, spent.ru_utime, spent.ru_stime, os.getpid())

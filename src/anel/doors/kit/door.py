@@ -7,7 +7,7 @@ passes it the client's bytes, and it replies through its `Connection`.
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Protocol, TypeAlias
 
 from anel.config import NodeConfig
@@ -118,6 +118,15 @@ class Host(Protocol):
         """Has the door's meter, by which it counts and times its requests."""
 
 
+@dataclass(slots=True)
+class Traffic:
+    """What the listener counts for a door: bytes without TLS, and clients that it turned away."""
+
+    input_bytes: int = 0
+    output_bytes: int = 0
+    refused: int = 0
+
+
 @dataclass(frozen=True, kw_only=True, slots=True)
 class OpenDoor:
     """What the listener needs to serve a door.
@@ -147,3 +156,4 @@ class OpenDoor:
     measures: Callable[[], Iterable[Measure]] = tuple
     sources: object = None
     shared: object = None
+    traffic: Traffic = field(default_factory=Traffic)

@@ -25,6 +25,7 @@ from anel.doors.resp.server.cursors import Cursors
 from anel.doors.resp.server.key_counts import KeyCounts
 from anel.doors.resp.server.pause import Pause
 from anel.doors.resp.server.script_texts import ScriptTexts
+from anel.doors.resp.server.statistics import Statistics
 from anel.errors import AnelError
 from anel.security.logins import Logins
 from anel.security.roles import ANYONE, Anyone, Principal
@@ -84,6 +85,7 @@ class Usage(NamedTuple):
     peak_bytes: int = 0
     user_s: float = 0
     system_s: float = 0
+    process_id: int = 0
 
 
 class RespDoor:
@@ -115,6 +117,7 @@ class RespDoor:
         key_counts: What INFO says of the databases.
         scripts: Those that EVALSHA finds.
         libraries: The functions that FCALL finds.
+        statistics: What INFO says of commands and traffic.
         pause: What CLIENT PAUSE holds back.
         meter: Counts and times the commands (`server/slow_commands.py`).
         commands: How many were run since start.
@@ -201,6 +204,7 @@ class RespDoor:
         }
         self.libraries = LibraryCache(backend, self.calls)
         self.pause = Pause(backend, self.calls)
+        self.statistics = Statistics(self.meter)
         self.connections = 0
         self.commands = 0
         self.protocol_errors = 0

@@ -61,4 +61,5 @@ def open_door(host: RespHost) -> OpenDoor:
             for reason, count in door.non_atomic.items()
         ],
         shared=door,
+        traffic=door.statistics.traffic,
     )

@@ -312,7 +312,10 @@ class Execution(Operation):
     def _reply(self, index: int) -> bytes:
         step = self._steps[index]
         if isinstance(step, Plan):
-            return step.reply([self._replies[index, at] for at in range(len(step.parts))])
+            reply = step.reply([self._replies[index, at] for at in range(len(step.parts))])
+            if not step.writes:
+                self.client.door.statistics.count_read(step.parts[0].words[0].decode(), reply)
+            return reply
         assert isinstance(step, bytes)
         return step
 

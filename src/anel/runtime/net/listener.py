@@ -142,6 +142,7 @@ class Connection(asyncio.Protocol):
             return
         self.beat = self._listener.beat
         self.is_heard = True
+        self._listener.traffic.input_bytes += len(data)
         self._is_feeding = True
         session.receive(data)
         self._is_feeding = False
@@ -222,6 +223,7 @@ class Connection(asyncio.Protocol):
             return
         data = output[0] if len(output) == 1 else b"".join(output)
         output.clear()
+        self._listener.traffic.output_bytes += len(data)
         transport.write(data)
         if self.is_stalled:
             self._listener.quota.weigh(self)
@@ -349,6 +351,7 @@ class Listener:
         self.loop = loop
         self._name = name
         self.door = door
+        self.traffic = door.traffic
         self._session = door.session
         self._connections_max = door.connections_max
         self._refusal = door.refusal
@@ -444,6 +447,7 @@ class Listener:
         is_full = len(self._connections) >= self._connections_max
         if not (self.make_room() if is_full else self.quota.has_room()):
             self.refused += 1
+            self.traffic.refused += 1
             remedy = "close some" if is_full else "close some, or raise the open file limit"
             self._complaints.say(
                 f"door={self._name} refused a client: {len(self._connections)} are connected; "

@@ -214,6 +214,11 @@ class Command:
         """It reads or writes `redis.data`, so the node must be ready."""
         return "write" in self.flags or "readonly" in self.flags or self.plan is not None
 
+    @cached_property
+    def reads_keys(self) -> bool:
+        """It counts as a hit or a miss."""
+        return self.plan is not None and "readonly" in self.flags and self.group != "scripting"
+
     @property
     def categories(self) -> tuple[str, ...]:
         """Redis's ACL categories."""

@@ -14,7 +14,7 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
 from anel.doors.kit.backend import Backend, Page
 from anel.doors.resp.databases import Database
-from anel.doors.resp.layout import head_of
+from anel.doors.resp.layout import lasting_head_of
 from anel.env import Callback
 from anel.errors import AnelError
 from anel.limits import RANGE_RECORDS_MAX, RESP_KEY_COUNT_REST_FACTOR, RESP_KEY_COUNT_REST_MS
@@ -38,6 +38,7 @@ class KeyCounts:
 
     Attributes:
         counts: By database, without the empty ones.
+        expired: How many keys the counts have found expired since the node started.
         counted_ns: When their count began; None before the first has ended.
         failure: Why the latest count failed, if it did.
         is_counting: A count is under way.
@@ -52,6 +53,8 @@ class KeyCounts:
         self._level = level
         self._began_ns = self._due_ns = backend.now_ns()
         self._partial: dict[int, Count] = {}
+        self._began_ms = self._expired_until_ms = backend.now_ms()
+        self.expired = self._newly_expired = 0
         self.counts: dict[int, Count] = {}
         self.counted_ns: int | None = None
         self.failure: AnelError | None = None
@@ -63,6 +66,7 @@ class KeyCounts:
         now_ns = self._backend.now_ns()
         if not self.is_counting and now_ns >= self._due_ns:
             self.is_counting, self._began_ns, self._partial = True, now_ns, {}
+            self._began_ms, self._newly_expired = self._backend.now_ms(), 0
             self._read_soon(table, 0, b"")
 
     def _read_soon(self, table: Table, number: int, start: bytes) -> None:
@@ -81,8 +85,14 @@ class KeyCounts:
             return
         database, now_ms = self._databases[number], self._backend.now_ms()
         for store_key, raw in page.rows:
-            head = None if database.key_of(store_key) is None else head_of(raw, now_ms)
-            if head is not None:
+            head = None if database.key_of(store_key) is None else lasting_head_of(raw)
+            if head is None:
+                continue
+            if head.expire_at_ms is not None and head.expire_at_ms <= now_ms:
+                self._newly_expired += (
+                    self._expired_until_ms < head.expire_at_ms <= self._began_ms
+                )
+            else:
                 count = self._partial.setdefault(number, Count())
                 count.keys += 1
                 if head.expire_at_ms is not None:
@@ -96,6 +106,8 @@ class KeyCounts:
             self._read_soon(table, number + 1, b"")
         else:
             self.counts, self.counted_ns = self._partial, self._began_ns
+            self.expired += self._newly_expired
+            self._expired_until_ms = self._began_ms
             self._end(None)
 
     def _end(self, failure: AnelError | None) -> None:

@@ -11,6 +11,7 @@ from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Value, Verbatim, bulks, encode, error
 from anel.doors.resp.pubsub.event_classes import read_classes
 from anel.doors.resp.pubsub.subscriptions import Kind
+from anel.doors.resp.server.script_texts import digest_of
 from anel.errors import NotReady
 from anel.limits import (
     REQUESTS_KEPT_MAX,
@@ -22,7 +23,9 @@ from anel.limits import (
 _SLOWER_THAN = "slowlog-log-slower-than"
 _EVENTS = "notify-keyspace-events"
 _KEYSPACE = b"keyspace"
-_DEFAULTS = (b"default", b"all", b"everything")
+_ALL = (b"all", b"everything")
+_DEFAULTS = (b"default", *_ALL)
+_ON_REQUEST = ("Commandstats", "Latencystats")
 
 
 class _Counting(Operation):
@@ -69,11 +72,11 @@ def _info(client: Client, wanted: list[bytes]) -> bytes:
     reason = client.door.key_counts.failure
     if reason is not None and _KEYSPACE in wanted:
         return failure(reason)
-    is_whole = _is_whole(wanted)
+    is_whole, is_all = _is_whole(wanted), any(word in _ALL for word in wanted)
     texts = [
         f"# {name}\r\n" + "".join(f"{key}:{value}\r\n" for key, value in lines)
         for name, lines in _sections(client)
-        if is_whole or name.lower().encode() in wanted
+        if is_all or (is_whole and name not in _ON_REQUEST) or name.lower().encode() in wanted
     ]
     return encode(Verbatim("\r\n".join(texts).encode()), client.protocol)
 
@@ -82,7 +85,8 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
     door = client.door
     now_ms = client.backend.now_ms()
     up_s = (now_ms - door.started_ms) // 1000
-    usage = door.usage()
+    usage, statistics = door.usage(), door.statistics
+    own = b"".join(place.node for place in client.backend.places("resp") if place.is_self)
     clients = door.clients.values()
     counts = door.subscriptions.counts_by_kind()
     yield (
@@ -92,6 +96,8 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
             "anel_version": door.version,
             "redis_mode": "standalone",
             "arch_bits": 64,
+            "process_id": usage.process_id,
+            "run_id": digest_of(b"%b %d %d" % (own, door.port, door.started_ms)).decode(),
             "tcp_port": door.port,
             "server_time_usec": now_ms * 1000,
             "uptime_in_seconds": up_s,
@@ -127,6 +133,9 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
         {
             "total_connections_received": door.connections,
             "total_commands_processed": door.commands,
+            **dict(statistics.totals()),
+            "expired_keys": door.key_counts.expired,
+            "evicted_keys": 0,  # No key is ever evicted.
             "protocol_errors": door.protocol_errors,
             "pubsub_channels": counts[Kind.CHANNEL],
             "pubsub_patterns": counts[Kind.PATTERN],
@@ -136,6 +145,10 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
     )
     yield "Replication", {"role": "master", "connected_slaves": 0}.items()
     yield "CPU", {"used_cpu_sys": usage.system_s, "used_cpu_user": usage.user_s}.items()
+    yield "Modules", ()
+    yield "Commandstats", statistics.commands()
+    yield "Errorstats", statistics.errors()
+    yield "Latencystats", statistics.latencies()
     yield "Cluster", {"cluster_enabled": 0}.items()
     keys = door.key_counts
     yield "Keyspace", ((f"db{number}", count) for number, count in keys.counts.items())
@@ -166,7 +179,8 @@ def config_get(client: Client, words: list[bytes]) -> bytes:
 def resetstat(client: Client, words: list[bytes]) -> bytes:
     """CONFIG RESETSTAT."""
     door = client.door
-    door.commands = door.protocol_errors = door.slow_subscribers = 0
+    door.commands = door.protocol_errors = door.slow_subscribers = door.key_counts.expired = 0
+    door.statistics.reset()
     return OK
 
 
@@ -281,7 +295,7 @@ CONFIG = Command(
             2,
             resetstat,
             "2.0.0",
-            "Begin to count connections and commands anew.",
+            "Reset this node's counters in INFO.",
             flags=ADMIN,
         ),
         refused(
@@ -302,7 +316,7 @@ COMMANDS = (
         "server",
         "1.0.0",
         "Return information about this node.",
-        note="The section `keyspace` counts the keys of the whole ring, and may be some seconds old.",
+        note="The section `keyspace` counts the keys of the whole ring, and may be some seconds old ([monitoring](#monitoring)).",
         extra_categories=("@dangerous",),
     ),
     Command(

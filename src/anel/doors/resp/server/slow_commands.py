@@ -43,6 +43,8 @@ def measure(
     """Count a command that has run. `has_waited` is for one that may have blocked on purpose."""
     meter = client.door.meter
     duration_ns = meter.now_ns() - started_ns
+    if command.reads_keys:
+        client.door.statistics.count_read(command.name, reply)
     is_kept = trace is not None or duration_ns >= meter.slow_ns
     is_error = reply[:1] == b"-"
     if not (is_kept or is_error or has_waited or command.subcommands):

@@ -33,9 +33,7 @@ def test_info_gives_the_sections_asked_for() -> None:
     client = connect()
     answer = client.send(b"INFO server KEYSPACE")
     assert answer.count(b"# ") == 2
-    assert client.send(b"INFO everything") == client.send(b"INFO").replace(
-        b"processed:2", b"processed:1"
-    )
+    assert client.send(b"INFO everything").count(b"# ") == client.send(b"INFO").count(b"# ") + 2
 
 
 def test_info_is_verbatim_in_version_3() -> None:

@@ -1,0 +1,123 @@
+"""One node's counters for INFO: the sections `stats`, `commandstats`, `errorstats`, `latencystats`.
+
+Commands are counted by the door's `Meter`, which also feeds Prometheus and so is never cleared.
+CONFIG RESETSTAT remembers a baseline instead.
+"""
+
+from collections.abc import Iterator
+from copy import deepcopy
+from operator import sub
+from typing import TypeAlias
+
+from anel.doors.kit.door import Traffic
+from anel.doors.kit.meter import Meter, OperationStats
+from anel.doors.resp.plan import items_of
+
+Lines: TypeAlias = Iterator[tuple[str, object]]
+
+_NULLS = (b"$-1\r\n", b"_\r\n")
+_NOTHING = frozenset(
+    (*_NULLS, b"*-1\r\n", b"*0\r\n", b"%0\r\n", b"~0\r\n", b":0\r\n", b":-2\r\n", b"+none\r\n")
+)
+_NOTHING_BYTES_MAX = max(map(len, _NOTHING))
+_PERCENTILES = (50, 99, 99.9)
+_SECOND_NS = 1_000_000_000
+
+
+class Statistics:
+    """What one node's Redis door has served.
+
+    Attributes:
+        traffic: Counted by the listener.
+        hits, misses: Reads of keys that found something, and that found nothing.
+    """
+
+    def __init__(self, meter: Meter) -> None:
+        self._meter = meter
+        self._base_operations: dict[str, OperationStats] = {}
+        self._base_errors: dict[str, int] = {}
+        self._sample = (meter.now_ns(), 0)
+        self._rate = 0
+        self.traffic = Traffic()
+        self.hits = self.misses = 0
+
+    def count_read(self, name: str, reply: bytes) -> None:
+        """Count a hit or a miss. Only the key's leader sees the key, so the reply decides."""
+        if len(reply) <= _NOTHING_BYTES_MAX and reply in _NOTHING:
+            self.misses += 1
+        elif name == "mget" and reply[:1] == b"*":
+            is_whole = not any(null in reply for null in _NULLS)
+            misses = 0 if is_whole else sum(item in _NULLS for item in items_of(reply))
+            self.hits += int(reply[1 : reply.index(b"\r")]) - misses
+            self.misses += misses
+        elif reply[:1] != b"-":
+            self.hits += 1
+
+    def reset(self) -> None:
+        """Count from zero."""
+        self._base_operations = deepcopy(dict(self._meter.operations))
+        self._base_errors = dict(self._meter.errors)
+        traffic = self.traffic
+        self.hits = self.misses = traffic.input_bytes = traffic.output_bytes = (
+            traffic.refused
+        ) = 0
+
+    def totals(self) -> Lines:
+        """Yield the lines of the section `stats`."""
+        yield "instantaneous_ops_per_sec", self._ops_per_second()
+        yield "total_net_input_bytes", self.traffic.input_bytes
+        yield "total_net_output_bytes", self.traffic.output_bytes
+        yield "rejected_connections", self.traffic.refused
+        yield "keyspace_hits", self.hits
+        yield "keyspace_misses", self.misses
+        yield "total_error_replies", sum(self._errors().values())
+
+    def commands(self) -> Lines:
+        """Yield the lines of the section `commandstats`."""
+        for name, stats in self._operations():
+            usec = stats.total_ns // 1000
+            yield (
+                f"cmdstat_{name}",
+                f"calls={stats.calls},usec={usec},usec_per_call={usec / max(stats.calls, 1):.2f},"
+                f"rejected_calls={stats.rejected},failed_calls={stats.failed}",
+            )
+
+    def errors(self) -> Lines:
+        """Yield the lines of the section `errorstats`."""
+        for code, count in self._errors().items():
+            if count:  # A script can invent a code, which must not break the line.
+                name = "".join(each if each.isalnum() else "_" for each in code)
+                yield f"errorstat_{name}", f"count={count}"
+
+    def latencies(self) -> Lines:
+        """Yield the lines of the section `latencystats`."""
+        for name, stats in self._operations():
+            if any(stats.buckets):
+                parts = (
+                    f"p{p}={stats.percentile_ns(p / 100) / 1000:.3f}" for p in _PERCENTILES
+                )
+                yield f"latency_percentiles_usec_{name}", ",".join(parts)
+
+    def _ops_per_second(self) -> int:
+        """Return the rate between two INFO commands that are at least a second apart."""
+        now_ns, (then_ns, before) = self._meter.now_ns(), self._sample
+        if now_ns - then_ns >= _SECOND_NS:
+            calls = sum(stats.calls for stats in self._meter.operations.values())
+            self._rate = (calls - before) * _SECOND_NS // (now_ns - then_ns)
+            self._sample = now_ns, calls
+        return self._rate
+
+    def _errors(self) -> dict[str, int]:
+        base = self._base_errors
+        return {code: count - base.get(code, 0) for code, count in self._meter.errors.items()}
+
+    def _operations(self) -> Iterator[tuple[str, OperationStats]]:
+        for name, total in self._meter.operations.items():
+            base, stats = self._base_operations.get(name) or OperationStats(), OperationStats()
+            stats.buckets = list(map(sub, total.buckets, base.buckets))
+            stats.total_ns = total.total_ns - base.total_ns
+            stats.untimed = total.untimed - base.untimed
+            stats.failed = total.failed - base.failed
+            stats.rejected = total.rejected - base.rejected
+            if (stats.calls or stats.rejected) and name != "unknown":
+                yield name, stats
