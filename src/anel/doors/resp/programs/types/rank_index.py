@@ -13,7 +13,7 @@ nothing is merged.
 Earlier releases change a set without its index. The index therefore counts only if its root was
 written together with the key's head, and in the same life.
 
-Source: decision 0056.
+Source: decision 0059.
 """
 
 from bisect import bisect_right
