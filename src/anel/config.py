@@ -75,6 +75,12 @@ class Kafka(Strict, frozen=True):
     partitions: Annotated[int, msgspec.Meta(ge=1, le=KAFKA_TOPIC_PARTITIONS_MAX)] = 1
 
 
+class Console(Strict, frozen=True):
+    """The console on the HTTP port."""
+
+    allow_writes: bool = False
+
+
 class Limits(Strict, frozen=True):
     """Bounds of one node; each default is explained in anel.limits."""
 
@@ -165,6 +171,7 @@ class NodeConfig(Strict, frozen=True):
     listen: dict[str, str] = msgspec.field(default_factory=_default_listen)
     resp: Resp = Resp()
     kafka: Kafka = Kafka()
+    console: Console = Console()
     tls: Tls = Tls()
     limits: Limits = Limits()
     functions: dict[str, FunctionConfig] = {}

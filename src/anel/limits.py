@@ -172,6 +172,15 @@ TRACES_PER_S_MAX = 10  # For each door while somebody watches: more than a perso
 TRACES_BURST_MAX = 30  # So that every request of a short script is traced.
 TRACE_STEPS_MAX = 200  # Of one request; further ones are only counted.
 
+# The console's views of the data.
+VIEW_ROWS = 50  # Of one page: about two screens.
+VIEW_READS_MAX = 20  # For one page; a filter that matches little then gets a short page.
+VIEW_CELL_CHARS_MAX = 2_000  # A longer value is cut, and its size is shown.
+VIEW_COLUMNS_MAX = 100  # Of a page of DynamoDB items, each of which may have other attributes.
+VIEW_REPLY_VALUES_MAX = 20_000  # In the reply to a Redis command: decoding more takes 20 ms.
+WHY_ROWS_MAX = 20  # Of a partition whose copies are compared.
+WHY_CELLS_MAX = 200  # Of those rows together.
+
 # The Redis door.
 RESP_CONNECTIONS_MAX = 10_000  # Redis's default for maxclients.
 RESP_ARGUMENTS_MAX = 1_048_576  # Redis's classic bound on the words of one command.

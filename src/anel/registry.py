@@ -36,6 +36,22 @@ class IndexClass(NamedTuple):
     on_due: str = ""
 
 
+class View(NamedTuple):
+    """A kind of data that the console can browse; `browse` is MODULE:FUNCTION (`doors.kit.views`)."""
+
+    label: str
+    summary: str
+    browse: str
+
+
+class QueryLanguage(NamedTuple):
+    """A language of the console's query box; `run` is MODULE:FUNCTION (`doors.kit.views`)."""
+
+    label: str
+    example: str
+    run: str
+
+
 class Door(NamedTuple):
     """A protocol that a node speaks with its clients, on a port of its own.
 
@@ -61,6 +77,7 @@ class Door(NamedTuple):
         metrics: The help text of each metric that `OpenDoor.measures` reports, by name. Names
             start with `anel_NAME_`, counters end in `_total`, and one `{label}` may follow.
         samples: The module that has its sample data for the table of promises, `tests/promises`.
+        views, query_languages: What it adds to the console, by names that are unique among doors.
     """
 
     name: str
@@ -76,6 +93,8 @@ class Door(NamedTuple):
     not_restored: tuple[str, ...] = ()
     metrics: Mapping[str, str] = MappingProxyType({})
     samples: str = ""
+    views: Mapping[str, View] = MappingProxyType({})
+    query_languages: Mapping[str, QueryLanguage] = MappingProxyType({})
 
     @property
     def modules(self) -> list[str]:
@@ -156,6 +175,18 @@ register(
         },
         due_rows={"redis.data": "anel.doors.resp.leases:sweep_due"},
         samples="tests.promises.samples.resp",
+        views={
+            "redis": View(
+                "Redis keys",
+                "keys by prefix and type, and their values",
+                "anel.doors.resp.console.keys:browse",
+            )
+        },
+        query_languages={
+            "redis": QueryLanguage(
+                "Redis", "SCAN 0 MATCH * COUNT 50", "anel.doors.resp.console.queries:run_query"
+            )
+        },
     )
 )
 register(
@@ -166,6 +197,14 @@ register(
         "anel.doors.http.opening:open_door",
         evaluators={"FILES": "anel.doors.http.files.naming:evaluate"},
         samples="tests.promises.samples.http",
+        views={
+            "buckets": View(
+                "Buckets",
+                "keys and their conflicting values",
+                "anel.doors.http.views:browse_buckets",
+            ),
+            "files": View("Files", "names and sizes", "anel.doors.http.views:browse_files"),
+        },
     )
 )
 register(
@@ -183,6 +222,16 @@ register(
             "anel_cql_protocol_errors_total": "CQL connections closed after a protocol error.",
         },
         samples="tests.promises.samples.cql",
+        views={
+            "cql": View("CQL tables", "tables and their rows", "anel.doors.cql.console:browse")
+        },
+        query_languages={
+            "cql": QueryLanguage(
+                "CQL",
+                "SELECT keyspace_name, table_name FROM system_schema.tables",
+                "anel.doors.cql.console:run_query",
+            )
+        },
     )
 )
 register(
@@ -215,6 +264,28 @@ register(
             ),
         },
         samples="tests.promises.samples.aws",
+        views={
+            "dynamodb": View(
+                "DynamoDB tables",
+                "tables and their items",
+                "anel.doors.aws.console:browse_tables",
+            ),
+            "sqs": View(
+                "SQS queues",
+                "queues and their messages, without receiving them",
+                "anel.doors.aws.console:browse_queues",
+            ),
+            "sns": View(
+                "SNS topics",
+                "topics and their subscriptions",
+                "anel.doors.aws.console:browse_topics",
+            ),
+        },
+        query_languages={
+            "partiql": QueryLanguage(
+                "PartiQL", 'SELECT * FROM "orders"', "anel.doors.aws.console:run_query"
+            )
+        },
     )
 )
 register(
@@ -244,5 +315,12 @@ register(
             "anel_kafka_protocol_errors_total": "Kafka connections closed after a protocol error.",
         },
         samples="tests.promises.samples.kafka",
+        views={
+            "topics": View(
+                "Kafka topics",
+                "topics, partitions and records",
+                "anel.doors.kafka.console:browse_topics",
+            )
+        },
     )
 )

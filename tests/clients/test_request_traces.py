@@ -17,7 +17,7 @@ from tests.process.waiting import wait_until
 
 
 @pytest.fixture(scope="module")
-def ring():
+def ring(patient_nodes):
     with cluster(3, store="memory") as ring:
         yield ring
 

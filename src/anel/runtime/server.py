@@ -23,7 +23,7 @@ from anel.doors.kit.activity import Activity
 from anel.doors.kit.door import OpenDoor
 from anel.doors.resp.server.script_runs import run_script
 from anel.env import Address, address_text, short
-from anel.errors import ConfigurationError, CorruptData
+from anel.errors import ConfigurationError, CorruptData, NotReady
 from anel.function_config import FunctionConfig
 from anel.internode.handshake import Hello
 from anel.node.node import Node
@@ -72,6 +72,7 @@ WAITS_MS = 1_000  # So long a start may take before the node tells that it waits
 SEEDS_AGAIN_MS = 5_000  # Names may lead elsewhere by then: each attempt looks them up.
 _REBINDS_MAX = 100
 _REBIND_PAUSE_S = 0.005
+_OPENING_PAUSE_S = 0.02
 _PROPOSING_S = 0.02
 _FUNCTIONS_DRAIN_S = 2.0  # A call that takes longer is killed, and repeated by another node.
 _FUNCTIONS = "anel.runtime.functions.hosting"
@@ -506,6 +507,7 @@ class NodeServer:
             addresses=self.reached,
             names=self._names(),
             admin=admin,
+            reach_door=self._reach_door,
             activity=self._activity,
             draw=self._machine.draw,
         )
@@ -593,6 +595,24 @@ class NodeServer:
         if not self._is_draining:
             self._late_openings.append(task := self._loop.create_task(self._open_door(name)))
             task.add_done_callback(self._ended)
+
+    def _reach_door(self, name: str, module: str, done: Callable[[Any], None]) -> None:
+        """Implement `anel.doors.http.backend.InspectedHost.reach_door`."""
+
+        async def reach() -> None:
+            while name not in self.listeners and not self._is_draining:
+                if name in self._unused_ports:
+                    self._open_late(name)
+                await asyncio.sleep(_OPENING_PAUSE_S)
+            await load(self._loop, [module])
+            self._late_openings.remove(task)
+            if name in self.listeners:
+                done(self.listeners[name].door.shared)
+            else:
+                done(NotReady("the node is stopping; use another node"))
+
+        self._late_openings.append(task := self._loop.create_task(reach()))
+        task.add_done_callback(self._ended)
 
     async def _open_door(self, name: str) -> None:
         door, taken = DOORS[name], self._bound[name]

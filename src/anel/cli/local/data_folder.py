@@ -417,7 +417,7 @@ tokens = {member["tokens"]}
     return f"""\
 # Node {node["node"]}, rewritten by each `anel up`: changes made here are lost.
 # Variables set for all nodes: ANEL_LIMITS_..., ANEL_RESP_..., ANEL_PURGE_INTERVAL_S,
-# ANEL_PASSWORDS, ANEL_ENCRYPTION_KEYS, ANEL_ROUTING, ANEL_TLS_...
+# ANEL_PASSWORDS, ANEL_ENCRYPTION_KEYS, ANEL_ROUTING, ANEL_TLS_..., ANEL_CONSOLE_...
 cluster_name = "{ring["cluster_name"]}"
 data = "."
 node_id = "{node["node_id"]}"

@@ -6,14 +6,16 @@ JavaScript cannot hold 64 bits.
 """
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Literal, Protocol, TypeAlias
+from typing import Any, Literal, NamedTuple, Protocol, TypeAlias
 
 import msgspec
 
+from anel.data.schema.table_shape import TableShape
 from anel.doors.http.buckets.buckets import Buckets
 from anel.doors.http.files.store import FileStore
 from anel.doors.http.functions import Functions
 from anel.doors.http.restore import RestorePort
+from anel.doors.kit.door import Host
 from anel.errors import RequestFailed, RequestRefused
 
 
@@ -166,6 +168,14 @@ class StatusReport(msgspec.Struct):
     functions: dict[str, str] = {}
 
 
+def node_names(status: StatusReport) -> dict[str, str]:
+    """Return what people call each node, by its id: "node 2", or without a number "node 5a3f90c1"."""
+    return {
+        node.id: f"node {node.id[:8] if node.number is msgspec.UNSET else node.number}"
+        for node in status.nodes
+    }
+
+
 class RangeReport(msgspec.Struct):
     """One vnode: its owner holds the tokens after the vnode before it, up to `token`."""
 
@@ -227,6 +237,26 @@ class LookupReport(msgspec.Struct):
     hops: list[HopReport] | None = None
 
 
+class Copy(NamedTuple):
+    """The first records of a partition as one replica stores them, by store key."""
+
+    records: list[tuple[bytes, bytes]]
+    has_more: bool
+
+
+class Copies(NamedTuple):
+    """Each replica's copy of a key, or None where it could not be read.
+
+    Attributes:
+        leader: Of the key's Raft group, if this node is a member and knows it.
+    """
+
+    shape: TableShape
+    token: int
+    leader: bytes | None
+    by_node: dict[bytes, Copy | None]
+
+
 Answer: TypeAlias = Callable[[RequestRefused | RequestFailed | None], None]
 """Takes None (done) or why not."""
 
@@ -277,6 +307,11 @@ class AdminBackend(Protocol):
             UnknownTable: There is no such keyspace or table.
             InvalidRequest: The texts are no key of the table.
         """
+
+    def copies(
+        self, table: str, texts: Sequence[str], database: int, done: Callable[[Copies], None]
+    ) -> None:
+        """Read a key of KEYSPACE.TABLE from every replica; arguments and errors are as in `lookup`."""
 
     def identifier(self, text: str, bits: int) -> LookupReport:
         """Find the replicas, in keyspace redis, of an identifier of so many bits.
@@ -347,3 +382,14 @@ class AdminBackend(Protocol):
 
         The label's value is empty for a metric without a label.
         """
+
+
+class InspectedHost(Host, Protocol):
+    """A node that reports on itself, and lets the console into its other doors."""
+
+    @property
+    def admin(self) -> AdminBackend:
+        """Reports on the node and its ring, and changes them."""
+
+    def reach_door(self, name: str, module: str, done: Callable[[Any], None]) -> None:
+        """Import a module and open a door if needed; `done` gets `OpenDoor.shared` or an error."""

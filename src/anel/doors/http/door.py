@@ -58,6 +58,7 @@ class StatusDoor(HttpDoor):
         self._meter = meter or Meter(int)
         self._inspection = inspection
         self._gate = Gate(names)
+        self.backend = backend
         self.endpoints = Endpoints(backend)
         self.restores = 0
 
@@ -92,9 +93,8 @@ class StatusDoor(HttpDoor):
     def _measure(self, who: Principal, table: str, request: Request, respond: Respond) -> None:
         measured = self._meter.begin(request.connection.client if request.connection else "")
         measured.describe(request.method, unquote(request.path), who, [table])
-        measured.is_waiting = (
-            request.incoming is not None
-        )  # An upload goes at the client's pace.
+        # An upload goes at the client's pace, so its duration says nothing about the node.
+        measured.is_waiting = request.incoming is not None
 
         def on_response(response: Response) -> None:
             is_error = response.status >= 400 and response.status != 404

@@ -11,6 +11,7 @@ _STATUSES: dict[type[AnelError], int] = {
     AnelError: 500,
     errors.ProtocolError: 400,
     errors.RequestRefused: 400,
+    errors.NotAuthorised: 403,
     errors.UnknownTable: 404,
     errors.AlreadyExists: 409,
     errors.NotSupported: 501,

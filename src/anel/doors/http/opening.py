@@ -4,9 +4,10 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Protocol
 
+from anel.doors.http.backend import InspectedHost
 from anel.doors.http.door import StatusDoor
 from anel.doors.http.entrance import Entrance
-from anel.doors.http.inspection.routes import InspectedHost, Inspection
+from anel.doors.http.inspection.routes import Inspection
 from anel.doors.kit.door import OpenDoor
 from anel.doors.kit.http_session import HttpSession
 from anel.limits import HTTP_CONNECTIONS_MAX, HTTP_IDLE_S_MAX

@@ -13,6 +13,7 @@ from anel.data.replication import by_datacenter
 from anel.data.schema.schema import Keyspace
 from anel.doors.http.backend import (
     Answer,
+    Copies,
     DebtReport,
     Found,
     KeyspaceReport,
@@ -36,6 +37,7 @@ from anel.membership.endpoint import Endpoint, Standing
 from anel.node.node import Node
 from anel.registry import DOORS
 from anel.ring.partitioner import Murmur3Partitioner, arc_end
+from anel.runtime.admin.copies import read_copies
 from anel.runtime.admin.key_lookup import REDIS, partition_key
 from anel.runtime.admin.measures import node_measures
 from anel.runtime.admin.problems import problems_of
@@ -212,6 +214,12 @@ class NodeAdmin:
             token=str(token),
             replicas=self._replicas(token, keyspace),
         )
+
+    def copies(
+        self, table: str, texts: Sequence[str], database: int, done: Callable[[Copies], None]
+    ) -> None:
+        """Read each replica's copy of a key."""
+        read_copies(self._node, table, texts, database, done)
 
     def identifier(self, text: str, bits: int) -> LookupReport:
         """Find the replicas, in keyspace redis, of an identifier of so many bits."""

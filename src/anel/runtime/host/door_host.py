@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from anel.config import NodeConfig
 from anel.doors.kit.activity import Activity
@@ -38,6 +38,7 @@ class DoorHost:
         names: Sequence[str],
         admin: NodeAdmin,
         activity: Activity,
+        reach_door: Callable[[str, str, Callable[[Any], None]], None],
         draw: Callable[[int], bytes],
         opens: Callable[[DoorBackend], None],
     ) -> None:
@@ -50,6 +51,7 @@ class DoorHost:
         self.names = names
         self.release = node.settings.release
         self.admin = admin
+        self.reach_door = reach_door
         self.activity = activity
         self.store = node.store
         self.draw = draw

@@ -1,33 +1,35 @@
 """Answers the console's routes, each under the rights of whoever asks (docs/reference/http.md)."""
 
 from collections.abc import Awaitable, Callable
-from functools import partial
-from typing import Protocol
+from functools import cached_property, partial
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from anel.coordinator.fault import fault
-from anel.doors.http.backend import AdminBackend
+from anel.data.schema.schema import REDIS, REDIS_TABLE
+from anel.doors.http.backend import InspectedHost, node_names
 from anel.doors.http.failure import failure
 from anel.doors.http.inspection.diagram import diagram
-from anel.doors.kit.door import Host
-from anel.doors.kit.http import Request, Respond, Response
+from anel.doors.kit.http import JSON, Request, Respond, Response
+from anel.doors.kit.origin import refusal_of_origin
 from anel.doors.kit.ring import call
 from anel.doors.kit.series import WINDOWS
-from anel.errors import InvalidRequest, NotReady, UnknownTable
+from anel.errors import InvalidRequest, NotAuthorised, NotReady, UnknownTable
 from anel.flow import Flow
+from anel.security.permissions import Permission, shown, table_path
 from anel.security.roles import Principal
+
+if TYPE_CHECKING:
+    from anel.doors.http.inspection.data import Data
 
 ROUTES = {
     "/stats": "request rates and latencies of the ring",
     "/requests": "sampled and slow requests, with their steps",
+    "/why": "each replica's copy of a key, and which write wins",
+    "/data": "one page of a view of the data",
+    "/query": "run a CQL statement, a Redis command or PartiQL",
 }
-
-
-class InspectedHost(Host, Protocol):
-    @property
-    def admin(self) -> AdminBackend:
-        """Reports on the node and its ring."""
 
 
 class Inspection:
@@ -40,6 +42,10 @@ class Inspection:
         ] = {
             ("GET", "/stats"): self._stats,
             ("GET", "/requests"): self._requests,
+            ("GET", "/why"): self._why,
+            ("GET", "/data"): lambda who, request: self._data.browse(who, request),
+            ("GET", "/query"): lambda *_: self._data.languages(),
+            ("POST", "/query"): self._query,
         }
 
     def answer(self, who: Principal, request: Request, respond: Respond) -> None:
@@ -71,11 +77,39 @@ class Inspection:
         report = await call(partial(activity.trace, who, request.query["id"][-1]))
         if report is None:
             raise UnknownTable("this request is not kept any more; pick one from /requests")
-        names = {
-            node.id: f"node {node.id[:8] if node.number is msgspec.UNSET else node.number}"
-            for node in self._host.admin.status().nodes
-        }
-        return diagram(report, names)
+        return diagram(report, node_names(self._host.admin.status()))
+
+    async def _why(self, who: Principal, request: Request) -> object:
+        from anel.doors.http.inspection.why import explain
+
+        texts = request.query.get("key")
+        if texts is None:
+            raise InvalidRequest(
+                "no key given: use /why?key=TEXT, or add &table=KEYSPACE.TABLE"
+            )
+        table = request.query.get("table", [""])[-1]
+        table = f"{REDIS}.{REDIS_TABLE}" if table in ("", REDIS) else table
+        resource = table_path(*table.partition(".")[::2])
+        if not who.may(Permission.SELECT, resource):
+            raise NotAuthorised(
+                f"{who.name} has no SELECT permission on {shown(resource[:200])}"
+            )
+        database = int(_choice(request, "database", *map(str, range(16))))
+        copies = await call(partial(self._host.admin.copies, table, texts, database))
+        return explain(copies, ", ".join(texts), self._host.backend.now_ms())
+
+    @cached_property
+    def _data(self) -> "Data":
+        from anel.doors.http.inspection.data import Data  # Most nodes never need it.
+
+        return Data(self._host)
+
+    async def _query(self, who: Principal, request: Request) -> object:
+        if refusal := refusal_of_origin(request.headers):
+            return failure(InvalidRequest(refusal), 403)
+        if request.headers.get("content-type", "").partition(";")[0].strip().lower() != JSON:
+            return failure(InvalidRequest(f"the body must be {JSON}; nothing was done"), 415)
+        return await self._data.query(who, request)
 
 
 async def _respond(handler: Callable[[], Awaitable[object]], respond: Respond) -> None:

@@ -1,0 +1,105 @@
+"""Buckets and files in the console (`anel.doors.kit.views`)."""
+
+from functools import partial
+
+from anel.data import bucket_rows
+from anel.data.mutation import PREFIX_HEAD_SIZE, ROW, prefix_of_key, suffix_in
+from anel.data.schema.schema import BUCKETS, BUCKETS_TABLE, FILES
+from anel.data.schema.table_shape import shape_of
+from anel.doors.http.backend import node_names
+from anel.doors.http.buckets.buckets import Place
+from anel.doors.http.door import StatusDoor
+from anel.doors.kit.ring import call
+from anel.doors.kit.views import Browse, Row, Sheet, cell, scan, time_text
+from anel.files.rows import NAMES, read_file
+from anel.security.permissions import table_path
+
+_NO_BUCKETS = "There are no buckets yet. Write a value with PUT /kv/BUCKET/KEY."
+_NO_FILES = "There are no files yet. Store one with `anel files put`."
+
+
+async def browse_buckets(door: StatusDoor, request: Browse) -> Sheet:
+    request.require(table_path(BUCKETS, BUCKETS_TABLE))
+    if request.path:
+        return await _siblings(door, request)
+    backend = request.ring.backend
+    table = backend.table(BUCKETS, BUCKETS_TABLE)
+    if table is None:
+        return Sheet(note=_NO_BUCKETS)
+    shape, now_ms, previous = shape_of(table), backend.now_ms(), b""
+
+    def take(key: bytes, raw: bytes) -> Place | None:
+        """Return a key at the first of its values."""
+        nonlocal previous
+        prefix, suffix = prefix_of_key(key), suffix_in(key)
+        if prefix == previous or not bucket_rows.read(suffix.removeprefix(ROW), raw, now_ms):
+            return None
+        previous = prefix
+        place = Place(*map(bytes.decode, shape.partition_values(prefix[PREFIX_HEAD_SIZE:])))
+        return place if "/".join(place).startswith(request.filter) else None
+
+    places, cursor = await scan(request.ring, table, request.cursor, take)
+    rows = []
+    for place in sorted(places):
+        found = await call(partial(door.backend.buckets.read, place))
+        name, count = "/".join(place), len(found.versions)
+        values = f"{count} in conflict" if count > 1 else str(count)
+        size = sum(len(version.value) for version in found.versions)
+        rows.append(Row([cell(name), values, f"{size:,}"], [name]))
+    return Sheet(
+        ["Bucket and key", "Values", "Bytes"],
+        rows,
+        filter="Prefix of BUCKET/KEY",
+        cursor=cursor,
+    )
+
+
+async def _siblings(door: StatusDoor, request: Browse) -> Sheet:
+    bucket, _, key = request.path[0].partition("/")
+    found = await call(partial(door.backend.buckets.read, Place(bucket, key)))
+    if not found.versions or request.path[1:]:
+        raise request.not_found()
+    names = node_names(door.backend.status())
+
+    def vector_text(version: bucket_rows.Version) -> str:
+        counts = version.vector.items()
+        return ", ".join(f"{names.get(node.hex(), node[:4].hex())}: {n}" for node, n in counts)
+
+    rows = [
+        Row(
+            [
+                cell(version.value),
+                version.media_type,
+                time_text(bucket_rows.stamp_of(version.dot) // 1000),
+                vector_text(version),
+            ]
+        )
+        for version in found.versions
+    ]
+    note = ""
+    if len(rows) > 1:
+        note = "These siblings were written concurrently. All stay until a client merges them."
+        note += "" if found.is_whole else " More follow once these are merged."
+    return Sheet(["Value", "Type", "Written", "Version vector"], rows, note=note)
+
+
+async def browse_files(_: StatusDoor, request: Browse) -> Sheet:
+    request.require(table_path(FILES, NAMES))
+    if request.path:
+        raise request.not_found()
+    table, now_ms = request.ring.backend.table(FILES, NAMES), request.ring.backend.now_ms()
+    if table is None:
+        return Sheet(note=_NO_FILES)
+
+    def take(key: bytes, raw: bytes) -> Row | None:
+        path = prefix_of_key(key)[PREFIX_HEAD_SIZE:].decode()
+        file = read_file(raw, now_ms) if path.startswith(request.filter) else None
+        if file is None:
+            return None
+        return Row([cell(path), f"{file.size:,}", file.media_type, time_text(file.modified_ms)])
+
+    rows, cursor = await scan(request.ring, table, request.cursor, take)
+    rows.sort(key=lambda row: row.cells[0] or "")
+    return Sheet(
+        ["Path", "Bytes", "Type", "Modified"], rows, filter="Path prefix", cursor=cursor
+    )

@@ -1,0 +1,201 @@
+"""What a door shows of its data in the console: pages of text in one shape for all doors.
+
+A door names its functions in its registration (`anel.registry.View`, `QueryLanguage`). Each is a
+flow that takes the door's shared state and a `Browse` or a `Query`, checks the caller's rights,
+reads one page, and returns a `Sheet`.
+"""
+
+import re
+from collections.abc import Callable, Sequence
+from datetime import UTC, datetime, timedelta
+from typing import NamedTuple, TypeVar
+
+import msgspec
+
+from anel.doors.kit.backend import Table
+from anel.doors.kit.ring import Ring
+from anel.errors import InvalidRequest, NotAuthorised, UnknownTable
+from anel.limits import VIEW_CELL_CHARS_MAX, VIEW_READS_MAX, VIEW_ROWS
+from anel.printable import printable
+from anel.security.permissions import Permission, shown
+from anel.security.roles import Principal
+from anel.storage.summary import after
+
+T = TypeVar("T")
+
+_EPOCH = datetime.fromtimestamp(0, UTC)
+_ESCAPE = re.compile(rb"\\x([0-9a-f]{2})")
+
+
+class Browse(NamedTuple):
+    """Asks for one page of a view; `path` is relative to the view."""
+
+    ring: Ring
+    principal: Principal
+    path: Sequence[str]
+    filter: str = ""
+    cursor: str = ""
+
+    def may_read(self, resource: str) -> bool:
+        return self.principal.may(Permission.SELECT, resource)
+
+    def require(self, resource: str) -> None:
+        if not self.may_read(resource):
+            name = self.principal.name
+            raise NotAuthorised(f"{name} has no SELECT permission on {shown(resource)}")
+
+    def not_found(self) -> UnknownTable:
+        return UnknownTable(f"{cell('/'.join(self.path)[:200])} does not exist")
+
+
+class Query(NamedTuple):
+    """Asks for one page of a statement's result."""
+
+    principal: Principal
+    text: str
+    cursor: str = ""
+    allows_writes: bool = False
+
+    def check_write(self) -> None:
+        """Refuse a statement that may change something, unless the operator allows those."""
+        if not self.allows_writes:
+            raise NotAuthorised(
+                "the console is read-only; to allow writes, set console.allow_writes = true"
+            )
+        if self.cursor:
+            raise InvalidRequest("only a read has further pages; nothing was done")
+
+
+class Row(msgspec.Struct):
+    """`path` leads to a page with details, relative to the view."""
+
+    cells: list[str | None]
+    path: list[str] | None = None
+
+
+class Statement(msgspec.Struct):
+    language: str
+    text: str
+
+
+class Crumb(msgspec.Struct):
+    label: str
+    path: list[str]
+
+
+class Sheet(msgspec.Struct):
+    """One page. The HTTP door fills in `title`, `path` and `crumbs`.
+
+    Attributes:
+        facts: Names and values about the thing as a whole.
+        filter: The label of a search box, if the view takes a filter here.
+        cursor: Asks for the next page; empty on the last one.
+        query: A statement that reads the same data.
+    """
+
+    columns: list[str] = []
+    rows: list[Row] = []
+    facts: list[tuple[str, str]] = []
+    filter: str = ""
+    cursor: str = ""
+    note: str = ""
+    query: Statement | None = None
+    title: str = ""
+    path: list[str] = []
+    crumbs: list[Crumb] = []
+
+
+def cell(value: bytes | str) -> str:
+    r"""Write a value as text; bytes that are no UTF-8 become `\xNN`, and a long one is cut."""
+    head = value[:VIEW_CELL_CHARS_MAX]
+    text = head if isinstance(head, str) else head.decode(errors="backslashreplace")
+    if len(value) > len(head):
+        text += f"… ({len(value):,} {'characters' if isinstance(value, str) else 'bytes'})"
+    return "\n".join(map(printable, text.split("\n")))
+
+
+def name_text(name: bytes, special: str = "") -> str:
+    r"""Write any bytes as text that `name_bytes` reads back, with `\xNN` for unusual ones."""
+    return "".join(
+        char
+        if char.isprintable() and char != "\\" and char not in special
+        else "".join(f"\\x{byte:02x}" for byte in char.encode(errors="surrogateescape"))
+        for char in name.decode(errors="surrogateescape")
+    )
+
+
+def name_bytes(text: str) -> bytes:
+    return _ESCAPE.sub(lambda found: bytes.fromhex(found[1].decode()), text.encode())
+
+
+def time_text(time_ms: int) -> str:
+    try:
+        return f"{_EPOCH + timedelta(milliseconds=time_ms):%Y-%m-%d %H:%M:%S} UTC"
+    except OverflowError:  # Clients choose some times.
+        return f"{time_ms} ms"
+
+
+def number_in(cursor: str) -> int:
+    """Read a cursor that is a number; the first page has 0."""
+    if not (cursor.isascii() and (cursor or "0").isdecimal() and len(cursor) <= 20):
+        raise _invalid_cursor()
+    return int(cursor or 0)
+
+
+def bytes_in(cursor: str) -> bytes:
+    """Read a cursor that is hexadecimal."""
+    try:
+        return bytes.fromhex(cursor)
+    except ValueError:
+        raise _invalid_cursor() from None
+
+
+def _invalid_cursor() -> InvalidRequest:
+    return InvalidRequest("invalid cursor; use the one from the previous page")
+
+
+def page_of(items: Sequence[T], cursor: str) -> tuple[Sequence[T], str]:
+    """Return one page of a list that is in memory, and the next cursor."""
+    start = number_in(cursor)
+    end = start + VIEW_ROWS
+    return items[start:end], str(end) if end < len(items) else ""
+
+
+async def scan(
+    ring: Ring,
+    table: Table,
+    cursor: str,
+    take: Callable[[bytes, bytes], T | None],
+    *,
+    prefix: bytes = b"",
+    backward: bool = False,
+) -> tuple[list[T], str]:
+    """Collect a page of what `take` makes of stored rows, and return it with the next cursor.
+
+    It gives up after VIEW_READS_MAX reads, so a page can be short or empty although more follow.
+
+    Args:
+        take: Is given a store key and its raw row; returns None to skip the row.
+        prefix: Read only the store keys that start with it, rather than the whole table.
+    """
+    prefix = prefix or table.id
+    start, end = prefix, after(prefix)
+    position = prefix + bytes_in(cursor) if cursor else None
+    found: list[T] = []
+    for _ in range(VIEW_READS_MAX):
+        if position is not None:
+            start, end = (start, position) if backward else (position, end)
+        page = await ring.read_page(
+            table, start, end, backward=backward, rows_max=4 * VIEW_ROWS
+        )
+        for key, raw in page.rows:
+            if (item := take(key, raw)) is None:
+                continue
+            if len(found) == VIEW_ROWS:
+                return found, (key + b"\0" * backward)[len(prefix) :].hex()
+            found.append(item)
+        position = page.resume
+        if position is None:
+            return found, ""
+    assert position is not None
+    return found, position[len(prefix) :].hex()

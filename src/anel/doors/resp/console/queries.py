@@ -1,0 +1,181 @@
+"""Runs one Redis command for the console, under the caller's ACL, and lays out its reply."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Any
+
+from anel.data.schema.schema import REDIS_TABLE_ID
+from anel.doors.kit.ring import call
+from anel.doors.kit.views import Query, Row, Sheet, cell, number_in, page_of
+from anel.doors.resp.client import Client, RespDoor
+from anel.doors.resp.commands.command import Command
+from anel.doors.resp.commands.command_table import TABLE
+from anel.doors.resp.commands.subcommand import find_subcommand
+from anel.doors.resp.protocol.failure import wrong_arity
+from anel.doors.resp.protocol.inline import split_words
+from anel.errors import InvalidRequest, NotAuthorised, NotReady
+from anel.limits import VIEW_REPLY_VALUES_MAX
+from anel.security.roles import Principal
+
+# Commands without keys that change nothing. Those with keys have the flag "readonly".
+_HARMLESS = frozenset(
+    """ping echo time info role lolwut config|get acl|whoami client|list function|list script|exists
+    slowlog|get slowlog|len latency|latest latency|history latency|doctor latency|graph
+    latency|histogram memory|stats memory|doctor pubsub|channels pubsub|numsub pubsub|numpat
+    cluster|info cluster|nodes cluster|slots cluster|shards cluster|keyslot command|count
+    command|docs command|info command|list""".split()  # noqa: SIM905 - It would fill a page.
+)
+_CURSOR_AT = {"scan": 1, "hscan": 2, "sscan": 2, "zscan": 2}
+
+
+@contextmanager
+def connected(door: RespDoor, principal: Principal) -> Iterator[Client]:
+    """Provide a client of the door that has logged in, speaks RESP3, and never blocks."""
+    table = door.backend.table_by_id(REDIS_TABLE_ID)
+    if table is None:
+        raise NotReady("keyspace redis has not been created yet; retry")
+    client = Client(door, "console", lambda: None, lambda *_, **__: None)
+    try:
+        client.table, client.has_ended = table, True
+        client.set_protocol(3)
+        client.enter(principal)
+        yield client
+    finally:
+        client.is_gone = True
+        door.leave(client)
+
+
+async def execute(client: Client, *words: bytes) -> Any:
+    """Run a command and return its decoded reply; an error reply is raised."""
+    command, given = TABLE.find(list(words)), list(words)
+    reply = None if client.guard is None else client.guard.refusal(client, given)
+    if reply is not None:
+        raise NotAuthorised(reply[1:].decode(errors="replace").rstrip())
+    if not command.words_min <= len(words) <= command.words_max:
+        return _Decoder(wrong_arity(command.name)).value()
+    started = command.run(client, given)
+    if isinstance(started, bytes):
+        return _Decoder(started).value()
+    return _Decoder(await call(partial(setattr, started, "when_done"))).value()
+
+
+class _Decoder:
+    """Reads a reply in RESP3. Numbers stay as the bytes that spell them."""
+
+    def __init__(self, data: bytes) -> None:
+        self._data = data
+        self._at = self._count = 0
+
+    def value(self) -> Any:
+        self._count += 1
+        if self._count > VIEW_REPLY_VALUES_MAX:
+            raise InvalidRequest(
+                f"the command ran, but its reply has more than {VIEW_REPLY_VALUES_MAX:,} values; "
+                "ask for a range, or use a SCAN command"
+            )
+        end = self._data.index(b"\r\n", self._at)
+        kind, line = self._data[self._at : self._at + 1], self._data[self._at + 1 : end]
+        self._at = end + 2
+        if kind == b"-" and self._count == 1:
+            raise InvalidRequest(line.decode(errors="replace"))
+        if kind == b"_" or (kind in b"$*" and line == b"-1"):
+            return None
+        if kind in b"$=":
+            start, self._at = self._at, self._at + int(line) + 2
+            return self._data[start + (4 if kind == b"=" else 0) : self._at - 2]
+        if kind in b"*~":
+            return [self.value() for _ in range(int(line))]
+        if kind == b"%":
+            return {text_of(self.value()): self.value() for _ in range(int(line))}
+        return line
+
+
+def text_of(value: Any) -> str:
+    """Write a decoded value on one line."""
+    if isinstance(value, list):
+        return cell(f"[{', '.join(map(text_of, value))}]")
+    if isinstance(value, dict):
+        return cell("{" + ", ".join(f"{k}: {text_of(v)}" for k, v in value.items()) + "}")
+    return "(nil)" if value is None else cell(value)
+
+
+async def run_query(door: RespDoor, query: Query) -> Sheet:
+    """Run one command, written as in redis-cli. A line with SELECT may precede it."""
+    lines = [split_words(line) for line in query.text.encode().splitlines() if line.strip()]
+    if None in lines:
+        raise InvalidRequest("unbalanced quotes in the command")
+    *before, words = [words for words in lines if words] or [[]]
+    if not words or before[1:] or any(each[0].upper() != b"SELECT" for each in before):
+        raise InvalidRequest("write one command; a line such as SELECT 1 may come before it")
+    command = _resolved(words)
+    is_read = _check(command, words, query)
+    cursor_at = _CURSOR_AT.get(command.name)
+    if cursor_at is not None and query.cursor:
+        words[cursor_at : cursor_at + 1] = [b"%d" % number_in(query.cursor)]
+    with connected(door, query.principal) as client:
+        for select in before:
+            await execute(client, *select)
+        reply = await execute(client, *words)
+        if command.name == "scan":
+            reply[1] = list(filter(client.may_read, reply[1]))
+        elif command.name == "keys":
+            reply = list(filter(client.may_read, reply))
+    if cursor_at is not None:
+        return scan_sheet(command.name, *reply)
+    columns, rows = _layout(reply)
+    page, cursor = page_of(rows, query.cursor)
+    if cursor and not is_read:  # A second page would run the command again.
+        page, cursor = rows, ""
+    return Sheet(columns, [Row(cells) for cells in page], cursor=cursor)
+
+
+def _resolved(words: list[bytes]) -> Command:
+    command = TABLE.find(words)
+    if not command.name:
+        raise InvalidRequest(f"ERR unknown command '{cell(words[0][:100])}'")
+    found = find_subcommand(words, command) if command.subcommands and words[1:] else command
+    if isinstance(found, bytes):
+        _Decoder(found).value()
+    return found if isinstance(found, Command) else command
+
+
+def _check(command: Command, words: list[bytes], query: Query) -> bool:
+    """Refuse what the console cannot run, or may not; return whether the command only reads."""
+    name = command.name
+    waits = "blocking" in command.flags and (
+        not name.startswith("xread") or b"BLOCK" in map(bytes.upper, words)
+    )
+    is_of_connection = command.group in ("connection", "transactions") and name not in _HARMLESS
+    if waits or is_of_connection or name.endswith("subscribe") or name == "monitor":
+        raise InvalidRequest(
+            f"{name.upper().replace('|', ' ')} needs a connection that stays open; use redis-cli"
+        )
+    is_read = name in _HARMLESS or (
+        "readonly" in command.flags and "write" not in command.flags
+    )
+    if not is_read:
+        query.check_write()
+    return is_read
+
+
+def scan_sheet(name: str, cursor: bytes, found: list[bytes]) -> Sheet:
+    columns = {"hscan": ["Field", "Value"], "zscan": ["Member", "Score"], "sscan": ["Member"]}
+    names = columns.get(name, ["Key"])
+    rows = [
+        Row(list(map(cell, found[at : at + len(names)])))
+        for at in range(0, len(found), len(names))
+    ]
+    return Sheet(names, rows, cursor="" if cursor == b"0" else cursor.decode())
+
+
+def _layout(reply: Any) -> tuple[list[str], list[list[str | None]]]:
+    if isinstance(reply, dict):
+        return ["Field", "Value"], [[name, text_of(value)] for name, value in reply.items()]
+    if isinstance(reply, list):
+        return ["#", "Value"], [[str(at), text_of(value)] for at, value in enumerate(reply, 1)]
+    if isinstance(reply, bytes) and b"\r\n" in reply:  # INFO and the like.
+        return ["Line"], [
+            [cell(line)] for line in reply.split(b"\r\n", VIEW_REPLY_VALUES_MAX) if line
+        ]
+    return ["Value"], [[None if reply is None else cell(reply)]]

@@ -1,0 +1,361 @@
+"""What real clients have written can be browsed and queried over HTTP, page by page."""
+
+import json
+from contextlib import contextmanager
+
+import pytest
+import redis
+from confluent_kafka import Producer
+from msgspec.structs import force_setattr
+
+from anel.config import Console
+from anel.data import row
+from anel.data.mutation import ROW, one_row, prefix_of
+from anel.data.token import murmur3_token
+from anel.limits import VIEW_ROWS
+from anel.testing import cluster
+from anel.testing.cql import cql_session
+from tests.kit import aws
+from tests.kit.http import HttpClient
+from tests.kit.queues import Queue
+from tests.process.waiting import wait_until
+
+MANY = 2 * VIEW_ROWS + 20
+NASTY = b"<img src=x onerror=alert(1)>*\\\xff\n"
+
+
+@pytest.fixture(scope="module")
+def ring(patient_nodes):
+    with cluster(3, store="memory") as ring:
+        yield ring
+
+
+@pytest.fixture(scope="module")
+def http(ring):
+    return HttpClient(ring.nodes[2])  # No client uses this node, so its lazy doors are closed.
+
+
+@pytest.fixture(scope="module")
+def cache(ring):
+    with redis.Redis(*ring.nodes[0].address("resp")) as client:
+        yield client
+
+
+@pytest.fixture(scope="module")
+def cql(ring):
+    ring.create_keyspace("k")
+    with cql_session(ring, "k") as session:
+        yield session
+
+
+def pages(ask):
+    found = [ask("")]
+    while found[-1]["cursor"]:
+        found.append(ask(found[-1]["cursor"]))
+    assert all(
+        len(each["cells"]) == len(page["columns"]) for page in found for each in page["rows"]
+    )
+    return found
+
+
+def cells(found):
+    return [each["cells"] for page in found for each in page["rows"]]
+
+
+def browse(http, *path, **more):
+    return pages(lambda cursor: http.get("/data", path=path, cursor=cursor, **more))
+
+
+def post(http, language, text, cursor="", **options):
+    body = json.dumps({"language": language, "text": text, "cursor": cursor})
+    status, answer = http.send("POST", "/query", body, **options)
+    return status, json.loads(answer)
+
+
+def query(http, language, text):
+    def ask(cursor):
+        status, answer = post(http, language, text, cursor)
+        assert status == 200, answer
+        return answer
+
+    return pages(ask)
+
+
+@contextmanager
+def writes_allowed(node):
+    force_setattr(node.server.config, "console", Console(allow_writes=True))
+    try:
+        yield
+    finally:
+        force_setattr(node.server.config, "console", Console())
+
+
+def test_every_view_of_an_empty_ring_opens_and_creates_nothing(ring, http) -> None:
+    before = ring.keyspaces()
+    views = http.get("/data")["rows"]
+    assert {"redis", "cql", "dynamodb", "sqs", "topics", "buckets", "files"} <= {
+        each["path"][0] for each in views
+    }
+    for view in views:
+        page = http.get("/data", path=view["path"])
+        assert page["title"] == page["crumbs"][-1]["label"] == view["cells"][0]
+        assert page["rows"] or page["note"]
+        assert http.send("GET", "/data", path=[*view["path"], "missing"])[0] == 404
+        assert http.send("GET", "/data", path=view["path"], cursor="\0é")[0] in (200, 400)
+    assert ring.keyspaces() == before
+
+
+def test_redis_keys_are_folded_by_prefix_and_filtered_by_type(http, cache) -> None:
+    cache.mset({"user:1": "ana", "user:2:name": "rui", NASTY: "=1+1"})
+    cache.hset("user:3", "a", "b")
+    cache.expire("user:3", 1000)
+    top = {each["cells"][0]: each for each in browse(http, "redis", "db0")[0]["rows"]}
+    assert top["user:*"]["cells"] == ["user:*", "prefix", "3 keys", None]
+    assert cells(browse(http, *top["user:*"]["path"], filter="type:hash")) == [
+        ["user:3", "hash", "1 field", "in 17 minutes"]
+    ]
+    assert [each[0] for each in cells(browse(http, "redis", "db0", filter="user:2"))] == [
+        "user:2:name"
+    ]
+    (page,) = browse(http, *top["<img src=x onerror=alert(1)>\\x2a\\x5c\\xff\\x0a"]["path"])
+    assert cells([page]) == [["=1+1"]] == cells(query(http, **page["query"]))
+
+
+def test_a_large_redis_key_of_any_type_is_read_page_by_page(ring, http) -> None:
+    names = [f"{number:04}" for number in range(MANY)]
+    with redis.Redis(*ring.nodes[0].address("resp"), db=1) as client:
+        (
+            client.rpush("list", *names),
+            client.sadd("set", *names),
+            client.set("string", "x" * 5000),
+        )
+        client.hset("hash", mapping=dict.fromkeys(names, "v"))
+        client.zadd("zset", {name: int(name) for name in names})
+        with client.pipeline(transaction=False) as pipeline:
+            [pipeline.xadd("stream", {"n": name}) for name in names]
+            pipeline.execute()
+    assert [each[0] for each in cells(browse(http, "redis"))] == ["db0", "db1"]
+    for key, column in (("list", 1), ("set", 0), ("hash", 0), ("zset", 1), ("stream", 1)):
+        found = browse(http, "redis", "db1", key)
+        assert len(found) > 1
+        assert sorted(each[column].strip("{n: }") for each in cells(found)) == names, key
+        assert cells(query(http, **found[0]["query"]))
+    assert (
+        "".join(each[0] for each in cells(browse(http, "redis", "db1", "string"))) == "x" * 5000
+    )
+    assert len(cells(query(http, "redis", "SELECT 1\nLRANGE list 0 -1"))) == MANY
+    assert len(cells(query(http, "redis", "select 1\nsscan set 0 count 30"))) == MANY
+
+
+def test_cql_tables_are_listed_paged_and_filtered(http, cql) -> None:
+    cql.execute('CREATE TABLE "table" (p text, c int, "V" map<text, int>, PRIMARY KEY (p, c))')
+    inserts = "".join(f"""INSERT INTO "table" (p, c) VALUES ('a', {c});""" for c in range(MANY))
+    cql.execute(f"BEGIN UNLOGGED BATCH {inserts} APPLY BATCH")
+    cql.execute("""INSERT INTO "table" (p, c, "V") VALUES ('José', 1, {'x': 2})""")
+    assert ["k.table", "(p), c", "3", "3"] in cells(browse(http, "cql"))
+    found = browse(http, "cql", "k.table")
+    assert [len(page["rows"]) for page in found] == [VIEW_ROWS, VIEW_ROWS, 21]
+    assert ["a", "0", None] in cells(found) == cells(query(http, **found[0]["query"]))
+    assert cells(browse(http, "cql", "k.table", filter="José")) == [["José", "1", "{'x': 2}"]]
+    assert cells(query(http, "cql", """SELECT c FROM k."table" WHERE p = 'a' AND c = 7""")) == [
+        ["7"]
+    ]
+
+
+def test_dynamodb_items_and_queued_messages_are_shown(ring, http) -> None:
+    url = ring.nodes[0].url("aws")
+    dynamodb, queue = aws.connect(url), Queue(aws.connect(url, "sqs"))
+    table = aws.create_table(dynamodb, "my-table")
+    extra = {"m": {"M": {"l": {"L": [{"N": "1"}, {"S": "it's"}]}}}}
+    aws.fill(dynamodb, table, [{"p": {"S": str(number)}, **extra} for number in range(MANY)])
+    assert cells(browse(http, "dynamodb")) == [["my-table", "p (S)", "none", "off"]]
+    assert len({each[0] for each in cells(browse(http, "dynamodb", table))}) == MANY
+    assert cells(browse(http, "dynamodb", table, filter="7")) == [["7", "{'l': [1, 'it''s']}"]]
+
+    queue.send("purged"), queue.call("purge_queue")
+    for first in range(0, 60, 10):
+        entries = [{"Id": str(n), "MessageBody": str(n)} for n in range(first, first + 10)]
+        queue.call("send_message_batch", Entries=entries)
+    queue.call("receive_message", VisibilityTimeout=600)
+    messages = cells(browse(http, "sqs", queue.name))
+    assert [each[0] for each in messages] == [str(n) for n in reversed(range(60))]
+    assert [each[1:3] for each in messages[-2:]] == [["waiting", "0"], ["in flight", "1"]]
+    assert cells(browse(http, "sqs")) == [[queue.name, "59", "1", "0"]]
+
+    sns = aws.connect(url, "sns")
+    sns.subscribe(
+        TopicArn=sns.create_topic(Name="t")["TopicArn"], Protocol="sqs", Endpoint=queue.arn
+    )
+    assert cells(browse(http, "sns")) == [["t", "1", queue.name]]
+
+
+def test_kafka_records_are_shown_from_the_end_or_from_an_offset(ring, http) -> None:
+    servers = "{}:{}".format(*ring.nodes[0].address("kafka"))
+    producer = Producer({"bootstrap.servers": servers, "compression.type": "gzip"})
+    for number in range(MANY):
+        producer.produce("events", str(number), partition=0)
+    assert producer.flush(100) == 0
+    (topic,) = browse(http, "topics")[0]["rows"]
+    partition = browse(http, *topic["path"])[0]["rows"][0]
+    assert partition["cells"][:3] == ["partition 0", "0", str(MANY)]
+    assert len(cells(browse(http, *partition["path"]))) == VIEW_ROWS
+    records = cells(browse(http, *partition["path"], filter="3"))
+    assert [(each[0], *each[2:]) for each in records] == [
+        (str(n), None, str(n)) for n in range(3, MANY)
+    ]
+
+
+def test_buckets_show_siblings_and_files_their_sizes(http) -> None:
+    for value in (b"book", b"pen"):
+        http.send("PUT", "/kv/carts/ana", value)
+    for number in range(VIEW_ROWS + 1):
+        http.send("PUT", f"/files/docs/{number}", b"abc")
+    assert cells(browse(http, "buckets")) == [["carts/ana", "2 in conflict", "7"]]
+    assert [(each[0], each[3]) for each in cells(browse(http, "buckets", "carts/ana"))] == [
+        ("book", "node 2: 1"),
+        ("pen", "node 2: 1"),
+    ]
+    assert len({each[0] for each in cells(browse(http, "files"))}) == VIEW_ROWS + 1
+    assert [each[:2] for each in cells(browse(http, "files", filter="docs/7"))] == [
+        ["docs/7", "3"]
+    ]
+
+
+WRITES = [
+    ("redis", "SET written 1"),
+    ("redis", "EVAL \"redis.call('set', 'written', 2)\" 0"),
+    ("cql", "CREATE TABLE k.written (p int PRIMARY KEY)"),
+    ("cql", "INSERT INTO k.written (p) VALUES (1)"),
+    ("partiql", "INSERT INTO written VALUE {'p': 'x'}"),
+]
+
+
+def test_writes_need_the_operators_setting(ring, http, cache, cql) -> None:
+    aws.create_table(aws.connect(ring.nodes[0].url("aws")), "written")
+    others = [
+        "FLUSHALL",
+        "SORT l STORE d",
+        "SLOWLOG RESET",
+        "PUBLISH a b",
+        "GETEX a",
+        "ACL SETUSER x",
+    ]
+    for language, text in [*WRITES[:3], WRITES[-1], *(("redis", each) for each in others)]:
+        status, answer = post(http, language, text)
+        assert (status, "console.allow_writes" in answer["message"]) == (403, True), text
+    assert post(http, "redis", "EVAL_RO \"return redis.call('set', 'written', 2)\" 0")[0] == 400
+    assert cache.get("written") is None
+    with writes_allowed(ring.nodes[2]):
+        assert http.get("/query")["allows_writes"]
+        for language, text in WRITES:
+            query(http, language, text)
+        assert post(http, "redis", "INCR written", cursor="50")[0] == 400
+        assert (
+            post(http, "redis", "DEL written", headers={"Origin": "http://evil.example"})[0]
+            == 403
+        )
+        assert (
+            post(http, "redis", "DEL written", headers={"Content-Type": "text/plain"})[0] == 415
+        )
+    assert cache.get("written") == b"2"
+    assert cells(query(http, "cql", "SELECT * FROM k.written")) == [["1"]]
+    assert cells(query(http, "partiql", "SELECT * FROM written")) == [["x"]]
+
+
+@pytest.mark.parametrize(
+    ("language", "text", "message"),
+    [
+        ("sql", "SELECT 1", "unknown language"),
+        ("cql", "SELEC", "line 1"),
+        ("cql", "USE k", "KEYSPACE.TABLE"),
+        ("cql", "SELECT * FROM system.local WHERE key = ?", "markers"),
+        ("partiql", "", "ValidationException"),
+        ("partiql", "SELECT * FROM absent", "ResourceNotFound"),
+        ("redis", "", "one command"),
+        ("redis", 'GET "a', "unbalanced"),
+        ("redis", "GET", "wrong number"),
+        ("redis", "SCAN", "wrong number"),
+        ("redis", "POST /", "unknown command"),
+        ("redis", "CONFIG NONSENSE", "unknown subcommand"),
+        ("redis", "SUBSCRIBE news", "redis-cli"),
+        ("redis", "XREAD BLOCK 0 STREAMS s $", "redis-cli"),
+    ],
+)
+def test_a_wrong_statement_gets_the_doors_own_error(http, language, text, message) -> None:
+    status, answer = post(http, language, text)
+    assert (status in (400, 404), message in answer["message"]) == (True, True), answer
+
+
+def test_why_names_the_winner_and_the_stale_replicas_and_repairs_nothing(
+    ring, http, cql
+) -> None:
+    cql.execute("CREATE TABLE why (p text PRIMARY KEY, v text, w text)")
+    cql.execute("INSERT INTO why (p, v, w) VALUES ('a', 'old', 'b') USING TIMESTAMP 1000")
+    wait_until(
+        lambda: http.get("/why", table="k.why", key="a")["verdict"] == "All 3 replicas agree."
+    )
+    node, ids = ring.nodes[0].server.node, [each.id.hex() for each in ring.nodes]
+
+    def write_to_one_replica():
+        for each in ring.nodes:
+            each.server.node.anti_entropy.stop()
+        prefix = prefix_of(node.schema.table("k", "why").id, murmur3_token(b"a"), b"a")
+        newer = row.encode([row.cell(b"v", b"new", 3500), row.cell(b"w", b"c", 1000)])
+        node.store.apply(one_row(node.clock.now(), prefix, ROW, newer), False)
+
+    ring.call(write_to_one_replica)
+    for _ in range(2):
+        report = http.get("/why", table="k.why", key="a")
+        assert report["verdict"] == "2 of 3 replicas are behind."
+    states = {each["node"]: each["state"] for each in report["replicas"]}
+    assert [states[each] for each in ids] == ["current", "stale", "stale"]
+    _, v, w = report["cells"]
+    assert v["reason"] == "Its timestamp is the greatest, by 2.5 ms."
+    assert [(each["value"], sorted(each["nodes"])) for each in v["versions"]] == [
+        ("new", ids[:1]),
+        ("old", sorted(ids[1:])),
+    ]
+    assert (w["versions"][0]["value"], "greater bytes" in w["reason"]) == ("c", True)
+    cql.execute("DELETE FROM why WHERE p = 'a'")
+    assert "was deleted" in http.get("/why", table="k.why", key="a")["cells"][-1]["reason"]
+
+
+def test_why_shows_a_redis_key_with_its_leader(http, cache) -> None:
+    cache.set("greeting", "good day", ex=100)
+    report = wait_until(
+        lambda: "All 3" in (found := http.get("/why", key="greeting"))["verdict"] and found
+    )
+    values = {each["column"]: each["versions"][0]["value"] for each in report["cells"]}
+    assert (values["type"], values["value"], values["expiry"][-3:]) == (
+        "string",
+        "good day",
+        "UTC",
+    )
+    assert http.get("/why", key="greeting", database=1)["verdict"] == "No replica has this key."
+    assert http.send("GET", "/why", key="x", table="k.missing")[0] == 404
+
+
+def test_a_role_browses_and_queries_only_what_it_may_read(patient_nodes) -> None:
+    with cluster(1, store="memory", roles={"root": "secret"}) as ring:
+        (node,) = ring.nodes
+        root, ana = HttpClient(node, ("root", "secret")), HttpClient(node, ("ana", "pw"))
+        ring.create_keyspace("k")
+        with writes_allowed(node):
+            query(root, "redis", "ACL SETUSER ana on >pw ~public* +@read")
+            query(root, "redis", "MSET public 1 private SECRET")
+            for table in ("public", "private"):
+                query(root, "cql", f"CREATE TABLE k.{table} (p int PRIMARY KEY)")
+            query(root, "cql", "GRANT SELECT ON k.public TO ana")
+            assert post(ana, "redis", "SET public 2")[0] == 403
+            assert post(ana, "cql", "INSERT INTO k.public (p) VALUES (1)")[0] == 403
+        assert [each[0] for each in cells(browse(ana, "cql"))] == ["k.public"]
+        assert [each[0] for each in cells(browse(ana, "redis", "db0"))] == ["public"]
+        assert cells(query(ana, "redis", "SCAN 0")) == [["public"]]
+        assert post(ana, "cql", "SELECT * FROM k.private")[0] == 403
+        assert post(ana, "partiql", "SELECT * FROM private")[0] == 403
+        paths = [["cql", "k.private"], ["redis", "db0", "private"], ["dynamodb", "private"]]
+        for path in [*paths, ["sqs"], ["sns"], ["topics"], ["buckets"], ["files"]]:
+            assert ana.send("GET", "/data", path=path)[0] == 403, path
+        assert ana.send("GET", "/why", key="private")[0] == 403
+        assert ana.send("GET", "/why", key="1", table="k.public")[0] == 200
+        assert HttpClient(node).send("GET", "/data")[0] == 401
