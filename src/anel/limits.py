@@ -238,6 +238,14 @@ ROLES_BYTES_MAX = 4 * MIB  # All of them: ten thousand; they go with what is tol
 COLUMN_NAME_BYTES_MAX = 1_024  # It is in every row that has the column, and in every result.
 TABLE_COLUMNS_MAX = 1_000  # Declared ones; a row is read whole, and plans list them all.
 TABLE_INDEXES_MAX = 32  # Each has an entry for every row, written with it.
+TABLE_VIEWS_MAX = 32  # Likewise.
+VECTOR_LIMIT_MAX = 1_000  # Rows of one vector search, as in Cassandra.
+VECTOR_CANDIDATES_MAX = 65_536  # Rows that it may read to find them: some seconds.
+VECTOR_CANDIDATE_BYTES_MAX = 8 * MIB  # Of their keys, in one node's answer.
+VECTOR_SEARCHES_AT_ONCE = (
+    32  # In one matrix product, whose result has 4 bytes for each and row.
+)
+VECTOR_SEARCHES_WAITING_MAX = 1_024  # For one index of one node.
 TYPE_FIELDS_MAX = 1_000  # Of a user type, whose values are read whole.
 
 # The CQL door.

@@ -1,13 +1,17 @@
 """Random CQL, sent to Anel and to a real Cassandra, whose answers must be the same.
 
     ANEL_CASSANDRA=HOST:PORT python -m tests.clients.cql_fuzz [--seeds 1-20] [--statements 200]
-        [--at-once 8] [--anel HOST:PORT] [--pages] [--texts] [--show N]
+        [--at-once 8] [--anel HOST:PORT] [--pages] [--texts] [--show N] [--views]
     ANEL_CASSANDRA=HOST:PORT python -m tests.clients.cql_fuzz --record --seeds 101-103
 
 One seed is one keyspace with a few tables, and what `cql_statements` says of them. A write is
 answered by what it left: its table is read then. Without `--anel` a ring of three is started.
 Every difference is printed with its seed and number, and at the end how many of the answers
 had rows. `--record` keeps what Cassandra says, for machines that have none.
+
+With `--views` the statements are those of `fuzz.views`: views, LIKE and masks. That Cassandra has
+these switched on, PasswordAuthenticator, CassandraAuthorizer, `permissions_validity: 0ms`, and its
+first superuser.
 """
 
 import argparse
@@ -27,6 +31,7 @@ from anel import testing
 from tests.clients import cassandra_server
 from tests.clients.cql_statements import statements
 from tests.clients.cql_wire import CqlWire
+from tests.clients.fuzz import views
 from tests.clients.fuzz.outcomes import (
     answer,
     kind_of,
@@ -42,6 +47,8 @@ Json: TypeAlias = Any
 
 KEYSPACE = "fuzz"
 RECORDED = Path(__file__).parents[1] / "vectors" / "cql_fuzz"
+SUPERUSER = ("cassandra", "cassandra")
+WITHOUT_UNMASK = (views.ROLE, views.ROLE)
 MISTAKES = 0.02  # Few: most answers are to have rows.
 
 _APART = re.compile(
@@ -68,12 +75,18 @@ def comparable(seed: int, count: int) -> Iterator[Statement]:
             yield statement
 
 
-def run(seed: int, count: int, ours: CqlWire, theirs: CqlWire) -> Iterator[Compared]:
+def run(
+    seed: int, count: int, ours: CqlWire, theirs: CqlWire, *, has_views: bool = False
+) -> Iterator[Compared]:
     """Run a seed on both servers, in a keyspace of its own."""
     keyspace = f"{KEYSPACE}_{seed}"
-    cassandra_server.fresh(ours, keyspace)
-    cassandra_server.fresh(theirs, keyspace)
-    for number, statement in enumerate(comparable(seed, count)):
+    for link in (ours, theirs):
+        cassandra_server.fresh(link, keyspace)
+        if has_views:
+            revoked = "UNMASK, SELECT_MASKED"
+            _must(link, f"REVOKE {revoked} ON KEYSPACE {keyspace} FROM {views.ROLE}")
+    made = views.statements if has_views else comparable
+    for number, statement in enumerate(made(seed, count)):
         found = answer(ours, statement)
         try:
             each = Compared(number, statement, found, answer(theirs, statement))
@@ -86,6 +99,21 @@ def run(seed: int, count: int, ours: CqlWire, theirs: CqlWire) -> Iterator[Compa
             continue
         if not _is_settled(statement, ours, theirs):
             return
+
+
+def _must(link: CqlWire, text: str) -> None:
+    outcome = link.run(Statement(text, ""))
+    assert "error" not in outcome, outcome
+
+
+def _add_role(address: tuple[str, int]) -> None:
+    name, password = WITHOUT_UNMASK
+    with CqlWire(address, SUPERUSER) as link:
+        _must(
+            link,
+            f"CREATE ROLE IF NOT EXISTS {name} WITH LOGIN = true AND PASSWORD = '{password}'",
+        )
+        _must(link, f"GRANT CREATE, DROP ON ALL KEYSPACES TO {name}")
 
 
 def _is_settled(written: Statement, ours: CqlWire, theirs: CqlWire) -> bool:
@@ -134,11 +162,11 @@ def _address(text: str) -> tuple[str, int]:
 
 
 @contextlib.contextmanager
-def _ours(address: tuple[str, int] | None) -> Iterator[tuple[str, int]]:
+def _ours(address: tuple[str, int] | None, *, has_roles: bool) -> Iterator[tuple[str, int]]:
     if address:
         yield address
         return
-    with testing.cluster(3) as ring:
+    with testing.cluster(3, roles=dict([SUPERUSER]) if has_roles else None) as ring:
         yield ring.nodes[0].address("cql")
 
 
@@ -155,6 +183,7 @@ def main() -> int:
     parser.add_argument("--texts", action="store_true", help="hold words of refusals")
     parser.add_argument("--show", type=int, default=5, help="differences of a seed to print")
     parser.add_argument("--record", action="store_true", help="keep what Cassandra answers")
+    parser.add_argument("--views", action="store_true", help="views, LIKE and masks")
     chosen = parser.parse_args()
     if "ANEL_CASSANDRA" not in os.environ:
         sys.stderr.write(
@@ -171,7 +200,12 @@ def main() -> int:
         return 0
     kinds: Counter[str] = Counter()
     total = 0
-    with _ours(chosen.anel) as address, ThreadPoolExecutor(chosen.at_once) as pool:
+    with (
+        _ours(chosen.anel, has_roles=chosen.views) as address,
+        ThreadPoolExecutor(chosen.at_once) as pool,
+    ):
+        for server in (address, cassandra_server.address()) if chosen.views else ():
+            _add_role(server)
         for found, differences in pool.map(partial(_compare, chosen, address), seeds):
             kinds += found
             total += differences
@@ -187,12 +221,13 @@ def _compare(
     """Run a seed and print its differences; return the kinds of answers, and how many differ."""
     kinds: Counter[str] = Counter()
     differences = 0
+    login = WITHOUT_UNMASK if chosen.views else None
     with (
         contextlib.suppress(TimeoutError),  # Of a schema's change, on a busy machine.
-        CqlWire(address) as ours,
-        CqlWire(cassandra_server.address()) as theirs,
+        CqlWire(address, login) as ours,
+        CqlWire(cassandra_server.address(), login) as theirs,
     ):
-        for each in run(seed, chosen.statements, ours, theirs):
+        for each in run(seed, chosen.statements, ours, theirs, has_views=chosen.views):
             kinds[kind_of(each.theirs)] += 1
             if differs(each, by_pages=chosen.pages, by_texts=chosen.texts):
                 differences += 1

@@ -11,6 +11,7 @@ Json: TypeAlias = Any
 
 VERSION = 4
 STARTUP, QUERY, PREPARE, EXECUTE = 0x01, 0x07, 0x09, 0x0A
+AUTH_RESPONSE, AUTH_SUCCESS = 0x0F, 0x10
 LEVELS = {
     "ANY": 0, "ONE": 1, "TWO": 2, "THREE": 3, "QUORUM": 4, "ALL": 5, "LOCAL_QUORUM": 6,
     "EACH_QUORUM": 7, "SERIAL": 8, "LOCAL_SERIAL": 9, "LOCAL_ONE": 10,
@@ -22,11 +23,13 @@ PAGES_MAX = 1000
 class CqlWire:
     """One connection, with one request at a time in flight."""
 
-    def __init__(self, address: tuple[str, int]) -> None:
+    def __init__(self, address: tuple[str, int], login: tuple[str, str] | None = None) -> None:
         self.link = socket.create_connection(address, SECONDS_MAX)
         self.link.settimeout(SECONDS_MAX)
         opcode, body, _ = self.ask(STARTUP, _string_map({"CQL_VERSION": "3.0.0"}))
-        assert opcode == answers.READY, body
+        if login is not None:
+            opcode, body, _ = self.ask(AUTH_RESPONSE, _long_string("\0{}\0{}".format(*login)))
+        assert opcode == (answers.READY if login is None else AUTH_SUCCESS), body
 
     def __enter__(self) -> Self:
         return self

@@ -252,8 +252,6 @@ def test_the_ring_can_be_looked_at(nodes: list[Session], cql: CqlTarget) -> None
 
 
 UNBUILT = [
-    "CREATE MATERIALIZED VIEW w AS SELECT k FROM refused WHERE k IS NOT NULL PRIMARY KEY (k)",
-    "DROP MATERIALIZED VIEW w",
     "CREATE FUNCTION f (x int) CALLED ON NULL INPUT RETURNS int LANGUAGE java AS 'x'",
     "DROP FUNCTION twice",
     "CREATE AGGREGATE total (int) SFUNC twice STYPE int",

@@ -27,6 +27,9 @@ def test_the_bounds_are_those_of_the_code() -> None:
         f"| a row | {limits.ROW_BYTES_MAX // mib} MiB",
         f"| what one request writes | {limits.WRITTEN_BYTES_MAX // mib} MiB",
         f"| combinations of `IN` values | {limits.CQL_IN_PRODUCT_MAX:,}",
+        f"| indexes of a table; its views | {limits.TABLE_INDEXES_MAX}; {limits.TABLE_VIEWS_MAX}",
+        f"| `LIMIT` of a vector search; rows that it reads | {limits.VECTOR_LIMIT_MAX:,}; "
+        f"{limits.VECTOR_CANDIDATES_MAX:,}",
         f"| words of one statement | {limits.CQL_WORDS_MAX:,}",
         f"| words of a batch sent as text | {limits.CQL_BATCH_WORDS_MAX:,}",
         f"| a batch of several partitions | {limits.CQL_BATCH_BYTES_MAX // kib} KiB",
@@ -40,7 +43,6 @@ def test_the_bounds_are_those_of_the_code() -> None:
 def test_what_is_not_built_is_named() -> None:
     page = PAGE.read_text()
     for text in (
-        "CREATE MATERIALIZED VIEW v AS SELECT k FROM t WHERE k IS NOT NULL PRIMARY KEY (k)",
         "ADD IDENTITY 'x' TO ROLE r",
         "CREATE TRIGGER t ON x USING 'y'",
         "CREATE FUNCTION f (x int) CALLED ON NULL INPUT RETURNS int LANGUAGE java AS 'x'",

@@ -18,6 +18,8 @@ from tests.simulation.test_index_gaps import strays
 class Replicas(Played):
     """A ring of three whose writes miss whom a test says."""
 
+    read_from = "g.x"
+
     def __init__(self, table: str, *indexes: str) -> None:
         super().__init__(7, 3)
         self._stamp = 0
@@ -55,7 +57,7 @@ class Replicas(Played):
                 answers: list[Outcome] = []
                 self.clients.run(
                     through,
-                    f"SELECT {columns} FROM g.x WHERE {where}",
+                    f"SELECT {columns} FROM {self.read_from} WHERE {where}",
                     answers.append,
                     page_size=page_size,
                     paging_state=state,

@@ -30,6 +30,9 @@ JAVA = (
     "Unrecognized token",
     "com.fasterxml.",
     "java.",
+    "(got org.apache.",
+    "argument org.apache.",
+    "type 'org.apache.",
 )
 UNORDERED = "none of its type signatures match"  # Then come the signatures, as a hash has them.
 

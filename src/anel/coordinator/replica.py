@@ -127,6 +127,7 @@ class Replica:
 
     Attributes:
         has_tombstones: Returns whether a table may have partition or range tombstones here.
+        scans: Takes turns among the reads of pages.
         fences: Pauses a table's requests during a truncation.
         bounds: The time before which writes are refused, because tombstones have been purged.
         tracer: The node's tracer. Reads and writes of a traced request become steps of it.
@@ -152,7 +153,7 @@ class Replica:
         self._table_by_id = schema.table_by_id
         self._indexes = indexes
         self.locked = indexes.locked.prefixes
-        self._scans = ScanTurns(env)
+        self.scans = ScanTurns(env)
         self.tracer = Tracer(env.wall_us)
         self.mutations = 0
         self.reads = 0
@@ -364,7 +365,7 @@ class Replica:
             return
         self.reads += 1
         try:
-            if store.has_tombstones(table) and self._is_overlaid(key):
+            if store.has_tombstones(table) and self.is_overlaid(key):
                 done(Status.OVERLAID, b"")
                 return
             value = store.get(key) or b""
@@ -390,7 +391,7 @@ class Replica:
         """
         if self.tracer.current is not None:
             done = self.tracer.timed("Read a page", self.tracer.bind(done))
-        self._scans.run(partial(self._read_page, page, done, lookup))
+        self.scans.run(partial(self._read_page, page, done, lookup))
 
     def _read_page(self, page: PageRequest, done: PageRead, lookup: Lookup | None) -> None:
         store = self.store
@@ -496,7 +497,18 @@ class Replica:
             return Status.UNKNOWN_TABLE
         return Status.RECOVERING
 
-    def _is_overlaid(self, key: bytes) -> bool:
+    def readiness(self, epoch: int, table: bytes) -> Status:
+        """Return OK if a table may be read here now; a truncation asks the reader to try again."""
+        if (
+            epoch != self._ring.epoch
+            or self.store.recovering
+            or self._table_by_id(table) is None
+        ):
+            return self._refusal(epoch, table)
+        return Status.WRONG_EPOCH if table in self._fenced else _OK
+
+    def is_overlaid(self, key: bytes) -> bool:
+        """Return whether a key's partition has partition or range tombstones."""
         prefix = prefix_of_key(key)
         return bool(self.store.page(prefix, prefix + STATIC, 1, RANGE_BYTES_MAX).records)
 

@@ -13,6 +13,7 @@ from anel.data.consistency import ConsistencyLevel, Joint, Quorum
 from anel.data.mutation import TABLE_SIZE, token_of_key
 from anel.data.schema.schema import Keyspace, Table
 from anel.data.timestamp import HybridClock
+from anel.derived.vectors import NEEDS_EXTRA
 from anel.env import Callback, Env, NodeId
 from anel.errors import ReplicaFailure, RequestFailed, RequestRefused, Unavailable
 from anel.internode.messages import Status
@@ -45,6 +46,7 @@ _REFUSALS = {
     Status.TOO_MANY_TOMBSTONES: "too many tombstones in this partition",
     Status.TOO_OLD: "newer deletions were purged in the meantime, write again",
     Status.NOT_INDEXED: "the index is still being built, try again after a pause",
+    Status.NEEDS_NUMPY: NEEDS_EXTRA,
     Status.RECOVERING: "recovering after store damage, see anel status",
 }
 

@@ -7,9 +7,11 @@ from collections.abc import Callable, Mapping
 from typing import TypeAlias
 from unicodedata import combining, normalize
 
+from anel.data.schema.keyspace import Index
 from anel.data.types.containers import ListType, MapType, SetType
 from anel.data.types.cql_type import CqlType
 from anel.data.types.text import BytesType
+from anel.derived.text_search import is_sasi
 
 Fold: TypeAlias = Callable[[str], str]
 
@@ -52,9 +54,9 @@ def _to_ascii(text: str) -> str:
     return "".join(letters).translate(_ASCII)
 
 
-def folded(type_: CqlType, options: Mapping[str, str]) -> CqlType:
-    """Return the type by whose sort keys an index with such options compares values."""
-    fold = fold_of(options)
+def folded(type_: CqlType, index: Index) -> CqlType:
+    """Return the type by whose sort keys an index compares values; SASI has its own analyzers."""
+    fold = None if is_sasi(index.class_name) else fold_of(index.options)
     if fold is None:
         return type_
     match type_:

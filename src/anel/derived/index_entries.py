@@ -37,6 +37,7 @@ from anel.data.types.cql_type import CqlType
 from anel.data.undeclared import CELL
 from anel.data.undeclared_cells import Undeclared
 from anel.derived.folding import folded
+from anel.derived.text_search import analyzer_of
 from anel.errors import Overloaded
 from anel.limits import CQL_SHAPES_LEARNT_MAX
 from anel.storage.store import Changes, Record
@@ -77,7 +78,7 @@ class IndexEntries:
         }
         columns = [(index, shape.columns[index.column]) for index in indexes]
         self._by_key = [
-            (shape.table.id + index.id, column)
+            (shape.table.id + index.id, column, _terms_of(index, column))
             for index, column in columns
             if column.kind in {"partition", "clustering"}
         ]
@@ -88,9 +89,10 @@ class IndexEntries:
         ]
         self._plain_cells = [column.cell for _, column in plain]
         self._plain = [
-            (shape.table.id + index.id, folded(column.type, index.options).sort_key)
+            (shape.table.id + index.id, folded(column.type, index).sort_key)
             for index, column in plain
         ]
+        self._is_analyzed = any(analyzer_of(index, column.type) for index, column in plain)
         self._places: dict[bytes, list[int]] = {}
         self._by_cells: dict[bool, list[tuple[bytes, Values]]] = {
             is_static: [
@@ -119,7 +121,7 @@ class IndexEntries:
             raise Overloaded("the schema here is older than the row; retry shortly") from error
 
     def _changes(self, key: bytes, before: Sequence[bytes], after: bytes) -> Changes:
-        if len(before) == 1 and after:
+        if len(before) == 1 and after and not self._is_analyzed:
             changes = self._quick_changes(key, before[0], after)
             if changes is not None:
                 return changes
@@ -186,27 +188,23 @@ class IndexEntries:
         for index, values in self._by_cells[is_static]:
             for found in values(cells):
                 yield _entry(index, found, rest)
-        for index, column in self._by_key:
+        for index, column, terms in self._by_key:
             part = self._part_of_key(column, prefix, key)
-            if part is not None:
-                yield _entry(index, part, rest)
+            for term in () if part is None else terms(part):
+                yield _entry(index, term, rest)
 
     def _is_dropped(self, entry: Entry) -> bool:
         dropped_at = self._dropped.get(entry.name)
         return dropped_at is not None and entry.timestamp <= dropped_at
 
     def _part_of_key(self, column: ShapeColumn, prefix: bytes, key: bytes) -> bytes | None:
-        """Return the sort key of a key column's value; None where a static row has none."""
+        """Return a key column's value; None where a static row has none."""
         shape = self._shape
         if column.kind == "partition":
-            return column.type.sort_key(
-                shape.partition_values(prefix[PREFIX_HEAD_SIZE:])[column.position]
-            )
+            return shape.partition_values(prefix[PREFIX_HEAD_SIZE:])[column.position]
         if key[len(prefix)] == STATIC[0]:
             return None
-        return column.type.sort_key(
-            shape.clustering_values(key, len(prefix) + 1)[column.position]
-        )
+        return shape.clustering_values(key, len(prefix) + 1)[column.position]
 
 
 def _entry(index: bytes, value: bytes, rest: bytes) -> Record:
@@ -219,14 +217,21 @@ def _again(type_: CqlType, path: bytes) -> bytes:
     return type_.sort_key(type_.from_sort_key(path, 0)[0])
 
 
+def _terms_of(index: Index, column: ShapeColumn) -> Callable[[bytes], Iterable[bytes]]:
+    """Return what computes the sort keys of a value that is not a collection."""
+    if analyzer := analyzer_of(index, column.type):
+        return analyzer.terms
+    sort_key = folded(column.type, index).sort_key
+    return lambda value: (sort_key(value),)
+
+
 def _values_of(index: Index, column: ShapeColumn) -> Values:
     """Return what finds the values of a regular or static column."""
-    type_ = folded(column.type, index.options)
+    type_ = folded(column.type, index)
     cell = column.cell
     if not type_.is_multicell:
-        return lambda cells: (
-            [type_.sort_key(cells[cell, b""].value)] if (cell, b"") in cells else ()
-        )
+        terms = _terms_of(index, column)
+        return lambda cells: terms(cells[cell, b""].value) if (cell, b"") in cells else ()
 
     def elements(cells: Cells) -> Iterator[Entry]:
         return (entry for (name, _), entry in cells.items() if name == cell)

@@ -20,12 +20,15 @@ from typing import NamedTuple, Protocol, TypeAlias
 from anel.data.mutation import TABLE_SIZE
 from anel.data.schema.keyspace import Index, Keyspace, Table
 from anel.data.schema.schema_view import INDEX_ID_SIZE
-from anel.data.schema.table_shape import shape_of
+from anel.data.schema.table_shape import TableShape, shape_of
 from anel.derived.due_index import DUE_INDEX_ID, DueIndex, by_due_cell
 from anel.derived.index_entries import IndexEntries
 from anel.derived.index_search import Lookup
 from anel.derived.locked_partitions import LockedPartitions
 from anel.derived.sorted_index import SortedIndex, SortKey
+from anel.derived.vector_index import VectorIndex
+from anel.derived.vectors import has_extra, similarity_of
+from anel.derived.view_keys import ViewKeys
 from anel.env import Callback, Env
 from anel.errors import CorruptData, DiskFailed, Overloaded
 from anel.flow import Flow, pause
@@ -33,6 +36,7 @@ from anel.limits import SLICE_NS_MAX
 from anel.registry import STATIC_DUE_ROWS, due_handler, index_class, load
 from anel.storage.store import Changes, Derive, Store
 from anel.storage.summary import after
+from anel.storage.syncer import ImmediateSyncer, Syncer
 
 STATE = b"index"  # On disk: never change. Behind it table, index -> where the walk goes on.
 _WHOLE = b""
@@ -67,6 +71,7 @@ class Indexes:
         env: The node's world.
         store: Holds rows and entries.
         schema: Says which indexes there are.
+        worker: Runs the arithmetic of vector indexes; without one it runs inline.
 
     Attributes:
         unbuilt: What is still to be built, in this order, by the name of the index's state.
@@ -75,7 +80,11 @@ class Indexes:
         locked: The partitions that transactions hold.
     """
 
-    def __init__(self, env: Env, store: Store, schema: SchemaPort) -> None:
+    def __init__(
+        self, env: Env, store: Store, schema: SchemaPort, worker: Syncer | None = None
+    ) -> None:
+        self._worker = worker or ImmediateSyncer()
+        self._vectors: dict[tuple[bytes, bytes], VectorIndex] = {}
         self._env = env
         self._store = store
         self._schema = schema
@@ -98,8 +107,13 @@ class Indexes:
         return found if isinstance(found, SortedIndex) else None
 
     def is_built(self, table: bytes, index: bytes) -> bool:
-        """Return whether an index of either kind has all rows of this node."""
-        return self._built(STATE + table + index) is not None
+        """Return whether an index of any kind has all rows of this node."""
+        return (self._built(STATE + table + index) or self.vector(table, index)) is not None
+
+    def vector(self, table: bytes, index: bytes) -> VectorIndex | None:
+        """Return a vector index that has all rows of this node; None while it lacks some."""
+        found = self._vectors.get((table, index))
+        return found if found is not None and found.is_built else None
 
     def _built(self, name: bytes) -> Entries | None:
         return None if name in self.unbuilt else self._known.get(name)
@@ -135,11 +149,15 @@ class Indexes:
                 before = self._followed.get(table.id)
                 if before is not None and before.table is table:
                     followed[table.id] = before
-                elif table.indexes or due_handler(keyspace.name, table.name):
+                elif table.indexes or table.views or due_handler(keyspace.name, table.name):
                     followed[table.id] = _Followed(table, self._derive(keyspace, table))
         for id_ in [id_ for id_ in self._followed if id_ not in followed]:
             self._store.derive(id_, None)
         self._followed = followed
+        for table_id, index_id in list(self._vectors):
+            indexes = followed[table_id].table.indexes if table_id in followed else ()
+            if all(index.id != index_id for index in indexes):
+                self._vectors.pop((table_id, index_id)).stop()
         present = {name: of for each in followed.values() for name, of in each.indexes.items()}
         stored = dict.fromkeys(known)
         for name in stored:
@@ -162,9 +180,18 @@ class Indexes:
         """Make the store keep a table's entries; return its indexes by the names of their states."""
         sorted_: dict[bytes, SortedIndex] = {}
         of_cql: list[Index] = []
+        shape = shape_of(table, keyspace.type)
+        derives: list[Derive] = []
+        for view in table.views:
+            keys = ViewKeys(shape, shape_of(view.table, keyspace.type))
+            sorted_[view.index_id] = SortedIndex(table.id, view.index_id, keys.sort_key)
         for index in table.indexes:
             kind = index_class(index.class_name)
-            if kind is None:
+            if similarity := similarity_of(table, index):
+                derives += (
+                    [self._vector(shape, index, similarity).changes] if has_extra() else []
+                )
+            elif kind is None:
                 of_cql.append(index)
             else:
                 sort_key = load(kind.sort_key)(table, index)
@@ -172,19 +199,31 @@ class Indexes:
         if handler := due_handler(keyspace.name, table.name):
             sorted_[DUE_INDEX_ID] = self._sorted(table, DUE_INDEX_ID, by_due_cell, handler)
         found: dict[bytes, Entries] = dict(sorted_)
-        derives: list[Derive] = [index.changes for index in sorted_.values()]
+        derives += [index.changes for index in sorted_.values()]
         if handler:
             derives.append(self.locked.changes)
         if of_cql:
-            shape = shape_of(table, keyspace.type)
             found |= {index.id: IndexEntries(shape, [index]) for index in of_cql}
             derives.append(IndexEntries(shape, of_cql).changes)
         self._store.derive(
             table.id,
             derives[0] if len(derives) == 1 else _joined(derives),
-            static_only=not table.indexes and keyspace.name in STATIC_DUE_ROWS,
+            static_only=not (table.indexes or table.views) and keyspace.name in STATIC_DUE_ROWS,
         )
         return {STATE + table.id + id_: entries for id_, entries in found.items()}
+
+    def _vector(self, shape: TableShape, index: Index, similarity: str) -> VectorIndex:
+        """Return a vector index, which outlives any change of its table but a truncation."""
+        name = (shape.table.id, index.id)
+        known = self._vectors.get(name)
+        if known is None or known.truncated_at != shape.table.truncated_at:
+            if known is not None:
+                known.stop()
+            column = shape.columns[index.column]
+            self._vectors[name] = VectorIndex(
+                self._env, self._store, self._worker, shape, column, similarity
+            )
+        return self._vectors[name]
 
     def _sorted(
         self, table: Table, index: bytes, sort_key: SortKey, on_due: str
@@ -197,6 +236,8 @@ class Indexes:
         """End at the present step."""
         if self._flow is not None:
             self._flow.close()
+        for index in self._vectors.values():
+            index.stop()
 
     def _begin(self, name: bytes) -> None:
         """Note a new index: it is whole where its table has no rows."""

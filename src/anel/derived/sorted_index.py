@@ -2,12 +2,12 @@
 
 ::
 
-    entry name = table(16) index(8) position        -> size(2) of the sort key
+    entry name = table(16) index(8) position        -> size(2 or 4) of the sort key
     position   = sort_key rest                      rest: the row's store key after the table id
 
 Each replica indexes its own rows, in the same batch that writes them, so an index needs no repair
-and moves with its rows. Entries ignore partition and range tombstones: a door that has sorted
-indexes deletes rows one by one.
+and moves with its rows. Entries ignore partition and range tombstones: a door that reads them with
+`page` deletes rows one by one, and the readers of CQL's views lay the tombstones over the rows.
 
 Source: decision 0046.
 """
@@ -23,7 +23,7 @@ from anel.storage.summary import after
 SortKey: TypeAlias = Callable[[bytes, bytes], bytes | None]
 """Maps a store key and its raw row to the row's sort key, or to None if it is not indexed.
 
-It must be pure and never raise, and no sort key may be a proper prefix of another. It is also
+It must be pure and raise nothing but `Overloaded`, and no sort key may be a proper prefix of another. It is also
 called for deleted and static rows.
 """
 
@@ -92,7 +92,8 @@ class SortedIndex:
         sort_key = self._sort_key(key, value)
         if sort_key is None:
             return []
-        return [(self._head + position_of(sort_key, key), len(sort_key).to_bytes(2, "big"))]
+        size = len(sort_key).to_bytes(2 if len(sort_key) <= 0xFFFF else 4, "big")
+        return [(self._head + position_of(sort_key, key), size)]
 
     def changes(self, key: bytes, before: Sequence[bytes], after: bytes) -> Changes:
         """Return the entries that a change of a record adds and removes; a `Derive`."""

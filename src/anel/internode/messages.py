@@ -29,6 +29,8 @@ class MessageType(IntEnum):
     BATCH_STORE = 0x04
     READ_INDEX = 0x06  # In `anel.internode.messages`; answered as READ_PAGE.
     READ_SORTED = 0x07  # In `anel.programs.sorted_reads`.
+    READ_VIEW = 0x08  # These two in `anel.coordinator.ring_wide`.
+    READ_NEAREST = 0x09
     BATCH_REMOVE = 0x05  # Has no answer: a batch that stays is written once more, for nothing.
     PING = 0x10
     PING_REQUEST = 0x11  # SWIM's indirect probe.
@@ -95,7 +97,8 @@ class Status(IntEnum):
     FAILED = 11  # PAXOS_RUN only: the answer is why.
     TOO_OLD = 12  # Issued before what was purged: a late copy of something long decided.
     OK_LONG = 13  # READ_PAGE only: OK, with LONG_RECORDs. Nodes of earlier releases drop it.
-    NOT_INDEXED = 14  # READ_INDEX only: the index does not have all rows here yet.
+    NOT_INDEXED = 14  # The index or the view does not have all rows here yet.
+    NEEDS_NUMPY = 15  # READ_NEAREST only.
 
 
 class Origin(IntEnum):

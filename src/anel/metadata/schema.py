@@ -133,8 +133,9 @@ class SchemaBook(SchemaChanges):
         now: Callable[[], int],
         lacking_indexes: Callable[[], list[NodeId]],
         lacking_order: Callable[[], list[NodeId]],
+        lacking_views: Callable[[], list[NodeId]] = list,
     ) -> None:
-        super().__init__(ring, lacking_indexes)
+        super().__init__(ring, lacking_indexes, lacking_views)
         self._env = env
         self._store = store
         self._requests = requests

@@ -12,6 +12,7 @@ from typing import TypeAlias
 
 from anel.data.dynamodb_rows import KEYSPACE as DYNAMODB
 from anel.data.replication import MovingReplication, Replication, simple, target_of
+from anel.data.schema.keyspace import Table
 from anel.data.schema.schema import (
     OWNERS,
     RANK_CHOSEN,
@@ -23,6 +24,8 @@ from anel.data.schema.schema import (
     check_replication,
 )
 from anel.data.schema.schema_restore import conflict, with_missing
+from anel.derived.text_search import is_sasi
+from anel.derived.vectors import similarity_of
 from anel.env import NodeId, short
 from anel.errors import InvalidRequest, RequestFailed, RequestRefused
 from anel.metadata.schema_index import SchemaIndex
@@ -45,13 +48,20 @@ class SchemaChanges(SchemaIndex, ABC):
 
     Args:
         lacking_indexes: Lists the nodes whose release does not support indexes.
+        lacking_views: Likewise for views, masks, SASI indexes and vector indexes.
     """
 
-    def __init__(self, ring: Ring, lacking_indexes: Callable[[], list[NodeId]]) -> None:
+    def __init__(
+        self,
+        ring: Ring,
+        lacking_indexes: Callable[[], list[NodeId]],
+        lacking_views: Callable[[], list[NodeId]],
+    ) -> None:
         super().__init__()
         self._ring = ring
         self._move_copies: Place
         self._lacking_indexes = lacking_indexes
+        self._lacking_views = lacking_views
 
     @abstractmethod
     def change(self, what: str, change: Change, done: Done) -> None:
@@ -131,46 +141,46 @@ class SchemaChanges(SchemaIndex, ABC):
         self._move_copies(name, placement, go_on)
 
     def create_index(
-        self,
-        keyspace: str,
-        table: str,
-        name: str,
-        definition: IndexDefinition,
-        *,
-        done: Done,
-        tries: int = 20,
+        self, keyspace: str, table: str, name: str, definition: IndexDefinition, *, done: Done
     ) -> None:
-        """Create an index, with a default name if `name` is empty. Each node builds its part.
-
-        It retries while a node has not advertised support for indexes, which a node that has just
-        started does within a second.
-        """
-        lacking = self._lacking_indexes()
-        if lacking and tries > 1:
-            again = partial(
-                self.create_index,
-                keyspace,
-                table,
-                name,
-                definition,
-                done=done,
-                tries=tries - 1,
-            )
-            self._later(_ASK_AGAIN_MS, again)
-            return
-        if lacking:
-            done(
-                InvalidRequest(
-                    "indexes need the present release on all nodes; earlier ones run: "
-                    f"{', '.join(map(short, lacking))}"
-                )
-            )
-            return
-        self.change(
+        """Create an index, with a default name if `name` is empty. Each node builds its part."""
+        create = partial(
+            self.change,
             f"create index on {keyspace}.{table}",
             lambda schema, stamp: schema.create_index(keyspace, table, name, definition, stamp),
             done,
         )
+        self._when_supported("indexes", self._lacking_indexes, create, done)
+
+    def change_if_upgraded(self, what: str, change: Change, done: Done) -> None:
+        """Make a change that earlier releases would misread, or refuse it while one runs."""
+        features = "views, masks, SASI indexes and vector indexes"
+        self._when_supported(
+            features, self._lacking_views, partial(self.change, what, change, done), done
+        )
+
+    def _when_supported(
+        self,
+        features: str,
+        lacking: Callable[[], list[NodeId]],
+        then: Callable[[], None],
+        done: Done,
+        tries: int = 20,
+    ) -> None:
+        """Wait for all nodes to advertise a feature; one that has just started takes a second."""
+        nodes = lacking()
+        if not nodes:
+            then()
+        elif tries > 1:
+            again = partial(self._when_supported, features, lacking, then, done, tries - 1)
+            self._later(_ASK_AGAIN_MS, again)
+        else:
+            done(
+                InvalidRequest(
+                    f"{features} need the present release on all nodes; earlier ones run: "
+                    f"{', '.join(map(short, nodes))}"
+                )
+            )
 
     def restore(self, backup: Schema, done: Done) -> None:
         """Create the keyspaces, tables and types of a backup that do not exist yet."""
@@ -190,7 +200,9 @@ class SchemaChanges(SchemaIndex, ABC):
                 stamp.at,
             )
 
-        self.change("restore what a backup has", change, done)
+        tables = [table for keyspace in backup.keyspaces() for table in keyspace.tables]
+        commit = self.change_if_upgraded if any(map(_needs_upgrade, tables)) else self.change
+        commit("restore what a backup has", change, done)
 
     # ------------------------------------------------------------------ placement
 
@@ -250,3 +262,9 @@ def replication_in(placed: Sequence[Placed], keyspace: Keyspace, drops: int) -> 
         if (each.keyspace, each.drops) == (keyspace.name, drops):
             return each.replication
     return keyspace.replication
+
+
+def _needs_upgrade(table: Table) -> bool:
+    return bool(table.views or table.masks) or any(
+        is_sasi(index.class_name) or similarity_of(table, index) for index in table.indexes
+    )

@@ -28,6 +28,7 @@ from anel.node.ring_history import UPGRADED
 from anel.node.settings import NodeSettings
 from anel.ring.ring_view import RingView
 from anel.storage.store import Store
+from anel.storage.syncer import Syncer
 
 BEAT_MS = 1_000  # The interval of periodic checks and of updates to the gossiped state.
 # Row counts and disk use are gossiped less often: each update costs n * n messages.
@@ -49,6 +50,9 @@ log = logging.getLogger("anel.node")
 class Node(NodeParts):
     """One member of a ring.
 
+    Args:
+        worker: Runs the arithmetic of vector indexes off the event loop; without one it runs inline.
+
     Attributes:
         is_ready: Whether it serves clients.
         refused: The error with which the ring refused to admit it, if any.
@@ -56,8 +60,10 @@ class Node(NodeParts):
         malformed: The number of malformed messages from peers that it has dropped.
     """
 
-    def __init__(self, env: Env, store: Store, settings: NodeSettings) -> None:
-        super().__init__(env, store, settings)
+    def __init__(
+        self, env: Env, store: Store, settings: NodeSettings, worker: Syncer | None = None
+    ) -> None:
+        super().__init__(env, store, settings, worker)
         self.is_ready = False
         self.refused: ConfigurationError | None = None
         self.when_refused: list[Callable[[ConfigurationError], object]] = []

@@ -20,6 +20,7 @@ from anel.coordinator.batch_replay import BatchReplay
 from anel.coordinator.coordinator import Coordinator
 from anel.coordinator.ports import RingPort
 from anel.coordinator.replica import Replica
+from anel.coordinator.ring_wide.reads import RingWideReads
 from anel.data.log_entry import LOG_TABLE_ID, EntryKind
 from anel.data.timestamp import HybridClock
 from anel.derived.indexes import Indexes
@@ -76,6 +77,7 @@ from anel.ring.admission import Admission
 from anel.ring.next_members import Newcomer
 from anel.ring.ring import Ring
 from anel.storage.store import Store
+from anel.storage.syncer import Syncer
 
 if TYPE_CHECKING:
     from anel.rounds.parts import RoundsParts
@@ -138,8 +140,11 @@ class NodeParts:
         handlers: The handler for each message type other than replies.
     """
 
-    def __init__(self, env: Env, store: Store, settings: NodeSettings) -> None:
+    def __init__(
+        self, env: Env, store: Store, settings: NodeSettings, worker: Syncer | None
+    ) -> None:
         self.env = env
+        self._worker = worker
         self.store = store
         self.settings = settings
         self.loaded_rounds: RoundsParts | None = None
@@ -199,6 +204,7 @@ class NodeParts:
             is_alive=self.membership.is_alive,
             now=self.clock.now,
             lacking_indexes=partial(self._without, Feature.INDEXES),
+            lacking_views=partial(self._without, Feature.VIEWS),
             lacking_order=partial(self._without, Feature.ORDERED_CREATIONS),
         )
         self.traces = SharedTraces(env, self.requests, self.membership)
@@ -206,7 +212,7 @@ class NodeParts:
 
     def _serve_requests(self) -> None:
         env, store, settings = self.env, self.store, self.settings
-        self.indexes = Indexes(env, store, self.schema)
+        self.indexes = Indexes(env, store, self.schema, self._worker)
         self.replica = Replica(
             env, store, self.ring, self.schema, clock=self.clock, indexes=self.indexes
         )
@@ -262,6 +268,7 @@ class NodeParts:
         self.acceptor.is_single_copy = single_copy.is_only_here
         self.programs = ProgramRunner(services, evaluators, self._raft_engine, single_copy)
         self.transactions = Transactions(services, self.programs, self._raft_engine)
+        self.ring_wide_reads = RingWideReads(services, self.indexes)
         self.sorted_reads = SortedReads(
             services, self.indexes, self.programs, self._raft_engine
         )
@@ -420,6 +427,8 @@ class NodeParts:
             MessageType.READ_PAGE: self.replica.on_read_page,
             MessageType.READ_INDEX: self.replica.on_read_index,
             MessageType.READ_SORTED: self.sorted_reads.on_read_sorted,
+            MessageType.READ_VIEW: self.ring_wide_reads.on_read_view,
+            MessageType.READ_NEAREST: self.ring_wide_reads.on_read_nearest,
             MessageType.BATCH_STORE: self.batches.on_batch_store,
             MessageType.BATCH_REMOVE: self.batches.on_batch_remove,
             MessageType.TRUNCATE: self.replica.on_truncate,

@@ -213,6 +213,7 @@ def main(argv: Sequence[str]) -> int:
             "usage: python -m anel.runtime.process --config FILE [--watch-fd N] [--parent PID]"
         )
         return EXIT_USAGE
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # Otherwise numpy spins on every core.
     gc.disable()  # Until the node has settled: nothing of a start is garbage.
     try:
         config = load(Path(path), os.environ)

@@ -56,7 +56,7 @@ from anel.runtime.net.transport import Transport
 from anel.runtime.net.wiretap import Wiretap
 from anel.runtime.open_files import clients_max
 from anel.runtime.own_store import OwnStore, StoreKind
-from anel.runtime.threads import PasswordThreads, is_loaded, load
+from anel.runtime.threads import PASSWORD_THREADS, ThreadPool, is_loaded, load
 from anel.runtime.upkeep import Upkeep
 from anel.runtime.usage import usage
 from anel.security.encryption import EncryptionKeys
@@ -135,7 +135,8 @@ class NodeServer:
         self._node: Node | None = None
         self.store: RecordStore | None = None
         self._upkeep: Upkeep | None = None
-        self._password_threads: PasswordThreads | None = None
+        self._password_threads: ThreadPool | None = None
+        self._vector_thread: ThreadPool | None = None
         self._lua: LuaProcesses | None = None
         self._orders: asyncio.Server | None = None
         self._backends: list[DoorBackend] = []
@@ -338,7 +339,8 @@ class NodeServer:
             self._certificates.when_changed.append(self._tls_changed)
         self.transport = self.links(loop, self._hello, self._chance(), self._guard_of_nodes())
         self.env = env = RuntimeEnv(loop, self.transport, machine)
-        self._password_threads = PasswordThreads(env)
+        self._password_threads = ThreadPool(env, PASSWORD_THREADS, "anel-password")
+        self._vector_thread = ThreadPool(env, 1, "anel-vectors")
         self.store = store = self._disk.open(env, identity)
         if store.damage:
             log.error("store damaged: %s", store.damage)
@@ -349,7 +351,7 @@ class NodeServer:
         settings = settings_of(
             config, identity, self.reached[INTERNODE], doors, self._encryption.fingerprints
         )
-        self._node = node = Node(env, store, settings)
+        self._node = node = Node(env, store, settings, self._vector_thread)
         self._readiness = Readiness(node, self._takes_requests)
         # A script that takes too long gets its error before a write times out.
         self._lua = LuaProcesses(loop, config.limits.write_timeout_ms / 2_000)
@@ -726,8 +728,9 @@ class NodeServer:
             node.stop()
         if self.env is not None:
             self.env.close()
-        if self._password_threads is not None:
-            self._password_threads.close()
+        for threads in (self._password_threads, self._vector_thread):
+            if threads is not None:
+                threads.close()
         if self._lua is not None:
             self._lua.close()
         if self._orders is not None:

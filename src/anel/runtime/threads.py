@@ -1,4 +1,4 @@
-"""The threads that keep the event loop free: they wait for fsync, hash passwords and import."""
+"""The threads that keep the event loop free: for fsync, passwords, vector search and imports."""
 
 import asyncio
 import contextlib
@@ -57,18 +57,16 @@ class SyncThread:
                 self._loop.call_soon_threadsafe(done, error)
 
 
-class PasswordThreads:
+class ThreadPool:
     """Runs so many pieces of blocking work at once; more wait.
 
     Args:
         env: Of the node that is told of their ends.
     """
 
-    def __init__(self, env: RuntimeEnv) -> None:
+    def __init__(self, env: RuntimeEnv, threads: int, name: str) -> None:
         self._env = env
-        self._pool = ThreadPoolExecutor(
-            PASSWORD_THREADS, "anel-password"
-        )  # They start with the work.
+        self._pool = ThreadPoolExecutor(threads, name)  # They start with the work.
 
     def run(
         self, blocking: Callable[[], None], done: Callable[[BaseException | None], None]

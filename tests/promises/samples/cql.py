@@ -21,9 +21,10 @@ class Statements(Sample):
     In them $T stands for the table, $S for the secret and $N for the number of a change.
     """
 
-    is_in_95f00597 = True
-
-    def __init__(self, table: str, *, write: str, change: str, read: str) -> None:
+    def __init__(
+        self, table: str, *, write: str, change: str, read: str, is_in_95f00597: bool = True
+    ) -> None:
+        self.is_in_95f00597 = is_in_95f00597
         self.name = f"cql-{table}"
         self._table = f"promises.{table}"
         self._write, self._change, self._read = write, change, read
@@ -139,6 +140,44 @@ SAMPLES = [
             SELECT k FROM $T WHERE colour = 'red';
             SELECT k FROM $T WHERE size > 5;
             SELECT k FROM $T WHERE tags CONTAINS 'a'""",
+    ),
+    Statements(
+        "viewed",
+        write="""
+            CREATE TABLE $T (k text PRIMARY KEY, town text, phone text MASKED WITH mask_inner(1, 1));
+            CREATE MATERIALIZED VIEW ${T}_by_town AS SELECT * FROM $T
+                WHERE town IS NOT NULL AND k > 'b' PRIMARY KEY (town, k) WITH comment = 'kept';
+            CREATE CUSTOM INDEX ON $T (phone) USING 'SASIIndex' WITH OPTIONS = {'mode': 'CONTAINS'};
+            INSERT INTO $T (k, town, phone) VALUES ('$S', 'Porto', '555 0100');
+            INSERT INTO $T (k, town, phone) VALUES ('a filtered row', 'Porto', '555 0101');
+            INSERT INTO $T (k, town, phone) VALUES ('moved', 'Porto', '555 0199');
+            UPDATE $T SET town = 'Braga' WHERE k = 'moved'""",
+        change="""
+            INSERT INTO $T (k, town, phone) VALUES ('$S $N', 'Porto', '0100');
+            DELETE town FROM $T WHERE k = 'moved'""",
+        read="""
+            SELECT * FROM ${T}_by_town;
+            SELECT k FROM ${T}_by_town WHERE town = 'Porto' ORDER BY k DESC LIMIT 1;
+            SELECT k FROM $T WHERE phone LIKE '%010%';
+            SELECT comment FROM system_schema.views WHERE keyspace_name = 'promises';
+            SELECT * FROM system_schema.column_masks WHERE keyspace_name = 'promises'""",
+        is_in_95f00597=False,
+    ),
+    Statements(
+        "vectors",
+        write="""
+            CREATE TABLE $T (k text PRIMARY KEY, e vector<float, 2>);
+            CREATE INDEX ON $T (e) USING 'sai' WITH OPTIONS = {'similarity_function': 'euclidean'};
+            INSERT INTO $T (k, e) VALUES ('$S', [1, 0]);
+            INSERT INTO $T (k, e) VALUES ('far', [0, 0]);
+            INSERT INTO $T (k, e) VALUES ('deleted', [0, 0]);
+            UPDATE $T SET e = [9000, 0] WHERE k = 'far';
+            DELETE FROM $T WHERE k = 'deleted'""",
+        change="UPDATE $T SET e = [1, $N] WHERE k = '$S'",
+        read="""
+            SELECT k, e FROM $T ORDER BY e ANN OF [0, 0] LIMIT 1;
+            SELECT k FROM $T ORDER BY e ANN OF [0, 0] LIMIT 9""",
+        is_in_95f00597=False,
     ),
     Statements(
         "batched",

@@ -2,6 +2,7 @@
 
 import pytest
 
+from anel.data.schema.keyspace import Index
 from anel.data.types.parse import parse_type
 from anel.derived.folding import fold_of, folded
 
@@ -25,13 +26,13 @@ def test_texts_are_folded_as_the_options_say(
 
 
 def test_elements_of_collections_are_folded_too() -> None:
-    options = {"case_sensitive": "false"}
+    index = Index(b"", "i", "c", class_name="sai", options={"case_sensitive": "false"})
     for name in ("text", "ascii"):
-        type_ = folded(parse_type(name), options)
+        type_ = folded(parse_type(name), index)
         assert type_.sort_key(b"Ana") == parse_type(name).sort_key(b"ana")
     for name in ("set<text>", "list<text>"):
-        (element,) = folded(parse_type(name), options).element_types
+        (element,) = folded(parse_type(name), index).element_types
         assert element.sort_key(b"Ana") == parse_type("text").sort_key(b"ana")
-    key, value = folded(parse_type("map<int, text>"), options).element_types
+    key, value = folded(parse_type("map<int, text>"), index).element_types
     assert key == parse_type("int")
     assert value.sort_key(b"Ana") == parse_type("text").sort_key(b"ana")

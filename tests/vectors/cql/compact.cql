@@ -93,3 +93,17 @@ ALTER TABLE s RENAME column1 TO cx
 ALTER TABLE s WITH comment = 'x'
 SELECT * FROM s
 SELECT * FROM d
+
+== a row may have only the first of its clustering columns
+CREATE TABLE shelves (room int, rack int, board int, item text, PRIMARY KEY (room, rack, board)) WITH COMPACT STORAGE
+INSERT INTO shelves (room, rack, item) VALUES (1, 2, 'ladder')
+INSERT INTO shelves (room, rack, board, item) VALUES (1, 2, 3, 'book')
+UPDATE shelves SET item = 'lamp' WHERE room = 1 AND rack = 4
+INSERT INTO shelves (room, board, item) VALUES (1, 2, 'none')
+INSERT INTO shelves (room, item) VALUES (1, 'none')
+@page 1
+SELECT * FROM shelves
+SELECT * FROM shelves WHERE room = 1 AND rack = 2 AND board < 9
+SELECT * FROM shelves WHERE room = 1 ORDER BY rack DESC
+DELETE FROM shelves WHERE room = 1 AND rack = 2
+SELECT * FROM shelves

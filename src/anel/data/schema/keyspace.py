@@ -5,7 +5,7 @@ that was altered is another `Table` with the same id.
 """
 
 import re
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 
 import msgspec
 
@@ -36,6 +36,53 @@ class Index(msgspec.Struct, frozen=True):
     options: dict[str, str] = {}
 
 
+class MaskArgument(msgspec.Struct, frozen=True):
+    """An argument of a mask: its type's name, its bytes, and the value as a literal and as text."""
+
+    type: str
+    value: bytes | None = None
+    literal: str = "null"
+    text: str = ""
+
+
+class Mask(msgspec.Struct, frozen=True):
+    """The function that hides a column's values, and its arguments after the value itself."""
+
+    function: str
+    arguments: tuple[MaskArgument, ...] = ()
+
+
+class ViewCondition(msgspec.Struct, frozen=True):
+    """One relation of a view's WHERE.
+
+    Attributes:
+        values: What the columns are compared with: one tuple, or several for IN and BETWEEN.
+        text: The same as CQL.
+    """
+
+    NOT_NULL: ClassVar[str] = "IS NOT NULL"
+
+    columns: tuple[str, ...]
+    operator: str
+    values: tuple[tuple[bytes, ...], ...] = ()
+    text: str = ""
+
+
+class View(msgspec.Struct, frozen=True):
+    """A materialized view as it is now.
+
+    Attributes:
+        index_id: Of the sorted index that orders the base table's rows for it.
+        table: The view as the table that clients see. No rows are stored under its id.
+    """
+
+    index_id: bytes
+    table: "Table"
+    base_id: bytes
+    where: tuple[ViewCondition, ...]
+    has_all_columns: bool
+
+
 class Table(msgspec.Struct, frozen=True):
     """A table as it is now.
 
@@ -50,7 +97,9 @@ class Table(msgspec.Struct, frozen=True):
         dropped: Columns dropped at some time, by name: their type then, and the timestamp up to
             which their cells are void (also when a column of that name was added again).
         row_expiry: How its rows end as a whole; None: only cells expire.
-        indexes: In order of name.
+        indexes, views: In order of name.
+        masks: By column.
+        base: If it stands for a view, the name of the view's table.
     """
 
     id: bytes
@@ -63,6 +112,9 @@ class Table(msgspec.Struct, frozen=True):
     dropped: dict[str, DroppedColumn] = {}
     row_expiry: RowExpiry | None = None
     indexes: tuple[Index, ...] = ()
+    views: tuple[View, ...] = ()
+    masks: dict[str, Mask] = {}
+    base: str = ""
 
     @property
     def is_counter(self) -> bool:
@@ -128,6 +180,15 @@ class Keyspace(msgspec.Struct, frozen=True):
     def table(self, name: str) -> Table | None:
         """Find a table of this keyspace by name."""
         return next((table for table in self.tables if table.name == name), None)
+
+    @property
+    def views(self) -> list[View]:
+        """The materialized views of all its tables."""
+        return [view for table in self.tables for view in table.views]
+
+    def view(self, name: str) -> View | None:
+        """Find a materialized view of this keyspace by name."""
+        return next((view for view in self.views if view.table.name == name), None)
 
 
 class Users(NamedTuple):

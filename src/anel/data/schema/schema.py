@@ -12,8 +12,16 @@ from hashlib import blake2b
 import msgspec
 
 from anel.data.replication import Replication, simple
-from anel.data.schema import index_changes, table_changes, type_changes
-from anel.data.schema.keyspace import Keyspace, Table, UserType, names_in, quoted, users_of
+from anel.data.schema import index_changes, table_changes, type_changes, views
+from anel.data.schema.keyspace import (
+    Keyspace,
+    Mask,
+    Table,
+    UserType,
+    names_in,
+    quoted,
+    users_of,
+)
 from anel.data.schema.schema_bytes import FORMAT, decode_states, encode_states
 from anel.data.schema.schema_state import (
     Column,
@@ -272,6 +280,10 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
         self._check_types(keyspace, [column.type for column in definition.columns])
         if known.creation is not None:
             raise AlreadyExists(f"table {keyspace}.{name} already exists", keyspace, name)
+        if any(views.has_view(each, name) for each in self.states[keyspace].tables.values()):
+            raise AlreadyExists(
+                f"materialized view {keyspace}.{name} already exists", keyspace, name
+            )
         if self._tables() >= TABLES_MAX:
             raise InvalidRequest(f"a ring has at most {TABLES_MAX} tables: drop one first")
         self._check_room(known.drops > 0 or self.created_until > 0)
@@ -302,7 +314,12 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
         table, state = self._living_table(keyspace, name)
         self._check_types(keyspace, [column.type for column in columns])
         changed = table_changes.with_columns(table, state, columns, stamp)
-        return self._with_table(keyspace, name, changed)
+        unmasked = dict.fromkeys(
+            column.name for column in columns
+        )  # One may have been dropped.
+        return self._with_table(keyspace, name, changed).set_masks(
+            keyspace, name, unmasked, stamp
+        )
 
     def drop_columns(
         self, keyspace: str, name: str, columns: Sequence[str], *, dropped_at: int
@@ -316,6 +333,10 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
         table, state = self._living_table(keyspace, name)
         index_changes.check_unindexed(table, columns, "Cannot drop")
         changed = table_changes.without_columns(table, state, columns, dropped_at)
+        if table.views:
+            raise InvalidRequest(
+                f"Cannot drop column {columns[0]} on base table {name} with materialized views"
+            )
         return self._with_table(keyspace, name, changed)
 
     def rename_columns(
@@ -331,7 +352,15 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
         table, state = self._living_table(keyspace, name)
         index_changes.check_unindexed(table, [old for old, _ in renames], "Can't rename")
         changed = table_changes.with_renames(table, state, renames, stamp)
-        return self._with_table(keyspace, name, changed)
+        masks = {new: table.masks.get(old) for old, new in renames}
+        return self._with_table(keyspace, name, changed).set_masks(keyspace, name, masks, stamp)
+
+    def set_masks(
+        self, keyspace: str, name: str, masks: Mapping[str, Mask | None], stamp: Stamp
+    ) -> "Schema":
+        """Give columns masks; None removes a column's mask."""
+        _, state = self._living_table(keyspace, name)
+        return self.set_options(keyspace, name, views.mask_options(state, masks), stamp)
 
     def set_options(
         self, keyspace: str, name: str, options: Mapping[str, OptionValue], stamp: Stamp
@@ -350,9 +379,14 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
 
         Raises:
             UnknownTable: There is no such table.
-            InvalidRequest: It is the Redis door's own.
+            InvalidRequest: It is the Redis door's own, or it has views.
         """
-        self._living_table(keyspace, name)
+        table, _ = self._living_table(keyspace, name)
+        if table.views:
+            raise InvalidRequest(
+                "Cannot drop a table when materialized views still depend on it "
+                f"({', '.join(view.table.name for view in table.views)})"
+            )
         return self._with(keyspace, without_table(self.states[keyspace], name))
 
     def truncated(self, table: Table, issued: int) -> "Schema":
@@ -395,6 +429,60 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
                 changed = index_changes.without_index(state, name)
                 return self._with_table(keyspace, table.name, changed)
         raise UnknownTable(f"Index '{keyspace}.{name}' doesn't exist")
+
+    # ------------------------------------------------------------------ views
+
+    def create_view(
+        self,
+        keyspace: str,
+        table: str,
+        name: str,
+        definition: views.ViewDefinition,
+        stamp: Stamp,
+    ) -> "Schema":
+        """Add a materialized view of a table.
+
+        Raises:
+            UnknownTable: There is no such table.
+            AlreadyExists: There is a view of that name.
+            InvalidRequest: There is a table of that name, or the table has too many views.
+        """
+        _check_name(name)
+        known, state = self._living_table(keyspace, table)
+        tables = self.states[keyspace].tables
+        if tables.get(name, _NO_TABLE).creation is not None:
+            raise InvalidRequest(
+                f"Cannot create materialized view '{name}' - a table with the same name already exists"
+            )
+        if any(views.has_view(each, name) for each in tables.values()):
+            raise AlreadyExists(
+                f"materialized view {keyspace}.{name} already exists", keyspace, name
+            )
+        return self._with_table(
+            keyspace, table, views.with_view(known, state, name, definition, stamp)
+        )
+
+    def alter_view(
+        self, keyspace: str, name: str, options: Mapping[str, OptionValue], stamp: Stamp
+    ) -> "Schema":
+        """Change a view's options; raises `UnknownTable` if there is no such view."""
+        table, state = self._base_of(keyspace, name)
+        return self.set_options(
+            keyspace, table, views.view_options(state, name, options), stamp
+        )
+
+    def drop_view(self, keyspace: str, name: str) -> "Schema":
+        """Remove a view; raises `UnknownTable` if there is none."""
+        table, state = self._base_of(keyspace, name)
+        return self._with_table(
+            keyspace, table, index_changes.without_index(state, views.VIEW + name)
+        )
+
+    def _base_of(self, keyspace: str, view: str) -> tuple[str, TableState]:
+        for name, state in self._living(keyspace).tables.items():
+            if views.has_view(state, view):
+                return name, state
+        raise UnknownTable(f"Materialized view '{keyspace}.{view}' doesn't exist")
 
     # ------------------------------------------------------------------ types
 

@@ -21,6 +21,7 @@ from anel.data.schema.schema_state import (
     TableState,
     TypeState,
 )
+from anel.data.schema.views import VIEW
 
 
 def with_missing(
@@ -69,6 +70,7 @@ def _named_apart(
         for name, index in table.indexes.items()
         if index.creation is not None
     }
+    taken |= {VIEW + name for name, table in tables.items() if table.creation is not None}
     named: dict[str, IndexState] = {}
     for name, index in indexes.items():
         if index.creation is not None:
@@ -94,6 +96,8 @@ def conflict(present: Schema, backup: Schema) -> str:
         there = present.keyspace(keyspace.name)
         for table in keyspace.tables if there is not None else ():
             known = there.table(table.name) if there is not None else None
+            if there is not None and there.view(table.name) is not None:
+                return f"{table.keyspace}.{table.name}: the ring has a view of that name"
             if known is not None:
                 difference = _difference(known, table) or _type_difference(there, keyspace)
                 if difference:

@@ -27,6 +27,7 @@ from anel.data.schema.schema_state import (
     TypeState,
     id_of,
 )
+from anel.data.schema.views import VIEW, unpack
 
 INDEX_ID_SIZE = 8
 _ROW_EXPIRY = {("redis", "data"): KEY_EXPIRY}  # Tables that doors bring with them.
@@ -79,7 +80,7 @@ def _table(keyspace: str, name: str, state: TableState, id_: bytes) -> Table:
         for column, known in sorted(state.columns.items())
         if known.dropped is not None and column not in keys
     }
-    return Table(
+    table = Table(
         id=id_,
         keyspace=keyspace,
         name=name,
@@ -91,6 +92,7 @@ def _table(keyspace: str, name: str, state: TableState, id_: bytes) -> Table:
         row_expiry=_ROW_EXPIRY.get((keyspace, name)),
         indexes=tuple(_indexes(id_, state, columns)),
     )
+    return unpack(table, state)
 
 
 def _indexes(table: bytes, state: TableState, columns: Sequence[Column]) -> Iterator[Index]:
@@ -100,7 +102,7 @@ def _indexes(table: bytes, state: TableState, columns: Sequence[Column]) -> Iter
         if known.creation is None:
             continue
         stamp, made = known.creation
-        if made.column in names:
+        if made.column in names or name.startswith(VIEW):
             # On disk since the first index: never change. Two made at once under one name are
             # two indexes, of which one is forgotten.
             identity = b"%b%d\0%b\0%b" % (table, stamp.at, stamp.node, name.encode())

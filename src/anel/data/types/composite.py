@@ -282,6 +282,9 @@ class VectorType(CqlType):
         self.name = f"vector<{element.name}, {dimension}>"
         self.java_class = f"{MARSHAL}VectorType({element.java_class} , {dimension})"
         self.size = _vector_size(element)
+        self._is_of_floats = (
+            element.name == "float"
+        )  # Any four bytes are one; embeddings are long.
 
     def pack(self, components: Sequence[bytes]) -> bytes:
         """Write components, as many as the dimension says."""
@@ -309,6 +312,8 @@ class VectorType(CqlType):
         """Accept just as many components as the dimension says, each of its type."""
         if not value:
             raise InvalidRequest("Invalid empty vector value")
+        if self._is_of_floats and len(value) == self.size * self.dimension:
+            return
         at = 0
         for _ in range(self.dimension):
             try:
@@ -326,6 +331,8 @@ class VectorType(CqlType):
 
     def canonical(self, value: bytes) -> bytes:
         """Make each component canonical."""
+        if self._is_of_floats:
+            return value
         return self.pack([self.element.canonical(one) for one in self.unpack(value)])
 
     def sort_key(self, value: bytes) -> bytes:

@@ -9,7 +9,9 @@ from typing import NamedTuple, Protocol
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.schema import Table
 from anel.derived.index_search import Lookup
+from anel.derived.sorted_index import SortedPage, SortedRange
 from anel.derived.table_size import TableSize
+from anel.derived.vectors import Neighbours, VectorQuery
 from anel.doors.kit.backend import Backend, Page
 from anel.doors.kit.backend import Table as DoorTable
 from anel.env import Address, Callback, NodeId
@@ -128,6 +130,29 @@ class CqlBackend(Backend, Protocol):
 
     def summaries(self) -> list[SummaryFacts]:
         """List this node's summaries."""
+
+    def read_view(
+        self,
+        table: Table,
+        index: bytes,
+        wanted: SortedRange,
+        level: ConsistencyLevel,
+        done: Callable[[SortedPage | AnelError], None],
+    ) -> None:
+        """Read a page of a table's rows in the order of a view, merged from `level` replicas.
+
+        A row may be empty, or belong elsewhere in the view by now: the caller checks each.
+        """
+
+    def find_nearest(
+        self,
+        table: Table,
+        index: bytes,
+        query: VectorQuery,
+        level: ConsistencyLevel,
+        done: Callable[[Neighbours | AnelError], None],
+    ) -> None:
+        """Ask the vector indexes of `level` replicas of each range. A key may come several times."""
 
     def size_of(self, table: Table) -> TableSize:
         """Estimate what this node holds of a table."""

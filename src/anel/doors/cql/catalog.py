@@ -5,6 +5,7 @@ from typing import Protocol
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.dynamodb_rows import is_dynamodb_table
+from anel.data.schema.keyspace import View
 from anel.data.schema.table_shape import TableShape, shape_of
 from anel.doors.cql.backend import CqlBackend, RowSource
 from anel.doors.cql.dynamodb_data import without_bookkeeping
@@ -94,7 +95,7 @@ class Catalog:
         self._shapes.clear()
 
     def shape(self, keyspace: str, name: str) -> TableShape:
-        """Return a table as statements need it; system tables too.
+        """Return a table as statements need it; views and system tables too.
 
         Raises:
             InvalidRequest: There is no such keyspace or table (0x2200, as Cassandra words it).
@@ -103,6 +104,8 @@ class Catalog:
         if of_system is not None:
             return of_system
         table = self.backend.schema.table(keyspace, name)
+        if table is None and (view := self.view(keyspace, name)) is not None:
+            table = view.table
         if table is None:
             if self.backend.schema.keyspace(keyspace) is None:
                 raise InvalidRequest(f"keyspace {keyspace} does not exist")
@@ -113,6 +116,11 @@ class Catalog:
             assert types is not None
             shape = self._shapes[table.id] = shape_of(table, types.type)
         return shape
+
+    def view(self, keyspace: str, name: str) -> View | None:
+        """Return the materialized view of a name, if there is one."""
+        known = self.backend.schema.keyspace(keyspace)
+        return None if known is None else known.view(name)
 
     def source(self, shape: TableShape, level: ConsistencyLevel | None = None) -> RowSource:
         """Return what serves reads of a table: the ring, or a system table.

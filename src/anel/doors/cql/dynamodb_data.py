@@ -21,6 +21,7 @@ _CHANGES_A_TABLE = (
     syntax.AlterTable,
     syntax.DropTable,
     syntax.CreateIndex,
+    syntax.CreateView,
 )
 
 

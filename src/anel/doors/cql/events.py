@@ -106,8 +106,7 @@ def _is_altered(before: Keyspace, after: Keyspace) -> bool:
 
 
 def _within(before: Keyspace, after: Keyspace) -> Iterator[SchemaChange]:
-    old_tables = {table.name: _told(table) for table in before.tables}
-    new_tables = {table.name: _told(table) for table in after.tables}
+    old_tables, new_tables = _tables_and_views(before), _tables_and_views(after)
     keyspace = after.name
     for name, table in list(old_tables.items()):
         if name not in new_tables or table.id != new_tables[name].id:
@@ -134,6 +133,9 @@ def _types(before: Keyspace, after: Keyspace) -> Iterator[SchemaChange]:
             yield SchemaChange("UPDATED", "TYPE", after.name, name)
 
 
-def _told(table: Table) -> Table:
-    """Return what clients know of a table: not when it was emptied."""
-    return msgspec.structs.replace(table, truncated_at=0) if table.truncated_at else table
+def _tables_and_views(keyspace: Keyspace) -> dict[str, Table]:
+    """Return what clients know of each, by name: not when it was emptied."""
+    tables = (*keyspace.tables, *(view.table for view in keyspace.views))
+    return {
+        each.name: msgspec.structs.replace(each, truncated_at=0, views=()) for each in tables
+    }

@@ -96,8 +96,6 @@ class Statement:
         self.weight = weight_of(text)
         self.tree = tree
         self.is_used = True
-        self.needs: tuple[Need, ...] | None = None
-        self.allowed_to: Principal | None = None
         self.allowed_at = 0
         self.answer_size = CQL_ANSWER_BYTES_GUESSED
         self.take(plan, epoch)
@@ -113,6 +111,10 @@ class Statement:
         """Take the plan that the schema of an epoch gives."""
         self.plan = plan
         self.epoch = epoch
+        self.needs: tuple[Need, ...] | None = (
+            None  # A name may stand for another table's view now.
+        )
+        self.allowed_to: Principal | None = None
         self.markers = Metadata(plan.markers) if plan.markers else _NO_MARKERS
         self.marker_count = len(plan.markers)
         columns = plan.result_columns

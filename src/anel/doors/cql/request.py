@@ -418,7 +418,7 @@ class Request(Call):
         if statement.allowed_to is principal and statement.allowed_at == version:
             return
         if statement.needs is None:
-            statement.needs = needs(statement.tree, statement.keyspace)
+            statement.needs = needs(statement.tree, statement.keyspace, self.session.door)
         check(principal, statement.needs)
         statement.allowed_to, statement.allowed_at = principal, version
 

@@ -2,6 +2,7 @@
 
     SELECT                       SELECT on the table
     INSERT, UPDATE, DELETE       MODIFY; with IF also SELECT, for the answer tells what is there
+    all about a view             SELECT or ALTER on its table
     TRUNCATE                     MODIFY
     CREATE, ALTER, DROP          these, on what holds the thing, or on the thing
     USE, DESCRIBE, PREPARE       a login alone
@@ -15,6 +16,7 @@ Source: Apache Cassandra 5.0, whose rules and words these are.
 from typing import Final, TypeAlias
 
 from anel.doors.cql.call import SchemaChange
+from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar import syntax
 from anel.errors import NotAuthorised
 from anel.security.permissions import (
@@ -48,16 +50,21 @@ _OPEN_TABLES: Final = frozenset(
 )
 
 
-def needs(tree: syntax.Statement, keyspace: str | None) -> tuple[Need, ...]:
+def needs(tree: syntax.Statement, keyspace: str | None, catalog: Catalog) -> tuple[Need, ...]:
     """Return the permissions that a statement needs.
 
     Args:
         tree: The statement.
         keyspace: For names without one.
+        catalog: Knows the tables of views.
     """
     match tree:
+        case syntax.CreateView(view, base):
+            return ((Permission.ALTER, table_path(view.keyspace or keyspace or "", base.name)),)
+        case syntax.AlterView() | syntax.DropView():
+            return ((Permission.ALTER, _table_or_base(tree.view, keyspace, catalog)),)
         case syntax.Select():
-            table = _table(tree.table, keyspace)
+            table = _table_or_base(tree.table, keyspace, catalog)
             is_open = (tree.table.keyspace or keyspace) in _OPEN_KEYSPACES
             return () if is_open or table in _OPEN_TABLES else ((Permission.SELECT, table),)
         case syntax.Insert() | syntax.Update() | syntax.Delete():
@@ -65,7 +72,7 @@ def needs(tree: syntax.Statement, keyspace: str | None) -> tuple[Need, ...]:
             reads = _is_conditional(tree)
             return ((Permission.MODIFY, table), *([(Permission.SELECT, table)] * reads))
         case syntax.Batch():
-            found = [need for one in tree.statements for need in needs(one, keyspace)]
+            found = [need for one in tree.statements for need in needs(one, keyspace, catalog)]
             return tuple(dict.fromkeys(found))
         case syntax.Truncate():
             return ((Permission.MODIFY, _table(tree.table, keyspace)),)
@@ -125,6 +132,11 @@ def resource_of(change: SchemaChange) -> str | None:
 
 def _table(table: syntax.TableName, keyspace: str | None) -> str:
     return table_path(table.keyspace or keyspace or "", table.name)
+
+
+def _table_or_base(table: syntax.TableName, keyspace: str | None, catalog: Catalog) -> str:
+    view = catalog.view(table.keyspace or keyspace or "", table.name)
+    return _table(table if view is None else table._replace(name=view.table.base), keyspace)
 
 
 def _is_conditional(tree: syntax.Insert | syntax.Update | syntax.Delete) -> bool:

@@ -44,6 +44,13 @@ _EVERYWHERE = {  # Of serial tables.
 }
 
 
+def scan_level(table: Table, level: ConsistencyLevel) -> ConsistencyLevel:
+    """Return the level at which a read of many partitions runs."""
+    if table.is_serial:
+        level = _EVERYWHERE.get(level, level)
+    return _READS.get(level, level)
+
+
 class SerialRows:
     """Serves strong reads; see `RowSource`.
 

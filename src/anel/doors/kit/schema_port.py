@@ -48,6 +48,9 @@ class SchemaPort(Protocol):
         `change` is called again if another change is committed first.
         """
 
+    def change_if_upgraded(self, what: str, change: Change, done: Done) -> None:
+        """Do `change` once all nodes support CQL's views and masks, or else refuse it."""
+
     def create_keyspace(
         self,
         name: str,

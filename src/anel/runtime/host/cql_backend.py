@@ -33,6 +33,8 @@ class CqlNode(DoorBackend):
         self.cluster_name = cluster_name
         self.when_node_changed: list[Callable[[NodeFacts, str], None]] = []
         self.when_trace_came: list[Callable[[bytes], None]] = node.traces.when_came
+        self.read_view: Callable[..., None] = node.ring_wide_reads.read_view
+        self.find_nearest: Callable[..., None] = node.ring_wide_reads.find_nearest
         self.share_trace = node.traces.share
         self._joining = {peer.node: None for peer in self.peer_facts() if peer.cql is None}
         self._told = {facts.node: facts for facts in (self.self_facts(), *self.peer_facts())}

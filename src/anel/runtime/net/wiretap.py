@@ -44,6 +44,8 @@ _EXCHANGES: dict[int, tuple[str, str]] = {
     MessageType.READ_PAGE: ("Read a page", "Page"),
     MessageType.READ_INDEX: ("Read by an index", "Page"),
     MessageType.READ_SORTED: ("Read by a sorted index", "Page"),
+    MessageType.READ_VIEW: ("Read a view", "Page"),
+    MessageType.READ_NEAREST: ("Search a vector index", "Nearest rows"),
     MessageType.BATCH_STORE: ("Log the batch", "Ack"),
     MessageType.TRUNCATE: ("Truncate", "Reply"),
     MessageType.ROUTE_FIND: ("Chord lookup", "Reply"),

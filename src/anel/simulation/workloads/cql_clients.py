@@ -198,7 +198,13 @@ class CqlClients:
     # ------------------------------------------------------------------ reading
 
     def read(
-        self, machine: Machine, where: str, extent: "Extent", *, page_size: int = PAGE_ROWS
+        self,
+        machine: Machine,
+        where: str,
+        extent: "Extent",
+        *,
+        page_size: int = PAGE_ROWS,
+        then: Callable[[dict[str, str | None]], None] = lambda _: None,
     ) -> None:
         """Read rows, page after page; the history hears what was seen of their registers.
 
@@ -207,6 +213,7 @@ class CqlClients:
             where: The WHERE clause, or nothing.
             extent: What the clause covers.
             page_size: Rows asked for at once.
+            then: Called with what was seen, by register.
         """
         node = machine.node
         assert node is not None
@@ -231,6 +238,7 @@ class CqlClients:
                         machine.index,
                     )
                 )
+            then(seen)
 
         Reading(self, machine, where, extent, self._level, page_size, note).ask(None)
 
@@ -260,10 +268,12 @@ class Extent(NamedTuple):
     Attributes:
         rows: Every (p, c) there could be.
         partitions: Those covered whole, so that their static is seen absent as well.
+        table: storm.t, or a view of it.
     """
 
     rows: Sequence[tuple[int, int]]
     partitions: Sequence[int] = ()
+    table: str = "storm.t"
 
 
 class Reading:
@@ -281,7 +291,7 @@ class Reading:
     ) -> None:
         self._clients = clients
         self._machine = machine
-        self._text = f"SELECT * FROM storm.t {where}"
+        self._text = f"SELECT * FROM {extent.table} {where}"
         self._extent = extent
         self._level = level
         self._page_size = page_size
@@ -325,7 +335,8 @@ class Reading:
         p, c = number(values["p"]), number(values["c"])
         assert p is not None
         # Pages of one partition are read at different times: the last one counts.
-        self._seen[f"{p}/s"] = text(values["s"])
+        if "s" in values:
+            self._seen[f"{p}/s"] = text(values["s"])
         if c is None:
             return
         if (p, c) in self._rows:

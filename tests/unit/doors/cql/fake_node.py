@@ -51,7 +51,7 @@ class FakeNode:
     def write(self, *_: object, **__: object) -> None:
         raise NotImplementedError
 
-    read_row = read_page = truncate = batch = write
+    read_row = read_page = read_view = find_nearest = truncate = batch = write
 
     def now(self) -> int:
         self.time_us += 1

@@ -35,6 +35,9 @@ class SchemaInMemory:
         present = self.known.get(keyspace)
         return None if present is None else present.table(name)
 
+    def change_if_upgraded(self, what: str, change: Change, done: Done) -> None:
+        self.change(what, change, done)
+
     def create_keyspace(
         self,
         name: str,

@@ -62,6 +62,11 @@ def find_function(
     )
 
 
+def is_function(name: str) -> bool:
+    """Return whether `find_function` knows a name."""
+    return name in _OVERLOADED or name in VECTORS or name in _RESOLVED
+
+
 def is_aggregate(name: str) -> bool:
     """Return whether a name is an aggregate's."""
     return name in AGGREGATES

@@ -8,6 +8,7 @@ from anel.doors.cql.grammar.options import TableOptions, options, table_options
 from anel.doors.cql.grammar.syntax import (
     AddColumns,
     AlterKeyspace,
+    AlterMask,
     AlterTable,
     AlterType,
     ColumnDefinition,
@@ -19,20 +20,18 @@ from anel.doors.cql.grammar.syntax import (
     DropKeyspace,
     DropTable,
     DropType,
+    FunctionCall,
     RenameColumns,
+    TableChange,
     TableName,
     Truncate,
     TypeName,
     Use,
     WithOptions,
 )
+from anel.doors.cql.grammar.terms import term
 from anel.doors.cql.grammar.type_names import type_name
-from anel.errors import InvalidRequest, NotSupported
-
-_MASKED = (
-    "masked columns are not supported yet (docs/reference/cql.md): select mask_inner(c, 1, null) "
-    "and its kin"
-)
+from anel.errors import InvalidRequest
 
 
 def use(cursor: Cursor) -> Use:
@@ -95,7 +94,7 @@ def create_table(cursor: Cursor) -> CreateTable:
         if cursor.accept_words("PRIMARY", "KEY"):
             if partition_key:
                 raise InvalidRequest("Multiple PRIMARY KEYs specified (exactly one required)")
-            partition_key, clustering_key = _primary_key(cursor)
+            partition_key, clustering_key = primary_key(cursor)
         elif cursor.word not in {",", ")"} or not columns:
             columns.append(_column(cursor, may_be_key=True))
         if not cursor.accept(","):
@@ -118,15 +117,25 @@ def _column(cursor: Cursor, *, may_be_key: bool = False) -> ColumnDefinition:
     name = cursor.name()
     type_ = type_name(cursor)
     is_static = cursor.accept("STATIC")
-    if cursor.word == "MASKED":
-        raise NotSupported(_MASKED)
+    mask = _mask(cursor) if cursor.word == "MASKED" else None
     is_key = may_be_key and cursor.accept("PRIMARY")
     if is_key:
         cursor.expect("KEY")
-    return ColumnDefinition(name, type_, is_static, is_key)
+    return ColumnDefinition(name, type_, is_static, is_key, mask)
 
 
-def _primary_key(cursor: Cursor) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def _mask(cursor: Cursor) -> FunctionCall:
+    cursor.expect("MASKED", "WITH")
+    if cursor.accept("DEFAULT"):
+        return FunctionCall("mask_default", ())
+    mask = term(cursor)
+    if not isinstance(mask, FunctionCall):
+        raise cursor.failure()
+    return mask
+
+
+def primary_key(cursor: Cursor) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Take what follows PRIMARY KEY."""
     cursor.expect("(")
     partition = cursor.names() if cursor.word == "(" else (cursor.name(),)
     clustering = []
@@ -144,7 +153,7 @@ def alter_table(cursor: Cursor) -> AlterTable:
     """
     if_exists = accept_if_exists(cursor)
     table = cursor.table_name()
-    change: AddColumns | DropColumns | RenameColumns | WithOptions | DropCompactStorage
+    change: TableChange
     if cursor.accept("ADD"):
         change = _added(cursor)
     elif cursor.accept("DROP"):
@@ -154,14 +163,15 @@ def alter_table(cursor: Cursor) -> AlterTable:
     elif cursor.accept("WITH"):
         change = WithOptions(options(cursor))
     elif cursor.accept("ALTER"):
-        accept_if_exists(cursor)
-        cursor.name()
+        if_column_exists = accept_if_exists(cursor)
+        column = cursor.name()
         if cursor.accept("TYPE"):
             type_name(cursor)
             raise InvalidRequest("Altering column types is no longer supported")
-        if cursor.word in {"MASKED", "DROP"}:
-            raise NotSupported(_MASKED)
-        raise cursor.failure()
+        if cursor.word not in {"MASKED", "DROP"}:
+            raise cursor.failure()
+        mask = None if cursor.accept_words("DROP", "MASKED") else _mask(cursor)
+        change = AlterMask(column, mask, if_column_exists)
     else:
         raise cursor.failure()
     return AlterTable(table, change, if_exists)

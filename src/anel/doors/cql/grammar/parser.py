@@ -12,7 +12,7 @@ Source: CQL 3.4.7, as Cassandra 5.0 accepts it.
 from collections.abc import Callable
 from typing import Final
 
-from anel.doors.cql.grammar import definitions, indexes, modifications, roles
+from anel.doors.cql.grammar import definitions, indexes, modifications, roles, views
 from anel.doors.cql.grammar.cursor import Cursor
 from anel.doors.cql.grammar.descriptions import describe
 from anel.doors.cql.grammar.lexer import END
@@ -47,6 +47,9 @@ _DEFINITIONS: Final[dict[tuple[str, str], Callable[[Cursor], Statement]]] = {
     ("CREATE", "INDEX"): indexes.create_index,
     ("CREATE", "CUSTOM"): indexes.create_custom_index,
     ("DROP", "INDEX"): indexes.drop_index,
+    ("CREATE", "MATERIALIZED"): views.create_view,
+    ("ALTER", "MATERIALIZED"): views.alter_view,
+    ("DROP", "MATERIALIZED"): views.drop_view,
     ("CREATE", "ROLE"): roles.create_role,
     ("CREATE", "USER"): roles.create_user,
     ("ALTER", "ROLE"): roles.alter_role,
@@ -58,7 +61,6 @@ _DEFINITIONS: Final[dict[tuple[str, str], Callable[[Cursor], Statement]]] = {
 _SYNONYMS: Final = {"SCHEMA": "KEYSPACE", "COLUMNFAMILY": "TABLE"}
 
 _UNBUILT: Final = {
-    "MATERIALIZED": "materialized views",
     "FUNCTION": "user-defined functions",
     "AGGREGATE": "user-defined aggregates",
     "TRIGGER": "triggers",
@@ -115,7 +117,7 @@ def _definition(cursor: Cursor) -> Statement:
 
 
 def _unbuilt(cursor: Cursor, what: str) -> Unbuilt:
-    cursor.at += 1 + (cursor.word == "MATERIALIZED" and cursor.follows("VIEW"))
+    cursor.at += 1
     is_drop = cursor.words[0] == "DROP"
     if_exists = is_drop and definitions.accept_if_exists(cursor)
     start = cursor.at

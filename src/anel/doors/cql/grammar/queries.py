@@ -17,7 +17,7 @@ def select(cursor: Cursor) -> Select:
     cursor.expect("SELECT")
     is_json = _accept_modifier(cursor, "JSON")
     is_distinct = _accept_modifier(cursor, "DISTINCT")
-    selections = None if cursor.accept("*") else _selections(cursor)
+    selected = selections(cursor)
     cursor.expect("FROM")
     table = cursor.table_name()
     relations = where(cursor) if cursor.accept("WHERE") else ()
@@ -40,7 +40,7 @@ def select(cursor: Cursor) -> Select:
         cursor.expect("FILTERING")
     return Select(
         table,
-        selections,
+        selected,
         is_distinct,
         is_json,
         relations,
@@ -60,7 +60,10 @@ def _accept_modifier(cursor: Cursor, word: str) -> bool:
     return True
 
 
-def _selections(cursor: Cursor) -> tuple[Selection, ...]:
+def selections(cursor: Cursor) -> tuple[Selection, ...] | None:
+    """Take a select clause; None for `*`."""
+    if cursor.accept("*"):
+        return None
     found = [_selection(cursor)]
     while cursor.accept(","):
         found.append(_selection(cursor))

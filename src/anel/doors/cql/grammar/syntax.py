@@ -383,12 +383,13 @@ class DropKeyspace(NamedTuple):
 
 
 class ColumnDefinition(NamedTuple):
-    """name type [STATIC] [PRIMARY KEY]."""
+    """name type [STATIC] [MASKED WITH mask] [PRIMARY KEY]."""
 
     name: str
     type: TypeName
     is_static: bool = False
     is_primary_key: bool = False
+    mask: FunctionCall | None = None
 
 
 class CreateTable(NamedTuple):
@@ -439,11 +440,24 @@ class DropCompactStorage(NamedTuple):
     """ALTER TABLE ... DROP COMPACT STORAGE."""
 
 
+class AlterMask(NamedTuple):
+    """ALTER TABLE ... ALTER [IF EXISTS] column MASKED WITH mask, or DROP MASKED for None."""
+
+    column: str
+    mask: FunctionCall | None
+    if_exists: bool = False
+
+
+TableChange: TypeAlias = (
+    AddColumns | DropColumns | RenameColumns | WithOptions | DropCompactStorage | AlterMask
+)
+
+
 class AlterTable(NamedTuple):
     """ALTER TABLE [IF EXISTS]."""
 
     table: TableName
-    change: AddColumns | DropColumns | RenameColumns | WithOptions | DropCompactStorage
+    change: TableChange
     if_exists: bool = False
 
 
@@ -451,6 +465,35 @@ class DropTable(NamedTuple):
     """DROP TABLE."""
 
     table: TableName
+    if_exists: bool = False
+
+
+class CreateView(NamedTuple):
+    """CREATE MATERIALIZED VIEW; the fields are as in `Select` and `CreateTable`."""
+
+    view: TableName
+    table: TableName
+    selections: tuple[Selection, ...] | None
+    where: tuple[Relation, ...]
+    partition_key: tuple[str, ...]
+    clustering_key: tuple[str, ...]
+    clustering_order: tuple[tuple[str, bool], ...] = ()
+    options: tuple[tuple[str, Option], ...] = ()
+    if_not_exists: bool = False
+
+
+class AlterView(NamedTuple):
+    """ALTER MATERIALIZED VIEW."""
+
+    view: TableName
+    options: tuple[tuple[str, Option], ...]
+    if_exists: bool = False
+
+
+class DropView(NamedTuple):
+    """DROP MATERIALIZED VIEW."""
+
+    view: TableName
     if_exists: bool = False
 
 
@@ -587,7 +630,7 @@ class Describe(NamedTuple):
 class Unbuilt(NamedTuple):
     """A statement that CQL has and Anel does not have yet.
 
-    what: In people's words, plural: `secondary indexes`, `materialized views`.
+    what: In people's words, plural: `triggers`, `user-defined functions`.
     dropped: The name, as written, that a DROP is about.
     """
 
@@ -598,7 +641,7 @@ class Unbuilt(NamedTuple):
 
 _OfKeyspaces: TypeAlias = CreateKeyspace | AlterKeyspace | DropKeyspace | Use
 _OfTables: TypeAlias = CreateTable | AlterTable | DropTable | Truncate
-_OfIndexes: TypeAlias = CreateIndex | DropIndex
+_OfIndexes: TypeAlias = CreateIndex | DropIndex | CreateView | AlterView | DropView
 _OfTypes: TypeAlias = CreateType | AlterType | DropType
 OfRoles: TypeAlias = (
     CreateRole | AlterRole | DropRole | GrantRole | Grant | ListRoles | ListPermissions

@@ -15,13 +15,11 @@ from anel.doors.cql.system.describe import plan_describe
 from anel.errors import InvalidRequest, NotSupported
 
 _INSTEAD = {
-    "materialized views": "write a table for each query, together in one batch",
     "user-defined functions": "compute in the application",
     "user-defined aggregates": "aggregate in the application",
     "triggers": "act in the application that writes",
 }
 _ONE = {
-    "materialized views": "Materialized view",
     "user-defined functions": "Function",
     "user-defined aggregates": "Aggregate",
     "triggers": "Trigger",

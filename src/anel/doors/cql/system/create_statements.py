@@ -15,7 +15,16 @@ Source: what Cassandra 5.0 answers to DESCRIBE; scripts take these texts apart.
 import re
 from collections.abc import Iterator, Sequence
 
-from anel.data.schema.keyspace import Index, Keyspace, Table, UserType, names_in, quoted
+from anel.data.schema.keyspace import (
+    Index,
+    Keyspace,
+    Mask,
+    Table,
+    UserType,
+    View,
+    names_in,
+    quoted,
+)
 from anel.data.schema.schema_state import Column, OptionValue
 from anel.data.schema.table_shape import order_of
 from anel.data.types.identity import uuid_text
@@ -101,16 +110,52 @@ def table_statement(table: Table, *, is_internals: bool = False) -> str:
     if table.is_compact:
         properties.append("COMPACT STORAGE")
     properties += _order(table)
-    properties += [
-        f"{option} = {_extensions(value) if option == 'extensions' else _literal(value)}"
-        for option, value in options_of(table).items()
-    ]
+    properties += _options(options_of(table))
     statement = (
         f"CREATE TABLE {name} (\n{_columns(table, gone)}\n) WITH "
         + "\n    AND ".join(properties)
         + ";"
     )
     return "\n".join([statement, *_drops(name, table, gone)])
+
+
+def view_statement(view: View, *, is_internals: bool = False) -> str:
+    """Write CREATE MATERIALIZED VIEW."""
+    table = view.table
+    keyspace = name_of(table.keyspace)
+    keys = [column for column in table.columns if column.kind != "regular"]
+    columns = [*keys, *sorted(table.columns[len(keys) :], key=_place)]
+    selected = (
+        "*" if view.has_all_columns else ", ".join(name_of(each.name) for each in columns)
+    )
+    options = options_of(table)
+    del options["default_time_to_live"]
+    properties = [f"ID = {uuid_text(table.id)}"] if is_internals else []
+    return (
+        f"CREATE MATERIALIZED VIEW {keyspace}.{name_of(table.name)} AS\n"
+        f"    SELECT {selected}\n"
+        f"    FROM {keyspace}.{name_of(table.base)}\n"
+        f"    WHERE {where_clause(view)}\n"
+        f"    {_primary_key(table)}\n"
+        " WITH " + "\n    AND ".join([*properties, *_order(table), *_options(options)]) + ";"
+    )
+
+
+def where_clause(view: View) -> str:
+    """Write a view's conditions."""
+    relations = []
+    for condition in view.where:
+        names = ", ".join(map(name_of, condition.columns))
+        left = f"({names})" if len(condition.columns) > 1 else names
+        relations.append(f"{left} {condition.operator} {condition.text}".rstrip())
+    return " AND ".join(relations)
+
+
+def _options(options: dict[str, OptionValue]) -> list[str]:
+    return [
+        f"{option} = {_extensions(value) if option == 'extensions' else _literal(value)}"
+        for option, value in options.items()
+    ]
 
 
 def index_target(table: Table, index: Index) -> str:
@@ -143,21 +188,32 @@ def _columns(table: Table, gone: Sequence[Column]) -> str:
     rest = [c for c in table.columns if c not in keys and c.name not in names_gone]
     lines = []
     for column in [*keys, *sorted(rest, key=_place), *gone]:
-        line = f"    {_column(column)}"
+        line = (
+            f"    {_column(column, None if column in gone else table.masks.get(column.name))}"
+        )
         if is_simple and column.kind == "partition":
             line += " PRIMARY KEY"
         lines.append(line)
     if not is_simple:
-        names = ", ".join(name_of(name) for name in partition)
-        whole = f"({names})" if len(partition) > 1 else names
-        key = ", ".join([whole, *(name_of(name) for name in clustering)])
-        lines.append(f"    PRIMARY KEY ({key})")
+        lines.append(f"    {_primary_key(table)}")
     return ",\n".join(lines)
 
 
-def _column(column: Column) -> str:
+def _primary_key(table: Table) -> str:
+    partition = [name_of(c.name) for c in table.columns if c.kind == "partition"]
+    clustering = [name_of(c.name) for c in table.columns if c.kind == "clustering"]
+    whole = f"({', '.join(partition)})" if len(partition) > 1 else partition[0]
+    return f"PRIMARY KEY ({', '.join([whole, *clustering])})"
+
+
+def _column(column: Column, mask: Mask | None) -> str:
     written = f"{name_of(column.name)} {column.type}"
-    return f"{written} static" if column.kind == "static" else written
+    if column.kind == "static":
+        written += " static"
+    if mask is not None:
+        arguments = ", ".join(argument.literal for argument in mask.arguments)
+        written += f" MASKED WITH system.{mask.function}({arguments})"
+    return written
 
 
 def _place(column: Column) -> tuple[bool, bool, bytes]:
@@ -194,7 +250,7 @@ def _drops(name: str, table: Table, gone: Sequence[Column]) -> Iterator[str]:
         yield (f"ALTER TABLE {name} DROP {name_of(column.name)} USING TIMESTAMP {dropped_at};")
         again = table.column(column.name)
         if again is not None:
-            yield f"ALTER TABLE {name} ADD {_column(again)};"
+            yield f"ALTER TABLE {name} ADD {_column(again, table.masks.get(again.name))};"
 
 
 def _extensions(value: OptionValue) -> str:

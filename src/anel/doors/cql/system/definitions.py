@@ -2,7 +2,7 @@
 
 They are written as CQL and read by the door's own parser. Columns and types are those of
 Cassandra 5.0, for drivers take them for granted; tables about what Anel has not (repairs
-by hand, views) are there and empty. Those of `anel_views` are Anel's own. Tables of
+by hand, triggers) are there and empty. Those of `anel_views` are Anel's own. Tables of
 `system` named schema_... are those of Cassandra 2, which old programs still read.
 
     VIRTUAL   like Cassandra's virtual keyspaces: `system_virtual_schema` tells of them, not

@@ -14,7 +14,7 @@ from struct import Struct
 from typing import Final, NamedTuple, TypeVar
 
 from anel.coordinator.fault import guarded
-from anel.data.schema.keyspace import Index, Keyspace, Table, UserType
+from anel.data.schema.keyspace import Index, Keyspace, Table, UserType, View
 from anel.data.schema.schema import OWNERS
 from anel.data.types.cql_type import Json
 from anel.data.types.parse import parse_type
@@ -28,6 +28,7 @@ from anel.doors.cql.system.create_statements import (
     table_statement,
     type_statement,
     types_in_order,
+    view_statement,
 )
 from anel.doors.cql.system.node_rows import PARTITIONER, SNITCH, joined
 from anel.doors.cql.system.system_table import system_keyspaces
@@ -280,7 +281,7 @@ def _listed(what: str, catalog: Catalog, in_use: str | None) -> Iterable[Element
 def _named(
     name: TableName, catalog: Catalog, in_use: str | None, *, is_internals: bool
 ) -> Iterable[Element]:
-    """Find whatever has a name: a keyspace, a table or an index."""
+    """Find whatever has a name: a keyspace, a table, an index or a view."""
     within = name.keyspace
     if within is None:
         if any(keyspace.name == name.name for keyspace in _all_keyspaces(catalog)):
@@ -292,6 +293,8 @@ def _named(
     if table is not None:
         return _table_elements(table, is_internals=is_internals)
     found = _index_elements(keyspace, name.name)
+    if view := keyspace.view(name.name):
+        found = found or [_view_element(view, is_internals=is_internals)]
     if not found:
         raise InvalidRequest(f"'{name.name}' not found in keyspace '{within}'")
     return found
@@ -308,6 +311,10 @@ def _one(
         found = _index_elements(keyspace, name.name)
         if found:
             return found
+    elif what == "view":
+        view = keyspace.view(name.name)
+        if view is not None:
+            return [_view_element(view, is_internals=is_internals)]
     elif what == "type":
         type_ = keyspace.type(name.name)
         if type_ is not None:
@@ -331,10 +338,17 @@ def _table_element(table: Table, *, is_internals: bool = False) -> Element:
 
 
 def _table_elements(table: Table, *, is_internals: bool) -> Iterator[Element]:
-    """Yield a table and its indexes."""
+    """Yield a table, its indexes and its views."""
     yield _table_element(table, is_internals=is_internals)
     for index in _by_name(table.indexes):
         yield _index_element(table, index)
+    for view in sorted(table.views, key=lambda view: view.table.name.lower()):
+        yield _view_element(view, is_internals=is_internals)
+
+
+def _view_element(view: View, *, is_internals: bool) -> Element:
+    statement = partial(view_statement, view, is_internals=is_internals)
+    return Element(view.table.keyspace, "materialized_view", view.table.name, statement)
 
 
 def _index_element(table: Table, index: Index) -> Element:

@@ -8,6 +8,7 @@ import ipaddress
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, TypeAlias
 
+from anel.data.schema.keyspace import Index
 from anel.data.types.cql_type import Json
 from anel.data.types.identity import uuid_text
 from anel.doors.cql.backend import NodeFacts
@@ -196,6 +197,28 @@ def index_rows(catalog: Catalog) -> Iterator[Row]:
             for index in table.indexes:
                 if backend.is_built(table, index):
                     yield {"table_name": keyspace.name, "index_name": index.name}
+
+
+def built_view_rows(catalog: Catalog) -> Iterator[Row]:
+    """List the views that this node has built."""
+    for row in view_status_rows(catalog):
+        if row["status"] == "SUCCESS":
+            yield {**row, "status_replicated": True}
+
+
+def view_status_rows(catalog: Catalog) -> Iterator[Row]:
+    """Return how far this node is with each view."""
+    backend = catalog.backend
+    for keyspace in backend.schema.keyspaces():
+        for table in keyspace.tables:
+            for view in table.views:
+                is_built = backend.is_built(table, Index(view.index_id, view.table.name, ""))
+                yield {
+                    "keyspace_name": keyspace.name,
+                    "view_name": view.table.name,
+                    "host_id": uuid_text(backend.self_facts().node),
+                    "status": "SUCCESS" if is_built else "STARTED",
+                }
 
 
 def summary_rows(catalog: Catalog) -> Iterator[Row]:

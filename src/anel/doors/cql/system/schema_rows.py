@@ -15,7 +15,7 @@ from anel.data.schema.schema_state import OptionValue
 from anel.data.types.cql_type import Json
 from anel.data.types.identity import uuid_text
 from anel.doors.cql.compact_storage import flags_of, stored_columns
-from anel.doors.cql.system.create_statements import index_target
+from anel.doors.cql.system.create_statements import index_target, where_clause
 from anel.doors.cql.system.definitions import LOCAL, VIRTUAL
 from anel.doors.cql.system.source import Chunk
 from anel.doors.cql.system.system_table import Record, Row, SystemTable, system_keyspaces
@@ -157,6 +157,35 @@ def table_rows(table: Table) -> Iterator[Row]:
         "flags": [*flags_of(table)],
         "id": uuid_text(table.id),
     }
+
+
+def view_rows(keyspace: Keyspace) -> Iterator[Row]:
+    """Return the rows of a keyspace's materialized views."""
+    for view in keyspace.views:
+        (as_table,) = table_rows(view.table)
+        yield {
+            **as_table,
+            "view_name": view.table.name,
+            "base_table_id": uuid_text(view.base_id),
+            "base_table_name": view.table.base,
+            "include_all_columns": view.has_all_columns,
+            "where_clause": where_clause(view),
+        }
+
+
+def mask_rows(table: Table) -> Iterator[Row]:
+    """Return the rows of a table's masked columns."""
+    for column, mask in table.masks.items():
+        yield {
+            "keyspace_name": table.keyspace,
+            "table_name": table.name,
+            "column_name": column,
+            "function_keyspace": "system",
+            "function_name": mask.function,
+            "function_argument_nulls": [each.value is None for each in mask.arguments],
+            "function_argument_types": [each.type for each in mask.arguments],
+            "function_argument_values": [each.text for each in mask.arguments],
+        }
 
 
 def virtual_table_rows(table: Table) -> Iterator[Row]:

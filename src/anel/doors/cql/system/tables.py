@@ -22,6 +22,8 @@ _OF_NODE: Final[dict[str, _RowsOfNode]] = {
     "system.peers": node_rows.peer_rows,
     "system.peers_v2": node_rows.peer_v2_rows,
     "system.IndexInfo": node_rows.index_rows,
+    "system.built_views": node_rows.built_view_rows,
+    "system_distributed.view_build_status": node_rows.view_status_rows,
     "system.prepared_statements": node_rows.prepared_rows,
     "system_views.settings": node_rows.setting_rows,
     "system_views.clients": node_rows.client_rows,
@@ -43,6 +45,7 @@ _IN_CHUNKS: Final[dict[str, _ChunksOfNode]] = {
 }
 _OF_KEYSPACES: Final[dict[str, RowsOf]] = {
     "system_schema.keyspaces": schema_rows.keyspace_rows,
+    "system_schema.views": schema_rows.view_rows,
     "system_schema.types": schema_rows.type_rows,
     "system_virtual_schema.keyspaces": schema_rows.virtual_keyspace_rows,
     "system.schema_keyspaces": schema_rows.old_keyspace_rows,
@@ -51,6 +54,7 @@ _OF_KEYSPACES: Final[dict[str, RowsOf]] = {
 _OF_TABLES: Final[dict[str, RowsOf]] = {
     "system_schema.tables": schema_rows.table_rows,
     "system_schema.columns": schema_rows.column_rows,
+    "system_schema.column_masks": schema_rows.mask_rows,
     "system_schema.indexes": schema_rows.index_rows,
     "system_schema.dropped_columns": schema_rows.dropped_rows,
     "system_virtual_schema.tables": schema_rows.virtual_table_rows,
@@ -58,6 +62,7 @@ _OF_TABLES: Final[dict[str, RowsOf]] = {
     "system.schema_columnfamilies": schema_rows.old_table_rows,
     "system.schema_columns": schema_rows.old_column_rows,
 }
+_OF_VIEWS_TOO: Final = ("system_schema.columns", "system_schema.column_masks")
 
 
 class SystemTables:
@@ -107,7 +112,7 @@ class SystemTables:
         if name in _OF_KEYSPACES:
             return SchemaChunks(target, keyspaces, self._digest, _OF_KEYSPACES[name])
         if name in _OF_TABLES:
-            tables = partial(_tables_of, keyspaces)
+            tables = partial(_tables_of, keyspaces, with_views=name in _OF_VIEWS_TOO)
             return SchemaChunks(target, tables, self._digest, _OF_TABLES[name])
         return list  # There is nothing of the kind here.
 
@@ -124,6 +129,8 @@ class SystemTables:
         return schema_rows.virtual_keyspaces()
 
 
-def _tables_of(keyspaces: Callable[[], list[Keyspace]]) -> Iterator[Table]:
+def _tables_of(keyspaces: Callable[[], list[Keyspace]], *, with_views: bool) -> Iterator[Table]:
     for keyspace in keyspaces():
         yield from keyspace.tables
+        if with_views:
+            yield from (view.table for view in keyspace.views)

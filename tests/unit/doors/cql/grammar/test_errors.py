@@ -185,9 +185,6 @@ def test_what_cassandra_gave_up_is_refused_in_its_words() -> None:
     "text",
     [
         "SELECT * FROM t WHERE expr(i, 'x')",
-        "CREATE TABLE t (a int MASKED WITH DEFAULT PRIMARY KEY)",
-        "ALTER TABLE t ALTER a DROP MASKED",
-        "ALTER TABLE t ALTER IF EXISTS a MASKED WITH DEFAULT",
     ],
 )
 def test_parts_that_are_not_built_say_so(text: str) -> None:

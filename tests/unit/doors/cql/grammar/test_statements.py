@@ -323,7 +323,6 @@ def test_indexes() -> None:
 @pytest.mark.parametrize(
     ("text", "what"),
     [
-        ("CREATE MATERIALIZED VIEW v AS SELECT * FROM t", "materialized views"),
         ("CREATE OR REPLACE FUNCTION f () CALLED ON NULL INPUT", "user-defined functions"),
         ("CREATE TRIGGER x ON t USING 'y'", "triggers"),
     ],
@@ -334,7 +333,7 @@ def test_what_is_not_built_is_named(text: str, what: str) -> None:
 
 def test_a_drop_of_what_is_not_built_names_it() -> None:
     check("DROP AGGREGATE k.f (int)", s.Unbuilt("user-defined aggregates", "k.f(int)"))
-    check("DROP MATERIALIZED VIEW IF EXISTS v", s.Unbuilt("materialized views", "v", True))
+    check("DROP FUNCTION IF EXISTS f", s.Unbuilt("user-defined functions", "f", True))
 
 
 def test_words_that_are_not_reserved_may_be_names() -> None:

@@ -19,6 +19,7 @@ from anel.doors.cql.statements.ddl.types import (
     plan_create_type,
     plan_drop_type,
 )
+from anel.doors.cql.statements.ddl.views import plan_change_view, plan_create_view
 from anel.errors import InvalidRequest
 from anel.security.permissions import OWN_KEYSPACES
 
@@ -33,6 +34,9 @@ Definition: TypeAlias = (
     | syntax.DropTable
     | syntax.CreateIndex
     | syntax.DropIndex
+    | syntax.CreateView
+    | syntax.AlterView
+    | syntax.DropView
     | syntax.CreateType
     | syntax.AlterType
     | syntax.DropType
@@ -73,6 +77,10 @@ def plan_definition(
             return plan_create_index(statement, catalog, keyspace)
         case syntax.DropIndex():
             return plan_drop_index(statement, catalog, keyspace)
+        case syntax.CreateView():
+            return plan_create_view(statement, catalog, keyspace)
+        case syntax.AlterView() | syntax.DropView():
+            return plan_change_view(statement, catalog, keyspace)
         case syntax.CreateType():
             return plan_create_type(statement, catalog, keyspace)
         case syntax.AlterType():
@@ -106,6 +114,10 @@ def plan_truncate(
         shape = catalog.shape(keyspace, name)
         if catalog.system.source(shape) is not None:
             raise InvalidRequest(f"Truncation is not supported by table {keyspace}.{name}")
+        if shape.table.base:
+            raise InvalidRequest(
+                "Cannot TRUNCATE materialized view directly; must truncate base table instead"
+            )
         catalog.backend.truncate(shape.table, call.written)
 
     return SchemaPlan(keyspace, run)

@@ -10,13 +10,16 @@ from anel.data.schema.index_changes import default_name
 from anel.data.schema.keyspace import Table
 from anel.data.schema.schema_state import IndexDefinition, IndexPart
 from anel.data.schema.table_shape import ShapeColumn, TableShape
+from anel.data.types.composite import VectorType
 from anel.data.types.containers import ListType, MapType
 from anel.data.types.cql_type import CqlType
 from anel.derived.folding import fold_of
+from anel.derived.text_search import SASI, is_sasi
 from anel.doors.cql.call import VOID, Call, SchemaChange
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.rights import check
+from anel.doors.cql.statements.ddl.index_options import check_sasi, check_vector_index
 from anel.doors.cql.statements.ddl.schema_plan import (
     SchemaPlan,
     answer,
@@ -37,8 +40,7 @@ from anel.security.permissions import Permission, table_path
 
 CLASSIC = "legacy_local_table"
 SAI = "org.apache.cassandra.index.sai.StorageAttachedIndex"
-_SASI = "org.apache.cassandra.index.sasi.SASIIndex"
-_CLASSES = {"sai": SAI, "storageattachedindex": SAI, "sasiindex": _SASI}
+_CLASSES = {"sai": SAI, "storageattachedindex": SAI, "sasiindex": SASI}
 _ANALYSIS = ("case_sensitive", "normalize", "ascii")
 _OF_VECTORS = (
     "maximum_node_connections",
@@ -94,6 +96,8 @@ def plan_create_index(
         known = schema.keyspace(keyspace)
         if known is None:
             raise InvalidRequest(f"Keyspace '{keyspace}' doesn't exist")
+        if known.view(table) is not None:
+            raise InvalidRequest("Secondary indexes on materialized views aren't supported")
         if known.table(table) is None:
             raise InvalidRequest(f"Table '{table}' doesn't exist")
         if name and any(name == index.name for each in known.tables for index in each.indexes):
@@ -112,7 +116,10 @@ def plan_create_index(
             return
         if name and not is_word(name):
             raise InvalidSetting(f"Illegal index name {name}")
-        if class_name:
+        column = shape.columns[definition.column]
+        if is_sasi(class_name):
+            check_sasi(column, definition.options)
+        elif class_name:
             _check_sai(shape, definition)
         change = SchemaChange("UPDATED", "TABLE", keyspace, table)
         respond = answer(call, change, is_lenient=statement.if_not_exists)
@@ -122,7 +129,14 @@ def plan_create_index(
                 outcome = InvalidRequest(outcome.text)  # 0x2400 is for keyspaces and tables.
             respond(outcome)
 
-        schema.create_index(keyspace, table, name, definition, done=done)
+        if is_sasi(class_name) or (class_name and isinstance(column.type, VectorType)):
+            schema.change_if_upgraded(
+                f"create index on {keyspace}.{table}",
+                lambda schema, at: schema.create_index(keyspace, table, name, definition, at),
+                done,
+            )
+        else:
+            schema.create_index(keyspace, table, name, definition, done=done)
 
     return SchemaPlan(keyspace, run)
 
@@ -192,12 +206,7 @@ def _attributes(statement: syntax.CreateIndex) -> tuple[str, dict[str, str]]:
         if reserved in options:
             raise InvalidRequest(f"Cannot specify {reserved} as a CUSTOM option")
     known = _CLASSES.get(class_name.lower(), class_name)
-    if known == _SASI:
-        raise InvalidRequest(
-            "SASI indexes are not supported: use CREATE INDEX ... USING 'sai', which finds equal "
-            "values and ranges"
-        )
-    if known != SAI:
+    if known not in {SAI, SASI}:
         raise InvalidSetting(f"Unable to find custom indexer class '{class_name}'")
     return class_name, dict(options)
 
@@ -217,7 +226,7 @@ def _definition(
     if column is None:
         raise InvalidRequest(f"Column '{target.column}' doesn't exist")
     part = _part(column, shape, target.part)
-    if not fold_of(options) and not _may_fold(column, part):
+    if is_sai(class_name) and not fold_of(options) and not _may_fold(column, part):
         # Spring Data tells of every column that its texts are compared as they are.
         options = {name: value for name, value in options.items() if name not in _ANALYSIS}
     return IndexDefinition(column.name, part, class_name, options)
@@ -305,9 +314,14 @@ def _check_sai(shape: TableShape, definition: IndexDefinition) -> None:
             f"{column.name}"
         )
     found = _indexed_types(column.type, part)
+    if isinstance(column.type, VectorType):
+        if fold_of(options):
+            raise InvalidRequest(f"CQL type {column.type.name} cannot be analyzed.")
+        check_vector_index(column, options)
+        return
     for type_ in found:
-        if type_.name.startswith("vector<"):
-            raise NotSupported("vector search is not supported (docs/reference/cql.md)")
+        if isinstance(type_, VectorType):
+            raise NotSupported("vectors in collections cannot be indexed")
         if type_.name not in _SAI_TYPES and not type_.element_types:
             composite = "composite " if len(found) > 1 else ""
             raise InvalidRequest(f"Unsupported {composite}type for SAI: {type_.name}")

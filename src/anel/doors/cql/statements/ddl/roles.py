@@ -235,10 +235,10 @@ class RolePlan:
 
     def _has_table(self, keyspace: str, table: str) -> bool:
         try:
-            self._catalog.shape(keyspace, table)
+            shape = self._catalog.shape(keyspace, table)
         except InvalidRequest:
             return False
-        return True
+        return not shape.table.base  # A view has the permissions of its table.
 
     def _hash(
         self, password: str | None, call: Call, done: Callable[[tuple[str, ...]], None]

@@ -1,4 +1,4 @@
-"""ALTER TABLE: columns added, dropped and renamed, options changed.
+"""ALTER TABLE: columns added, dropped, renamed and masked, options changed.
 
 Source: CQL 3.4.7, "Data definition"; the texts of refusals as Cassandra 5.0 words them.
 """
@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from anel.data.schema.keyspace import COMPACT_STORAGE
 from anel.data.schema.schema import Column, Table
 from anel.data.types.composite import UserTypeType
-from anel.doors.cql.call import VOID, Call, SchemaChange
+from anel.doors.cql.call import VOID, Call, ColumnSpec, SchemaChange
 from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.ddl.schema_plan import (
@@ -25,6 +25,7 @@ from anel.doors.cql.statements.ddl.table_columns import (
     check_undeclared,
 )
 from anel.doors.cql.statements.ddl.table_options import ID, SERIAL, check_options
+from anel.doors.cql.statements.masks import define_mask, masks_of
 from anel.doors.cql.statements.type_names import type_named
 from anel.doors.kit.schema_port import Change
 from anel.errors import InvalidRequest, InvalidSetting
@@ -41,6 +42,10 @@ def plan_alter_table(
         table = catalog.backend.schema.table(keyspace, name)
         if table is not None:
             _Alteration(table, catalog, call).make(statement.change)
+        elif catalog.view(keyspace, name) is not None:
+            raise InvalidRequest(
+                "Cannot use ALTER TABLE on a materialized view; use ALTER MATERIALIZED VIEW instead"
+            )
         elif statement.if_exists:
             call.done(VOID)
         else:
@@ -58,14 +63,7 @@ class _Alteration:
         self._call = call
         self._done = answer(call, SchemaChange("UPDATED", "TABLE", table.keyspace, table.name))
 
-    def make(
-        self,
-        change: syntax.AddColumns
-        | syntax.DropColumns
-        | syntax.RenameColumns
-        | syntax.WithOptions
-        | syntax.DropCompactStorage,
-    ) -> None:
+    def make(self, change: syntax.TableChange) -> None:
         """Make a change, whatever it is."""
         match change:
             case syntax.AddColumns():
@@ -78,6 +76,8 @@ class _Alteration:
                 self._set(options)
             case syntax.DropCompactStorage():
                 self._drop_compact_storage()
+            case syntax.AlterMask():
+                self._mask(change)
 
     def _add(self, change: syntax.AddColumns) -> None:
         table = self._table
@@ -102,14 +102,40 @@ class _Alteration:
         if not columns:
             self._call.done(VOID)
             return
+        added = [each for each in change.columns if table.column(each.name) is None]
+        masks = masks_of(added, table.keyspace, table.name, self._catalog)
         self._change(
             "add columns",
-            lambda schema, at: schema.add_columns(table.keyspace, table.name, columns, at),
+            lambda schema, at: schema.add_columns(
+                table.keyspace, table.name, columns, at
+            ).set_masks(table.keyspace, table.name, masks, at),
+            has_masks=bool(masks),
         )
 
-    def _change(self, what: str, change: Change) -> None:
-        name = f"{self._table.keyspace}.{self._table.name}"
-        self._catalog.backend.schema.change(f"alter table {name}: {what}", change, self._done)
+    def _mask(self, change: syntax.AlterMask) -> None:
+        keyspace, table = self._table.keyspace, self._table.name
+        column = self._catalog.shape(keyspace, table).columns.get(change.column)
+        if column is None and change.if_exists:
+            self._call.done(VOID)
+            return
+        if column is None:
+            raise InvalidRequest(
+                f"Column with name '{change.column}' doesn't exist on table '{table}'"
+            )
+        spec = ColumnSpec(keyspace, table, column.name, column.type)
+        mask = None if change.mask is None else define_mask(change.mask, spec, self._catalog)
+        self._change(
+            "mask",
+            lambda schema, at: schema.set_masks(keyspace, table, {spec.name: mask}, at),
+            has_masks=mask is not None,
+        )
+
+    def _change(self, what: str, change: Change, *, has_masks: bool = False) -> None:
+        port = self._catalog.backend.schema
+        commit = port.change_if_upgraded if has_masks else port.change
+        commit(
+            f"alter table {self._table.keyspace}.{self._table.name}: {what}", change, self._done
+        )
 
     def _drop(self, change: syntax.DropColumns) -> None:
         table = self._table

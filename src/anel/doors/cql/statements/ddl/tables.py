@@ -4,7 +4,7 @@ Source: CQL 3.4.7, "Data definition"; the texts of refusals as Cassandra 5.0 wor
 """
 
 from anel.data.schema.keyspace import COMPACT_STORAGE
-from anel.data.schema.schema import Column, TableDefinition
+from anel.data.schema.schema import Column, Schema, Stamp, TableDefinition
 from anel.data.types.composite import UserTypeType
 from anel.data.types.cql_type import CqlType
 from anel.doors.cql.call import VOID, Call, SchemaChange
@@ -28,6 +28,7 @@ from anel.doors.cql.statements.ddl.table_columns import (
     holds_duration,
 )
 from anel.doors.cql.statements.ddl.table_options import ID, SERIAL, check_options
+from anel.doors.cql.statements.masks import masks_of
 from anel.doors.cql.statements.type_names import is_counter, type_named
 from anel.errors import AlreadyExists, InvalidRequest, InvalidSetting
 
@@ -56,6 +57,7 @@ def plan_create_table(
             )
         options = check_options(statement.options)
         columns = _Columns(statement, keyspace, catalog).checked()
+        masks = masks_of(statement.columns, keyspace, name, catalog)
         check_undeclared(options.get(UNDECLARED_OPTION), columns)
         check_counters(columns, options)
         if statement.is_compact:
@@ -64,11 +66,16 @@ def plan_create_table(
         check_programs(catalog, columns, is_serial=is_serial)
         _tell_of_id(statement.options, call)
         change = SchemaChange("CREATED", "TABLE", keyspace, name)
-        catalog.backend.schema.change(
+        definition = TableDefinition(columns, serial=is_serial, options=options)
+
+        def create(schema: Schema, at: Stamp) -> Schema:
+            schema = schema.create_table(keyspace, name, definition, at)
+            return schema.set_masks(keyspace, name, masks, at) if masks else schema
+
+        port = catalog.backend.schema
+        (port.change_if_upgraded if masks else port.change)(
             f"create table {keyspace}.{name}",
-            lambda schema, at: schema.create_table(
-                keyspace, name, TableDefinition(columns, serial=is_serial, options=options), at
-            ),
+            create,
             answer(call, change, is_lenient=statement.if_not_exists),
         )
 
@@ -83,6 +90,11 @@ def plan_drop_table(
 
     def run(call: Call) -> None:
         check_changeable(keyspace)
+        if catalog.view(keyspace, name) is not None:
+            raise InvalidRequest(
+                "Cannot use DROP TABLE on a materialized view. Please use DROP MATERIALIZED VIEW "
+                "instead."
+            )
         if catalog.backend.schema.table(keyspace, name) is None:
             if not statement.if_exists:
                 raise InvalidRequest(f"Table '{keyspace}.{name}' doesn't exist")

@@ -13,7 +13,7 @@ row has is told once; where there is nothing at all, only that it was not applie
 Source: Cassandra's `ModificationStatement.buildCasResultSet` and `CQL3CasRequest`.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 import msgspec
@@ -32,6 +32,7 @@ from anel.doors.cql.conditional.payload import (
     Status,
     Wanted,
 )
+from anel.doors.cql.statements.masks import check_restricted, masking, may_unmask
 from anel.doors.cql.statements.modify.conditions import Condition, Conditions
 from anel.doors.cql.statements.modify.program_run import Draft, ProgramRun
 from anel.doors.cql.statements.modify.write_execution import Part
@@ -52,11 +53,13 @@ class ConditionalProgram(NamedTuple):
         shape: The table.
         program: What was asked.
         columns: Of rows when it is not applied, after [applied].
+        masks: What hides the values of some of them from this client, by name.
     """
 
     shape: TableShape
     program: Program
     columns: tuple[ShapeColumn, ...]
+    masks: dict[str, Callable[[bytes | None], bytes | None]]
 
 
 def asked_of(run: ProgramRun, parts: Sequence[Part], *, is_batch: bool) -> ConditionalProgram:
@@ -78,6 +81,7 @@ def asked_of(run: ProgramRun, parts: Sequence[Part], *, is_batch: bool) -> Condi
     updates_statics = any(part.plan.updates_statics for part in parts)
     updates_regulars = any(part.plan.updates_regulars for part in parts)
     looked_at = list(checks.columns)
+    check_restricted(run.call.principal, shape.table, [column.name for column in looked_at])
     statics = [column for column in looked_at if column.kind == "static"]
     draft.suffixes.update(dict.fromkeys(checks.rows))
     if statics or (updates_statics and shape.statics):
@@ -95,7 +99,12 @@ def asked_of(run: ProgramRun, parts: Sequence[Part], *, is_batch: bool) -> Condi
     program = draft.program(payload)
     if not (draft.writes or draft.deletions):
         program = program._replace(writes=False)
-    return ConditionalProgram(shape, program, checks.told(shape, is_batch=is_batch))
+    masks = {
+        name: masking(mask, shape.columns[name].type, run.catalog.context)
+        for name, mask in shape.table.masks.items()
+        if not may_unmask(run.call.principal, shape.table)
+    }
+    return ConditionalProgram(shape, program, checks.told(shape, is_batch=is_batch), masks)
 
 
 class _Checks:
@@ -224,6 +233,9 @@ def told(asked: ConditionalProgram, answer: ProgramResult) -> Rows:
             for column in asked.columns
         ),
     )
+    for at, column in enumerate(asked.columns):
+        for values in found if column.name in asked.masks else ():
+            values[at] = asked.masks[column.name](values[at])
     content = b"".join(pack_values([_FALSE, *values]) for values in found)
     return Rows(columns, len(found), content)
 

@@ -20,6 +20,7 @@ from anel.doors.cql.statements.modify.conditions import Conditions
 from anel.doors.cql.statements.modify.modification import (
     Modification,
     check_conditional,
+    has_short_key,
     times_of,
     writable_shape,
 )
@@ -105,7 +106,7 @@ class Insert(Modification):
         self.is_static = bool(self.statics) and not self.regulars and not has_clustering
         self.updates_statics = bool(self.statics)
         self.updates_regulars = not self.is_static
-        if not self.is_static:
+        if not self.is_static and not has_short_key(catalog, shape, keys):
             check_given(shape.clustering, keys, "clustering keys")
         self.clustering = [
             keys[column.name] for column in shape.clustering if column.name in keys
@@ -118,7 +119,7 @@ class Insert(Modification):
 
     def plain(self) -> PlainWrite | None:
         """Return the short way, if it writes one row of plain cells."""
-        if self.statics:
+        if self.statics or len(self.clustering) < len(self.shape.clustering):
             return None
         return self.plain_row(
             self.partition, self.clustering, self.regulars, has_liveness=self._has_liveness

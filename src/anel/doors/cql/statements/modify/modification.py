@@ -10,11 +10,12 @@ Source: Cassandra's `ModificationStatement`.
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.table_shape import TableShape
 from anel.data.types.scalars import BIGINT, INT
+from anel.derived.vectors import similarity_of
 from anel.doors.cql.call import Call, ColumnSpec
 from anel.doors.cql.catalog import SERIAL_LEVELS, Catalog
 from anel.doors.cql.grammar import syntax
@@ -143,6 +144,7 @@ class Modification(ABC):
         if (
             self.is_program
             or not self.times.is_plain
+            or any(similarity_of(self.shape.table, each) for each in self.shape.table.indexes)
             or len(cells) < len(assignments)
             or not is_plain(self.shape, bounds, [column for column, _ in cells])
         ):
@@ -205,7 +207,27 @@ def writable_shape(
     """
     shape = catalog.shape(*full_name(table, keyspace))
     check_changeable(shape.keyspace)
+    if shape.table.base:
+        raise InvalidRequest("Cannot directly modify a materialized view")
     return shape
+
+
+def has_short_key(catalog: Catalog, shape: TableShape, given: Container[str]) -> bool:
+    """Return whether a write gives only the first clustering columns, as compact tables allow.
+
+    Raises:
+        InvalidRequest: It leaves a gap between them.
+    """
+    is_given = [column.name in given for column in shape.clustering]
+    if not shape.table.is_compact or all(is_given) or not any(is_given):
+        return False
+    gap = is_given.index(False)
+    if any(is_given[gap:]):
+        raise InvalidRequest(
+            f'PRIMARY KEY column "{shape.clustering[is_given.index(True, gap)].name}" cannot be '
+            f'restricted as preceding column "{shape.clustering[gap].name}" is not restricted'
+        )
+    return catalog.all_nodes_have_views()  # Earlier releases cannot read such a row.
 
 
 def times_of(

@@ -67,6 +67,7 @@ class PlainWrite:
         "_now",
         "_others",
         "_partition",
+        "_row_bytes_max",
         "_row_shape",
         "_row_size",
         "_shape",
@@ -92,6 +93,8 @@ class PlainWrite:
         self._write = catalog.backend.write
         self._shape = shape
         self._slow = slow
+        # A cell may be in the key of a view.
+        self._row_bytes_max = _KEY_BYTES_MAX if shape.table.views else ROW_BYTES_MAX
         # What a value is checked by, with its place among the values: those of the markers, then
         # those that are known.
         self._sized: list[tuple[int, int, CqlType]] = []
@@ -166,7 +169,7 @@ class PlainWrite:
         if (
             not key
             or len(key) + len(suffix) > _KEY_BYTES_MAX
-            or row_size > ROW_BYTES_MAX
+            or row_size > self._row_bytes_max
             or not TIMESTAMP_MIN <= timestamp <= issued + CQL_TIMESTAMP_AHEAD_US_MAX
         ):
             self._slow(call)

@@ -37,7 +37,7 @@ from anel.doors.cql.conditional.payload import (
 )
 from anel.doors.cql.redis_data import check_write, is_redis_data
 from anel.doors.cql.statements.modify.changes import check_key, check_size
-from anel.doors.cql.statements.modify.writing import Run, Writing
+from anel.doors.cql.statements.modify.writing import Run, Writing, check_indexed
 from anel.limits import PROGRAM_ROWS_MAX
 from anel.programs.program import Language, Program
 
@@ -190,6 +190,8 @@ class ProgramWriting(Writing):
             draft.suffixes[suffix] = (
                 None  # It may be older than its rounds, with any timestamp.
             )
+        if shape.table.indexes or shape.table.views:
+            check_indexed(shape.table, _entries(self._steps))
         if any(isinstance(step, _READING) for step in self._steps):
             draft.suffixes[suffix] = None
         write = Write(suffix, tuple(self._steps), self.ttl_s)

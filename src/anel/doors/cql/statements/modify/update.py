@@ -17,6 +17,7 @@ from anel.doors.cql.statements.modify.conditions import ConditionBinder, Conditi
 from anel.doors.cql.statements.modify.modification import (
     Modification,
     check_conditional,
+    has_short_key,
     times_of,
     writable_shape,
 )
@@ -124,7 +125,10 @@ class Update(ByWhere):
         if not is_about_rows:
             self._check_static("UPDATE")
         missing = where.missing_clustering()
-        if (self.regulars or is_about_rows) and missing:
+        is_short = conditions is None and has_short_key(
+            self.catalog, self.shape, where.restricted
+        )
+        if (self.regulars or is_about_rows) and missing and not is_short:
             raise InvalidRequest(f"Some clustering keys are missing: {', '.join(missing)}")
 
     def plain(self) -> PlainWrite | None:

@@ -45,6 +45,7 @@ class WhereKey:
         clustering: Those of the clustering key, in key order: each of = or IN covers the next
             columns; the last may be several that bound a range.
         is_whole: Every clustering column is given by = or IN: single rows are named.
+        restricted: The names of all columns in it.
         has_clustering: Some clustering column is restricted.
         has_in: By IN, of the partition key and of the clustering key.
     """
@@ -64,6 +65,7 @@ class WhereKey:
         }
         self.partition = self._partition(by_kind["partition"])
         self._check_keys(restrictions)
+        self.restricted = [column.name for one in restrictions for column in one.columns]
         self.has_clustering = bool(by_kind["clustering"])
         if statement == "UPDATE" and any(
             one.operator in _SLICES for one in by_kind["clustering"]
@@ -92,7 +94,7 @@ class WhereKey:
                     "The token function cannot be used in WHERE clauses for "
                     f"{statement} statements"
                 )
-            if one.is_containing:
+            if one.is_containing or one.operator == "LIKE":
                 raise InvalidRequest(f"Cannot use {statement} with {one.operator}")
 
     def _check_keys(self, restrictions: Sequence[Restriction]) -> None:

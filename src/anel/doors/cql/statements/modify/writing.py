@@ -14,7 +14,10 @@ from hashlib import blake2b
 
 from anel.data.mutation import Deletion
 from anel.data.row import BIAS, Entry, Kind
-from anel.data.schema.table_shape import ShapeColumn, TableShape
+from anel.data.schema.keyspace import Table
+from anel.data.schema.schema_state import KEY_KINDS
+from anel.data.schema.table_shape import ShapeColumn, TableShape, check_key_size
+from anel.derived.vectors import defect_of, similarity_of
 from anel.doors.cql.call import UNSET, Call
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.statements.modify.changes import Changes
@@ -27,7 +30,7 @@ from anel.doors.cql.statements.modify.list_places import (
 )
 from anel.doors.cql.statements.terms import Bound
 from anel.errors import InvalidRequest
-from anel.limits import CQL_TIMESTAMP_AHEAD_US_MAX, CQL_TTL_SECONDS_MAX
+from anel.limits import CQL_TIMESTAMP_AHEAD_US_MAX, CQL_TTL_SECONDS_MAX, PARTITION_KEY_BYTES_MAX
 
 TIMESTAMP_MIN = 1 - BIAS
 
@@ -273,6 +276,8 @@ class Writing:
         Raises:
             InvalidRequest: The row's key is too long, or its table has rules of its own.
         """
+        if shape.table.indexes or shape.table.views:
+            check_indexed(shape.table, self.entries)
         self.run.changes.write(shape.table, prefix, suffix, self.entries)
 
     def delete(self, shape: TableShape, prefix: bytes, suffix: bytes) -> None:
@@ -283,6 +288,26 @@ class Writing:
         """
         deletion = Deletion(self.timestamp, self.run.issued)
         self.run.changes.delete(shape.table, prefix, suffix, deletion)
+
+
+def check_indexed(table: Table, entries: Sequence[Entry]) -> None:
+    """Refuse cells that a view or a vector index of their table would have to leave out.
+
+    Raises:
+        InvalidRequest: One is too long for a key, or is a vector without a distance to others.
+    """
+    values = {entry.name: entry.value for entry in entries if entry.value}
+    for view in table.views:
+        for column in view.table.columns:
+            if column.kind in KEY_KINDS:
+                check_key_size(
+                    len(values.get(column.name.encode(), b"")), PARTITION_KEY_BYTES_MAX
+                )
+    for index in table.indexes:
+        vector = values.get(index.column.encode())
+        similarity = vector and similarity_of(table, index)
+        if vector and similarity and (defect := defect_of(vector, similarity)):
+            raise InvalidRequest(defect)
 
 
 class Times:

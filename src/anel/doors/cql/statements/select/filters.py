@@ -34,6 +34,9 @@ def make_filter(
         call: With the bound values.
         context: For functions.
     """
+    if restriction.analyzer is not None:
+        matches = restriction.analyzer.matcher(restriction.pattern(call, context))
+        return lambda view: (text := view.values[slots[0]]) is not None and matches(text)
     choices = restriction.choices(call, context)
     operator = restriction.operator
     if operator in {"CONTAINS", "CONTAINS KEY"}:

@@ -6,12 +6,15 @@ Source: Cassandra's `SecondaryIndexManager`, `CassandraIndex` and `StorageAttach
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
+from anel.data.clustering import encode_bytes
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Index
 from anel.data.schema.table_shape import TableShape, after
 from anel.derived.folding import folded
 from anel.derived.index_entries import VALUE_BYTES_MAX, cut
 from anel.derived.index_search import Lookup
+from anel.derived.text_search import Analyzer, analyzer_of, is_sasi
+from anel.derived.vectors import similarity_of
 from anel.doors.cql.backend import RowSource
 from anel.doors.cql.call import Call
 from anel.doors.cql.functions.context import Context
@@ -19,7 +22,7 @@ from anel.doors.cql.statements.ddl.indexes import is_sai
 from anel.doors.cql.statements.select.relations import Refusals, Restriction
 from anel.doors.kit.backend import Page
 from anel.doors.kit.backend import Table as DoorTable
-from anel.errors import AnelError
+from anel.errors import AnelError, InvalidRequest
 from anel.registry import index_class
 
 # Of storage-attached indexes: the types whose values are found by ranges too.
@@ -41,6 +44,7 @@ _ORDERED = frozenset(
     ]
 )
 _LAST = b"\xff" * (VALUE_BYTES_MAX + 1)  # Above every sort key of these types.
+_WILDCARDS = {"prefix": "<term>%", "suffix": "%<term>", "contains": "%<term>%"}
 _LOW = frozenset({">", ">=", "BETWEEN"})
 _HIGH = frozenset({"<", "<=", "BETWEEN"})
 
@@ -56,15 +60,38 @@ class IndexUse(NamedTuple):
         """Whether rows with different values are meant."""
         return self.restriction.operator in _LOW | _HIGH
 
-    def lookup(self, call: Call, context: Context) -> Lookup:
-        """Return what to look for to find one value.
+    @property
+    def analyzer(self) -> Analyzer | None:
+        return analyzer_of(self.through, self.restriction.columns[0].type)
+
+    def lookups(self, call: Call, context: Context) -> list[Lookup]:
+        """Return lookups of which any one finds the rows with a value, or those like a pattern.
 
         Raises:
-            InvalidRequest: A value is null.
+            InvalidRequest: A value is null, or the index cannot find such a pattern.
         """
+        analyzer = self.analyzer
+        if analyzer is None:
+            return [self._lookup(call, context)]
+        column = self.restriction.columns[0]
+        pattern = self.restriction.pattern(call, context)
+        if not analyzer.supports(pattern):
+            raise InvalidRequest(
+                f"{column.name} LIKE '{_WILDCARDS[pattern.kind]}' {pattern.text.decode()} is only "
+                "supported on properly indexed columns"
+            )
+        lookups = []
+        for term, is_prefix in analyzer.probes(pattern):
+            key = encode_bytes(term)
+            low = key[:-2][:VALUE_BYTES_MAX]
+            bounds = (low, after(low) or _LAST) if is_prefix else (cut(key), b"")
+            lookups.append(Lookup(self.through.id, *bounds, column.kind == "static"))
+        return lookups
+
+    def _lookup(self, call: Call, context: Context) -> Lookup:
         restriction = self.restriction
         column = restriction.columns[0]
-        type_ = folded(column.type, self.through.options)
+        type_ = folded(column.type, self.through)
         ((wanted,),) = restriction.choices(call, context)
         if restriction.element is not None:
             refusals = Refusals(column, "map key")
@@ -104,7 +131,7 @@ def lookups_of(uses: Sequence[IndexUse], call: Call, context: Context) -> list[L
     Raises:
         InvalidRequest: A value is null.
     """
-    lookups = [use.lookup(call, context) for use in uses if not use.is_range]
+    lookups = [each for use in uses if not use.is_range for each in use.lookups(call, context)]
     ranges: dict[bytes, list[IndexUse]] = {}
     for use in uses:
         if use.is_range:
@@ -119,27 +146,40 @@ def lookups_of(uses: Sequence[IndexUse], call: Call, context: Context) -> list[L
 
 def uses_of(shape: TableShape, restrictions: Sequence[Restriction]) -> list[IndexUse]:
     """List the indexes that can serve restrictions, in the order of these."""
-    return [
-        IndexUse(index, restriction)
-        for restriction in restrictions
+    indexes = [
+        index
         for index in shape.table.indexes
-        if index_class(index.class_name) is None and _serves(index, restriction)
+        if index_class(index.class_name) is None and not similarity_of(shape.table, index)
     ]
+    uses = []
+    for restriction in restrictions:
+        serving = [index for index in indexes if _serves(index, restriction)]
+        # A SASI index may match other rows than the others do, so it is never used beside one.
+        others = [index for index in serving if not is_sasi(index.class_name)]
+        uses += [IndexUse(index, restriction) for index in others or serving[:1]]
+    return uses
 
 
 def as_compared(uses: Sequence[IndexUse], restriction: Restriction) -> Restriction:
     """Return a restriction that compares texts as the index does that serves it."""
     for use in uses:
+        if use.restriction is restriction and use.analyzer is not None:
+            return restriction._replace(analyzer=use.analyzer)
         if use.restriction is restriction and use.through.options:
             (column,) = restriction.columns
-            type_ = folded(column.type, use.through.options)
+            type_ = folded(column.type, use.through)
             return restriction._replace(columns=(column._replace(type=type_),))
     return restriction
 
 
 def covers(uses: Sequence[IndexUse], restrictions: Sequence[Restriction]) -> bool:
     """Return whether one index, or all `sai` indexes together, serve every restriction."""
-    groups = [[use] for use in uses if not is_sai(use.through.class_name)]
+    groups = [[use] for use in uses if not use.through.class_name]
+    groups += [
+        [each for each in uses if each.through is use.through]
+        for use in uses
+        if use.through.class_name
+    ]
     groups.append([use for use in uses if is_sai(use.through.class_name)])
     return any(
         all(any(use.restriction is each for use in group) for each in restrictions)
@@ -153,8 +193,14 @@ def _serves(index: Index, restriction: Restriction) -> bool:
         return False
     if restriction.element is not None:
         return index.part == "entries" and restriction.operator == "="
+    if analyzer := analyzer_of(index, column.type):
+        return restriction.operator == "LIKE" or (
+            restriction.operator == "=" and not analyzer.delimiter
+        )
     if not column.type.is_multicell:
         is_ordered = column.type.name in _ORDERED and is_sai(index.class_name)
+        if is_sasi(index.class_name):
+            is_ordered = index.options.get("mode", "").upper() != "CONTAINS"
         return restriction.operator == "=" or (
             is_ordered and restriction.operator in _LOW | _HIGH
         )

@@ -13,7 +13,7 @@ from anel.doors.cql.statements.select.restrictions import Restrictions
 from anel.doors.cql.statements.select.row_sinks import RowView, SortKey
 from anel.doors.cql.statements.select.selectors import Slots
 from anel.doors.cql.statements.term_binder import unknown_column
-from anel.errors import InvalidRequest, NotSupported
+from anel.errors import InvalidRequest
 
 
 class Order(NamedTuple):
@@ -94,11 +94,6 @@ def _ordered_columns(
     ]
     left = iter(shape.clustering)
     for ordering in order_by:
-        if ordering.nearest_to is not None:
-            raise NotSupported(
-                "vector search (ANN OF) is not supported yet (docs/reference/cql.md): select "
-                "similarity_cosine(v, ?) and sort in the application"
-            )
         column = shape.columns.get(ordering.column)
         if column is None:
             raise unknown_column(ordering.column, shape.keyspace, shape.name)

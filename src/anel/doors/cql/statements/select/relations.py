@@ -14,6 +14,7 @@ from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.data.types.cql_type import CqlType
 from anel.data.types.parse import parse_type
 from anel.data.types.scalars import BIGINT, COUNTER
+from anel.derived.text_search import Analyzer, Pattern, analyzer_of, like_pattern
 from anel.doors.cql.call import UNSET, Call, ColumnSpec, Value
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.functions.context import Context
@@ -49,6 +50,7 @@ class Restriction(NamedTuple):
         element: The key of a map's entry that is compared; None: the column itself.
         marker: The one marker standing for the value, if there is just that.
         known: The one constant value, if there is just that.
+        analyzer: Of the SASI index that serves it, which then decides what matches.
     """
 
     columns: tuple[ShapeColumn, ...]
@@ -58,11 +60,17 @@ class Restriction(NamedTuple):
     element: Bound | None = None
     marker: int | None = None
     known: bytes | None = None
+    analyzer: Analyzer | None = None
 
     @property
     def is_containing(self) -> bool:
         """Tell whether it asks for something inside a collection."""
         return self.operator in _CONTAINING or self.element is not None
+
+    def pattern(self, call: Call, context: Context) -> Pattern:
+        """Return what `=` or LIKE looks for in a text."""
+        ((value,),) = self.choices(call, context)
+        return like_pattern(value) if self.operator == "LIKE" else Pattern(value)
 
 
 class RelationBinder:
@@ -133,7 +141,10 @@ class RelationBinder:
         name = column.name
         if operator == "IS NOT NULL":
             raise InvalidRequest(f"Unsupported restriction: {name} IS NOT NULL")
-        if operator == "LIKE":
+        if operator == "LIKE" and not any(
+            index.column == name and analyzer_of(index, column.type)
+            for index in self._shape.table.indexes
+        ):
             raise InvalidRequest(
                 "LIKE restriction is only supported on properly indexed columns. "
                 f"{name} LIKE {title_of(_single(right))} is not valid."

@@ -52,6 +52,7 @@ class Restrictions:
         shape: The table.
         restrictions: As `relations` bound them.
         allow_filtering: ALLOW FILTERING was written.
+        uses_indexes: False for the WHERE of a view.
 
     Attributes:
         all: Every one of them.
@@ -67,12 +68,17 @@ class Restrictions:
     """
 
     def __init__(
-        self, shape: TableShape, restrictions: Sequence[Restriction], *, allow_filtering: bool
+        self,
+        shape: TableShape,
+        restrictions: Sequence[Restriction],
+        *,
+        allow_filtering: bool,
+        uses_indexes: bool = True,
     ) -> None:
         self._shape = shape
         self._lacks_filtering = False
         _check_combinations(restrictions)
-        self.indexes = uses_of(shape, restrictions)
+        self.indexes = uses_of(shape, restrictions) if uses_indexes else []
         may_filter = allow_filtering or bool(self.indexes)
         self.all = tuple(restrictions)
         self.filters: list[Restriction] = []
@@ -92,14 +98,14 @@ class Restrictions:
         if self.indexes:
             self._check_index(kinds, allow_filtering=allow_filtering)
 
-    def check_filtering(self) -> None:
+    def check_filtering(self, refusal: str = FILTERING) -> None:
         """Refuse what only ALLOW FILTERING would allow: the last of all checks.
 
         Raises:
             InvalidRequest: It was not written.
         """
         if self._lacks_filtering:
-            raise InvalidRequest(FILTERING)
+            raise InvalidRequest(refusal)
 
     @property
     def is_key_range(self) -> bool:
@@ -339,6 +345,10 @@ def _check_combinations(restrictions: Sequence[Restriction]) -> None:
 
 
 def _check_pair(one: Restriction, other: Restriction) -> None:
+    if "LIKE" in {one.operator, other.operator}:
+        raise InvalidRequest(
+            f"{one.columns[0].name} cannot be restricted by more than one relation if it includes a LIKE"
+        )
     if one.is_containing:
         if not other.is_containing:
             raise InvalidRequest(

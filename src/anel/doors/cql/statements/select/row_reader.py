@@ -174,8 +174,9 @@ class RowReader:
     def _take_clustering(self, clustering: bytes, values: Values) -> None:
         if self._clustering:
             parts = self._shape.clustering_values(clustering)
+            count = len(parts)  # A compact table may have rows with only the first columns.
             for slot, position in self._clustering:
-                values[slot] = parts[position]
+                values[slot] = parts[position] if position < count else None
 
     def live(self, raw: bytes, now_ms: int) -> LiveCells:
         """Overlay deletions, expiry and dropped columns on a row's entries."""

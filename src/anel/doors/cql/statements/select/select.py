@@ -4,29 +4,36 @@
     WHERE            -> restrictions: ranges of store keys, and filters
     GROUP BY, LIMIT  -> what becomes of the rows that are found (`select_run`, `row_sinks`)
     a whole primary key and bare columns -> the short way (`point_select`)
+    a view           -> the same, with rows from the index of its table (`view_rows`)
+    ORDER BY ANN OF  -> a search instead of a scan (`nearest`)
 
 Source: CQL 3.4.7, "SELECT"; Cassandra's `SelectStatement`, for what is allowed and how
 refusals are worded.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 from zlib import crc32
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import prefix_of_key
+from anel.data.schema.keyspace import Mask, Table
 from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.data.types.parse import parse_type
 from anel.data.undeclared import CELL
+from anel.derived.index_search import Lookup
+from anel.derived.vectors import similarity_of
 from anel.doors.cql.call import UNSET, Call, ColumnSpec, Plan
 from anel.doors.cql.catalog import SERIAL_LEVELS, UNDECLARED_OPTION, Catalog
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.grammar.column_titles import title_of
+from anel.doors.cql.statements.masks import check_restricted, may_unmask
 from anel.doors.cql.statements.select import paging
 from anel.doors.cql.statements.select.aggregation import Aggregates, GroupSink, group_columns
 from anel.doors.cql.statements.select.filters import make_filter
 from anel.doors.cql.statements.select.index_use import IndexedRows, as_compared, lookups_of
 from anel.doors.cql.statements.select.key_ranges import KeyRange
+from anel.doors.cql.statements.select.nearest import Nearest, NearestRun, plan_nearest
 from anel.doors.cql.statements.select.ordering import Order, order_of
 from anel.doors.cql.statements.select.paging import UNBOUNDED
 from anel.doors.cql.statements.select.point_select import PointSelect, point_select
@@ -47,6 +54,7 @@ from anel.doors.cql.statements.select.row_sinks import (
 )
 from anel.doors.cql.statements.select.select_run import Filter, Job, SelectRun
 from anel.doors.cql.statements.select.selectors import Selector, SelectorBinder, Slots
+from anel.doors.cql.statements.select.view_rows import PlannedView, ViewRows
 from anel.doors.cql.statements.term_binder import bind_term
 from anel.doors.cql.statements.terms import Bound, Markers, key_markers
 from anel.errors import InvalidRequest, NotSupported
@@ -66,7 +74,39 @@ def plan_select(statement: syntax.Select, catalog: Catalog, keyspace: str | None
             "No keyspace has been specified. USE a keyspace, or explicitly specify "
             "keyspace.tablename"
         )
-    return _Planning(statement, catalog, catalog.shape(named, statement.table.name)).plan()
+    shape = catalog.shape(named, statement.table.name)
+    clear = _Planning(statement, catalog, shape, {})
+    if not shape.table.masks:
+        return clear.plan()
+    masked = _Planning(statement, catalog, shape, shape.table.masks)
+    return MaskedSelect(shape.table, clear.plan(), masked.plan(), masked.restricted)
+
+
+class MaskedSelect:
+    """A SELECT on a table with masks: one plan for clients with UNMASK, and one for the others.
+
+    Args:
+        restricted: The columns that it tests.
+    """
+
+    def __init__(
+        self, table: Table, clear: Plan, masked: Plan, restricted: Sequence[str]
+    ) -> None:
+        self.markers = clear.markers
+        self.partition_key_markers = clear.partition_key_markers
+        self.result_columns = clear.result_columns
+        self.keyspace = clear.keyspace
+        self._table = table
+        self._clear = clear
+        self._masked = masked
+        self._restricted = restricted
+
+    def execute(self, call: Call) -> None:
+        if may_unmask(call.principal, self._table):
+            self._clear.execute(call)
+        else:
+            check_restricted(call.principal, self._table, self._restricted)
+            self._masked.execute(call)
 
 
 class Grouping(NamedTuple):
@@ -102,6 +142,8 @@ class Query(NamedTuple):
         gives_statics: A static row alone is a row of the result.
         limit, per_partition_limit: None: not written.
         digest: 32 bits that tell this statement from others.
+        view: If it reads a materialized view.
+        nearest: Its ANN ordering, if it has one.
     """
 
     catalog: Catalog
@@ -120,6 +162,8 @@ class Query(NamedTuple):
     limit: Bound | None
     per_partition_limit: Bound | None
     digest: int
+    view: PlannedView | None
+    nearest: Nearest | None
 
 
 class SelectPlan:
@@ -144,7 +188,16 @@ class SelectPlan:
         check_level(call.consistency, catalog)
         now_ms = catalog.backend.now_ms() if call.now_s is None else call.now_s * 1000
         view = RowView(call, catalog.context, len(query.slots), now_ms)
-        job = self._job(call, now_ms)
+        lookup = None
+        if query.restrictions.indexes:
+            lookups = lookups_of(query.restrictions.indexes, call, catalog.context)
+            lookup = catalog.backend.rarest(query.shape.table, lookups)
+        job = self._job(call, now_ms, lookup)
+        if query.nearest is not None:
+            NearestRun(catalog, query.nearest, job, lookup, view, query.encode).start(
+                query.columns
+            )
+            return
         state = None
         if call.paging_state is not None:
             state = paging.decode(call.paging_state, query.digest)
@@ -155,7 +208,7 @@ class SelectPlan:
             call.trace.event(f"Reading {len(job.ranges)} key ranges of {query.shape.name}")
         SelectRun(job, call, view, sink, state).start()
 
-    def _job(self, call: Call, now_ms: int) -> Job:
+    def _job(self, call: Call, now_ms: int, lookup: Lookup | None) -> Job:
         query = self._query
         context = query.catalog.context
         limit = _limit(query.limit, call, query.catalog)
@@ -178,9 +231,9 @@ class SelectPlan:
             make_filter(each, slots, call, context) for each, slots in query.filters
         ]
         source = query.catalog.source(query.shape, call.consistency)
-        if query.restrictions.indexes:
-            lookups = lookups_of(query.restrictions.indexes, call, context)
-            lookup = query.catalog.backend.rarest(query.shape.table, lookups)
+        if query.view is not None:
+            source = ViewRows(query.view, call, now_ms)
+        elif lookup is not None:
             source = IndexedRows(source, lookup)
         return Job(
             source=source,
@@ -276,9 +329,20 @@ def _limit(bound: Bound | None, call: Call, catalog: Catalog) -> int:
 
 
 class _Planning:
-    """The planning of one SELECT, step by step."""
+    """The planning of one SELECT, step by step.
 
-    def __init__(self, statement: syntax.Select, catalog: Catalog, shape: TableShape) -> None:
+    Attributes:
+        restricted: Once it is planned, the columns that it tests or searches by.
+    """
+
+    def __init__(
+        self,
+        statement: syntax.Select,
+        catalog: Catalog,
+        shape: TableShape,
+        masks: Mapping[str, Mask],
+    ) -> None:
+        self.restricted: list[str] = []
         self._statement = statement
         self._catalog = catalog
         self._shape = shape
@@ -288,7 +352,9 @@ class _Planning:
         undeclared = _undeclared_column(shape)
         if undeclared is not None:
             self._columns[undeclared.name] = undeclared
-        self._binder = SelectorBinder(catalog, shape, self._columns, self._slots, self._markers)
+        self._binder = SelectorBinder(
+            catalog, shape, self._columns, self._slots, self._markers, masks
+        )
 
     def plan(self) -> Plan:
         """Plan it."""
@@ -303,8 +369,12 @@ class _Planning:
         grouping = self._grouping(restrictions)
         if statement.per_partition_limit and grouping is not None and grouping.slots is None:
             raise InvalidRequest("PER PARTITION LIMIT is not allowed with aggregate queries.")
-        order = order_of(statement.order_by, self._shape, restrictions, self._slots)
+        nearest = self._nearest(restrictions, grouping)
+        order_by = statement.order_by if nearest is None else ()
+        order = order_of(order_by, self._shape, restrictions, self._slots)
         restrictions.check_filtering()
+        self.restricted = [column.name for each in restrictions.all for column in each.columns]
+        self.restricted += [] if nearest is None else [nearest.through.column]
         limits = self._limits()
         filters = tuple(
             (
@@ -336,6 +406,8 @@ class _Planning:
             limit=limits[0],
             per_partition_limit=limits[1],
             digest=crc32(repr((self._shape.table.id, statement)).encode(), has_static_ranges),
+            view=self._view(),
+            nearest=nearest,
         )
         plan = SelectPlan(query, self._markers)
         short = self._short_way(query, [selector.slot for _, selector in selected], plan)
@@ -440,6 +512,32 @@ class _Planning:
         bound = [binder.bind(relation) for relation in self._statement.where]
         return Restrictions(self._shape, bound, allow_filtering=self._statement.allow_filtering)
 
+    def _view(self) -> PlannedView | None:
+        shape = self._shape
+        view = self._catalog.view(shape.keyspace, shape.name) if shape.table.base else None
+        return None if view is None else PlannedView(self._catalog, view, shape)
+
+    def _nearest(self, restrictions: Restrictions, grouping: Grouping | None) -> Nearest | None:
+        table = self._shape.table
+        nearest = plan_nearest(
+            self._statement, self._catalog, self._shape, self._slots, self._markers
+        )
+        searched = [index.column for index in table.indexes if similarity_of(table, index)]
+        if any(each.columns[0].name in searched for each in restrictions.filters):
+            restrictions.check_filtering("Vector indexes only support ANN queries")
+        if nearest is None:
+            return None
+        if grouping is not None:
+            raise InvalidRequest("Top-K queries can not be run with aggregation")
+        if restrictions.has_partition_in:
+            raise InvalidRequest(
+                "Select on indexed columns and with IN clause for the PRIMARY KEY are not supported"
+            )
+        restrictions.check_filtering(
+            "ANN ordering by vector requires all restricted column(s) to be indexed"
+        )
+        return nearest
+
     def _grouping(self, restrictions: Restrictions) -> Grouping | None:
         group_by = self._statement.group_by
         aggregates = tuple(self._binder.aggregates)
@@ -483,6 +581,8 @@ class _Planning:
         if (
             not query.restrictions.has_full_key
             or query.grouping is not None
+            or query.view is not None
+            or query.nearest is not None
             or self._statement.is_json
             or query.needs_cells
             or query.reads_statics

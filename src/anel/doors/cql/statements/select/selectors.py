@@ -10,9 +10,10 @@ All other expressions are those of `TermBinder`, with these inside.
 Source: CQL 3.4.7, "SELECT"; Cassandra's `Selectable`, for what is allowed.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
+from anel.data.schema.keyspace import Mask
 from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.data.types.composite import UserTypeType, quoted_name
 from anel.data.types.containers import ListType, MapType, SetType
@@ -33,6 +34,7 @@ from anel.doors.cql.functions.function import (
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.grammar.column_titles import title_of
 from anel.doors.cql.grammar.terms import CELL_TIMES
+from anel.doors.cql.statements.masks import masking
 from anel.doors.cql.statements.select import cell_times, elements
 from anel.doors.cql.statements.select.row_sinks import Evaluate, RowView
 from anel.doors.cql.statements.term_binder import AnyCall, TermBinder, bind_term, unknown_column
@@ -111,6 +113,7 @@ class SelectorBinder(TermBinder):
         columns: Its columns by name, with those that only this statement sees.
         slots: Collects the columns that are needed.
         markers: Collects the bind markers.
+        masks: Of the columns that are shown masked, also inside expressions.
 
     Attributes:
         aggregates: Each with what it adds up; None for count(*).
@@ -123,10 +126,12 @@ class SelectorBinder(TermBinder):
         columns: dict[str, ShapeColumn],
         slots: Slots,
         markers: Markers,
+        masks: Mapping[str, Mask],
     ) -> None:
         super().__init__(shape.keyspace, shape.name, catalog, markers)
         self._columns = columns
         self._slots = slots
+        self._masks = masks
         self._is_inside_aggregate = False
         self.aggregates: list[tuple[Aggregate, Evaluate | None]] = []
 
@@ -138,6 +143,9 @@ class SelectorBinder(TermBinder):
         """
         column = self.find(name)
         slot = self._slots.slot(column)
+        if name in self._masks:
+            masked = masking(self._masks[name], column.type, self.catalog.context)
+            return Selector(column.type, lambda view: masked(view.values[slot]))
         return Selector(column.type, lambda view: view.values[slot], slot)
 
     def select(self, expression: syntax.Expression) -> Selector:

@@ -59,10 +59,6 @@ def test_indexes_get_names_and_go(bench: Bench) -> None:
         ("CREATE CUSTOM INDEX ON shop.t (v)", "requires specifying the index class"),
         ("CREATE CUSTOM INDEX ON shop.t (x) USING 'sai'", "Unsupported type for SAI: blob"),
         (
-            "CREATE CUSTOM INDEX ON shop.t (v) USING 'SASIIndex'",
-            "SASI indexes are not supported: use",
-        ),
-        (
             "CREATE INDEX ON shop.t (n) USING 'sai' WITH OPTIONS = {'ascii': 'true'}",
             "CQL type int cannot be analyzed",
         ),

@@ -1,0 +1,163 @@
+"""How materialized views and column masks are kept in a table's state, and read from it.
+
+::
+
+    index   view:NAME                  the view's definition, as JSON
+    option  view:NAME:DROPS:OPTION     an option of that life of the view
+    option  mask:COLUMN                the mask, as JSON; empty once it is dropped
+
+So they merge, are backed up and disappear with their table, like any index and option. Neither
+name can be written in CQL. `Table.indexes` and `Table.options` leave them out.
+
+Source: decision 0060.
+"""
+
+from collections.abc import Mapping
+
+import msgspec
+from msgspec.structs import replace
+
+from anel.data.schema.keyspace import Index, Mask, Table, View, ViewCondition
+from anel.data.schema.schema_state import (
+    KEY_KINDS,
+    Column,
+    IndexDefinition,
+    IndexState,
+    OptionValue,
+    Stamp,
+    TableState,
+)
+from anel.errors import InvalidRequest
+from anel.limits import TABLE_VIEWS_MAX
+
+VIEW = "view:"  # On disk and between nodes, like the fields below: never change.
+MASK = "mask:"
+
+
+class ViewDefinition(msgspec.Struct, frozen=True):
+    """What CREATE MATERIALIZED VIEW says.
+
+    Attributes:
+        table_key: The table's key columns under the names that they had then, for renames.
+        clustering: Each column, and whether it descends.
+        selected: The columns outside the view's key; None for `*`, which includes later ones.
+    """
+
+    table_key: tuple[str, ...]
+    partition: tuple[str, ...]
+    clustering: tuple[tuple[str, bool], ...]
+    selected: tuple[str, ...] | None
+    where: tuple[ViewCondition, ...]
+
+
+def with_view(
+    table: Table, state: TableState, name: str, definition: ViewDefinition, stamp: Stamp
+) -> TableState:
+    """Add a view.
+
+    Raises:
+        InvalidRequest: The table has too many, or lost a column since the statement was checked.
+    """
+    if len(table.views) >= TABLE_VIEWS_MAX:
+        raise InvalidRequest(f"a table has at most {TABLE_VIEWS_MAX} views: drop one first")
+    for column in (
+        *definition.partition,
+        *dict(definition.clustering),
+        *(definition.selected or ()),
+    ):
+        if table.column(column) is None:
+            raise InvalidRequest(f"Column '{column}' doesn't exist")
+    index = IndexDefinition("", options={VIEW: msgspec.json.encode(definition).decode()})
+    drops = state.indexes.get(VIEW + name, IndexState()).drops
+    return replace(
+        state, indexes={**state.indexes, VIEW + name: IndexState(drops, (stamp, index))}
+    )
+
+
+def view_options(
+    state: TableState, name: str, options: Mapping[str, OptionValue]
+) -> dict[str, OptionValue]:
+    """Return a view's options as options of its table."""
+    return {_options_prefix(state, name) + key: value for key, value in options.items()}
+
+
+def _options_prefix(state: TableState, name: str) -> str:
+    return f"{VIEW}{name}:{state.indexes[VIEW + name].drops}:"
+
+
+def has_view(state: TableState, name: str) -> bool:
+    return state.indexes.get(VIEW + name, IndexState()).creation is not None
+
+
+def mask_options(state: TableState, masks: Mapping[str, Mask | None]) -> dict[str, OptionValue]:
+    """Return the options that give columns these masks; None removes a column's mask."""
+    return {
+        MASK + column: "" if mask is None else msgspec.json.encode(mask).decode()
+        for column, mask in masks.items()
+        if mask is not None or MASK + column in state.options
+    }
+
+
+def unpack(table: Table, state: TableState) -> Table:
+    """Move the views and masks that hide among a table's indexes and options to their fields."""
+    options = {key: value for key, value in table.options.items() if ":" not in key}
+    indexes = tuple(index for index in table.indexes if not index.name.startswith(VIEW))
+    if len(options) == len(table.options) and len(indexes) == len(table.indexes):
+        return table
+    masks = {
+        column.name: msgspec.json.decode(str(text), type=Mask)
+        for column in table.columns
+        if (text := table.options.get(MASK + column.name))
+    }
+    table = replace(table, masks=masks)
+    views = tuple(_view(table, state, index) for index in table.indexes if index not in indexes)
+    return replace(table, options=options, indexes=indexes, views=views)
+
+
+def _view(table: Table, state: TableState, index: Index) -> View:
+    name = index.name.removeprefix(VIEW)
+    definition = msgspec.json.decode(index.options[VIEW], type=ViewDefinition)
+    table_key = [column.name for column in table.columns if column.kind in KEY_KINDS]
+    renamed = dict(zip(definition.table_key, table_key, strict=True))
+    types = {column.name: column.type for column in table.columns}
+
+    def present(column: str) -> str:
+        return renamed.get(column, column)
+
+    columns = [
+        Column(present(column), types[present(column)], "partition")
+        for column in definition.partition
+    ]
+    columns += [
+        Column(present(column), types[present(column)], "clustering", descending)
+        for column, descending in definition.clustering
+    ]
+    key = {column.name for column in columns}
+    columns += [
+        column
+        for column in table.columns
+        if column.kind == "regular"
+        and column.name not in key
+        and (definition.selected is None or column.name in definition.selected)
+    ]
+    prefix = _options_prefix(state, name)
+    as_table = Table(
+        id=index.id * 2,
+        keyspace=table.keyspace,
+        name=name,
+        columns=tuple(columns),
+        options={
+            option.removeprefix(prefix): value
+            for option, value in table.options.items()
+            if option.startswith(prefix)
+        },
+        dropped=table.dropped,
+        masks={
+            each.name: table.masks[each.name] for each in columns if each.name in table.masks
+        },
+        base=table.name,
+    )
+    where = tuple(
+        replace(each, columns=tuple(map(present, each.columns))) for each in definition.where
+    )
+    return View(index.id, as_table, table.id, where, definition.selected is None)

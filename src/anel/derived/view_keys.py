@@ -1,0 +1,76 @@
+"""Where a table's row stands in a materialized view.
+
+A view has no rows of its own. It is a sorted index of its table, whose sort key is the store key
+that the row would have if the view were a table::
+
+    view key = token(8) size(2) partition_key ROW clustering      without a table id
+    sort key = the view key, escaped and terminated
+
+The escaping keeps the order, and makes any bound on view keys a bound on the index's positions.
+
+Source: decision 0060.
+"""
+
+import struct
+
+from anel.data.clustering import encode_bytes
+from anel.data.mutation import PREFIX_HEAD_SIZE, ROW, TABLE_SIZE, prefix_of, prefix_of_key
+from anel.data.schema.table_shape import TableShape
+from anel.data.token import TOKEN_MIN
+from anel.derived.cell_reader import CellReader
+from anel.errors import InvalidRequest, Overloaded
+
+
+class ViewKeys:
+    """Computes the view keys of a table's rows."""
+
+    def __init__(self, table: TableShape, view: TableShape) -> None:
+        self._table = table
+        self._view = view
+        names = [column.name for column in (*table.partition, *table.clustering)]
+        view_key = [column.name for column in (*view.partition, *view.clustering)]
+        # A view's key has the table's key, and at most one more column.
+        self._extra = next((name for name in view_key if name not in names), "")
+        self._cells = CellReader(table, self._extra.encode())
+        places = [[*names, self._extra].index(name) for name in view_key]
+        self._partition = places[: len(view.partition)]
+        self._clustering = places[len(view.partition) :]
+
+    def values(self, key: bytes, raw: bytes, now_ms: int) -> list[bytes] | None:
+        """Return the table's key columns and then the extra one; None if the row is not in the view."""
+        prefix = prefix_of_key(key)
+        if not raw or key[len(prefix)] != ROW[0]:
+            return None
+        values = self._table.partition_values(prefix[PREFIX_HEAD_SIZE:])
+        values += self._table.clustering_values(key, len(prefix) + 1)
+        if not self._extra:
+            return values if self._cells.exists(raw, now_ms) else None
+        cell = self._cells.read(raw, now_ms)
+        return None if cell is None else [*values, cell[0]]
+
+    def view_key(self, values: list[bytes]) -> bytes | None:
+        """Return the view key of what `values` returned; None if it is longer than keys may be."""
+        view = self._view
+        partition = [values[place] for place in self._partition]
+        try:
+            clustering = view.clustering_bytes([values[at] for at in self._clustering])
+            if partition == [b""]:  # Unlike a table, a view may have an empty partition key.
+                prefix = prefix_of(view.table.id, TOKEN_MIN, b"")
+            else:
+                prefix = view.prefix(view.partition_key(partition))
+        except InvalidRequest:
+            return None
+        return prefix[TABLE_SIZE:] + ROW + clustering
+
+    def sort_key(self, key: bytes, raw: bytes) -> bytes | None:
+        """Return a row's sort key, whether it has expired or not; a `SortKey`.
+
+        Raises:
+            Overloaded: The row has a field of a user type that this node has not heard of yet.
+        """
+        try:
+            values = self.values(key, raw, now_ms=0)
+            view_key = None if values is None else self.view_key(values)
+        except (ValueError, IndexError, struct.error) as error:
+            raise Overloaded("the schema here is older than the row; retry shortly") from error
+        return None if view_key is None else encode_bytes(view_key)

@@ -1,0 +1,140 @@
+"""Serves a materialized view as if it were a table, from the sorted index of its base table.
+
+Each row of the index is checked again, as merged from its replicas and at the query's time: it must
+still stand at that place in the view, and meet the view's WHERE. It is passed on whole under its
+view key, and the reader picks the view's columns.
+
+Source: decision 0060.
+"""
+
+from collections.abc import Callable
+
+from anel.coordinator.fault import guarded
+from anel.data.clustering import decode_bytes, encode_bytes
+from anel.data.consistency import ConsistencyLevel
+from anel.data.mutation import PREFIX_HEAD_SIZE, TABLE_SIZE, prefix_of_key
+from anel.data.schema.keyspace import Table, View, ViewCondition
+from anel.data.schema.table_shape import TableShape, after
+from anel.derived.index_search import Lookup
+from anel.derived.sorted_index import SortedPage, SortedRange, position_of
+from anel.derived.view_keys import ViewKeys
+from anel.doors.cql.call import Call
+from anel.doors.cql.catalog import Catalog
+from anel.doors.cql.serial_rows import scan_level
+from anel.doors.cql.statements.select.filters import make_filter
+from anel.doors.cql.statements.select.relations import Restriction
+from anel.doors.cql.statements.select.row_sinks import RowView
+from anel.doors.kit.backend import Page
+from anel.errors import AnelError
+
+
+class PlannedView:
+    """What all runs of a SELECT on a view share."""
+
+    def __init__(self, catalog: Catalog, view: View, shape: TableShape) -> None:
+        self.catalog = catalog
+        self.index_id = view.index_id
+        self.shape = shape
+        self.base = base = catalog.shape(shape.keyspace, shape.table.base)
+        self.keys = ViewKeys(base, shape)
+        # In the order of `ViewKeys.values`.
+        key = [column.name for column in (*base.partition, *base.clustering)]
+        self.conditions = [
+            (self._restriction(each), [key.index(name) for name in each.columns])
+            for each in view.where
+            if each.operator != ViewCondition.NOT_NULL
+        ]
+
+    def _restriction(self, condition: ViewCondition) -> Restriction:
+        columns = tuple(self.base.columns[name] for name in condition.columns)
+        return Restriction(columns, condition.operator, lambda *_: list(condition.values))
+
+    def base_partition(self, start: bytes, end: bytes) -> bytes:
+        """Return the prefix of the one partition of the table that a range can show, or b""."""
+        prefix = prefix_of_key(start)
+        if len(start) <= PREFIX_HEAD_SIZE or end > after(prefix):
+            return b""
+        names = [column.name for column in self.shape.partition]
+        if any(column.name not in names for column in self.base.partition):
+            return b""
+        values = self.shape.partition_values(prefix[PREFIX_HEAD_SIZE:])
+        key = [values[names.index(column.name)] for column in self.base.partition]
+        return b"" if key == [b""] else self.base.prefix(self.base.partition_key(key))
+
+
+class ViewRows:
+    """The `RowSource` of one run."""
+
+    def __init__(self, view: PlannedView, call: Call, now_ms: int) -> None:
+        context = view.catalog.context
+        self._view = view
+        self._row = RowView(call, context, 0, now_ms)
+        self._filters = [
+            make_filter(each, slots, call, context) for each, slots in view.conditions
+        ]
+
+    def read_row(
+        self,
+        table: Table,
+        key: bytes,
+        level: ConsistencyLevel,
+        done: Callable[[bytes | AnelError], None],
+    ) -> None:
+        def take(page: Page | AnelError) -> None:
+            if isinstance(page, AnelError):
+                done(page)
+            else:
+                done(page.rows[0][1] if page.rows else b"")
+
+        self.read_page(table, key, key + b"\0", level, take, records_max=1)
+
+    def read_page(
+        self,
+        table: Table,
+        start: bytes,
+        end: bytes,
+        level: ConsistencyLevel,
+        done: Callable[[Page | AnelError], None],
+        *,
+        records_max: int,
+        backward: bool = False,
+        lookup: Lookup | None = None,
+    ) -> None:
+        del lookup  # A view has no indexes.
+        view = self._view
+        if start >= end:
+            done(Page([], None))
+            return
+        wanted = SortedRange(
+            encode_bytes(start[TABLE_SIZE:]),
+            encode_bytes(end[TABLE_SIZE:]) if end.startswith(table.id) else b"",
+            records_max,
+            backward,
+            view.base_partition(start, end),
+        )
+
+        def take(page: SortedPage | AnelError) -> None:
+            done(
+                page if isinstance(page, AnelError) else self._page_of(page, backward=backward)
+            )
+
+        base = view.base.table
+        view.catalog.backend.read_view(
+            base, view.index_id, wanted, scan_level(base, level), guarded(take, done)
+        )
+
+    def _page_of(self, page: SortedPage, *, backward: bool) -> Page:
+        keys, table, row = self._view.keys, self._view.shape.table.id, self._row
+        rows = []
+        for position, key, raw in page.rows:
+            values = keys.values(key, raw, row.now_ms)
+            view_key = None if values is None else keys.view_key(values)
+            if view_key is None or position_of(encode_bytes(view_key), key) != position:
+                continue
+            row.values = list(values or ())
+            if all(accepts(row) for accepts in self._filters):
+                rows.append((table + view_key, raw))
+        if page.resume is None:
+            return Page(rows, None)
+        last = table + decode_bytes(page.resume, 0)[0]
+        return Page(rows, last if backward else last + b"\0")

@@ -1,0 +1,184 @@
+"""Materialized views never differ from their tables: cases from other systems' bug reports.
+
+Three replicas; a write may miss one of them, and every pair of them must give the same answer.
+"""
+
+import pytest
+
+from anel.data.consistency import ConsistencyLevel
+from anel.doors.cql.call import Rows
+from anel.errors import InvalidRequest, Unavailable
+from anel.node import parts
+from anel.node.own_states import Feature
+from tests.kit.shop import Shop
+from tests.simulation.test_index_cases import Replicas, quiet  # noqa: F401 - A fixture.
+
+TABLE = "k int, c int, v int, w int, PRIMARY KEY (k, c)"
+NOT_NULL = "WHERE k IS NOT NULL AND c IS NOT NULL AND v IS NOT NULL"
+
+
+class Viewed(Replicas):
+    """Table g.x, whose view g.y is what `find` reads."""
+
+    read_from = "g.y"
+
+    def __init__(self, key="v, k, c", table=TABLE, selected="*", where=NOT_NULL) -> None:
+        super().__init__(table)
+        self.run(
+            f"CREATE MATERIALIZED VIEW g.y AS SELECT {selected} FROM g.x {where} PRIMARY KEY ({key})"
+        )
+
+
+def shop_with(*statements):
+    shop = Shop()
+    shop.ask(
+        "CREATE KEYSPACE g WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}"
+    )
+    for statement in statements:
+        shop.ask(statement)
+    return shop
+
+
+def refusal(shop, text, **options):
+    answers = shop.begin(text, **options)
+    assert shop.world.run(20_000, lambda: bool(answers))
+    return answers[0]
+
+
+def test_a_write_that_missed_a_replica_leaves_no_ghost_and_hides_no_row() -> None:
+    """ScyllaDB 5130 and 25655."""
+    ring = Viewed()
+    for c in range(3):
+        ring.run(f"INSERT INTO g.x (k, c, v, w) VALUES (1, {c}, 1, 0)")
+        ring.run(f"UPDATE g.x SET v = 2 WHERE k = 1 AND c = {c}", missing=c)
+        ring.run(f"UPDATE g.x SET w = 9 WHERE k = 1 AND c = {c}", missing=(c + 1) % 3)
+    assert ring.find("v = 1 LIMIT 1") == []
+    assert ring.find("v = 2", "c, w", page_size=1) == [(0, 9), (1, 9), (2, 9)]
+    assert ring.find("v = 2 ORDER BY k DESC LIMIT 2", "c") == [(2,), (1,)]
+
+
+def test_writes_with_one_timestamp_leave_one_row() -> None:
+    """ScyllaDB 29155."""
+    ring = Viewed()
+    for v in (2, 3, 1):
+        ring.run(
+            f"INSERT INTO g.x (k, c, v) VALUES (1, 1, {v}) USING TIMESTAMP 5", missing=v - 1
+        )
+    ring.run("UPDATE g.x USING TIMESTAMP 5 SET v = 3 WHERE k = 1 AND c = 1")
+    assert ring.find("v IN (1, 2, 3)", "v") == [(3,)]
+
+
+def test_deletions_of_a_long_partition_and_of_many_ranges_reach_the_view() -> None:
+    """ScyllaDB 12297 and 17117."""
+    ring = Viewed()
+    rows = "".join(f"INSERT INTO g.x (k, c, v) VALUES (1, {c}, 7);" for c in range(120))
+    ring.run(f"BEGIN BATCH {rows} APPLY BATCH")
+    ranges = "".join(
+        f"DELETE FROM g.x WHERE k = 1 AND c >= {c} AND c < {c + 1};" for c in range(118)
+    )
+    ring.run(f"BEGIN BATCH {ranges} APPLY BATCH", missing=1)
+    assert ring.find("v = 7 LIMIT 1", "c") == [(118,)]
+    ring.run("DELETE FROM g.x WHERE k = 1", missing=2)
+    assert ring.find("v = 7") == []
+
+
+def test_a_row_under_a_later_partition_tombstone_never_appears() -> None:
+    """ScyllaDB 5793."""
+    ring = Viewed()
+    ring.run("DELETE FROM g.x USING TIMESTAMP 1000 WHERE k = 1", missing=0)
+    ring.run("INSERT INTO g.x (k, c, v) VALUES (1, 1, 1)", missing=1)
+    assert ring.find("v = 1") == []
+
+
+def test_columns_that_are_not_selected_keep_a_row_alive() -> None:
+    """ScyllaDB 3140 and 3362; CASSANDRA-13826."""
+    ring = Viewed("c, k", selected="k, c", where="WHERE k IS NOT NULL AND c IS NOT NULL")
+    ring.run("UPDATE g.x USING TIMESTAMP 20 SET v = 1 WHERE k = 1 AND c = 1")
+    ring.run("DELETE v FROM g.x USING TIMESTAMP 30 WHERE k = 1 AND c = 1", missing=1)
+    assert ring.find("c = 1") == []
+    ring.run("UPDATE g.x USING TIMESTAMP 10 SET w = 1 WHERE k = 1 AND c = 1", missing=2)
+    ring.run("INSERT INTO g.x (k, c) VALUES (1, 1) USING TTL 1")
+    ring.world.run(2_000)
+    assert ring.find("c = 1") == [(1, 1)]
+
+
+def test_a_row_leaves_when_the_cell_in_its_key_expires() -> None:
+    """ScyllaDB 3360."""
+    ring = Viewed()
+    ring.run("UPDATE g.x USING TTL 20 SET v = 1 WHERE k = 1 AND c = 1")
+    ring.run("UPDATE g.x SET w = 5 WHERE k = 1 AND c = 1")
+    assert ring.find("v = 1", "w") == [(5,)]
+    ring.world.run(20_000)
+    assert ring.find("v = 1") == []
+
+
+def test_an_empty_text_is_a_key_and_one_that_is_too_long_is_refused() -> None:
+    """ScyllaDB 9375."""
+    shop = shop_with(
+        "CREATE TABLE g.x (k int, c int, v text, PRIMARY KEY (k, c))",
+        f"CREATE MATERIALIZED VIEW g.y AS SELECT * FROM g.x {NOT_NULL} PRIMARY KEY (v, k, c)",
+        "INSERT INTO g.x (k, c, v) VALUES (1, 1, '')",
+        f"INSERT INTO g.x (k, c, v) VALUES (2, 1, '{'x' * 65_535}')",
+    )
+    assert shop.numbers_in("SELECT k FROM g.y") == [1, 2]
+    for condition in ("", " IF NOT EXISTS"):
+        text = f"INSERT INTO g.x (k, c, v) VALUES (3, 1, '{'x' * 65_536}'){condition}"
+        assert "longer than maximum of 65535" in refusal(shop, text).text
+
+
+@pytest.mark.parametrize("options", ["", "WITH serial = true"])
+def test_a_view_of_rows_that_exist_is_whole_from_its_first_read(options) -> None:
+    shop = shop_with(f"CREATE TABLE g.x ({TABLE}) {options}")
+    for k in range(40):
+        shop.ask(f"INSERT INTO g.x (k, c, v) VALUES ({k}, 0, {k % 2})", k % 3)
+    shop.ask(
+        f"CREATE MATERIALIZED VIEW g.y AS SELECT * FROM g.x {NOT_NULL} PRIMARY KEY (v, k, c)"
+    )
+    assert shop.numbers_in("SELECT k FROM g.y WHERE v = 1", 1) == list(range(1, 40, 2))
+    for k in range(0, 12, 2):
+        assert shop.applied(f"UPDATE g.x SET v = 5 WHERE k = {k} AND c = 0 IF v = 0", k % 3)
+        assert shop.numbers_in(f"SELECT k FROM g.y WHERE v = 5 AND k = {k}", (k + 1) % 3) == [k]
+    assert shop.numbers_in("SELECT count(*) FROM system.built_views") == [1]
+
+
+def test_a_read_needs_its_level_in_every_range_unless_it_names_the_partition_of_the_table() -> (
+    None
+):
+    shop = shop_with(
+        f"CREATE TABLE g.x ({TABLE})",
+        f"CREATE MATERIALIZED VIEW g.y AS SELECT * FROM g.x {NOT_NULL} PRIMARY KEY (v, k, c)",
+        f"CREATE MATERIALIZED VIEW g.local AS SELECT * FROM g.x {NOT_NULL} PRIMARY KEY (k, v, c)",
+        *(f"INSERT INTO g.x (k, c, v) VALUES ({k}, 0, 1)" for k in range(12)),
+    )
+    shop.ring.crash(2)
+    shop.world.run(20_000)
+    assert isinstance(refusal(shop, "SELECT k FROM g.y WHERE v = 1"), Unavailable)
+    at_one = shop.numbers_in("SELECT k FROM g.y WHERE v = 1", level=ConsistencyLevel.ONE)
+    assert at_one == list(range(12))
+    kinds = {type(refusal(shop, f"SELECT * FROM g.local WHERE k = {k}")) for k in range(12)}
+    assert kinds == {Rows, Unavailable}
+
+
+def test_nothing_that_an_earlier_release_would_misread_is_created_beside_one(
+    monkeypatch,
+) -> None:
+    shop = shop_with(
+        "CREATE TABLE g.x (k int, c int, v text, e vector<float, 2>, PRIMARY KEY (k, c))"
+    )
+    monkeypatch.setattr(
+        parts,
+        "nodes_without",
+        lambda feature, nodes, _: list(nodes)[:1] * (feature is Feature.VIEWS),
+    )
+    for text in (
+        f"CREATE MATERIALIZED VIEW g.y AS SELECT * FROM g.x {NOT_NULL} PRIMARY KEY (v, k, c)",
+        "CREATE CUSTOM INDEX ON g.x (v) USING 'SASIIndex'",
+        "CREATE INDEX ON g.x (e) USING 'sai'",
+        "CREATE TABLE g.m (k int PRIMARY KEY, v int MASKED WITH DEFAULT)",
+        "ALTER TABLE g.x ADD m int MASKED WITH DEFAULT",
+        "ALTER TABLE g.x ALTER v MASKED WITH DEFAULT",
+    ):
+        answer = refusal(shop, text)
+        assert isinstance(answer, InvalidRequest)
+        assert "need the present release on all nodes" in answer.text
+    shop.ask("CREATE INDEX ON g.x (v) USING 'sai'")
