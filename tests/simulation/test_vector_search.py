@@ -2,6 +2,7 @@
 
 import pytest
 
+from anel.coordinator.ring_wide import reads
 from anel.derived import indexes, vectors
 from anel.doors.cql.statements.select import nearest
 from anel.errors import NotSupported, ReadFailed
@@ -88,7 +89,7 @@ def test_without_numpy_the_table_works_and_a_search_names_the_extra(
     monkeypatch, is_coordinator_too
 ) -> None:
     shop = shop_with(f"CREATE TABLE g.x ({TABLE})", INDEX)
-    monkeypatch.setattr("anel.coordinator.ring_wide.reads.has_extra", lambda: False)
+    monkeypatch.setattr(reads, "has_extra", lambda: False)
     for module in (indexes, nearest)[: 1 + is_coordinator_too]:
         monkeypatch.setattr(module, "has_extra", lambda: False)
     for node in range(3):
