@@ -1,12 +1,15 @@
-"""Kafka's topics. The usual clients retry and go to other nodes, so these use a bare connection."""
+"""Kafka's data. The usual clients retry and go to other nodes, so these use a bare connection."""
 
 from contextlib import contextmanager, suppress
 from functools import cache
 
 from anel.doors.kafka.apis.configs import DESCRIBE_CONFIGS, TOPIC
 from anel.doors.kafka.errors import Code, KafkaError
+from anel.doors.kafka.groups.apis import OFFSET_DELETE
+from anel.doors.kafka.logs import batches
 from anel.doors.kafka.logs.records import ZSTD
 from tests.kit.kafka import Wire, checked
+from tests.kit.kafka_groups import Member, Producer, position, read_committed
 from tests.process.waiting import wait_until
 from tests.promises.sample import SECRET, Sample
 
@@ -81,7 +84,73 @@ class CompactedTopic(Sample):
         return wire(clients).read(self.name)
 
 
-SAMPLES = [Topic(), CompactedTopic()]
+class Group(Sample):
+    """Offsets, one of them deleted, and a member that keeps its generation and its assignment."""
+
+    name = "kafka-group"
+
+    def write(self, clients):
+        kafka = wire(clients)
+        kafka.create(self.name, 3)
+        member = Member(kafka, self.name, SECRET).join_alone(session_timeout_ms=1_800_000)
+        for index in range(3):
+            checked(member.commit(self.name, index, index, SECRET))
+        checked(kafka.ask(OFFSET_DELETE, group_id=self.name, topics=position(self.name, 0, 1)))
+
+    def change(self, clients, number):
+        checked(self._member(clients).commit(self.name, number, 0, SECRET))
+
+    def read(self, clients):
+        member = self._member(clients)
+        return member.describe(), member.heartbeat(), member.all_committed()
+
+    def _member(self, clients):
+        member = Member(wire(clients), self.name, SECRET)
+        (described,) = checked(member.describe())["members"]
+        member.who |= {"member_id": described["member_id"], "generation_id": 1}
+        return member
+
+
+class Transactions(Sample):
+    """One that was committed, one that was aborted, and an open one, which each change commits."""
+
+    name = "kafka-transactions"
+
+    def write(self, clients):
+        kafka = wire(clients)
+        kafka.create(self.name)
+        producer = Producer(kafka, SECRET).init()
+        for number, commits in enumerate((True, False)):
+            self._begin(producer, number)
+            checked(producer.end(commits=commits))
+        self._begin(producer, 2)
+
+    def change(self, clients, number):
+        kafka = wire(clients)
+        last, _ = list(batches.split(checked(kafka.fetch(self.name, 0))["records"]))[-1]
+        producer = Producer(kafka, SECRET)
+        producer.who |= {"producer_id": last.producer_id, "producer_epoch": last.producer_epoch}
+        checked(producer.end(commits=True))
+        self._begin(producer.init(), 10 + number)
+
+    def read(self, clients):
+        kafka = wire(clients)
+        member = Member(kafka, self.name)
+        return (
+            read_committed(kafka, self.name),
+            kafka.read(self.name),
+            kafka.list_offset(self.name, -1, isolation_level=1),
+            [member.committed(self.name, is_stable=each) for each in (False, True)],
+        )
+
+    def _begin(self, producer, number):
+        checked(
+            producer.commit_offset(Member(producer.wire, self.name), self.name, number, SECRET)
+        )
+        producer.write(self.name, _SECRET + b"-%d" % number)
+
+
+SAMPLES = [Topic(), CompactedTopic(), Group(), Transactions()]
 
 
 def is_refusal(error):
