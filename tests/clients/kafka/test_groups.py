@@ -1,9 +1,17 @@
 """Consumer groups request by request, through different nodes of one ring."""
 
+from concurrent.futures import Future
+
 import pytest
 
+from anel.doors.kafka.apis.topics import CREATE_PARTITIONS
 from anel.doors.kafka.errors import Code
 from anel.doors.kafka.groups import apis, offset_requests, offsets, store
+from anel.doors.kafka.groups.lag import lag_of
+from anel.doors.kafka.topics import catalog
+from anel.doors.kit.ring import Ring
+from anel.flow import Flow
+from anel.runtime.host.door_backend import DoorBackend
 from tests.kit.kafka import Wire, checked, first_partition
 from tests.kit.kafka_groups import Member
 from tests.process.waiting import wait_until
@@ -140,3 +148,30 @@ def test_each_group_is_listed_by_its_coordinator_alone(ring, wire, monkeypatch):
                 listed = [each["group_id"] for each in groups if each["group_id"] in names]
                 assert listed == [name for name in own if name in expected]
     assert all(each["node_id"] >= 0 for each in found)
+
+
+def test_a_groups_lag_is_read_on_any_node(ring, wire, group):
+    member, topic, deleted = Member(wire, group), wire.create(partitions=2), wire.create()
+    wire.append(topic, b"a", b"b", b"c", index=1)
+    for name, index in ((topic, 1), (deleted, 0)):
+        checked(member.commit(name, 1, index))
+    wire.delete(deleted)
+    server, found = ring.nodes[1].server, Future()
+
+    async def read():
+        backend = DoorBackend(server.node, server.env, server._logins)
+        found.set_result(await lag_of(Ring(backend), group))
+
+    ring.nodes[1]._call(lambda: Flow(server.env, read))
+    assert [(*each, each.offsets) for each in found.result(60)] == [(topic, 1, 1, 3, 2)]
+
+
+def test_offsets_can_be_committed_in_a_partition_that_a_node_has_not_heard_of(
+    ring, wire, group
+):
+    member, topic = Member(wire, group), wire.create()
+    checked(member.commit(topic, 1))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(catalog, "announce", lambda *_: None)
+        checked(wire.ask(CREATE_PARTITIONS, topics=[{"name": topic, "count": 2}])["topics"][0])
+    checked(member.commit(topic, 1, 1))

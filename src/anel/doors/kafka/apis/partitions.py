@@ -16,14 +16,20 @@ from anel.limits import KAFKA_PARTITIONS_AT_ONCE
 READ_AGAIN = Code.NOT_LEADER_OR_FOLLOWER
 
 
-async def named_topics(broker: Broker, request: Message) -> dict[str, Topic]:
-    """Return the topics of a request; read again those that seem to lack a partition."""
+async def named_topics(
+    broker: Broker, request: Message, index: str = "index"
+) -> dict[str, Topic]:
+    """Return the topics of a request; read again those that seem to lack a partition.
+
+    Args:
+        index: The name of the field that holds a partition's number.
+    """
     topics = await broker.topics.find([asked["name"] for asked in request["topics"]])
     outgrown = [
         asked["name"]
         for asked in request["topics"]
         if (topic := topics.get(asked["name"]))
-        and any(partition["index"] >= topic.partitions for partition in asked["partitions"])
+        and any(partition[index] >= topic.partitions for partition in asked["partitions"])
     ]
     return topics | await broker.topics.find(outgrown, fresh=True) if outgrown else topics
 

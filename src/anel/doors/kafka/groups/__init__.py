@@ -2,8 +2,8 @@
 
 ::
 
-    requests      the wire's requests, as commands
-    store         runs commands on any node; lists groups and computes their lag
+    *_requests    turn the requests of `apis` into commands
+    store, lag    run commands and read groups, on any node
     commands      what a program is asked, and what it replies
     evaluator     a program: membership (rebalances) and offsets, on the rows of one group
 """

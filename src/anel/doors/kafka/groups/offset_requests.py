@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
+from anel.doors.kafka.apis.partitions import named_topics
 from anel.doors.kafka.broker import Call, Handler
 from anel.doors.kafka.codec import Message
 from anel.doors.kafka.errors import Code, KafkaError, kafka_error
@@ -23,12 +24,12 @@ async def offset_commit(
     require_reader(call)
     group_id, who = request["group_id"], identity_in(request)
     check_group_id(group_id)
-    topics = await call.broker.topics.find([topic["name"] for topic in request["topics"]])
+    topics = await named_topics(call.broker, request, "partition_index")
     errors: dict[TopicPartition, Code] = {}
     offsets: list[Offset] = []
     for at, asked in _partitions_in(request):
         topic, metadata = topics.get(at.topic), asked["committed_metadata"] or ""
-        if topic is None or not 0 <= at.partition < topic.partitions:
+        if topic is None or not topic.has(at.partition):
             errors[at] = Code.UNKNOWN_TOPIC_OR_PARTITION
         elif len(metadata.encode()) > KAFKA_OFFSET_METADATA_BYTES_MAX:
             errors[at] = Code.OFFSET_METADATA_TOO_LARGE
@@ -44,13 +45,9 @@ async def offset_commit(
 
 async def offset_delete(call: Call, request: Message) -> Message:
     call.require(Permission.DROP, Code.GROUP_AUTHORIZATION_FAILED)
-    topics = await call.broker.topics.find([topic["name"] for topic in request["topics"]])
+    topics = await named_topics(call.broker, request, "partition_index")
     errors = {at: Code.UNKNOWN_TOPIC_OR_PARTITION for at, _ in _partitions_in(request)}
-    known = [
-        at
-        for at in errors
-        if at.topic in topics and 0 <= at.partition < topics[at.topic].partitions
-    ]
+    known = [at for at in errors if at.topic in topics and topics[at.topic].has(at.partition)]
     for first in range(0, max(len(known), 1), KAFKA_OFFSETS_SLICE):
         some = known[first : first + KAFKA_OFFSETS_SLICE]
         reply = await call.broker.groups.run(request["group_id"], commands.DeleteOffsets(some))
@@ -89,20 +86,16 @@ async def _fetch(call: Call, asked: Message, requires_stable: bool) -> Message:
     require_reader(call)
     groups, group_id = call.broker.groups, asked["group_id"]
     check_group_id(group_id)
-    if asked["topics"] is None:
-        committed = await groups.committed(group_id)
-        topics = await call.broker.topics.find(sorted({at.topic for at in committed.offsets}))
-        wanted = None
-    else:
-        topics = await call.broker.topics.find([topic["name"] for topic in asked["topics"]])
+    wanted = None
+    if asked["topics"] is not None:
         wanted = [
             TopicPartition(topic["name"], index)
             for topic in asked["topics"]
             for index in topic["partition_indexes"]
         ]
-        committed = await groups.committed(
-            group_id, [at for at in wanted if at.topic in topics]
-        )
+    committed = await groups.committed(group_id, wanted)
+    # A cached topic may have been replaced, and its offsets would then seem void.
+    topics = await call.broker.topics.find((at.topic for at in committed.offsets), fresh=True)
     valid = {
         at: offset
         for at, offset in committed.offsets.items()

@@ -13,6 +13,7 @@ from anel.doors.kafka.groups.rebalance import Rebalancer
 from anel.doors.kafka.groups.rows import HEAD, Head
 from anel.doors.kafka.news import announce
 from anel.doors.kafka.tables import own_table, partition_key, partition_prefix
+from anel.doors.kafka.topics.topic import is_valid_name
 from anel.doors.kit.object_rows import object_in
 from anel.doors.kit.ring import Ring
 from anel.errors import OutcomeUnknown
@@ -89,6 +90,7 @@ class Groups:
                 replies.append(await self.run(group_id, commands.ReadOffsets(None, cursor)))
         else:
             replies = []
+            partitions = [at for at in partitions if is_valid_name(at.topic)]
             for first in range(0, len(partitions), KAFKA_OFFSETS_SLICE):
                 some = list(partitions[first : first + KAFKA_OFFSETS_SLICE])
                 replies.append(await self.run(group_id, commands.ReadOffsets(some)))

@@ -130,8 +130,7 @@ class Catalog:
 
     async def _read(self, names: list[str] | None) -> dict[str, Topic]:
         changes, asked_ns = self._changes, self._ring.backend.now_ns()
-        reply = await _run(self._ring, evaluator.Find(names))
-        found = {topic.name: topic for topic in reply.topics}
+        found = await read_topics(self._ring, names)
         if changes == self._changes:
             if names is None or len(self._cache) > 2 * KAFKA_TOPICS_MAX:
                 self._cache.clear()
@@ -148,6 +147,11 @@ class Catalog:
     def _on_news(self, key: bytes) -> None:
         if key.startswith(_NEWS):
             self.forget(key.removeprefix(_NEWS).decode(errors="replace"))
+
+
+async def read_topics(ring: Ring, names: list[str] | None) -> dict[str, Topic]:
+    """Read the named topics that exist, or with None all; it needs no open door."""
+    return {topic.name: topic for topic in (await _run(ring, evaluator.Find(names))).topics}
 
 
 def finish_overdue(

@@ -2,6 +2,7 @@
 
 from collections.abc import Awaitable, Callable
 
+from anel.doors.kafka.apis.partitions import named_topics
 from anel.doors.kafka.broker import Call, Handler
 from anel.doors.kafka.codec import Api, Message
 from anel.doors.kafka.errors import Code, KafkaError
@@ -125,14 +126,18 @@ async def init_transactional(call: Call, request: Message, new_producer_id: int)
 
 async def add_partitions(call: Call, request: Message) -> Message:
     _require_writer(call)
-    topics = await call.broker.topics.find(each["name"] for each in request["topics"])
+    asked = [
+        {"name": each["name"], "partitions": [{"index": index} for index in each["partitions"]]}
+        for each in request["topics"]
+    ]
+    topics = await named_topics(call.broker, {"topics": asked})
     named = [
         (each["name"], index) for each in request["topics"] for index in each["partitions"]
     ]
     keys = {
         (name, index): topics[name].log_key(index)
         for name, index in named
-        if name in topics and 0 <= index < topics[name].partitions
+        if name in topics and topics[name].has(index)
     }
     if all(each in keys for each in named):
         codes = await call.broker.transactions.add(*_producer_in(request), [*keys.values()], [])
