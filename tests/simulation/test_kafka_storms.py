@@ -12,8 +12,8 @@ from tools.soak_courses import COURSES
 
 def test_storms_keep_every_promise_while_clients_stall_and_vanish():
     counts = Counter()
-    # Seed 9 purges, and 14 changes its ring.
-    for options in map(COURSES["kafka"].options, (1, 9, 14, 18)):
+    # Seed 9 purges, 14 changes its ring, and in 88 a disk is full.
+    for options in map(COURSES["kafka"].options, (1, 9, 14, 88)):
         verdict = any_scripted(options.script()).run()
         assert verdict.complaints == [], options.command(None)
         counts.update(verdict.counts)

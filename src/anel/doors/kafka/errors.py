@@ -3,7 +3,7 @@
 from enum import IntEnum
 
 from anel.coordinator.fault import fault
-from anel.errors import RequestFailed, UnknownTable
+from anel.errors import RequestFailed, StorageError, UnknownTable
 
 _MESSAGE_CHARS_MAX = 1_000  # A message may quote a request, and a string has 32,767 bytes.
 
@@ -91,11 +91,11 @@ def kafka_error(error: Exception, retriable: Code = Code.REQUEST_TIMED_OUT) -> K
     """Translate any error; a bug is logged.
 
     Args:
-        retriable: The code for timeouts, lost quorums and overload. It must be one that clients
-            retry, and that leaves open whether the request took effect.
+        retriable: The code for timeouts, lost quorums, overload and a failed disk. Clients must
+            retry it, and it must leave open whether the request took effect.
     """
     if isinstance(error, KafkaError):
         return error
     known = fault(error)
-    is_passing = isinstance(known, (RequestFailed, UnknownTable))
+    is_passing = isinstance(known, (RequestFailed, StorageError, UnknownTable))
     return KafkaError(retriable if is_passing else Code.UNKNOWN_SERVER_ERROR, known.text)
