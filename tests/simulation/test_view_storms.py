@@ -75,7 +75,7 @@ def complaints(seed):
     script = draw_script(
         seed,
         cql=True,
-        nodes=3 + seed % 2 * 2,
+        nodes=3 + seed % 2,
         duration_ms=12_000,
         level=ConsistencyLevel.QUORUM,
     )
