@@ -1,5 +1,6 @@
 """Counts and times each statement for the door's meter (`anel.doors.kit.meter`)."""
 
+from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.prepared import Statement, without_password
 from anel.doors.cql.rights import needs
@@ -26,6 +27,7 @@ def operation_of(statement: Statement) -> str:
 
 
 def end_measurement(
+    catalog: Catalog,
     request: Measurement,
     statement: Statement | None,
     principal: Principal,
@@ -38,7 +40,7 @@ def end_measurement(
         request.describe(BATCH if is_batch else OTHER, "", principal)
     else:
         if statement.needs is None:
-            statement.needs = needs(statement.tree, statement.keyspace)
+            statement.needs = needs(statement.tree, statement.keyspace, catalog)
         tables = [table for permission, table in statement.needs if permission in _DATA]
         text = without_password(statement.text)
         request.describe(operation_of(statement), text, principal, tables)

@@ -480,7 +480,12 @@ class Request(Call):
             return
         measurement = Measurement(meter, session.address, self.started_ns, self.sample)
         end_measurement(
-            measurement, statement, session.principal, error, is_batch=self.is_batch
+            session.door,
+            measurement,
+            statement,
+            session.principal,
+            error,
+            is_batch=self.is_batch,
         )
 
     def found(self, columns: tuple[ColumnSpec, ...], content: bytes) -> None:
