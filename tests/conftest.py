@@ -9,6 +9,7 @@ from hypothesis import settings
 PROGRAMS = {
     "redis_server": ("redis-server",),
     "redis_cli": ("redis-cli", "redis-benchmark"),
+    "kcat": ("kcat",),
     "strace": ("strace",),
     "go": ("go",),
     "node": ("node", "npm"),

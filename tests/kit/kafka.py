@@ -5,6 +5,7 @@ It uses the door's own layouts, which `tests/unit/doors/kafka/test_codec.py` hol
 
 import socket
 import struct
+import subprocess
 from itertools import count
 
 from anel.doors.kafka.apis.configs import INCREMENTAL_ALTER_CONFIGS, TOPIC
@@ -20,6 +21,13 @@ from anel.doors.kafka.logs.records import Record
 
 PATIENCE_S = 60
 _names = count()
+
+
+def kcat(bootstrap, *arguments, text=""):
+    command = ["kcat", "-q", "-b", bootstrap, *arguments]
+    return subprocess.run(
+        command, input=text, capture_output=True, text=True, check=True, timeout=PATIENCE_S
+    ).stdout
 
 
 def batch(*items, time_ms=1_000, producer=(-1, -1, -1), attributes=0):
@@ -55,6 +63,31 @@ def request_frame(api, version, request, correlation_id=1):
     tags = b"\0" * (version >= api.flexible)
     body = b"".join((header, tags, *api.request.encode(version, request)))
     return struct.pack(">i", len(body)) + body
+
+
+def draw_message(fields, version, chance, choose=lambda field: None):
+    """Return a random message of a layout; `choose` may return the value of a field instead."""
+
+    def value(field):
+        if field.members:
+            return draw_message(field.members, version, chance, choose)
+        if (chosen := choose(field)) is not None:
+            return chosen
+        if field.kind == "string":
+            return "é" * chance.choice((0, 1, 70))
+        if field.kind in ("bytes", "uuid"):
+            return chance.randbytes(16 if field.kind == "uuid" else chance.choice((0, 200)))
+        if field.kind == "bool":
+            return chance.random() < 0.5
+        return chance.randrange(1, 100) * (1_000 if field.kind == "int64" else 1)
+
+    def whole(field):
+        if field.is_nullable and chance.random() < 0.3:
+            return None
+        count = chance.choice((0, 1, 1, 2))
+        return [value(field) for _ in range(count)] if field.is_array else value(field)
+
+    return {field.name: whole(field) for field in fields if version in field.versions}
 
 
 def on_partition(topic, index=0, **fields):

@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import subprocess
 from contextlib import closing
 
 import aiokafka
@@ -12,20 +11,14 @@ import pytest
 from confluent_kafka import admin
 
 from anel.doors.kafka.logs import batches
-from tests.kit.kafka import PATIENCE_S
+from tests.kit.kafka import PATIENCE_S, kcat
 from tests.process.waiting import wait_until
 
 VALUES = [b"value %d " % number * 20 for number in range(200)]
 CODECS = ["none", "gzip", "snappy"]
 
 
-def kcat(bootstrap, *arguments, text=""):
-    command = ["kcat", "-q", "-b", bootstrap, *arguments]
-    return subprocess.run(
-        command, input=text, capture_output=True, text=True, check=True, timeout=PATIENCE_S
-    ).stdout
-
-
+@pytest.mark.kcat
 def test_kcat_produces_to_a_new_topic_and_consumes_it(bootstrap):
     kcat(bootstrap, "-P", "-t", "lines", "-K:", "-H", "from=kcat", text="a:1\nb:2\n")
     shown = kcat(bootstrap, "-C", "-t", "lines", "-e", "-f", "%o %k %s %h\n")

@@ -18,37 +18,9 @@ from anel.doors.kafka.apis.produce import PRODUCE
 from anel.doors.kafka.codec import Layout, MalformedError, varint
 from anel.doors.kafka.opening import HANDLERS
 from anel.limits import KAFKA_REQUEST_ITEMS_MAX
+from tests.kit.kafka import draw_message
 
 APIS = {handler.api.name: handler.api for handler in HANDLERS}
-
-
-def draw(fields, version, chance):
-    return {
-        each.name: draw_field(each, version, chance)
-        for each in fields
-        if version in each.versions
-    }
-
-
-def draw_field(field, version, chance):
-    if field.is_nullable and chance.random() < 0.3:
-        return None
-    if field.members:
-        return [
-            draw(field.members, version, chance) for _ in range(chance.choice((0, 1, 2, 2)))
-        ]
-    values = [draw_value(field, chance) for _ in range(chance.randrange(1, 4))]
-    return values if field.is_array else values[0]
-
-
-def draw_value(field, chance):
-    if field.kind == "string":
-        return "é" * chance.choice((0, 1, 70))
-    if field.kind in ("bytes", "uuid"):
-        return chance.randbytes(16 if field.kind == "uuid" else chance.choice((0, 200)))
-    if field.kind == "bool":
-        return chance.random() < 0.5
-    return chance.randrange(1, 100) * (1_000 if field.kind == "int64" else 1)
 
 
 def by_position(value):
@@ -87,7 +59,7 @@ def test_kio_reads_what_a_layout_writes_and_the_reverse(name):
             schema = load(api.key, version)
             assert schema.__flexible__ == (version >= api.flexible)
             for _ in range(8):
-                message = draw(layout.fields, version, chance)
+                message = draw_message(layout.fields, version, chance)
                 written = b"".join(layout.encode(version, message))
                 judged, size = entity_reader(schema)(written, 0)
                 assert (by_position(judged), size) == (by_position(message), len(written)), (
@@ -155,7 +127,7 @@ def test_a_refusal_can_be_written_in_every_version(name):
     for version in api.versions if handler.refuse is None else ():
         for _ in range(4):
             sent = b"".join(
-                api.request.encode(version, draw(api.request.fields, version, chance))
+                api.request.encode(version, draw_message(api.request.fields, version, chance))
             )
             refusal = api.refusal(api.request.decode(version, sent), 7, "why")
             api.response.decode(version, b"".join(api.response.encode(version, refusal)))

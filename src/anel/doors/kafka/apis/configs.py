@@ -175,7 +175,6 @@ async def describe_configs(call: Call, request: Message) -> Message:
             configs = _broker_settings(call, resource["name"])
         else:
             name = _topic_name(resource)
-            check_name(name)
             if name not in topics:
                 raise unknown_topic()
             configs = describe_settings(topics[name])
@@ -196,6 +195,7 @@ def _topic_name(resource: Message) -> str:
             "node are in its settings file",
         )
     name: str = resource["name"]
+    check_name(name)
     return name
 
 

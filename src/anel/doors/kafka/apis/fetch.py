@@ -155,7 +155,11 @@ class _Fetch:
         bounds = partition.bounds
         if partition.error or bounds is None:
             assert partition.error is not None
-            return {"index": partition.index, "error_code": partition.error.code}
+            return {
+                "index": partition.index,
+                "aborted_transactions": [],
+                **partition.error.fields,
+            }
         aborted = [
             {"producer_id": id_, "first_offset": first} for id_, first in partition.aborted
         ]

@@ -38,15 +38,16 @@ class Setting(NamedTuple):
     default: object
     least: int = 0
     choices: tuple[str, ...] = ()
+    most: int | None = None
 
 
 _COMPRESSIONS = ("uncompressed", "zstd", "lz4", "snappy", "gzip", "producer")
 SETTINGS = {
     "cleanup.policy": Setting(Kind.LIST, "delete", choices=("compact", "delete")),
-    "compression.gzip.level": Setting(Kind.INT, -1, -1),
-    "compression.lz4.level": Setting(Kind.INT, 9, 1),
+    "compression.gzip.level": Setting(Kind.INT, -1, -1, most=9),
+    "compression.lz4.level": Setting(Kind.INT, 9, 1, most=17),
     "compression.type": Setting(Kind.STRING, "producer", choices=_COMPRESSIONS),
-    "compression.zstd.level": Setting(Kind.INT, 3, -131_072),
+    "compression.zstd.level": Setting(Kind.INT, 3, -131_072, most=22),
     "delete.retention.ms": Setting(Kind.LONG, _DAY_MS),
     "file.delete.delay.ms": Setting(Kind.LONG, 60_000),
     "flush.messages": Setting(Kind.LONG, _LONG_MAX, 1),
@@ -193,7 +194,7 @@ def _checked(name: str, value: str | None) -> str:
 def _normal_form(setting: Setting, text: str) -> tuple[str | None, str]:
     """Return a value as it is reported, or None if it is invalid; and what is valid, in words."""
     if setting.kind in (Kind.INT, Kind.LONG):
-        most = _INT_MAX if setting.kind is Kind.INT else _LONG_MAX
+        most = setting.most or (_INT_MAX if setting.kind is Kind.INT else _LONG_MAX)
         is_valid = _INTEGER.fullmatch(text) and setting.least <= int(text) <= most
         return str(
             int(text)
