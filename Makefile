@@ -18,7 +18,7 @@ QUICK := $(addprefix tests/,unit vectors conformance formats scenarios docs simu
 SMOKE := $(wildcard tests/unit tests/vectors)
 # Of the tests of real processes those that no busy machine upsets: what CI runs.
 STEADY := $(patsubst %,tests/process/test_%.py,backup bad_bytes cluster cql_fixture \
-	files functions kubernetes node_process passwords planted_bugs programs \
+	files functions kafka_port kubernetes node_process passwords planted_bugs programs \
 	pytest_plugin start_imports sync_before_ack tcp_machines tls up up_orders upgrade)
 PARALLEL := -n auto --maxprocesses 4
 # Followed by names: puts those of the programs that this machine lacks into .venv/bin.
@@ -33,7 +33,7 @@ run: $(VENV)/.runtime  ## Set up .venv and run a ring: NODES=3 processes, data u
 	@$(BIN)/python -m compileall -q src/anel  # Else each node compiles, where Python may leave no files.
 	@exec $(BIN)/anel up --nodes $(NODES) --data $(DATA) $(ARGS)
 
-tools: $(VENV)/.tools  ## Install cqlsh, redis-cli, and the Python clients of CQL, Redis and AWS into .venv
+tools: $(VENV)/.tools  ## Install cqlsh, redis-cli, and the Python clients of CQL, Redis, AWS and Kafka into .venv
 	-@$(PROGRAMS) redis-cli
 
 demo: $(VENV)/.tools  ## Load real data through redis-py and CQL, kill a node in the middle, check all

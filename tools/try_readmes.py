@@ -33,7 +33,7 @@ BLOCK_OR_SPAN = re.compile(r"^```(\w*)\n(.*?)^```|`([^`\n]+)`", re.MULTILINE | r
 COMMAND = re.compile(
     r"(\.venv/bin/\S+|anel|aws|cqlsh|curl|ledger|make|pip|python3?|redis-cli) .+"
 )
-PORTS = (3002, 4566, 6379, 6380, 6381, 8500, 8501, 8502, 9042, 9043, 9044, 18444)
+PORTS = (3002, 4566, 6379, 6380, 6381, 8500, 8501, 8502, 9042, 9043, 9044, 9092, 18444)
 PORT = re.compile(rf"\b({'|'.join(map(str, PORTS))})\b")
 
 

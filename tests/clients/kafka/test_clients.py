@@ -15,7 +15,7 @@ from tests.kit.kafka import PATIENCE_S, kcat
 from tests.process.waiting import wait_until
 
 VALUES = [b"value %d " % number * 20 for number in range(200)]
-CODECS = ["none", "gzip", "snappy"]
+CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 
 
 @pytest.mark.kcat
