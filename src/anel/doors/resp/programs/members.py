@@ -41,6 +41,12 @@ class Members(Collection):
         element = self.elements.get(MEMBER, member)
         return None if element is None else element.value
 
+    def place_of(self, member: bytes) -> bytes:
+        """Return the place of a member that is there, as bytes that order as numbers."""
+        element = self.elements.get(MEMBER, member)
+        assert element is not None
+        return element.place or b""
+
     def put(self, member: bytes, value: bytes = b"") -> bool:
         """Write a member; return whether it is new."""
         known = self.elements.get(MEMBER, member)

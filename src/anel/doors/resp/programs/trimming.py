@@ -6,14 +6,14 @@ from anel.doors.resp.element_rows import State
 from anel.doors.resp.programs.collection import Collection
 from anel.doors.resp.programs.key_view import KeyView
 
-_FEW = 256  # So many elements are deleted in some milliseconds.
+FEW = 256  # So many elements are deleted in some milliseconds.
 
 _Kind = TypeVar("_Kind", bound=Collection)
 
 
 def emptied(view: KeyView, found: _Kind, *, kept: int) -> _Kind | None:
     """Return a new life of a key to put what is kept into; None where deleting writes less."""
-    if found.length - kept <= max(kept, _FEW) or found.elements.life == view.new_life:
+    if found.length - kept <= max(kept, FEW) or found.elements.life == view.new_life:
         return None
     head = view.find(found.key)
     assert head is not None

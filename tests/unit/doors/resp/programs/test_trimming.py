@@ -92,3 +92,31 @@ def test_a_purge_takes_what_went_and_leaves_what_stays(
     node.rows = {key: node.rows[key] for key in node.sorted_keys}
     assert len(node.rows) == (3 if fill is PUSH else 7)
     assert strings_of(connection.send(read)) == [b"598", b"599"]
+
+
+@pytest.mark.parametrize(
+    "trim", [b"XTRIM k MAXLEN 2", b"XTRIM k MINID 1999", b"XADD k MAXLEN 2 2001 a b"]
+)
+def test_a_stream_keeps_its_last_entries_and_its_groups(trim: bytes) -> None:
+    connection = FakeConnection()
+    connection.send(*(b"XADD k %d a b" % at for at in range(1, 2_001)), b"EXPIRE k 100")
+    connection.send(b"XGROUP CREATE k g 0", b"XREADGROUP GROUP g c COUNT 3 STREAMS k >")
+    pending, before = connection.send(b"XPENDING k g"), dict(connection.node.rows)
+    connection.node.programs.rows_scanned = 0
+    assert connection.send(trim) in (b":1998\r\n", b"$6\r\n2001-0\r\n")
+    assert connection.node.programs.rows_scanned < 300
+    assert sum(before.get(key) != row for key, row in connection.node.rows.items()) < 10
+    assert connection.send(b"XLEN k", b"TTL k", b"XPENDING k g") == b":2\r\n:100\r\n" + pending
+    left = connection.send(b"XRANGE k - +")
+    assert b"2000-0" in left
+    assert connection.send(b"XREADGROUP GROUP g c STREAMS k >").endswith(left)
+
+
+@pytest.mark.parametrize("trim", [b"ZREMRANGEBYRANK k 1 -2", b"ZREMRANGEBYSCORE k 1 (4999"])
+def test_the_members_that_go_are_not_read(trim: bytes) -> None:
+    connection = FakeConnection()
+    connection.send(b"ZADD k" + b"".join(b" %d %d" % (at, at) for at in range(5_000)))
+    connection.node.programs.rows_scanned = 0
+    assert connection.send(trim) == b":4998\r\n"
+    assert connection.node.programs.rows_scanned < 600
+    assert strings_of(connection.send(b"ZRANGE k 0 -1")) == [b"0", b"4999"]

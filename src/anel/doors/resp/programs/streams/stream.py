@@ -11,6 +11,7 @@ A trimmed or deleted beginning is never walked over: the head knows the first id
 """
 
 from collections.abc import Iterator, Sequence
+from itertools import chain
 from struct import Struct
 from typing import NamedTuple
 
@@ -22,6 +23,8 @@ from anel.doors.resp.protocol.numbers import INTEGER_MAX, unsigned_of
 from anel.doors.resp.protocol.reply import error
 
 _ENTRY = b"e"  # On disk: never change it.
+_PAST_ENTRIES = b"f"
+_MOVED_BYTES_MAX = 4 << 20  # Well below what one program may write.
 _REST = Struct(">QQQQQQQ")
 _SIZE = Struct(">I")
 NUMBER_MAX = (1 << 64) - 1
@@ -115,8 +118,7 @@ class Stream(Collection):
 
     def add(self, id_: Id, words: Sequence[bytes]) -> None:
         """Add an entry after all others."""
-        value = b"".join([_SIZE.pack(len(word)) + word for word in words])
-        self.elements.put(_ENTRY, id_.name, value)
+        self.elements.put(_ENTRY, id_.name, _value_of(words))
         if not self.length:
             self.begin = id_
         self.length += 1
@@ -178,9 +180,41 @@ class Stream(Collection):
             self._find_begin()
         return len(gone)
 
+    def keep_only(self, kept: Iterator[Entry]) -> int | None:
+        """Trim by moving the last entries and the groups to a new life; a purge frees the rest.
+
+        Returns:
+            How many entries were removed; None, with no change, if there is too much to move.
+        """
+        old, life = self.elements, self._view.new_life
+        if old.life == life:
+            return None
+        rows = chain(
+            ((_ENTRY, entry.id.name, _value_of(entry.words)) for entry in kept),
+            ((name[:1], name[1:], row.value) for name, row in old.scan(b"", b"", _ENTRY)),
+            ((name[:1], name[1:], row.value) for name, row in old.scan(b"", _PAST_ENTRIES)),
+        )
+        moved, size = [], 0
+        for row in rows:
+            moved.append(row)
+            size += len(self.key) + len(row[1]) + len(row[2])
+            if size > _MOVED_BYTES_MAX or len(moved) > self.length // 2:
+                return None
+        self.elements = self._view.elements(self.key, life)
+        for row in moved:
+            self.elements.put(*row)
+        names = [name for kind, name, _ in moved if kind == _ENTRY]
+        removed, self.length = self.length - len(names), len(names)
+        self.begin = Id.of(min(names)) if names else ZERO_ID
+        return removed
+
     def _find_begin(self) -> None:
         first = next(self.between(self.begin, LAST_ID), None)
         self.begin = ZERO_ID if first is None else first.id
+
+
+def _value_of(words: Sequence[bytes]) -> bytes:
+    return b"".join([_SIZE.pack(len(word)) + word for word in words])
 
 
 def _words_of(value: bytes) -> list[bytes]:

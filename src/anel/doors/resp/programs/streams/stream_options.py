@@ -7,7 +7,8 @@ from collections.abc import Iterator
 from itertools import islice, takewhile
 
 from anel.doors.resp.programs.key_view import RefusalError
-from anel.doors.resp.programs.streams.stream import LAST_ID, ZERO_ID, Id, Stream, id_of
+from anel.doors.resp.programs.streams.stream import LAST_ID, ZERO_ID, Entry, Id, Stream, id_of
+from anel.doors.resp.programs.trimming import FEW
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import error
@@ -82,6 +83,9 @@ class StreamOptions:
         """Remove the first entries and return how many."""
         if not self.trims:
             return 0
+        kept = None if self._is_rough or stream.length <= FEW else self._few_kept(stream)
+        if kept is not None and (removed := stream.keep_only(kept)) is not None:
+            return removed
         ids: Iterator[Id] = (entry.id for entry in stream.between(ZERO_ID, LAST_ID))
         limit = None
         if self._is_rough:
@@ -95,6 +99,19 @@ class StreamOptions:
         if self._is_rough and len(gone) < stream.length:  # The last node need not be full.
             gone = gone[: len(gone) // _NODE_SIZE * _NODE_SIZE]
         return stream.trim(gone)
+
+    def _few_kept(self, stream: Stream) -> Iterator[Entry] | None:
+        """Return the entries that stay, if they are far fewer than those that go."""
+        if self._length is not None:
+            newest = stream.between(ZERO_ID, LAST_ID, backward=True)
+            is_few = stream.length - self._length > self._length + FEW
+            return islice(newest, self._length) if is_few else None
+        # Both parts are walked in step, so the cost is that of the shorter one.
+        oldest = (entry.id for entry in stream.between(ZERO_ID, LAST_ID))
+        gone = islice(takewhile(self._is_before, oldest), FEW, None)
+        kept = stream.between(self._first, LAST_ID)
+        is_few = any(next(kept, None) is None for _ in gone)
+        return stream.between(self._first, LAST_ID) if is_few else None
 
     def _is_before(self, id_: Id) -> bool:
         return id_ < self._first

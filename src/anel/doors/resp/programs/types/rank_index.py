@@ -135,9 +135,10 @@ class RankIndex:
 
     def save(self, names: Names, added: int) -> None:
         """Split buckets, the more the more members were added, and write the nodes."""
-        self._root.unsplit = None
-        for name in self._overfull:
-            self._split_bucket(name, names, _SPLITS_MIN + added // BUCKET)
+        splits_max = _SPLITS_MIN + added // BUCKET
+        left = [self._split_bucket(name, names, splits_max) for name in self._overfull]
+        self._overfull = [name for name in left if name is not None][:1]
+        self._root.unsplit = self._overfull[0] if self._overfull else None
         for id_, node in self._changed.items():
             if node is None:
                 self._elements.delete(RANK, position(id_))
@@ -145,7 +146,6 @@ class RankIndex:
                 self._elements.put(RANK, position(id_), msgspec.msgpack.encode(node))
         self._elements.put(RANK, position(_ROOT), msgspec.msgpack.encode(self._root))
         self._changed = {}
-        self._overfull = [] if self._root.unsplit is None else [self._root.unsplit]
 
     def discard(self) -> None:
         """End the index. Its other rows are overwritten by the next one, or end with the key."""
@@ -173,15 +173,15 @@ class RankIndex:
             self._drop(child)
         self._changed[id_] = None
 
-    def _split_bucket(self, name: bytes, names: Names, splits_max: int) -> None:
-        """Cut new buckets off the front of a name's bucket, until the rest is small enough."""
+    def _split_bucket(self, name: bytes, names: Names, splits_max: int) -> bytes | None:
+        """Cut new buckets off the front of a name's bucket; return the rest if it is too large."""
         path = self._path(name)
         rows = names(_start_of(path))
         skipped = BUCKET - 1
         for _ in range(splits_max):
             id_, node, at = path[-1]
             if node.counts[at] < 2 * BUCKET:
-                return
+                return None
             name = _separator(*islice(rows, skipped, skipped + 2))
             skipped = BUCKET - 2  # The next bucket's first row has been read.
             node.counts[at : at + 1] = BUCKET, node.counts[at] - BUCKET
@@ -189,8 +189,7 @@ class RankIndex:
             self._changed[id_] = node
             self._split_nodes(path)
             path = self._path(name)
-        if path[-1].node.counts[path[-1].at] >= 2 * BUCKET:
-            self._root.unsplit = name
+        return name if path[-1].node.counts[path[-1].at] >= 2 * BUCKET else None
 
     def _split_nodes(self, path: list[_Step]) -> None:
         id_, node, _ = path.pop()

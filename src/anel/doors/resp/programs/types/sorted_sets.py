@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from anel.doors.resp.programs import members
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
-from anel.doors.resp.programs.trimming import emptied
+from anel.doors.resp.programs.trimming import FEW, emptied
 from anel.doors.resp.programs.types.lists import OUT_OF_RANGE, bounds, pop_options
 from anel.doors.resp.programs.types.sorted_set import (
     LexRange,
@@ -456,13 +456,22 @@ def _remove_range(view: KeyView, key: bytes, query: _Query) -> bytes:
     found = SortedSet.find(view, key)
     if found is None:
         return ZERO
-    gone = [member for member, _ in query.run(found)]
-    rest = emptied(view, found, kept=found.length - len(gone))
+    if isinstance(query.wanted, ScoreRange | LexRange):
+        few = found.page(query.wanted, backward=False, limit=FEW + 1)
+        if len(few) <= FEW:
+            return _remove(found, [member for member, _ in few])
+        start = found.rank(few[0][0], backward=False) or 0
+        stop = start + found.count(query.wanted)
+    else:
+        start, stop = bounds(*query.wanted, found.length)
+    rest = emptied(view, found, kept=found.length - (stop - start))
     if rest is None:
-        return _remove(found, gone)
-    unwanted = set(gone)
-    for member in found.members():  # By place: none may move past the cursor of a ZSCAN.
-        if member not in unwanted and (score := found.score(member)) is not None:
-            rest.add(member, score)
+        return _remove(found, [member for member, _ in query.run(found)])
+    kept = found.ranked(0, start, backward=False) + found.ranked(
+        stop, found.length, backward=False
+    )
+    # By place: none may move past the cursor of a ZSCAN.
+    for member, score in sorted(kept, key=lambda each: found.place_of(each[0])):
+        rest.add(member, float(score))
     rest.save()
-    return b":%d\r\n" % len(gone)
+    return b":%d\r\n" % (stop - start)
