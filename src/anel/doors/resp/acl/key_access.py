@@ -22,7 +22,7 @@ _EXCEPTIONS = {
         READ: "xinfo xreadgroup",
         WRITE: (
             "append del expire expireat hdel hmset hset hsetnx linsert lpush lpushx lrem lset "
-            "geoadd ltrim mset msetnx persist pexpire pexpireat pfadd psetex restore rpush rpushx sadd set setex "
+            "geoadd ltrim mset msetnx persist pexpire pexpireat pfadd psetex restore restore-asking rpush rpushx sadd set setex "
             "setnx setrange srem unlink xack xadd xautoclaim xclaim xdel xgroup xsetid xtrim zadd "
             "zrem zremrangebylex zremrangebyrank zremrangebyscore"
         ),

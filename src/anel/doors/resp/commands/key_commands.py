@@ -58,6 +58,14 @@ _RESTORE = data_command(
 
 COMMANDS = (
     replace(_RESTORE, extra_categories=("@dangerous",)),
+    replace(
+        _RESTORE,
+        name="restore-asking",
+        since="3.0.0",
+        summary="RESTORE, as MIGRATE sends it from a node of a Redis Cluster.",
+        note="",
+        extra_categories=("@dangerous",),
+    ),
     _sorting("sort", f"key {_SORT} [STORE destination]", WRITE, "1.0.0"),
     _sorting("sort_ro", f"key {_SORT}", SLOW_READ, "7.0.0"),
     *(

@@ -16,9 +16,6 @@ _SHOWN_MAX = 128  # As Redis: of the name, and of all words after it together.
 LATER: dict[str, str] = {
     f"is not supported; {DOCUMENTED}": "swapdb",
     f"is for tests of redis-server itself; {DOCUMENTED}": "debug pfdebug pfselftest",
-    f"moves slots between the nodes of a Redis Cluster: use RESTORE; {DOCUMENTED}": (
-        "restore-asking"
-    ),
     f"loads libraries into redis-server, which this is not; {DOCUMENTED}": "module",
     f"applies to a Redis primary and its replicas: a ring has no primary; {DOCUMENTED}": (
         "failover psync replconf replicaof slaveof migrate sync"

@@ -21,7 +21,7 @@ from anel.doors.resp.programs.types import (
 
 OF_SCRIPTS = {"scan", "keys", "dbsize", "randomkey", "publish", "spublish"}
 """Clients' own go another way."""
-OF_LEASES = {"anel.blpop", "anel.brpop", "anel.requeue"}
+OF_LEASES = {"anel.blpop", "anel.brpop", "anel.requeue", "anel.sweep"}
 """No client can send them."""
 
 
@@ -32,6 +32,7 @@ def test_every_command_on_keys_has_its_step_and_every_step_its_command() -> None
     planned |= {"eval", "evalsha"}  # Of scripts that are built in; others call commands.
     planned |= OF_SCRIPTS | OF_LEASES | {"anel.sweep"}
     planned.remove("move")  # A transaction of DUMP, DEL and RESTORE.
+    planned.remove("restore-asking")  # Another name of RESTORE.
     assert planned == {name.decode() for name in STEPS}
 
 

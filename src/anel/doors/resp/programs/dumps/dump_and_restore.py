@@ -47,9 +47,9 @@ from anel.limits import PROGRAM_CHANGE_BYTES_MAX, RESP_ANSWER_BYTES_MAX
 
 # Redis refuses versions after its own, so DUMP names the oldest that has the encoding.
 _VERSION, _STREAM_VERSION = 9, 10  # Of Redis 5 and 7.0.
-_VERSION_MAX = 11  # Of Redis 7.2.
+_VERSION_MAX = 14  # Of Redis 8.8. Later versions have added encodings, and changed none.
 _STRING, _LIST, _SET, _HASH, _SORTED_SET, _STREAM = 0, 1, 2, 4, 5, 19
-_STREAM_REVISIONS = {15: 1, _STREAM: 2, 21: 3}
+_STREAM_REVISIONS = {15: 1, _STREAM: 2, 21: 3, 27: 5}
 _PLAIN_NODE, _PACKED_NODE = 1, 2
 _SPECIAL_SCORES = {253: nan, 254: inf, 255: -inf}
 _SCORE = Struct("<d")

@@ -157,6 +157,8 @@ def listpack(data: bytes) -> Iterator[bytes]:
         start = reader.at - 1
         entry = _listpack_entry(reader, first)
         back = _backwards(reader.at - start)
+        if not back[0] and data[reader.at : reader.at + 1] != b"\0":
+            back = bytes((back[1] & 0x7F,)) + back[2:]  # Redis 8 leaves out a leading zero.
         require(reader.take(len(back)) == back)
         yield entry
         found += 1

@@ -10,6 +10,8 @@
     consumer   name seen_ms {active_ms} count id*
 
 Redis 7.0 added the parts in brackets (revision 2), and 7.2 the one in braces (revision 3).
+Redis 8.8 (revision 5) ends each group and the stream with more numbers. They are read only where
+they show that its new features are unused, as its payloads do by default.
 """
 
 from collections.abc import Iterator
@@ -79,6 +81,10 @@ class DumpedStream:
             name = self._name()
             require(name not in self._groups)
             self._groups[name] = self._group()
+            require(revision < 5 or reader.length() == 0)
+        if revision >= 5:
+            _, _, producers, _, _ = (reader.length() for _ in range(5))
+            require(producers == 0)
 
     def fill(self, stream: Stream) -> None:
         """Put it into a new stream."""
