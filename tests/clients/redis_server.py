@@ -20,6 +20,9 @@ _END_ANSWER = b"$5\r\n-end-\r\n"
 class RedisServer:
     """One redis-server process, without persistence, stopped at the end of the block."""
 
+    def __init__(self, *options: str) -> None:
+        self._options = options
+
     def __enter__(self) -> Self:
         self._ports = FreePorts()
         self.port = self._ports.take()
@@ -37,6 +40,7 @@ class RedisServer:
                 "",
                 "--dir",
                 self._folder.name,
+                *self._options,
             ],
             stdout=subprocess.DEVNULL,
         )

@@ -56,7 +56,7 @@ def running(command: str, folder: Path, environment: dict[str, str]) -> Iterator
 
 
 def leader_of(ring: UpProcess) -> int:
-    """Return the node that leads database 0: the one that appends its writes to the log."""
+    """Return a node that leads keys of database 0: it appends their writes to the log."""
 
     def counts() -> list[float]:
         return [metric(ring, node, "anel_group_writes_total") for node in range(3)]

@@ -37,6 +37,7 @@ WORKERS = {
     "celery": ["celery --app celery_tasks worker --concurrency 2 -n $$@%h"] * (AT_ONCE // 2),
     "rq": ['rq worker --with-scheduler --url "$ANEL_URL"'] * by_length(1, 8),
     "dramatiq": [f"dramatiq dramatiq_tasks --processes 1 --threads {AT_ONCE}"],
+    "arq": ["arq arq_tasks.Settings"],
     "huey": [f"huey_consumer huey_tasks.huey --workers {AT_ONCE}"],
     "taskiq": [
         "taskiq worker --workers 1 taskiq_tasks:broker",
@@ -55,16 +56,25 @@ def programs(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def ring(tmp_path_factory: pytest.TempPathFactory) -> Iterator[UpProcess]:
     data = tmp_path_factory.mktemp("ring") / "data"
     variables = NODES | {"ANEL_RESP_LEASE_POPS": "true"}
-    with started(data, 3, "--redis-database-0", "single", variables=variables) as up:
+    with started(data, 3, variables=variables) as up:
         yield up
 
 
 def test_caches_sessions_and_limits(ring: UpProcess, programs: Path) -> None:
-    one, *_, other = (f"redis://{host}:{port}/2" for host, port in addresses(ring))
+    one, *_, other = (f"redis://{host}:{port}" for host, port in addresses(ring))
     judge = [programs / "python", LIBRARIES / "caches.py", one, other]
     ended = subprocess.run(judge, capture_output=True, text=True, check=False)
     steps = ["django_caches", "flask_caches", "rate_limits", "slowapi_limits", "socket_io"]
     assert ended.stdout.splitlines() == steps, ended.stderr[-4000:]
+
+
+def test_orm_caches_channels_and_locks_at_the_default_address(
+    ring: UpProcess, programs: Path
+) -> None:
+    one, *_, other = (f"redis://{host}:{port}" for host, port in addresses(ring))
+    judge = [programs / "python", LIBRARIES / "several_tags.py", one, other]
+    ended = subprocess.run(judge, capture_output=True, text=True, check=False)
+    assert ended.stdout.splitlines() == ["cacheops", "channels", "locks"], ended.stderr[-4000:]
 
 
 def test_caches_and_socket_io_go_on_while_the_leader_dies(

@@ -64,7 +64,7 @@ def test_redis_clients_subscribe_cache_and_see_a_cluster(judge: Path, ring: Loca
 def test_bullmq_and_socket_io_work(judge: Path, ring: LocalRing) -> None:
     ports = [str(node.address("resp")[1]) for node in ring.nodes[:2]]
     ended = subprocess.run(
-        ["node", judge.with_name("queues.mjs"), "1", *ports],
+        ["node", judge.with_name("queues.mjs"), "0", *ports],
         capture_output=True,
         text=True,
         check=False,
@@ -77,7 +77,7 @@ def test_bullmq_and_socket_io_work(judge: Path, ring: LocalRing) -> None:
 def test_bullmq_runs_every_task_while_nodes_die(judge: Path, tmp_path: Path) -> None:
     tasks = f"node {judge.with_name('tasks.mjs')}"
     work, send = f"{tasks} work", f"{tasks} send"
-    with started(tmp_path / "data", 3, "--redis-database-0", "single", variables=NODES) as up:
+    with started(tmp_path / "data", 3, variables=NODES) as up:
         queue = TaskQueue(up, tmp_path, [work], send)
         # Tasks in hand as the workers' node dies run again after a minute: too late for the short form.
         check_every_task_ends("bullmq", queue, ("home", "leader") if IS_LONG else ("leader",))

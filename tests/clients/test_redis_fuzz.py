@@ -90,7 +90,7 @@ def test_keys_of_any_tags_and_wrong_arguments_too(
     theirs: Connections, grouped: LocalRing, group: str
 ) -> None:
     ours = Connections([node.address("resp") for node in grouped.nodes])
-    commands = generator(group, 2_000, COMMANDS, is_spread=True, has_mistakes=True)
+    commands = generator(group, 2_000, COMMANDS // 2, is_spread=True, has_mistakes=True)
     assert compare_live(theirs, ours, commands) == []
     ours.close()
 

@@ -43,6 +43,6 @@ def test_the_bounds_are_those_of_the_code() -> None:
         f"has not read | {limits.RESP_UNREAD_BYTES_MAX // limits.MIB} MiB",
         f"subscriptions of one node | {limits.RESP_SUBSCRIPTION_BYTES_MAX // limits.MIB} MiB",
         f"under way | {limits.RESP_IN_FLIGHT_MAX} |",
-        f"by `KEYS` or counts | {limits.RESP_SCRIPT_KEYS_MAX:,}",
+        f"also `SCAN` and `RANDOMKEY` | {limits.RESP_SCRIPT_KEYS_MAX:,}",
     ):
         assert bound in page, bound

@@ -18,4 +18,10 @@ def usage() -> Usage:
     resident_bytes = peak_bytes
     if _STATM.exists():
         resident_bytes = int(_STATM.read_text().split()[1]) * resource.getpagesize()
-    return Usage(resident_bytes, peak_bytes, spent.ru_utime, spent.ru_stime, os.getpid())
+    return Usage(
+        resident_bytes,
+        max(peak_bytes, resident_bytes),
+        spent.ru_utime,
+        spent.ru_stime,
+        os.getpid(),
+    )

@@ -16,13 +16,19 @@ Source: CORRECTNESS 19; decisions 0047 and 0055.
 from collections.abc import Callable, Sequence
 from functools import partial
 
+from msgspec.structs import replace
+
 from anel.data.redis_rows import tag_of
 from anel.doors.kit.backend import Backend
-from anel.doors.resp.layout import prefix_of_tag
+from anel.doors.kit.ring import Ring
+from anel.doors.resp.databases import SPREAD
+from anel.doors.resp.layout import Head, head_of, prefix_of_tag
 from anel.doors.resp.programs.fetching import FetchedRows, key_in
 from anel.doors.resp.programs.payload import Flag, with_flag
+from anel.doors.resp.programs.whole_database import too_many_to_list
 from anel.errors import AnelError
 from anel.flow import Signal
+from anel.limits import RANGE_RECORDS_MAX, RESP_SCRIPT_KEYS_MAX
 from anel.programs.program import Language, Outcome, Program, UnreadyError
 from anel.programs.transactions.coordinator import Decision, Locks
 from anel.storage.store import Record
@@ -48,6 +54,8 @@ async def _attempt(
     rows = FetchedRows(keys, backend.now())
     began_ns = None
     while True:
+        if rows.lacks_listing:
+            rows.add_listing(await _list_keys(backend, table))
         programs = [
             Program(
                 Language.RESP,
@@ -81,6 +89,28 @@ async def _attempt(
                 record
             )
         return Decision([result.answer], bool(writes), writes)
+
+
+async def _list_keys(backend: Backend, table_id: bytes) -> dict[bytes, Head]:
+    """Read the heads of the spread database as KEYS does, without their values."""
+    table = backend.table_by_id(table_id)
+    assert table is not None
+    (start, end), ring = SPREAD.bounds(table_id), Ring(backend)
+    heads: dict[bytes, Head] = {}
+    while True:
+        page = await ring.read_page(
+            table, start, end, backward=False, rows_max=RANGE_RECORDS_MAX
+        )
+        for store_key, raw in page.rows:
+            key = SPREAD.key_of(store_key)
+            if key is not None and (head := head_of(raw, backend.now_ms())) is not None:
+                heads[key] = replace(head, value=b"")
+        if len(heads) > RESP_SCRIPT_KEYS_MAX:
+            raise too_many_to_list()
+        if page.resume is None:
+            return heads
+        start = SPREAD.past(page.rows[-1][0]) if page.rows else page.resume
+        await ring.sleep(0)  # Other clients get their turn.
 
 
 async def _evaluate(

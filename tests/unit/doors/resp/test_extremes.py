@@ -74,3 +74,8 @@ def test_numbers_do_not_overflow(client: FakeConnection, command: bytes, reply: 
     client.send(*TYPES, b"XADD x 9-18446744073709551615 a b")
     client.send(b"XGROUP CREATE x g 0 ENTRIESREAD 9223372036854775807")
     assert client.send(command).startswith(reply)
+
+
+def test_a_wrong_timeout_pops_nothing_in_a_transaction(client: FakeConnection) -> None:
+    replies = client.send(b"RPUSH l a", b"MULTI", b"BLPOP l -1", b"LLEN l", b"EXEC")
+    assert replies.endswith(b"*2\r\n-ERR timeout is negative\r\n:1\r\n")

@@ -114,7 +114,7 @@ def test_a_script_lists_its_database_as_it_left_it(client: FakeConnection) -> No
     assert run(client, "return #redis.call('RANDOMKEY')")[:1] == b":"
     assert run(client, "return redis.call('SELECT', 1)") == b"+OK\r\n"
     client.send(b"SELECT 0")
-    assert b"needs a database in one partition" in run(client, "return redis.call('DBSIZE')")
+    assert b"or a database in one partition" in run(client, "return redis.call('DBSIZE')")
 
 
 def test_a_script_lists_collections_in_one_walk(

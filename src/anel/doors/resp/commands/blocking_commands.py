@@ -1,11 +1,13 @@
 """Commands that wait until a list or sorted set has something; see `waiting`."""
 
+from dataclasses import replace
 from functools import partial
 
-from anel.doors.resp.commands.command import TWO_KEYS, CountedKeys, Keys
+from anel.doors.resp.commands.command import TWO_KEYS, Command, CountedKeys, Keys
 from anel.doors.resp.commands.data_command import data_command
-from anel.doors.resp.plan import Spread
-from anel.doors.resp.waiting import blocking
+from anel.doors.resp.databases import SPREAD, Database
+from anel.doors.resp.plan import Plan, Spread
+from anel.doors.resp.waiting import blocking, timeout_of
 
 _POP = ("write", "noscript", "blocking")
 _FAST_POP = (*_POP, "fast")
@@ -14,19 +16,35 @@ _MOVABLE = ("write", "blocking", "movablekeys")
 _KEYS = Keys(1, -2, 1)
 _IN_TURN = "Clients of one node are served in the order in which they came."
 
+
+def _checking_timeout(at: int, command: Command) -> Command:
+    """Refuse a wrong timeout also in a transaction or script, where the command does not wait."""
+    make_plan = command.plan
+    assert make_plan is not None
+
+    def plan(words: list[bytes], database: Database = SPREAD) -> Plan | bytes:
+        found, timeout = make_plan(words, database), timeout_of(words[at])
+        return timeout if isinstance(found, Plan) and isinstance(timeout, bytes) else found
+
+    return replace(command, plan=plan)
+
+
 COMMANDS = tuple(
-    data_command(
-        group,
-        name,
-        arguments,
-        arity,
-        flags,
-        since,
-        summary,
-        keys,
-        note,
-        spread=Spread.FIRST if keys is _KEYS else Spread.WHOLE,
-        run=partial(blocking, at),
+    _checking_timeout(
+        at,
+        data_command(
+            group,
+            name,
+            arguments,
+            arity,
+            flags,
+            since,
+            summary,
+            keys,
+            note,
+            spread=Spread.FIRST if keys is _KEYS else Spread.WHOLE,
+            run=partial(blocking, at),
+        ),
     )
     for group, name, arguments, arity, flags, since, summary, keys, note, at in (
         (

@@ -26,7 +26,7 @@ from anel.data import row
 from anel.data.clustering import decode_bytes
 from anel.data.redis_rows import tag_of
 from anel.doors.resp.element_rows import POSITION, RANK, State, escaped, life_start, position
-from anel.doors.resp.layout import NO_ELEMENT, KeyType, lasting_head_of, suffix_of
+from anel.doors.resp.layout import NO_ELEMENT, Head, KeyType, lasting_head_of, suffix_of
 from anel.doors.resp.programs.payload import FORMAT, Kind
 from anel.errors import InvalidRequest
 from anel.limits import MIB, RESP_FETCHED_BYTES_MAX
@@ -189,9 +189,20 @@ class FetchedRows(Rows):
     Args:
         keys: Those to fetch first.
         timestamp: The coordinator's clock.
+
+    Attributes:
+        lacks_listing: A run asked for all keys of the database; see `add_listing`.
     """
 
-    __slots__ = ("_bytes", "_keys", "_missing", "_now_ms", "_timestamp")
+    __slots__ = (
+        "_bytes",
+        "_keys",
+        "_listing",
+        "_missing",
+        "_now_ms",
+        "_timestamp",
+        "lacks_listing",
+    )
 
     def __init__(self, keys: Iterable[bytes], timestamp: int) -> None:
         super().__init__({})
@@ -199,6 +210,8 @@ class FetchedRows(Rows):
         self._missing = {key: Fetch(0, [suffix_of(key)]) for key in keys}
         self._timestamp = timestamp
         self._now_ms = self._bytes = 0
+        self._listing: dict[bytes, Head] | None = None
+        self.lacks_listing = False
 
     @property
     def moment(self) -> Moment:
@@ -208,7 +221,16 @@ class FetchedRows(Rows):
     @property
     def is_complete(self) -> bool:
         """Whether the last run found every row that it read."""
-        return not self._missing
+        return not self._missing and not self.lacks_listing
+
+    def listing(self) -> dict[bytes, Head]:
+        """Return all keys of the database, or none in a run that will be discarded."""
+        self.lacks_listing = self._listing is None
+        return self._listing or {}
+
+    def add_listing(self, heads: dict[bytes, Head]) -> None:
+        """Take the keys of the database, which were read without locks."""
+        self._listing, self.lacks_listing = heads, False
 
     def restart(self) -> dict[bytes, Fetch]:
         """Prepare for another run; return what the last one lacked, by hash tag."""

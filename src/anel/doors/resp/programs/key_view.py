@@ -38,6 +38,7 @@ from anel.doors.resp.layout import (
 )
 from anel.doors.resp.programs.changes import Touch
 from anel.doors.resp.programs.elements import Elements
+from anel.doors.resp.programs.fetching import FetchedRows
 from anel.doors.resp.programs.payload import Flag
 from anel.doors.resp.protocol.failure import WRONG_TYPE
 from anel.doors.resp.protocol.reply import NULL_ARRAYS, NULLS
@@ -197,11 +198,20 @@ class KeyView:
         return found
 
     def keys(self, cursor: int = 0) -> Iterator[tuple[int, bytes, Head]]:
-        """Return the keys from a place on, each with its place, in the order of their hashes.
+        """Return the keys from a place on, each with its place, in the order of their hashes."""
+        return self._stored_keys(cursor) if self.is_ordered else self._listed_keys(cursor)
 
-        Only where the whole database is one partition.
-        """
-        assert self.is_ordered
+    def _listed_keys(self, cursor: int) -> Iterator[tuple[int, bytes, Head]]:
+        """List a spread database, with this program's changes; values may be left out."""
+        if not isinstance(self._rows, FetchedRows):
+            raise OtherTagError
+        heads = {**self._rows.listing(), **{key: self.find(key) for key in self._keys}}
+        for stored in sorted(map(ordered_key, heads)):
+            place, key = int.from_bytes(stored[:KEY_HASH_SIZE], "big"), stored[KEY_HASH_SIZE:]
+            if place >= cursor and (head := heads[key]) is not None:
+                yield place, key, head
+
+    def _stored_keys(self, cursor: int) -> Iterator[tuple[int, bytes, Head]]:
         if not isinstance(self._rows, Rows):
             raise needs_groups("listing keys in a program")
         start = ROW + escaped(cursor.to_bytes(KEY_HASH_SIZE, "big"))

@@ -1,4 +1,4 @@
-"""SCAN, KEYS, DBSIZE and RANDOMKEY as scripts call them, in a database that is one partition.
+"""SCAN, KEYS, DBSIZE and RANDOMKEY as scripts call them.
 
 Clients' own walks go page by page (`anel.doors.resp.server.scan`) and may take any time; these are part of
 a program, so what one of them reads is bounded.
@@ -17,11 +17,13 @@ from anel.errors import InvalidRequest
 from anel.limits import RESP_SCRIPT_KEYS_MAX
 
 _INVALID_CURSOR = error("ERR invalid cursor")
-_TOO_MANY = failure(
-    InvalidRequest(
-        f"a script may list a database of at most {RESP_SCRIPT_KEYS_MAX} keys: use SCAN"
+
+
+def too_many_to_list() -> InvalidRequest:
+    """Return the error for a database that a script cannot list."""
+    return InvalidRequest(
+        f"a script may list a database of at most {RESP_SCRIPT_KEYS_MAX} keys: use SCAN, in database 0 outside of scripts"
     )
-)
 
 
 def scan(view: KeyView, words: list[bytes]) -> bytes:
@@ -55,14 +57,14 @@ def keys(view: KeyView, words: list[bytes]) -> bytes:
     """KEYS pattern."""
     found = [key for _, key, _ in islice(view.keys(), RESP_SCRIPT_KEYS_MAX + 1)]
     if len(found) > RESP_SCRIPT_KEYS_MAX:
-        return _TOO_MANY
+        return failure(too_many_to_list())
     return bulks(filter(matcher(words[1]), found))
 
 
 def dbsize(view: KeyView, words: list[bytes]) -> bytes:
     """DBSIZE."""
     count = sum(1 for _ in islice(view.keys(), RESP_SCRIPT_KEYS_MAX + 1))
-    return _TOO_MANY if count > RESP_SCRIPT_KEYS_MAX else b":%d\r\n" % count
+    return failure(too_many_to_list()) if count > RESP_SCRIPT_KEYS_MAX else b":%d\r\n" % count
 
 
 def randomkey(view: KeyView, words: list[bytes]) -> bytes:

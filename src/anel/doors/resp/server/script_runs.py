@@ -143,9 +143,9 @@ class _Running:
             case "publish" | "spublish":
                 return self._step([name.encode(), *words[1:]])
             case "scan" | "keys" | "dbsize" | "randomkey":
-                if self._database.tag is None:
+                if not self._takes_any_key:
                     raise NotSupported(
-                        f"{name.upper()} in a script needs a database in one partition, such as 1"
+                        f"{name.upper()} in a script needs this release on all nodes, or a database in one partition, such as 1"
                     )
                 return self._step([name.encode(), *words[1:]])
             case _:

@@ -22,11 +22,13 @@ def xpending(view: KeyView, words: list[bytes]) -> bytes:
     """XPENDING key group [[IDLE min-idle-time] start end count [consumer]]."""
     if len(words) == 3:
         return _summary(view, group_of(view, words[1], words[2])[1])
+    if not 6 <= len(words) <= 9:
+        return SYNTAX
     at, idle_min = 3, 0
-    if words[3].upper() == b"IDLE" and len(words) > 4:
+    if words[3].upper() == b"IDLE":
         idle_min = _integer(words[4])
         at = 5
-    if not at + 3 <= len(words) <= 9:
+    if len(words) < at + 3:
         return SYNTAX
     count = _integer(words[at + 2])
     first, last = interval_of(words[at], words[at + 1])

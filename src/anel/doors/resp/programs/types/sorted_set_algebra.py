@@ -103,10 +103,10 @@ def zdiffstore(view: KeyView, words: list[bytes]) -> bytes:
 def zintercard(view: KeyView, words: list[bytes]) -> bytes:
     """ZINTERCARD numkeys key [key ...] [LIMIT limit]."""
     numkeys = int(words[1])
+    inputs = [_Input(view, key) for key in words[2 : 2 + numkeys]]
     limit = limit_of(words[2 + numkeys :])
     if isinstance(limit, bytes):
         return limit
-    inputs = [_Input(view, key) for key in words[2 : 2 + numkeys]]
     count = len(_inter(sorted(inputs, key=lambda each: each.length), _sum))
     return b":%d\r\n" % (min(count, limit) if limit else count)
 
