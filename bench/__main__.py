@@ -23,6 +23,7 @@ from bench.dynamodb import dynamodb, dynamodb_sizes
 from bench.indexes import indexes
 from bench.kafka import kafka, kafka_starts
 from bench.nodes import by_nodes
+from bench.pipelines import pipelines, pipelines_line
 from bench.pops import pops
 from bench.sqs import sqs, sqs_idle
 
@@ -180,6 +181,7 @@ PARTS = {
     "indexes": Part(indexes, index_line),
     "judged": Part(parts.judged, judged_line),
     "collections": Part(sizes.by_collections, collection_line),
+    "pipelines": Part(pipelines, pipelines_line),
     "pops": Part(pops, pops_line),
     "sizes": Part(sizes.by_keys, size_line),
     "sets": Part(sizes.by_sets, set_line),

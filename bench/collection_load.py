@@ -89,3 +89,24 @@ class CollectionGenerator(Generator):
         connection.received = b""
         self.answered(connection)
         return True
+
+
+class PipelineGenerator(Generator):
+    """One run of pipelines in MULTI, each of `elements` SETs; with SHARED all have one key alike."""
+
+    def talk(self) -> tuple[Iterator[bytes], bytes]:
+        length = self.workload.elements
+        reply = b"+OK\r\n" + b"+QUEUED\r\n" * length + b"*%d\r\n" % length + b"+OK\r\n" * length
+        return self._pipelines(), reply
+
+    def _pipelines(self) -> Iterator[bytes]:
+        workload, value = self.workload, self.workload.value
+        draw = random.Random(workload.seed)
+        while True:
+            keys = [
+                b"%010d" % key for key in draw.sample(range(workload.keys), workload.elements)
+            ]
+            if workload.operation == "SHARED":
+                keys[0] = b"shared"
+            sets = b"".join(command(b"SET", key, value) for key in keys)
+            yield command(b"MULTI") + sets + command(b"EXEC")

@@ -20,7 +20,7 @@ REPLY_WAIT_S = 10
 OK = b"+OK\r\n"
 
 Operation = Literal[
-    "GET", "SET", "CAS", "FILL", "FIND", "TRANSACT", "CYCLE", "LPUSH+BRPOP", "HSET", "ZADD", "XADD"
+    "GET", "SET", "CAS", "FILL", "FIND", "TRANSACT", "CYCLE", "SHARED", "LPUSH+BRPOP", "HSET", "ZADD", "XADD"
 ]  # fmt: skip
 
 
@@ -39,7 +39,9 @@ class Workload:
     keys: int = 100_000
     value_bytes: int = 100
     seed: int = 1
-    protocol: Literal["resp", "cql", "collections", "dynamodb", "kafka", "sqs"] = "resp"
+    protocol: Literal["resp", "cql", "collections", "pipelines", "dynamodb", "kafka", "sqs"] = (
+        "resp"
+    )
     """Of collections, too, are commands of the Redis door."""
     level: str = "ONE"
     """CQL's consistency level; with RESP it is a setting of the ring."""

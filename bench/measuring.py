@@ -11,7 +11,7 @@ import sys
 from dataclasses import asdict, replace
 from statistics import fmean
 
-from bench.collection_load import CollectionGenerator
+from bench.collection_load import CollectionGenerator, PipelineGenerator
 from bench.cql_load import CqlGenerator
 from bench.dynamodb_load import DynamoDbGenerator
 from bench.kafka_load import KafkaGenerator
@@ -62,6 +62,7 @@ def main() -> None:
     workload.addresses[:] = [(host, port) for host, port in workload.addresses]
     generators = {
         "cql": CqlGenerator,
+        "pipelines": PipelineGenerator,
         "collections": CollectionGenerator,
         "dynamodb": DynamoDbGenerator,
         "kafka": KafkaGenerator,

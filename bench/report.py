@@ -285,6 +285,23 @@ def collection_table(loads: list[dict[str, Any]]) -> str:
     return table([*head, "redis-server, everysec", "ratio"], rows)
 
 
+def pipelines_table(results: list[dict[str, Any]]) -> str:
+    """Write what pipelines cost as transactions, and tag by tag."""
+    head = ["RF 3, 32 clients", "a second", "CPU us", "tag by tag: a second", "CPU us"]
+    rows = [
+        [
+            each["what"],
+            *(
+                thousands(of[name])
+                for of in (each, each["tag_by_tag"])
+                for name in ("ops_per_s", "cpu_us")
+            ),
+        ]
+        for each in results
+    ]
+    return table(head, rows)
+
+
 def pops_table(stages: list[dict[str, Any]]) -> str:
     """Write what a push and a pop cost together, as ever more have passed."""
     kinds: dict[str, list[str]] = {}
@@ -495,6 +512,7 @@ TABLES: dict[str, tuple[str, Callable[[list[dict[str, Any]]], str]]] = {
     "indexes": ("Indexes", index_table),
     "judged": ("SET and GET by redis-benchmark: one node, periodic", judged_table),
     "collections": ("Lists, hashes, sorted sets and streams", collection_table),
+    "pipelines": ("Pipelines in MULTI on several hash tags", pipelines_table),
     "pops": ("Pushes and pops while a node is dead", pops_table),
     "sizes": ("From a thousand keys on", flat_table),
     "sets": ("Adding to CQL's sets", set_table),

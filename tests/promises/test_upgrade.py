@@ -3,11 +3,14 @@
 import subprocess
 import sys
 from contextlib import ExitStack, contextmanager
+from functools import partial
 
 import pytest
+from redis import ResponseError
 
 from tests.process.live_ring import PATIENT_NODES
 from tests.process.up_process import REAL, WITH_US, environment
+from tests.process.waiting import wait_until
 from tests.promises.old_release import sources
 from tests.promises.ring import Ring, Survival
 from tests.promises.sample import samples
@@ -24,6 +27,32 @@ def node_of_this_release(ring, node):
             process.terminate()
 
 
+def check_keys_of_several_tags(ring, *, is_last):
+    """Every node does what the old release did, and takes any keys once the last is upgraded."""
+    for node in ring.members:
+        with ring.clients(node) as clients:
+            client = clients.redis()
+            assert client.mset({"debit": 5, "credit": 0})
+            assert client.pipeline().decr("debit").incr("credit").execute() == [4, 1]
+            assert client.mget("debit", "credit") == [b"4", b"1"]
+            if is_last:
+                wait_until(partial(renames, client))
+                before = ring.metric(node, "anel_resp_non_atomic_total")
+                client.pipeline().decr("debit").incr("credit").execute()
+                assert ring.metric(node, "anel_resp_non_atomic_total") == before + 1
+            else:
+                assert not renames(client)
+            assert client.delete("debit", "credit") == 2
+
+
+def renames(client):
+    try:
+        return client.rename("debit", "credit")
+    except ResponseError as error:
+        assert "same hash tag" in str(error)  # noqa: PT017
+        return False
+
+
 @pytest.fixture(scope="module")
 def steps(tmp_path_factory):
     """What survived the upgrade of each node."""
@@ -36,6 +65,7 @@ def steps(tmp_path_factory):
             ring.anel("stop", node)
             upgraded.enter_context(node_of_this_release(ring, node))
             ring.settle()
+            check_keys_of_several_tags(ring, is_last=node == ring.members[-1])
             steps.append(Survival(before, ring.read_everywhere(chosen)))
             ring.change(chosen, node=1)  # A node of the old release, then one of this release.
     return steps

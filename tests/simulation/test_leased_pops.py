@@ -6,17 +6,11 @@ from random import Random
 
 import pytest
 
-from anel.doors.resp.acl.users import AclUsers
-from anel.doors.resp.client import RespDoor
-from anel.doors.resp.commands.command_table import BY_NAME
 from anel.doors.resp.databases import SINGLE
 from anel.doors.resp.layout import LEASES
 from anel.doors.resp.protocol.reply import OK, bulks
-from anel.runtime.host.door_backend import DoorBackend
-from anel.security.logins import Logins
 from anel.simulation.workloads.conditional_collections import strings_in
-from anel.storage.syncer import ImmediateSyncer
-from tests.kit.groups import GroupRing
+from tests.kit import redis_doors
 from tests.unit.doors.resp.fake_node import FakeConnection, pack
 
 REQUEUED_MS = 16_000  # Two sweeps, and one that an election has failed.
@@ -30,37 +24,14 @@ def quiet() -> Iterator[None]:
     logging.disable(logging.NOTSET)
 
 
-class Doors(GroupRing):
-    """Three nodes with their Redis doors."""
+class Doors(redis_doors.Doors):
+    """With leases, and in database 1."""
 
     def __init__(self, seed: int = 7, *, leases: bool = True) -> None:
-        super().__init__(seed)
-        self._leases = leases
-        self.doors = [self._open(index) for index in range(3)]
-
-    def _open(self, index: int) -> RespDoor:
-        node, env = self.node(index), self.ring.machines[self.indexes[index]].env
-        assert env is not None
-        logins = Logins(env, node.roles, ImmediateSyncer())
-        return RespDoor(
-            DoorBackend(node, env, logins),
-            AclUsers(logins, BY_NAME, env.random.randbytes),
-            lease_id=env.random.randbytes(8) if self._leases else None,
-        )
-
-    def start(self, index: int) -> None:
-        super().start(index)
-        self.doors[index] = self._open(index)
+        super().__init__(seed, leases=leases)
 
     def connect(self, index: int, database: int = 1) -> FakeConnection:
-        client = FakeConnection(door=self.doors[index])
-        assert client.send(b"SELECT %d" % database) == OK
-        return client
-
-    def call(self, client: FakeConnection, command: bytes | list[bytes]) -> bytes:
-        client.session.receive(pack(command))
-        assert self.world.run(REQUEUED_MS, lambda: bool(client.written))
-        return client.take()
+        return super().connect(index, database)
 
     def elements(self, index: int = 0, database: int = 1) -> tuple[bytes, ...]:
         return strings_in(self.call(self.connect(index, database), b"LRANGE q 0 -1"))

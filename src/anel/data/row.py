@@ -276,6 +276,15 @@ def decode(row: bytes) -> list[Entry]:
     ]
 
 
+def may_have_cell(row: bytes, name: bytes) -> bool:
+    """Return False if a row surely has no plain cell whose name begins so, without decoding it."""
+    at, end = HEADER_SIZE, HEADER_SIZE + int.from_bytes(row[SHAPE_SIZE], "big")
+    while (at := row.find(name, at + 1, end)) >= 0:
+        if row[at - _HEAD.size] & 0x0F == Kind.CELL:
+            return True
+    return False
+
+
 def check(row: bytes) -> None:
     """Refuse bytes that `decode` could not read; cheaper where their shape was seen before.
 

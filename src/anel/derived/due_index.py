@@ -42,9 +42,9 @@ def due_cell(due_ms: int | None, timestamp: int, name: bytes = DUE) -> row.Entry
 def by_due_cell(key: bytes, value: bytes) -> bytes | None:
     """Return the earliest time in a row's due cells; a `SortKey`."""
     del key
-    shape = row.shape_of(value)
-    if DUE not in shape or row.is_deleted(value):
+    if not row.may_have_cell(value, DUE) or row.is_deleted(value):
         return None
+    shape = row.shape_of(value)
     if value[1] == row.SIMPLE and shape.startswith(_DUE_FIRST) and DOOR_DUE not in shape:
         return next(row.plain_values(value))  # As nearly all are; no need to decode the row.
     cells = row.live(row.decode(value), now_ms=0).cells

@@ -19,7 +19,7 @@ LOCK = b"\0lock"  # On disk: never change.
 
 def lock_cell(static_row: bytes) -> row.Entry | None:
     """Return the lock's cell in a partition's raw static row, if it is locked."""
-    if not static_row:
+    if not row.may_have_cell(static_row, LOCK):
         return None
     return row.live(row.decode(static_row), now_ms=0).cells.get((LOCK, b""))
 

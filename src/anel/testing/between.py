@@ -278,6 +278,7 @@ class WatchedTransactions:
     ) -> None:
         self._door = door
         self._real = real
+        self.turns = real.turns
         self._run = run
 
     def run(

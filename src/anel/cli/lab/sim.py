@@ -60,6 +60,7 @@ class SimOptions:
     dynamodb: bool = False
     queues: bool = False
     kafka: bool = False
+    redis: bool = False
     shrink: bool = False
     plays: int = PLAYS_MAX
     steps: tuple[int, ...] | None = None

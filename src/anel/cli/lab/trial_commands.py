@@ -105,6 +105,11 @@ def _steps(_context: object, _option: object, text: str | None) -> tuple[int, ..
     help="Clients run DynamoDB transactions, which are checked for strict serializability.",
 )
 @click.option(
+    "--redis",
+    is_flag=True,
+    help="Clients use Redis keys of several hash tags together, which must be strictly serializable.",
+)
+@click.option(
     "--queues",
     is_flag=True,
     help="Clients use SQS and SNS, which must keep every message and the order of FIFO groups.",

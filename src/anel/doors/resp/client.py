@@ -14,7 +14,7 @@ from anel.doors.kit.watches import Watches
 from anel.doors.resp.databases import DATABASES, SINGLE, Database
 from anel.doors.resp.functions.cache import LibraryCache
 from anel.doors.resp.leases import Leases
-from anel.doors.resp.plan import Plan
+from anel.doors.resp.plan import Part, Plan
 from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.reply import NULLS, OK
 from anel.doors.resp.pubsub.event_classes import read_classes
@@ -35,6 +35,7 @@ DEFAULT_USER = "default"  # Whom Redis means where no name is given.
 
 BatchKey: TypeAlias = tuple[int, int, bytes]
 """Database, protocol version and key: a program writes all its replies in one version."""
+SharedPipeline: TypeAlias = tuple["Client", dict[bytes, list[Part]]]
 BatchedCommand: TypeAlias = tuple["Client", list[bytes]]
 
 
@@ -112,6 +113,7 @@ class RespDoor:
         events: Tells who listens, anywhere, which keys change.
         watches: Wakes the commands that are blocked on keys.
         batcher: Queues the commands that write a busy key (`batching.py`).
+        pipelines: Queues the transactions that share a busy hash tag (`shared_pipelines.py`).
         leases: On elements that were popped; None: pops are not leased.
         cursors: Where this node's scans go on.
         key_counts: What INFO says of the databases.
@@ -188,6 +190,11 @@ class RespDoor:
         self.batcher: KeyBatcher[BatchKey, BatchedCommand] = KeyBatcher(
             backend.post,
             "too many commands wait for this key: nothing was done",
+            self.meter.tracer,
+        )
+        self.pipelines: KeyBatcher[tuple[int, bytes], SharedPipeline] = KeyBatcher(
+            backend.post,
+            "too many transactions wait for one key: nothing was done",
             self.meter.tracer,
         )
         self.leases: Leases | None = None

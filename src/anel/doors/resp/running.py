@@ -387,6 +387,8 @@ def run_together(
     shares: Sequence[TagProgram],
     accepts: Callable[[bytes], bool],
     done: Callable[[list[bytes] | AnelError], None],
+    *,
+    is_shared: bool = False,
 ) -> None:
     """Run each tag's program in its partition, as one transaction.
 
@@ -402,7 +404,7 @@ def run_together(
     if not written:
         transactions.read(table, programs, guarded(done, done))
         return
-    write = _Write(client, written, False, False, NOTHING.__contains__, _nothing)
+    write = _Write(client, written, False, is_shared, NOTHING.__contains__, _nothing)
 
     def should_commit(results: list[bytes]) -> bool:
         return all(accepts(untold(result)[0]) for result in results)

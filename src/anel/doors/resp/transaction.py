@@ -31,6 +31,7 @@ from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.reply import NULL_ARRAYS, OK, array, error
 from anel.doors.resp.pubsub.tracking_commands import note_read
 from anel.doors.resp.running import TagProgram, check_plan, run_program, run_together
+from anel.doors.resp.shared_pipelines import is_done, share_pipeline
 from anel.errors import AnelError, CorruptData, InvalidRequest, NotSupported
 from anel.limits import (
     RESP_PROGRAM_KEYS_MAX,
@@ -59,10 +60,6 @@ class _Share(NamedTuple):
     tag: bytes
     places: list[_Place]
     watched: list[payload.Watched]
-
-
-def _is_done(answer: bytes) -> bool:
-    return answer.startswith(payload.DONE)
 
 
 def keep(
@@ -169,9 +166,21 @@ class Execution(Operation):
             self._run_each("pipeline")
         elif any(self._needs_coordinator(place) for place in self._places):
             self._run_whole()
-        else:
+        elif not self._join_others():
             programs = [self._program(share) for share in shares]
-            run_together(client, programs, _is_done, self._ran_together)
+            run_together(client, programs, is_done, self._ran_together)
+
+    def _join_others(self) -> bool:
+        """Run in one transaction with other pipelines on a busy tag, if there are any."""
+        writes = any(self._plan(index).writes for index, _ in self._places)
+        if (
+            self._watched
+            or not writes
+            or any(self._part(each).is_open for each in self._places)
+        ):
+            return False
+        parts = {share.tag: list(map(self._part, share.places)) for share in self._shares}
+        return share_pipeline(self.client, parts, self._ran_together)
 
     def _plan(self, index: int) -> Plan:
         plan = self._steps[index]
@@ -236,7 +245,7 @@ class Execution(Operation):
         elif payload.OTHER_TAGS in answers:
             self._run_whole()
         else:
-            if refusal := next(filterfalse(_is_done, answers), None):
+            if refusal := next(filterfalse(is_done, answers), None):
                 self._shares, answers = self._shares[:1], [refusal]
             for index, answer in enumerate(answers):
                 self._take(index, answer)

@@ -14,7 +14,7 @@
 Each step is an ordinary program on one partition (`steps`), so locks and records are replicated,
 moved and repaired as rows. `coordinator` drives the steps from the client's node, and recovers the
 transactions of nodes that died. `locks` has the lock's format, and the queue in which programs wait
-for it at the leader.
+for it at the leader. `turns` keeps one node's transactions from meeting there.
 
 Source: CORRECTNESS 19; decision 0047; Rosenkrantz, Stearns and Lewis (1978) for wound-wait.
 """

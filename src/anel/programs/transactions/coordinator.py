@@ -51,6 +51,7 @@ from anel.programs.transactions.steps import (
     program_of,
     status_in,
 )
+from anel.programs.transactions.turns import Turn, Turns
 from anel.storage.store import Record
 
 TransactionResult: TypeAlias = list[bytes] | AnelError
@@ -118,8 +119,9 @@ class Locks:
     """
 
     def __init__(
-        self, transactions: "Transactions", attempt: Attempt, deadline_ns: int
+        self, transactions: "Transactions", attempt: Attempt, deadline_ns: int, turn: Turn
     ) -> None:
+        self.turn = turn
         self._transactions = transactions
         self.attempt = attempt
         self.deadline_ns = deadline_ns
@@ -160,6 +162,7 @@ class Transactions:
         self._env = services.env
         self._programs = programs
         self._leadership = leadership
+        self.turns = Turns()
         self.counters = TransactionCounters()
 
     def run(
@@ -249,18 +252,31 @@ class Transactions:
     # ------------------------------------------------------------------ two-phase commit
 
     async def _transact(self, home: bytes, body: Body) -> TransactionResult:
+        turn = Turn()
+        try:
+            return await self._retry(home, body, turn)
+        finally:
+            self.turns.leave(turn)
+
+    async def _retry(self, home: bytes, body: Body, turn: Turn) -> TransactionResult:
         services, env = self._services, self._env
         began_ns, timeout_ms = env.now_ns(), TRANSACTION_TIMEOUT_MS
         age = services.clock.now()
         while env.now_ns() < began_ns + timeout_ms * _NS:
             stamp, began_ms = services.clock.now(), env.wall_us() // 1000
             attempt = Attempt(age, services.self_id, stamp, began_ms, self._place(home, stamp))
-            locks = Locks(self, attempt, began_ns + TRANSACTION_TIMEOUT_MS * _NS)
+            locks = Locks(self, attempt, began_ns + TRANSACTION_TIMEOUT_MS * _NS, turn)
             answers = await self._try(locks, body)
             if answers is not None:
                 return answers
             timeout_ms = (locks.deadline_ns - began_ns) // _NS
-            self.counters.retries += 1
+            if turn.ahead:
+                left_ms = timeout_ms - (env.now_ns() - began_ns) // _NS
+                timer = env.set_timer(max(left_ms, 0) + 1, partial(turn.has_come.fire, None))
+                await turn.has_come
+                timer.cancel()
+            else:
+                self.counters.retries += 1
         return Overloaded("the transaction did not get its locks in time: nothing was done")
 
     def _place(self, home: bytes, stamp: int) -> bytes:
@@ -323,6 +339,10 @@ class Transactions:
         new = sum(each.prefix not in locks.held for each in partitions)
         if (refusal := _refusal(partitions, len(locks.held) + new)) is not None:
             raise refusal
+        if not locks.turn.prefixes:
+            self.turns.join(locks.turn, (each.prefix for each in partitions))
+        if locks.turn.ahead:
+            raise _AbortedError
         locks.lease_ms += new * _LEASE_MS_PER_LOCK
         locks.deadline_ns += new * _LEASE_MS_PER_LOCK * _NS
         granted = []

@@ -19,7 +19,7 @@ from enum import StrEnum
 from graphlib import CycleError, TopologicalSorter
 from itertools import pairwise
 from math import inf
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple, Protocol, TypeAlias
 
 Key: TypeAlias = str
 """An account, as TABLE/PARTITION/SORT."""
@@ -237,7 +237,20 @@ def _check_order(
             elif is_serial:
                 order(possible[0][0], request)
                 order(request, possible[-1][1])
-    _add_real_time(graph, serial)
+    yield from check_acyclic(graph, serial)
+
+
+class Timed(Protocol):
+    """A request's number, and when it began and was answered."""
+
+    number: int
+    began_ns: int
+    ended_ns: float
+
+
+def check_acyclic(graph: TopologicalSorter[int], requests: Sequence[Timed]) -> Iterator[str]:
+    """Add real time to an order of requests' numbers, and complain if that makes a cycle."""
+    _add_real_time(graph, requests)
     try:
         graph.prepare()
     except CycleError as error:
@@ -245,7 +258,7 @@ def _check_order(
         yield f"not strictly serializable: the requests {cycle} precede each other in a cycle"
 
 
-def _add_real_time(graph: TopologicalSorter[int], requests: Sequence[Request]) -> None:
+def _add_real_time(graph: TopologicalSorter[int], requests: Sequence[Timed]) -> None:
     """Order each request after all that ended before it began.
 
     The node -n stands for the moment when n requests had ended, so that the edges stay linear.

@@ -5,6 +5,7 @@ from typing import NamedTuple
 from anel.simulation.storms.dynamodb_storm import DynamoDbPurgeStorm, DynamoDbStorm
 from anel.simulation.storms.kafka_storm import KafkaPurgeStorm, KafkaStorm
 from anel.simulation.storms.queue_storm import QueuePurgeStorm, QueueStorm
+from anel.simulation.storms.redis_storm import RedisPurgeStorm, RedisStorm
 from anel.simulation.storms.service_storm import ServiceStorm
 
 
@@ -15,6 +16,7 @@ class Storms(NamedTuple):
 
 SERVICES = {
     "dynamodb": Storms(DynamoDbStorm, DynamoDbPurgeStorm),
+    "redis": Storms(RedisStorm, RedisPurgeStorm),
     "queues": Storms(QueueStorm, QueuePurgeStorm),
     "kafka": Storms(KafkaStorm, KafkaPurgeStorm),
 }

@@ -38,7 +38,7 @@ QUEUE, PRIORITY, STREAM = "queue", "priority", "stream"
 _WAITS_S = (b"0.05", b"0.4", b"2")
 _TURN = b"return redis.call('RPOPLPUSH', KEYS[1], KEYS[1])"
 _SCRIPT_MS_MAX = 20  # A script runs for so long, and others may change its keys meanwhile.
-_REFUSED = (b"-NOREPLICAS", b"-LOADING", b"-ERR X3")
+REFUSED = (b"-NOREPLICAS", b"-LOADING", b"-ERR X3")
 GROUP = b"group"
 
 Made: TypeAlias = tuple[bytes, ...]
@@ -209,7 +209,7 @@ def action_of(kind: str, random: Random, new_value: Callable[[], bytes]) -> Acti
 
 
 class _Connection:
-    """A client's connection, for one command."""
+    """A client's connection."""
 
     client = "storm"
     buffer_bytes = 0
@@ -249,8 +249,11 @@ class DoorCalls:
 
     def run(self, machine: Machine, words: list[bytes], done: Callable[[bytes], None]) -> None:
         """Run a command through a node; `done` takes its reply."""
-        session = RespSession(self._door(machine), _Connection(done))
-        session.receive(bulks(words))
+        self.connect(machine, done).receive(bulks(words))
+
+    def connect(self, machine: Machine, write: Callable[[bytes], None]) -> RespSession:
+        """Open a connection to a node; `write` takes what it sends."""
+        return RespSession(self._door(machine), _Connection(write))
 
     def ask(
         self,
@@ -272,7 +275,7 @@ def _error_in(reply: bytes) -> AnelError | None:
         return None
     if reply.startswith(b"-UNKNOWN"):
         return OutcomeUnknown(ConsistencyLevel.SERIAL, 0, 0)
-    if reply.startswith(_REFUSED):
+    if reply.startswith(REFUSED):
         return Overloaded(reply.decode())
     return RemoteProtocolError(reply.decode())
 

@@ -1,0 +1,57 @@
+"""The order in which one node's transactions go for the partitions that they share.
+
+Transactions that wait at a leader are sent again and again, renew their leases, and hold their
+other locks meanwhile. So a node lets only its oldest one ask for a partition, and the others wait
+here at no cost. This saves work and nothing else: the locks alone keep transactions apart.
+"""
+
+from collections import deque
+from collections.abc import Iterable
+
+from anel.flow import Signal
+
+
+class Turn:
+    """One transaction's place in the lines of the partitions that it asked for first.
+
+    Attributes:
+        ahead: In how many of these lines it is not the first.
+        has_come: Fires once it is the first in all of them.
+    """
+
+    def __init__(self) -> None:
+        self.prefixes: list[bytes] = []
+        self.ahead = 0
+        self.has_come: Signal[None] = Signal()
+
+
+class Turns:
+    """A line for each partition that some transaction of this node wants."""
+
+    def __init__(self) -> None:
+        self._lines: dict[bytes, deque[Turn]] = {}
+
+    def waiting_for(self, prefix: bytes) -> int:
+        """Return how many transactions have or await their turn at a partition."""
+        return len(self._lines.get(prefix, ()))
+
+    def join(self, turn: Turn, prefixes: Iterable[bytes]) -> None:
+        """Join several lines at once, so that no two transactions can wait for each other."""
+        turn.prefixes = list(prefixes)
+        for prefix in turn.prefixes:
+            line = self._lines.setdefault(prefix, deque())
+            turn.ahead += bool(line)
+            line.append(turn)
+
+    def leave(self, turn: Turn) -> None:
+        """Leave all lines, whether or not the turn has come."""
+        for prefix in turn.prefixes:
+            line = self._lines[prefix]
+            was_first = line[0] is turn
+            line.remove(turn)
+            if not line:
+                del self._lines[prefix]
+            elif was_first:
+                line[0].ahead -= 1
+                if not line[0].ahead:
+                    line[0].has_come.fire(None)

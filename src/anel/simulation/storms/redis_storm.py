@@ -1,0 +1,101 @@
+"""Storms over Redis's spread database: pipelines, WATCH, LMOVE and scripts on several hash tags.
+
+The calm lasts until no lock or committed record is left on any disk. Then all logs are read and
+checked against the history (`checkers.appends`).
+
+Source: CORRECTNESS 19; decisions 0047 and 0055.
+"""
+
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import asdict
+from functools import partial
+from typing import ClassVar
+
+from anel.data.mutation import STATIC, suffix_in
+from anel.data.schema.schema import REDIS_TABLE_ID
+from anel.derived.due_index import by_due_cell
+from anel.node.node import Node
+from anel.node.own_states import Feature
+from anel.programs.transactions.coordinator import TransactionCounters
+from anel.simulation.checkers.bank import Result
+from anel.simulation.checkers.history import HistoryChecker
+from anel.simulation.ring import Machine, Parts
+from anel.simulation.script import Script
+from anel.simulation.scripted import Progress
+from anel.simulation.storms.purge_storm import Purged
+from anel.simulation.storms.service_storm import ServiceStorm
+from anel.simulation.workloads.redis_logs import LogClients, open_scripts
+from anel.storage.summary import after
+
+_ALL = 1 << 30
+
+
+class RedisStorm(ServiceStorm):
+    """One run. The arguments are those of `Scripted`."""
+
+    service = "redis"
+    subject = "strings and as many lists in Redis"
+    key_counts: ClassVar[tuple[int, ...]] = (2, 3, 6)
+    feature = Feature.REDIS_TRANSACTIONS
+
+    def __init__(
+        self, script: Script, *, parts: Parts | None = None, progress: Progress | None = None
+    ) -> None:
+        given = parts or Parts()
+        self._counters: list[TransactionCounters] = []
+
+        def prepare(node: Node) -> None:
+            self._counters.append(node.transactions.counters)
+            open_scripts(node)
+            given.prepare(node)
+
+        super().__init__(script, parts=Parts(given.store, prepare), progress=progress)
+        self.logs = LogClients(self.ring, script.options.keys)
+
+    def _begin(self) -> None:
+        super()._begin()
+        self.logs.wait(self.logs.prepare)
+
+    def _client(self) -> None:
+        self.logs.start(partial(self.logs.visit, self._random))
+
+    def _is_healed(self) -> bool:
+        return self.logs.is_idle and not self._unfinished() and super()._is_healed()
+
+    def _unfinished(self) -> list[str]:
+        """List the locks and committed records in the stores of the running nodes."""
+        table = REDIS_TABLE_ID
+        return [
+            f"node {machine.index} keeps a lock or a committed record after the calm"
+            for machine in self.ring.present
+            if machine.node is not None and not machine.store.found_corrupt
+            for key, value in machine.store.page(table, after(table), _ALL, _ALL).records
+            if suffix_in(key) == STATIC and by_due_cell(key, value)
+        ]
+
+    def judge_history(self, checker: HistoryChecker) -> list[str]:
+        del checker  # Nobody uses the plain table.
+        return self._unfinished() + self.logs.wait(self.logs.audit)
+
+    def events(self) -> Iterator[tuple[int, str]]:
+        for request in self.logs.requests:
+            yield request.began_ns, f"client at node {request.through}, {request}"
+
+    def counts(self) -> dict[str, int]:
+        requests = self.logs.requests
+        counts = Counter({result.value: 0 for result in Result})
+        counts.update(request.result.value for request in requests)
+        for counters in self._counters:
+            counts.update(asdict(counters))
+        done = [request for request in requests if request.result is Result.DONE]
+        writes = sum(bool(request.appends) for request in done)
+        return {"writes": writes, "reads": len(done) - writes, **counts}
+
+
+class RedisPurgeStorm(Purged, RedisStorm):
+    """The same, while expired keys and released locks are purged all the time."""
+
+    def _purged_tables(self, machine: Machine) -> list[bytes]:
+        """Name none: the records of transactions expire long after the run."""
+        return []

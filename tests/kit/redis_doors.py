@@ -1,0 +1,132 @@
+"""Three simulated nodes with their Redis doors; a test may hold back the steps of transactions."""
+
+from functools import partial
+from io import BytesIO
+
+import msgspec
+
+from anel.doors.resp.acl.users import AclUsers
+from anel.doors.resp.client import RespDoor
+from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.protocol.reply import OK
+from anel.programs.program import Language
+from anel.programs.transactions.steps import Step
+from anel.runtime.host.door_backend import DoorBackend
+from anel.security.logins import Logins
+from anel.simulation.workloads.redis_logs import open_scripts, parse
+from anel.storage.syncer import ImmediateSyncer
+from tests.kit.groups import GroupRing
+from tests.unit.doors.resp.fake_node import FakeConnection, pack
+
+PATIENCE_MS = 16_000
+SETTLE_MS = 80  # Whatever is not held has happened by then.
+
+
+class Doors(GroupRing):
+    """The ring; `options` are those of `RespDoor`."""
+
+    def __init__(self, seed=7, *, leases=False, copies=3, **options):
+        super().__init__(seed, copies=copies)
+        self._leases, self._options = leases, options
+        self.doors = [self._open(index) for index in range(3)]
+
+    def _open(self, index):
+        node, env = self.node(index), self.ring.machines[self.indexes[index]].env
+        open_scripts(node)
+        logins = Logins(env, node.roles, ImmediateSyncer())
+        return RespDoor(
+            DoorBackend(node, env, logins),
+            AclUsers(logins, BY_NAME, env.random.randbytes),
+            lease_id=env.random.randbytes(8) if self._leases else None,
+            **self._options,
+        )
+
+    def start(self, index):
+        super().start(index)
+        self.doors[index] = self._open(index)
+
+    def connect(self, index, database=0):
+        client = FakeConnection(door=self.doors[index])
+        assert client.send(b"SELECT %d" % database) == OK
+        return client
+
+    def call(self, client, command):
+        client.session.receive(pack(command))
+        assert self.world.run(PATIENCE_MS, lambda: bool(client.written))
+        return client.take()
+
+    def begin(self, through, *commands, settle_ms=SETTLE_MS):
+        """Send commands, each a string or a list of words, through a node or on a connection."""
+        pending = Pending(self, self.connect(through) if isinstance(through, int) else through)
+        pending.count = len(commands)
+        for command in commands:
+            words = command.split() if isinstance(command, str) else command
+            pending.client.session.receive(pack([str(word).encode() for word in words]))
+        self.world.run(settle_ms, lambda: pending.is_answered)
+        return pending
+
+    def ask(self, through, *commands):
+        """Send commands, and return the last one's reply."""
+        return self.begin(through, *commands, settle_ms=0).reply()
+
+    def hold(self, through, kind, key=None, passing=0):
+        """Hold back a node's steps of one kind, on any partition or on a key's."""
+        return Gate(self, through, kind, key, passing)
+
+
+class Pending:
+    """Commands that wait for their replies."""
+
+    def __init__(self, ring, client):
+        self._ring, self.client, self.count = ring, client, 0
+        self._replies = []
+
+    @property
+    def is_answered(self):
+        data = self.client.take()
+        source = BytesIO(data)
+        while source.tell() < len(data):
+            self._replies.append(parse(source))
+        return len(self._replies) == self.count
+
+    def reply(self, within_ms=PATIENCE_MS):
+        assert self._ring.world.run(within_ms, lambda: self.is_answered), "starved"
+        return self._replies[-1]
+
+
+class Gate:
+    """Holds steps back until it is opened; the first `passing` ones go through."""
+
+    def __init__(self, ring, through, kind, key, passing):
+        self._ring, self._kind, self._key, self._passing = ring, kind, key, passing
+        self._node = node = ring.node(through)
+        self._submit, node.programs.engine.submit = node.programs.engine.submit, self._on_submit
+        self._is_open = False
+        self.held = []
+
+    def _on_submit(self, table, request):
+        language, prefix, _, payload, *_ = request.program
+        if (
+            not self._is_open
+            and language is Language.TRANSACTION
+            and prefix.endswith((self._key or "").encode())
+            and isinstance(msgspec.msgpack.decode(payload, type=Step), self._kind)
+        ):
+            self._passing -= 1
+            if self._passing < 0:
+                self.held.append((table, request))
+                return
+        self._submit(table, request)
+
+    def send(self, table, request):
+        self._node.env.post(partial(self._submit, table, request))
+        self._ring.world.run(SETTLE_MS)
+
+    def step(self):
+        """Send the oldest step that is held, and keep holding others."""
+        self.send(*self.held.pop(0))
+
+    def open(self):
+        self._is_open = True
+        while self.held:
+            self.step()

@@ -1,0 +1,35 @@
+"""Redis's commands on keys of any hash tags are strictly serializable through storms.
+
+`python -m tools.soak redis --seeds 1000` plays more; `anel sim --redis --seed 7` shows one.
+"""
+
+from collections import Counter
+
+from anel.simulation.storms.conditional_storm import any_scripted
+from tests.kit.redis_doors import Doors
+from tools.soak_courses import COURSES
+
+
+def test_storms_keep_every_promise_while_transactions_conflict():
+    counts = Counter()
+    for options in map(COURSES["redis"].options, (1, 2, 9, 14, 18)):
+        verdict = any_scripted(options.script()).run()
+        assert verdict.complaints == [], options.command(None)
+        counts.update(verdict.counts)
+    assert counts["done"] > 2 * (counts["unknown"] + counts["refused"])
+    assert counts["committed"] > 50
+    assert counts["wounds"] > 0
+
+
+def test_a_crowd_whose_pipelines_share_one_counter_gets_no_error():
+    ring = Doors()
+    for turn in range(3):
+        crowd = [
+            ring.begin(n % 3, "MULTI", "INCR counter", f"INCR own{n}", "EXEC", settle_ms=0)
+            for n in range(32)
+        ]
+        counts, own = zip(*(each.reply() for each in crowd), strict=True)
+        assert sorted(map(int, counts)) == list(range(32 * turn + 1, 32 * turn + 33))
+        assert set(own) == {str(turn + 1)}
+    assert ring.ask(0, "GET counter") == "96"
+    assert sum(ring.node(n).transactions.counters.committed for n in range(3)) < 40
