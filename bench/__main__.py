@@ -20,12 +20,13 @@ from typing import Any, NamedTuple
 from bench import parts, report, sizes
 from bench.conditional import conditional
 from bench.dynamodb import dynamodb, dynamodb_sizes
-from bench.indexes import indexes
+from bench.indexes import indexes, views
 from bench.kafka import kafka, kafka_starts
 from bench.nodes import by_nodes
 from bench.pipelines import pipelines, pipelines_line
 from bench.pops import pops
 from bench.sqs import sqs, sqs_idle
+from bench.vectors import vectors
 
 SIZES_DEFAULT = 5
 
@@ -76,6 +77,12 @@ def index_line(result: dict[str, Any]) -> str:
         f"{result['rows']:10,} rows, one copy  {result['what']:26}{result['ops_per_s']:9,.0f} ops/s"
         f"  {result['cpu_us']:6.1f} us CPU an operation{ratio}"
     )
+
+
+def vector_line(result: dict[str, Any]) -> str:
+    """Return one line: what a vector search costs, and how much of the truth it finds."""
+    peer = f", Cassandra's {result['peer']['recall']:.3f}" if result["peer"] else ""
+    return f"{index_line(result)}; recall {result['recall']:.3f}{peer}"
 
 
 def dynamodb_line(result: dict[str, Any]) -> str:
@@ -179,6 +186,8 @@ PARTS = {
     "conditional": Part(conditional, conditional_line),
     "agreement": Part(parts.agreed, agreed_line),
     "indexes": Part(indexes, index_line),
+    "views": Part(views, index_line),
+    "vectors": Part(vectors, vector_line),
     "judged": Part(parts.judged, judged_line),
     "collections": Part(sizes.by_collections, collection_line),
     "pipelines": Part(pipelines, pipelines_line),

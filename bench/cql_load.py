@@ -13,8 +13,13 @@ from collections.abc import Iterator, Sequence
 from bench.load import RECEIVE_BYTES, REPLY_WAIT_S, Connection, Generator, Workload
 
 TABLES = {"bench.bench": "", "bench.serial": " WITH serial = true"}
-GROUPED = {"bench.plain": "", "bench.people": "CREATE INDEX ON bench.people (c)"}
-"""Tables whose rows have a group besides, and the index on it."""
+GROUPED = {
+    "bench.plain": "",
+    "bench.people": "CREATE INDEX ON bench.people (c)",
+    "bench.viewed": "CREATE MATERIALIZED VIEW bench.by_c AS SELECT * FROM bench.viewed "
+    "WHERE c IS NOT NULL AND k IS NOT NULL PRIMARY KEY (c, k)",
+}
+"""Tables whose rows have a group besides, and the index or the view on it."""
 GROUP_ROWS = 10
 SETS = "bench.sets"
 LEVELS = {"ONE": 1, "QUORUM": 4}

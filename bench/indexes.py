@@ -1,4 +1,4 @@
-"""What reads by an index cost, and what an index adds to a write, beside a Cassandra.
+"""What reads by an index cost, and what an index or a view adds to a write, beside a Cassandra.
 
 One node each. Ten rows of a table share each indexed value; a write gives a row another one.
 """
@@ -27,7 +27,7 @@ def indexes(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any
         rows = 10**options.sizes
         work = Workload([], "FILL", options.seconds, 64, 1, rows, protocol="cql")
         filling = replace(work, connections=32, pipeline=16)
-        plain, people = GROUPED
+        plain, people, _ = GROUPED
         for server in servers:
             create(server.addresses[0], 1, (plain, people))
             full = replace(filling, addresses=server.addresses)
@@ -43,3 +43,22 @@ def indexes(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any
         for what, each in works.items():
             found = in_turns(servers, each, options.rounds)
             yield {"what": what, "rows": rows, **found[0], "peer": found[1] if peer else None}
+
+
+def views(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
+    """Measure writes that move a row within a materialized view."""
+    with ring(folder, 1, replication=1, durability="periodic") as node:
+        servers = [replace(each, addresses=each.cql) for each in (node, cassandra()) if each]
+        work = Workload(
+            [], "SET", options.seconds, 64, 1, WRITTEN, protocol="cql", table="bench.viewed"
+        )
+        for server in servers:
+            create(server.addresses[0], 1, (work.table,))
+            generate(replace(work, operation="FILL", addresses=server.addresses))
+        ours, *peer = in_turns(servers, work, options.rounds)
+        yield {
+            "what": "write, its view changes",
+            "rows": WRITTEN,
+            **ours,
+            "peer": peer[0] if peer else None,
+        }

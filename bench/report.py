@@ -26,6 +26,8 @@ RESIDENT_MB_MAX = 50
 CQL_WORDS = {"SET": "INSERT", "GET": "SELECT"}
 CQL_BOUNDS = {(1, "SET"): 22, (1, "GET"): 18, (3, "SET"): 70, (3, "GET"): 45}  # CPU us.
 CQL_RATIOS = {"SET": 2.0, "GET": 3.5}  # Operations per CPU second, one copy, to Cassandra's.
+VIEW_RATIO, VECTOR_RATIO = 2.0, 1.0  # Likewise: writes under a view, and vector searches.
+RECALL_MIN = 0.95
 REDIS_RATIO = 0.3  # Likewise to that of redis-server.
 GROUP_BOUNDS = {"SET, groups": 300, "GET, groups": 110}  # CPU us over three copies.
 CONDITIONAL_RATIO = 1.5  # CPU of one to that of a QUORUM write and a QUORUM read.
@@ -373,6 +375,24 @@ def aims(run: dict[str, Any]) -> Iterator[Aim]:
     """Yield the aims of all parts that were measured."""
     yield from redis_aims(run.get("redis", []))
     yield from cql_aims(run.get("cql", []))
+    for part, least in (("views", VIEW_RATIO), ("vectors", VECTOR_RATIO)):
+        for each in run.get(part, []):
+            if "recall" in each:
+                recall = each["recall"]
+                yield (
+                    f"{each['what']}: recall",
+                    f">= {RECALL_MIN}",
+                    f"{recall:.2f}",
+                    recall >= RECALL_MIN,
+                )
+            if each["peer"]:
+                ratio = each["peer"]["cpu_us"] / each["cpu_us"]
+                yield (
+                    f"{each['what']}: to Cassandra",
+                    f">= {least:.2f}",
+                    f"{ratio:.2f}",
+                    ratio >= least,
+                )
     for each in run.get("conditional", []):
         if each["what"] not in {"write", "read"}:
             what = f"{each['what']}, RF 3: to QUORUM write + read"
@@ -510,6 +530,8 @@ TABLES: dict[str, tuple[str, Callable[[list[dict[str, Any]]], str]]] = {
     "conditional": ("What a conditional write costs", conditional_table),
     "agreement": ("Rounds and groups", agreed_table),
     "indexes": ("Indexes", index_table),
+    "views": ("Materialized views", index_table),
+    "vectors": ("Vector search", index_table),
     "judged": ("SET and GET by redis-benchmark: one node, periodic", judged_table),
     "collections": ("Lists, hashes, sorted sets and streams", collection_table),
     "pipelines": ("Pipelines in MULTI on several hash tags", pipelines_table),

@@ -10,8 +10,7 @@ Every difference is printed with its seed and number, and at the end how many of
 had rows. `--record` keeps what Cassandra says, for machines that have none.
 
 With `--views` the statements are those of `fuzz.views`: views, LIKE and masks. That Cassandra has
-these switched on, PasswordAuthenticator, CassandraAuthorizer, `permissions_validity: 0ms`, and its
-first superuser.
+these switched on, PasswordAuthenticator, CassandraAuthorizer, and its first superuser.
 """
 
 import argparse
@@ -20,6 +19,7 @@ import json
 import os
 import re
 import sys
+import time
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -49,6 +49,7 @@ KEYSPACE = "fuzz"
 RECORDED = Path(__file__).parents[1] / "vectors" / "cql_fuzz"
 SUPERUSER = ("cassandra", "cassandra")
 WITHOUT_UNMASK = (views.ROLE, views.ROLE)
+PERMISSIONS_VALIDITY_S = 2.5  # Cassandra remembers them for two seconds.
 MISTAKES = 0.02  # Few: most answers are to have rows.
 
 _APART = re.compile(
@@ -93,7 +94,16 @@ def run(
         except TimeoutError:  # Now and then a Cassandra says nothing where it fails inside.
             yield Compared(number, statement, found, {"error": "0x0000", "text": "no answer"})
             return
+        view = views.view_read_by(statement)
+        if view and not same(found, each.theirs, by_texts=False):
+            drifted = [views.has_drifted(link, keyspace, *view) for link in (ours, theirs)]
+            if drifted == [False, True]:
+                each.theirs["has_drifted"] = True
+                for link in (ours, theirs):
+                    _must(link, f"TRUNCATE {view[1]}")
         yield each
+        if statement.text.startswith("REVOKE"):
+            time.sleep(PERMISSIONS_VALIDITY_S)
         left = found.get("left"), each.theirs.get("left")
         if left == (None, None) or (None not in left and same(*left)):
             continue
@@ -162,11 +172,13 @@ def _address(text: str) -> tuple[str, int]:
 
 
 @contextlib.contextmanager
-def _ours(address: tuple[str, int] | None, *, has_roles: bool) -> Iterator[tuple[str, int]]:
+def _ours(
+    address: tuple[str, int] | None, nodes: int, *, has_roles: bool
+) -> Iterator[tuple[str, int]]:
     if address:
         yield address
         return
-    with testing.cluster(3, roles=dict([SUPERUSER]) if has_roles else None) as ring:
+    with testing.cluster(nodes, roles=dict([SUPERUSER]) if has_roles else None) as ring:
         yield ring.nodes[0].address("cql")
 
 
@@ -178,6 +190,7 @@ def main() -> int:
     parser.add_argument("--seeds", default="1-10")
     parser.add_argument("--statements", type=int, default=200, help="of each seed")
     parser.add_argument("--at-once", type=int, default=8, help="seeds side by side")
+    parser.add_argument("--nodes", type=int, default=3, help="of the ring that is started")
     parser.add_argument("--anel", type=_address)
     parser.add_argument("--pages", action="store_true", help="hold ends of pages")
     parser.add_argument("--texts", action="store_true", help="hold words of refusals")
@@ -201,7 +214,7 @@ def main() -> int:
     kinds: Counter[str] = Counter()
     total = 0
     with (
-        _ours(chosen.anel, has_roles=chosen.views) as address,
+        _ours(chosen.anel, chosen.nodes, has_roles=chosen.views) as address,
         ThreadPoolExecutor(chosen.at_once) as pool,
     ):
         for server in (address, cassandra_server.address()) if chosen.views else ():
@@ -210,7 +223,7 @@ def main() -> int:
             kinds += found
             total += differences
     count = kinds.total()
-    shares = ", ".join(f"{kind} {each / count:.0%}" for kind, each in kinds.most_common())
+    shares = ", ".join(f"{kind} {each / count:.1%}" for kind, each in kinds.most_common())
     sys.stdout.write(f"{count} answers compared ({shares}): {total} differences\n")
     return int(total > 0)
 
@@ -228,7 +241,9 @@ def _compare(
         CqlWire(cassandra_server.address(), login) as theirs,
     ):
         for each in run(seed, chosen.statements, ours, theirs, has_views=chosen.views):
-            kinds[kind_of(each.theirs)] += 1
+            kinds[
+                "drifted in Cassandra" if "has_drifted" in each.theirs else kind_of(each.theirs)
+            ] += 1
             if differs(each, by_pages=chosen.pages, by_texts=chosen.texts):
                 differences += 1
                 if differences <= chosen.show:

@@ -150,6 +150,7 @@ KNOWN: dict[str, Callable[[str, Json, Json], bool]] = {
     "another mistake may be named first": lambda _, ours, theirs: _is_known_refusal(
         ours, theirs
     ),
+    "A view always equals its table": lambda _, __, theirs: "has_drifted" in theirs,
     "the hidden `column1`": _is_hidden_column,
     "A float as text": _is_same_float,
     "by a condition beside an index": lambda text, ours, theirs: (

@@ -4,10 +4,13 @@ The client is the role ROLE, which creates everything and gives up UNMASK on the
 """
 
 import json
+import re
 from collections.abc import Iterator
 from random import Random
+from typing import Any
 
 from anel.derived.text_search import ANALYZERS, SASI
+from tests.clients.cql_wire import CqlWire
 from tests.clients.fuzz import tables
 from tests.clients.fuzz.selects import Selects
 from tests.clients.fuzz.tables import Keys, Table, Text
@@ -41,6 +44,33 @@ def statements(seed: int, count: int) -> Iterator[Statement]:
     for number in range(count):
         (subject,) = random.choices(subjects, (2, 1, 1))
         yield subject.write() if number < 30 or random.random() < 0.4 else subject.read()
+
+
+def view_read_by(statement: Statement) -> tuple[str, str] | None:
+    """Return the view that a statement reads, and its table."""
+    found = re.search(r"FROM ((\w+)_view\d)\b", statement.text)
+    return None if found is None else (found[1], found[2])
+
+
+def has_drifted(link: CqlWire, keyspace: str, view: str, table: str) -> bool:
+    """Return whether a server's view differs from what follows from that server's own table."""
+
+    def ask(text: str) -> Any:
+        return link.run(Statement(text, ""))
+
+    ((where,),) = ask(
+        "SELECT where_clause FROM system_schema.views "
+        f"WHERE keyspace_name = '{keyspace}' AND view_name = '{view}'"
+    )["rows"]
+    relations = where.split(" AND ")
+    filters = " AND ".join(each for each in relations if not each.endswith(" IS NOT NULL"))
+    shown = ask(f"SELECT * FROM {view}")
+    names = [name for name, _ in shown["columns"]]
+    rows = ask(
+        f"SELECT {', '.join(names)} FROM {table} {filters and 'WHERE'} {filters} ALLOW FILTERING"
+    )["rows"]
+    due = [row for row in rows if None not in row[: len(relations)]]
+    return sorted(map(json.dumps, due)) != sorted(map(json.dumps, shown["rows"]))
 
 
 def _plain_table(random: Random, number: int, types: Types) -> Table:

@@ -23,6 +23,11 @@ SERIAL_LEVELS = (ConsistencyLevel.SERIAL, ConsistencyLevel.LOCAL_SERIAL)
 UNDECLARED_OPTION = "undeclared_columns"  # Table option: the map column that shows the others.
 
 
+def unportable(what: str) -> str:
+    """Return the warning about something that Anel accepts."""
+    return f"Cassandra would refuse {what}"
+
+
 class Client(Protocol):
     """A connection, as `system_views.clients` shows it."""
 
@@ -60,6 +65,7 @@ class Catalog:
         prepared: Prepared statements by id.
         traces: The requests traced lately.
         clients: The connections, oldest first.
+        warnings: About the statement that is being planned; see `warn_unportable`.
         system: The tables that every node has by itself.
     """
 
@@ -81,6 +87,7 @@ class Catalog:
         self._dynamodb_rows = RowView(serial, without_bookkeeping)
         self._shapes: dict[bytes, TableShape] = {}
         self._views_epoch = -1
+        self.warnings: dict[str, None] = {}
 
     def all_nodes_have_views(self) -> bool:
         """Return whether every node supports `Feature.VIEWS`; asked often, so True is kept."""
@@ -89,6 +96,10 @@ class Catalog:
                 return False
             self._views_epoch = self.backend.ring_epoch
         return True
+
+    def warn_unportable(self, what: str) -> None:
+        """Make every run of the statement that is being planned warn that Cassandra refuses it."""
+        self.warnings[unportable(what)] = None
 
     def forget_shapes(self) -> None:
         """Look tables up anew: the schema has changed."""

@@ -109,13 +109,18 @@ class CqlDoor(Catalog):
         Raises:
             RequestRefused: Its names make no sense any more.
         """
+        self.warnings.clear()
         statement.take(plan(statement.tree, self, statement.keyspace), self.epoch)
+        statement.warnings = tuple(self.warnings)
 
     def _planned(
         self, text: str, tree: syntax.Statement, keyspace: str | None, id_: bytes = b""
     ) -> Statement:
+        self.warnings.clear()
         made = plan(tree, self, keyspace)
-        return Statement(text, keyspace, tree, plan=made, epoch=self.epoch, id_=id_)
+        statement = Statement(text, keyspace, tree, plan=made, epoch=self.epoch, id_=id_)
+        statement.warnings = tuple(self.warnings)
+        return statement
 
     def _roles_changed(self) -> None:
         """Cut off whose role was dropped: a new one of that name is somebody else."""

@@ -54,6 +54,7 @@ class Statement:
         marker_count: How many values it takes.
         result: The columns of its rows; None where it answers none.
         description: Of its markers and columns by the schema of `epoch`.
+        warnings: Sent with each of its answers.
         is_used: It ran since the cache looked.
         weight: The memory that it takes, estimated, in bytes.
         needs: The permissions that it needs; None until somebody has to have them.
@@ -77,6 +78,7 @@ class Statement:
         "result",
         "text",
         "tree",
+        "warnings",
         "weight",
     )
 
@@ -96,6 +98,7 @@ class Statement:
         self.weight = weight_of(text)
         self.tree = tree
         self.is_used = True
+        self.warnings: tuple[str, ...] = ()
         self.allowed_at = 0
         self.answer_size = CQL_ANSWER_BYTES_GUESSED
         self.take(plan, epoch)

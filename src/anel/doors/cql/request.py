@@ -353,6 +353,8 @@ class Request(Call):
         if len(self.values) != statement.marker_count:
             check_count(statement, len(self.values))
         self.statement = statement
+        if statement.warnings:
+            self.warnings += statement.warnings
         if statement.result is not None:
             self.expect(statement.answer_size)
         if self.trace is not None:

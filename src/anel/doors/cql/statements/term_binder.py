@@ -194,6 +194,10 @@ class TermBinder:
                         if receiver is None
                         else f"Unknown function {called} called"
                     )
+                if name in {"dateof", "unixtimestampof"}:
+                    self.catalog.warn_unportable(
+                        f"the function {name}, which its release 5 dropped"
+                    )
                 if name == "token":
                     return token_function(
                         self.catalog.shape(self.keyspace, self.table), known, texts

@@ -16,7 +16,7 @@ from anel.data.types.cql_type import CqlType
 from anel.derived.folding import fold_of
 from anel.derived.text_search import SASI, is_sasi
 from anel.doors.cql.call import VOID, Call, SchemaChange
-from anel.doors.cql.catalog import Catalog
+from anel.doors.cql.catalog import Catalog, unportable
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.rights import check
 from anel.doors.cql.statements.ddl.index_options import check_sasi, check_vector_index
@@ -117,6 +117,10 @@ def plan_create_index(
         if name and not is_word(name):
             raise InvalidSetting(f"Illegal index name {name}")
         column = shape.columns[definition.column]
+        if ignored := [option for option in options if option not in definition.options]:
+            call.warnings.append(
+                unportable(f"{', '.join(ignored)} on {column.name}; they are ignored")
+            )
         if is_sasi(class_name):
             check_sasi(column, definition.options)
         elif class_name:

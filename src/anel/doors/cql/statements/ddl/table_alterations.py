@@ -9,7 +9,7 @@ from anel.data.schema.keyspace import COMPACT_STORAGE
 from anel.data.schema.schema import Column, Table
 from anel.data.types.composite import UserTypeType
 from anel.doors.cql.call import VOID, Call, ColumnSpec, SchemaChange
-from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog
+from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog, unportable
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.ddl.schema_plan import (
     SchemaPlan,
@@ -203,6 +203,7 @@ class _Alteration:
         table = self._table
         if not table.is_compact:
             raise InvalidRequest("Cannot DROP COMPACT STORAGE on table without COMPACT STORAGE")
+        self._call.warnings.append(unportable("DROP COMPACT STORAGE by default"))
         self._change(
             "options",
             lambda schema, at: schema.set_options(

@@ -94,11 +94,18 @@ def plan_modification(
         case syntax.Insert(json=None):
             return plan_insert(statement, catalog, keyspace)
         case syntax.Insert():
-            return plan_json_insert(statement, catalog, keyspace)
+            return _noted(plan_json_insert(statement, catalog, keyspace), "INSERT JSON into")
         case syntax.Update():
             return plan_update(statement, catalog, keyspace)
         case syntax.Delete():
-            return plan_delete(statement, catalog, keyspace)
+            plan = plan_delete(statement, catalog, keyspace)
+            return plan if plan.conditions is None else _noted(plan, "DELETE ... IF on")
+
+
+def _noted(plan: Modification, what: str) -> Modification:
+    if plan.shape.table.is_compact and not plan.shape.clustering:
+        plan.catalog.warn_unportable(f"{what} a COMPACT STORAGE table without a clustering key")
+    return plan
 
 
 class Batch:

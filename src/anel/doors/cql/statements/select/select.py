@@ -525,8 +525,16 @@ class _Planning:
         searched = [index.column for index in table.indexes if similarity_of(table, index)]
         if any(each.columns[0].name in searched for each in restrictions.filters):
             restrictions.check_filtering("Vector indexes only support ANN queries")
+        if any(
+            use.restriction.columns[0].type.name.startswith("vector<")
+            for use in restrictions.indexes
+        ):
+            self._catalog.warn_unportable("finding equal vectors by an index")
         if nearest is None:
             return None
+        served = [use.restriction for use in restrictions.indexes]
+        if any(each not in served for each in restrictions.filters):
+            self._catalog.warn_unportable("ANN OF beside a condition without an index")
         if grouping is not None:
             raise InvalidRequest("Top-K queries can not be run with aggregation")
         if restrictions.has_partition_in:

@@ -145,7 +145,10 @@ class SelectorBinder(TermBinder):
         slot = self._slots.slot(column)
         if name in self._masks:
             masked = masking(self._masks[name], column.type, self.catalog.context)
-            return Selector(column.type, lambda view: masked(view.values[slot]))
+            # An aggregate of no rows has no partition, and nothing to hide.
+            return Selector(
+                column.type, lambda view: masked(view.values[slot]) if view.prefix else None
+            )
         return Selector(column.type, lambda view: view.values[slot], slot)
 
     def select(self, expression: syntax.Expression) -> Selector:
