@@ -444,7 +444,7 @@ class Request(Call):
             self.done(change)
 
         resource = resource_of(change)
-        if resource is None:
+        if resource is None or self.session.door.view(change.keyspace, change.name) is not None:
             self.done(change)
             return
         principal = self.session.principal
