@@ -52,7 +52,10 @@ def kafka_starts(folder: Path, options: argparse.Namespace) -> Iterator[dict[str
                 resident.append(resident_mb(server.pids[0]))
                 added.append(resident[-1] - before_mb)
         figures = {"seconds": took, "resident_mb": resident, "port_mb": added}
-        yield {"what": server.name, **{name: median(each) for name, each in figures.items()}}
+        yield {
+            "what": f"anel, {nodes} node{'s' * (nodes > 1)}",
+            **{name: median(each) for name, each in figures.items()},
+        }
     with kafka_broker(folder) as peer:
         if peer:
             started = time.perf_counter()

@@ -383,6 +383,7 @@ KAFKA_FETCH_BYTES_MAX = 16 * MIB  # Of one response, whatever the client would t
 KAFKA_PARTITIONS_AT_ONCE = 32  # Logs that one request reads concurrently.
 KAFKA_SLICE_BYTES = MIB  # Of the batches that one program reads or removes.
 KAFKA_SLICE_BATCHES = 256  # The same in rows: about 1 ms.
+KAFKA_READ_BATCHES_MAX = 512  # Of one read, for which a batch costs less: about 2 ms.
 KAFKA_SKIPPED_ROWS_MAX = 2_048  # Batches removed by compaction that one program passes over.
 KAFKA_UNPACKED_BYTES_MAX = 32 * MIB  # Of a batch whose records a rule needs to see.
 KAFKA_UNPACKED_RECORDS_MAX = 100_000  # Likewise: about 0.2 s.

@@ -9,10 +9,13 @@ import pytest
 from anel.doors.kafka.apis.fetch import FETCH
 from anel.doors.kafka.apis.metadata import API_VERSIONS, METADATA
 from anel.doors.kafka.apis.produce import PRODUCE
-from anel.doors.kafka.errors import Code
+from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.logs import batches
+from anel.doors.kafka.logs.commands import Describe
 from anel.doors.kafka.opening import HANDLERS
+from anel.flow import Flow
 from anel.limits import KAFKA_FETCH_BYTES_MAX, KAFKA_FRAME_BYTES_MAX, MIB
+from anel.testing.local_ring import LocalRing
 from tests.kit.kafka import Wire, batch, draw_message, on_partition, records_in, request_frame
 from tests.process.evidence import by_length
 from tests.process.waiting import wait_until
@@ -58,6 +61,29 @@ def test_without_acks_there_is_no_response_and_an_error_closes_the_connection(wi
     wire.send(PRODUCE, acks=0, topics=on_partition(topic, 7, records=batch(b"x")))
     with pytest.raises(ConnectionError):
         wire.read_frame()
+
+
+def test_batches_without_acks_are_stored_although_their_client_has_left(ring, wire):
+    topic = wire.create()
+    frame = request_frame(
+        PRODUCE, 9, {"acks": 0, "topics": on_partition(topic, records=batch(b"x"))}
+    )
+    with Wire(ring.nodes[1].address("kafka")) as leaving:
+        leaving.socket.sendall(frame * 500)
+    wait_until(lambda: wire.bounds(topic) == (0, 500))
+
+
+def test_log_append_time_replaces_the_times_of_a_batch(wire):
+    topic = wire.create(message_timestamp_type="LogAppendTime")
+    appended_ms = wire.produce(topic, batch(b"a", b"b"))["log_append_time_ms"]
+    assert appended_ms > 1_700_000_000_000
+    assert [record.timestamp for record in wire.read(topic)] == [appended_ms] * 2
+
+
+def test_a_refused_first_batch_that_will_not_come_again_holds_up_no_other(wire):
+    topic = wire.create(max_message_bytes=200)
+    assert wire.produce(topic, batch(bytes(500), producer=(3, 0, 0)))["error_code"] == 10
+    assert wire.append(topic, b"small", producer=(3, 0, 1)) == 0
 
 
 def test_batches_behind_a_producers_refused_first_one_wait_for_it(wire):
@@ -142,6 +168,33 @@ def test_a_timeout_is_a_code_that_clients_retry_and_the_retry_is_taken_once(ring
     assert wire.describe("unknown")["error_code"] == Code.LEADER_NOT_AVAILABLE
     ring.heal()
     assert wire.bounds(topic) == (0, 1)
+
+
+def test_the_sweeper_finishes_a_deletion_that_failed_halfway(ring, wire):
+    topic = wire.create()
+    wire.append(topic, b"x")
+    key = wire.describe(topic)["topic_id"] + bytes(4)
+    ring.refuse_next(door="kafka", doing="write", key=key)
+    with pytest.raises(KafkaError, match="retry when more nodes are up"):
+        wire.delete(topic)
+    assert wire.describe(topic)["error_code"] == Code.UNKNOWN_TOPIC_OR_PARTITION
+
+    def code_of_log(node, done):
+        broker = broker_of(ring)
+
+        async def describe():
+            done(await broker.logs.run(key, Describe()))
+
+        Flow(broker.backend, describe)
+
+    wait_until(lambda: ring.ask(0, code_of_log).code == Code.UNKNOWN_TOPIC_OR_PARTITION)
+
+
+def test_a_ring_that_agrees_by_rounds_refuses_and_says_why():
+    with LocalRing(1, agreement="rounds") as old, Wire(old.nodes[0].address("kafka")) as wire:
+        with pytest.raises(KafkaError, match="--use-groups"):
+            wire.create()
+        assert wire.describe("any", creates=True)["error_code"] == Code.UNSUPPORTED_VERSION
 
 
 @pytest.mark.parametrize(

@@ -137,7 +137,7 @@ def _own_offset(door: str, nodes: int, offset: int, say: Callable[[str], None]) 
     for own in range(offset, offset + _OWN_OFFSETS_MAX * OFFSET_STEP, OFFSET_STEP):
         ports = [port_of(door, node, own) for node in range(nodes)]
         if not set(ports).isdisjoint(all_ports(nodes, offset)):  # CQL of node 50 is at 9092.
-            obstacle = obstacle or f"the ring's other ports reach up to {ports[0]}"
+            obstacle = obstacle or f"the ring's other ports include {ports[0]}"
             continue
         taken = next((port for port in ports if not is_free(port)), None)
         if taken is None and _claim_name(f"{door}-offset-{own}"):

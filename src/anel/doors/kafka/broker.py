@@ -10,6 +10,7 @@ from anel.data.schema.schema import KAFKA
 from anel.doors.kafka.cluster import DOOR, Cluster
 from anel.doors.kafka.codec import Api, Message
 from anel.doors.kafka.errors import Code, KafkaError
+from anel.doors.kafka.first_batches import FirstBatches
 from anel.doors.kafka.groups.store import Groups
 from anel.doors.kafka.logs.access import Logs
 from anel.doors.kafka.news import News
@@ -78,7 +79,6 @@ class Client:
         login: Takes the next message of a SASL exchange that is under way, and returns the reply.
         is_login_unframed: Those messages come without a request around them (SaslHandshake 0).
         must_close: The connection ends after the current response.
-        first_batches: By topic and partition, see `anel.doors.kafka.apis.produce`.
     """
 
     address: str
@@ -86,7 +86,7 @@ class Client:
     login: Callable[[bytes], Awaitable[bytes]] | None = None
     is_login_unframed: bool = False
     must_close: bool = False
-    first_batches: dict[tuple[str, int], tuple[int, int, int]] = field(default_factory=dict)
+    first_batches: FirstBatches = field(default_factory=FirstBatches)
 
 
 @dataclass(slots=True)

@@ -52,7 +52,7 @@ class _Slot:
 class KafkaSession(PacedSession):
     """Implements `anel.doors.kit.door.Session`."""
 
-    __slots__ = ("_broker", "_bytes_in_flight", "_client", "_input", "_slots")
+    __slots__ = ("_broker", "_bytes_in_flight", "_client", "_input", "_is_hung_up", "_slots")
 
     def __init__(self, broker: Broker, connection: Connection) -> None:
         super().__init__(connection.write, connection.close)
@@ -61,6 +61,7 @@ class KafkaSession(PacedSession):
         self._input = bytearray()
         self._slots: deque[_Slot] = deque()
         self._bytes_in_flight = 0
+        self._is_hung_up = False  # The client has closed the connection.
 
     @property
     def paused(self) -> bool:
@@ -87,16 +88,15 @@ class KafkaSession(PacedSession):
             self._advance()
 
     def closed(self) -> None:
+        self._is_hung_up, self._is_held = not self.is_over, False
         super().closed()
-        self._input.clear()
         for slot in list(self._slots):
             if slot.call is not None:
                 slot.call.abandon()
+        self._advance()
 
     def _advance(self) -> None:
-        while len(self._input) >= _SIZE.size and not (self.is_over or self._is_held):
-            if self._slots and not self._may_overlap():
-                return
+        while len(self._input) >= _SIZE.size and self._may_begin():
             size = _SIZE.size + _SIZE.unpack_from(self._input)[0]
             if size > (
                 KAFKA_GUEST_FRAME_BYTES_MAX if self.is_stranger else KAFKA_FRAME_BYTES_MAX
@@ -113,10 +113,15 @@ class KafkaSession(PacedSession):
             except (MalformedError, IndexError, struct.error) as error:
                 self._drop(str(error))
 
-    def _may_overlap(self) -> bool:
-        return (
-            self._slots[-1].admits_produce
-            and self._input[_SIZE.size : _SIZE.size + 2] == _PRODUCE_KEY
+    def _may_begin(self) -> bool:
+        is_produce = self._input[_SIZE.size : _SIZE.size + 2] == _PRODUCE_KEY
+        # With acks=0 a client closes its connection as soon as it has sent its last batch.
+        is_served = not self.is_over or (self._is_hung_up and is_produce)
+        if not is_served or self._is_held or self._client.must_close:
+            return False
+        return not self._slots or (
+            is_produce
+            and self._slots[-1].admits_produce
             and len(self._slots) < KAFKA_IN_FLIGHT_MAX
             and self._bytes_in_flight < KAFKA_BYTES_IN_FLIGHT_MAX
         )
@@ -196,6 +201,7 @@ class KafkaSession(PacedSession):
 
     def _drop(self, reason: str) -> None:
         self._broker.counts["anel_kafka_protocol_errors_total"] += 1
+        self._input.clear()
         log.debug("closing the connection of %s: %s", self._client.address, reason)
         self._end()
 

@@ -50,6 +50,15 @@ def test_a_web_server_where_a_door_may_open_one_day_moves_no_ring(taken: set[int
     assert ports.choose_offset(3, None) == (0, "")
 
 
+def test_kafkas_ports_give_way_to_those_of_a_large_ring(taken: set[int]) -> None:
+    said: list[str] = []
+    offsets = ports.door_offsets(["cql", "kafka"], 60, 31_000, said.append)
+    assert (offsets["cql"], offsets["kafka"]) == (31_000, 31_100)
+    assert said == [
+        "the ring's other ports include 40092: the Kafka ports start at 40192 instead"
+    ]
+
+
 def test_a_given_offset_that_does_not_fit_is_refused_with_port_and_process(
     taken: set[int],
 ) -> None:

@@ -1,16 +1,18 @@
 """Produce: checks each batch, and appends it to its log. All values of `acks` wait for a quorum."""
 
+from collections.abc import Mapping
+
 from anel.doors.kafka.apis.partitions import named_topics, partition_error, topic_with
-from anel.doors.kafka.broker import Call, Client, Handler
+from anel.doors.kafka.broker import Call, Handler
 from anel.doors.kafka.codec import Api, Message
 from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.logs import batches, records
 from anel.doors.kafka.logs.batches import Header
 from anel.doors.kafka.logs.commands import Append, Reply
-from anel.doors.kafka.topics.topic import BatchRules
+from anel.doors.kafka.topics.topic import BatchRules, Topic
 from anel.errors import AnelError
 from anel.flow import Signal
-from anel.limits import KAFKA_PARTITIONS_MAX
+from anel.limits import SLICE_NS_MAX
 from anel.security.permissions import Permission
 
 # Versions 0 to 2 are refused, but librdkafka compresses only for brokers that offer them.
@@ -47,6 +49,7 @@ PRODUCE = Api(
 )
 _BATCHES_SINCE, _ZSTD_SINCE = 3, 7
 _RETRIABLE = Code.REQUEST_TIMED_OUT
+_SENT_AGAIN = (_RETRIABLE, Code.UNKNOWN_TOPIC_OR_PARTITION, Code.CORRUPT_MESSAGE)
 
 
 async def produce(call: Call, request: Message) -> Message | None:
@@ -56,52 +59,74 @@ async def produce(call: Call, request: Message) -> Message | None:
     if request["acks"] not in (-1, 0, 1):
         raise KafkaError(Code.INVALID_REQUIRED_ACKS)
     call.require(Permission.MODIFY)
-    _note_first_batches(call.client, request)
-    topics = await named_topics(broker, request)
-
-    answers: list[Message] = []
-    appends: list[tuple[str, Header, Message, Signal[Reply | AnelError]]] = []
+    note = call.client.first_batches.note
+    answers, parts = [], []
     for asked in request["topics"]:
         name = asked["name"]
-        answers.append({"name": name, "partitions": []})
-        for partition in asked["partitions"]:
-            index = partition["index"]
-            answer = {"index": index}
-            answers[-1]["partitions"].append(answer)
-            try:
-                topic = topic_with(topics, name, partition)
-                header, batch = _checked(call, partition["records"] or b"", topic.rules)
-            except KafkaError as refusal:
-                answer |= refusal.fields
-                if refusal.code != Code.UNKNOWN_TOPIC_OR_PARTITION:
-                    call.client.first_batches.pop((name, index), None)
-                continue
-            if topic.rules.uses_append_time:
-                answer["log_append_time_ms"] = header.max_timestamp
-            place = _place_of(header)
-            may_begin = call.client.first_batches.get((name, index), place) == place
-            ended = broker.logs.append(
-                topic.log_key(index), Append(batch, topic.policy, may_begin)
-            )
-            appends.append((name, header, answer, ended))
-    call.let_next_begin()
+        some = [
+            _Part(name, each, note(name, each["index"], each["records"] or b""))
+            for each in asked["partitions"]
+        ]
+        answers.append({"name": name, "partitions": [part.answer for part in some]})
+        parts += some
 
-    for name, header, answer, ended in appends:
-        try:
-            if isinstance(reply := await ended, AnelError):
-                raise reply
-            answer["log_start_offset"] = reply.start
-            answer["base_offset"] = reply.checked().offset
-        except (AnelError, KafkaError) as raised:
-            answer |= partition_error(broker, name, raised, _RETRIABLE).fields
-            answer["log_append_time_ms"] = -1
-        else:
-            call.client.first_batches.pop((name, answer["index"]), None)
-            broker.counts["anel_kafka_produced_records_total"] += header.record_count
-            broker.counts["anel_kafka_produced_bytes_total"] += (
-                batches.LENGTH_END + header.length
-            )
+    topics = await named_topics(broker, request)
+    slice_ns = broker.backend.now_ns()
+    for part in parts:
+        if part is not parts[0] and broker.backend.now_ns() - slice_ns > SLICE_NS_MAX:
+            await broker.ring.let_others_run()
+            slice_ns = broker.backend.now_ns()
+        part.start(call, topics)
+    call.let_next_begin()
+    for part in parts:
+        if part.ended is not None:
+            part.finish(call, await part.ended)
     return _response(call, request, {"topics": answers})
+
+
+class _Part:
+    """The batch for one partition, on its way to the log."""
+
+    __slots__ = ("_asked", "_header", "_may_begin", "_topic", "answer", "ended")
+
+    def __init__(self, topic: str, asked: Message, may_begin: bool) -> None:
+        self._topic = topic
+        self._asked = asked
+        self._may_begin = may_begin
+        self.answer: Message = {"index": asked["index"]}
+        self.ended: Signal[Reply | AnelError] | None = None
+
+    def start(self, call: Call, topics: Mapping[str, Topic]) -> None:
+        try:
+            topic = topic_with(topics, self._topic, self._asked)
+            self._header, batch = _checked(call, self._asked["records"] or b"", topic.rules)
+        except KafkaError as refusal:
+            self._fail(call, refusal)
+        else:
+            command = Append(batch, topic.policy, self._may_begin)
+            self.ended = call.broker.logs.append(topic.log_key(self._asked["index"]), command)
+
+    def finish(self, call: Call, reply: Reply | AnelError) -> None:
+        if isinstance(reply, AnelError):
+            self._fail(call, reply)
+            return
+        self.answer["log_start_offset"] = reply.start
+        if reply.code:
+            self._fail(call, KafkaError(reply.code, reply.message))
+            return
+        header, counts = self._header, call.broker.counts
+        self.answer["base_offset"] = reply.offset
+        if header.attributes & batches.LOG_APPEND_TIME:
+            self.answer["log_append_time_ms"] = header.max_timestamp
+        call.client.first_batches.settle(self._topic, self._asked["index"])
+        counts["anel_kafka_produced_records_total"] += header.record_count
+        counts["anel_kafka_produced_bytes_total"] += batches.LENGTH_END + header.length
+
+    def _fail(self, call: Call, raised: Exception) -> None:
+        error = partition_error(call.broker, self._topic, raised, _RETRIABLE)
+        self.answer |= error.fields
+        if self._may_begin and error.code not in _SENT_AGAIN:
+            call.client.first_batches.settle(self._topic, self._asked["index"])
 
 
 def _refuse(call: Call, request: Message, error: KafkaError) -> Message | None:
@@ -117,27 +142,6 @@ def _response(call: Call, request: Message, response: Message) -> Message | None
     ):
         call.client.must_close = True
     return None
-
-
-def _place_of(header: Header) -> tuple[int, int, int]:
-    return header.producer_id, header.producer_epoch, header.base_sequence
-
-
-def _note_first_batches(client: Client, request: Message) -> None:
-    """Remember a producer's oldest batch for each partition, until the partition takes one.
-
-    A log lets an unknown producer begin at any sequence. If a first batch fails and will be sent
-    again, then those that are already in flight behind it must not begin in its place.
-    """
-    first_batches = client.first_batches
-    for asked in request["topics"]:
-        for partition in asked["partitions"]:
-            batch = partition["records"] or b""
-            if len(batch) >= batches.HEADER_SIZE and len(first_batches) < KAFKA_PARTITIONS_MAX:
-                place = _place_of(batches.header_of(batch))
-                key = asked["name"][:250], partition["index"]
-                if place[0] >= 0 and first_batches.get(key, ())[:2] != place[:2]:
-                    first_batches[key] = place
 
 
 def _checked(call: Call, batch: bytes, rules: BatchRules) -> tuple[Header, bytes]:

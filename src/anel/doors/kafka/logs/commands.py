@@ -198,4 +198,4 @@ _decode_raw = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 
 def split_replies(answer: bytes) -> Sequence[bytes]:
     """Return the still encoded reply to each command of a program, without copying them."""
-    return _decode_raw(answer)  # type: ignore[return-value]  # Buffers with a length suffice.
+    return _decode_raw(answer)

@@ -15,7 +15,12 @@ from anel.doors.kafka.logs.rows import (
     mark_row,
     writer_row,
 )
-from anel.limits import KAFKA_PRODUCER_EXPIRY_MS, KAFKA_SLICE_BATCHES, KAFKA_SLICE_BYTES
+from anel.limits import (
+    KAFKA_PRODUCER_EXPIRY_MS,
+    KAFKA_READ_BATCHES_MAX,
+    KAFKA_SLICE_BATCHES,
+    KAFKA_SLICE_BYTES,
+)
 
 _RECENT_BATCHES = 5  # As many as an idempotent producer has in flight.
 
@@ -131,16 +136,16 @@ class Log:
         size_bytes = 0
         for batch in self.rows.batches(offset, end):
             if isinstance(batch, int):
-                offset = batch
-                break
-            size_bytes += len(batch.data)
+                return Reply(offset=batch, records=b"".join(found))
+            size_bytes += len(data := batch.data)
             is_too_new = until_ms is not None and batch.appended_ms > until_ms
             if is_too_new or (found and size_bytes > command.bytes_max):
                 break
-            found.append(batch.data)
-            offset = batch.header.last_offset + 1
-            if size_bytes >= command.bytes_max or len(found) == KAFKA_SLICE_BATCHES:
+            found.append(data)
+            if size_bytes >= command.bytes_max or len(found) == KAFKA_READ_BATCHES_MAX:
                 break
+        if found:
+            offset = batches.header_of(found[-1]).last_offset + 1
         return Reply(offset=offset, records=b"".join(found))
 
     def search(self, command: Search) -> Reply:

@@ -15,6 +15,7 @@ scan. The head sorts behind the rows that it counts, so that a restore brings it
 """
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import NamedTuple
 
 import msgspec
@@ -136,10 +137,23 @@ class Writer(msgspec.Struct, array_like=True):
     closed: int = 0
 
 
-class StoredBatch(NamedTuple):
-    header: Header
-    appended_ms: int
-    data: memoryview
+@dataclass(slots=True)
+class StoredBatch:
+    """A batch's row, whose parts are decoded only where they are needed."""
+
+    raw: bytes
+
+    @property
+    def appended_ms(self) -> int:
+        return int.from_bytes(self.raw[_TIME_AT:_BATCH_AT], "big")
+
+    @property
+    def header(self) -> Header:
+        return batches.header_of(self.raw, _BATCH_AT)
+
+    @property
+    def data(self) -> memoryview:
+        return memoryview(self.raw)[_BATCH_AT:]
 
 
 class LogRows(ObjectRows):
@@ -209,7 +223,4 @@ def _stored(raw: bytes) -> StoredBatch:
     if raw[1] != row.SIMPLE:  # It was restored over its own deletion.
         value = row.live(row.decode(raw), 0).cells[_CELL, b""].value
         raw = row.simple_row(_SHAPE, 0, [value])
-    appended_ms = int.from_bytes(raw[_TIME_AT:_BATCH_AT], "big")
-    return StoredBatch(
-        batches.header_of(raw, _BATCH_AT), appended_ms, memoryview(raw)[_BATCH_AT:]
-    )
+    return StoredBatch(raw)

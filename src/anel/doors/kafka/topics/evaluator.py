@@ -70,12 +70,13 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     assert isinstance(rows, Rows)
     stored = ObjectRows(rows, moment)
     reply = Reply()
-    match _decode_command(payload):
+    command: Command = _decode_command(payload)
+    match command:
         case Find(None):
             found = stored.scan(suffix_of(b"t"), suffix_of(b"u"), Topic)
             reply = Reply([topic for _, topic in found])
-        case Find(list(names)):
-            named = (stored.get(_topic_row(name), Topic) for name in names)
+        case Find(names):
+            named = (stored.get(_topic_row(name), Topic) for name in names or ())
             reply = Reply([topic for topic in named if topic is not None])
         case Swap(old, new):
             reply = Reply(code=_swap(stored, old, new, moment.now_ms))

@@ -1,0 +1,47 @@
+"""Keeps an idempotent producer's first batch from being overtaken by those behind it.
+
+A log lets a producer that it does not know begin at any sequence, as Kafka does. If the first
+batch fails and will be sent again, then the next one, which is already in flight, must not begin in
+its place: the retry would be refused as out of order, and its records lost or reordered.
+"""
+
+from typing import TypeAlias
+
+from anel.doors.kafka.logs import batches
+from anel.limits import KAFKA_TOPIC_PARTITIONS_MAX
+
+_NAME_CHARS_MAX = 250  # No topic has a longer name.
+_Place: TypeAlias = tuple[int, int, int]
+
+
+class FirstBatches:
+    """For one connection, the oldest batch of each partition that its log has not answered yet.
+
+    A producer that reconnects sends its batches again from the oldest, so no more is needed.
+    """
+
+    def __init__(self) -> None:
+        self._places: dict[tuple[str, int], _Place] = {}
+
+    def note(self, topic: str, index: int, batch: bytes) -> bool:
+        """Note a batch as it arrives, and return whether its producer may begin with it."""
+        place, key = _place_of(batch), (topic[:_NAME_CHARS_MAX], index)
+        if place is None:
+            return True
+        first = self._places.get(key)
+        if first is not None and first[:2] == place[:2]:
+            return first == place
+        if len(self._places) >= KAFKA_TOPIC_PARTITIONS_MAX:
+            del self._places[next(iter(self._places))]
+        self._places[key] = place
+        return True
+
+    def settle(self, topic: str, index: int) -> None:
+        """Forget a partition's first batch, which was taken or will not be sent again."""
+        self._places.pop((topic, index), None)
+
+
+def _place_of(batch: bytes) -> _Place | None:
+    if len(batch) < batches.HEADER_SIZE or (header := batches.header_of(batch)).producer_id < 0:
+        return None
+    return header.producer_id, header.producer_epoch, header.base_sequence
