@@ -218,8 +218,6 @@ def same(words: Words, theirs: bytes, ours: bytes, *, seconds: float) -> bool:
     name = words[0].upper()
     if is_unordered(words) and sorted(strings_of(theirs)) == sorted(strings_of(ours)):
         return _shape(theirs) == _shape(ours)
-    if name in (b"BLMPOP", b"BZMPOP", b"BLMOVE") and ours.startswith(b"-ERR timeout is"):
-        return theirs.startswith(b"-ERR")  # Of two mistakes, Redis names the other one.
     if theirs == _ID_OVERFLOW:
         return ours.startswith(b"-ERR The ID specified in XADD is equal or smaller")
     if name in TIMED:

@@ -12,10 +12,12 @@ from anel.doors.kit.watches import EXCLUSIVE, LongPoll
 from anel.doors.resp.batching import start_batched
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.command import Run
-from anel.doors.resp.databases import Database
+from anel.doors.resp.databases import SPREAD, Database
 from anel.doors.resp.leases import Leases, Place
 from anel.doors.resp.plan import ACROSS_TAGS, MakePlan, Part, Plan, Spread, plan_of
-from anel.doors.resp.protocol.failure import failure
+from anel.doors.resp.programs.key_view import RefusalError
+from anel.doors.resp.programs.types.lists import LEFT, RIGHT, pop_options
+from anel.doors.resp.protocol.failure import SYNTAX, failure
 from anel.doors.resp.protocol.numbers import double_of
 from anel.doors.resp.protocol.reply import NULL_ARRAYS, ZERO, error
 from anel.doors.resp.running import NOTHING, check_plan, run_planned
@@ -28,6 +30,7 @@ _NEGATIVE = error("ERR timeout is negative")
 _LEASED = (b"blpop", b"brpop")
 _MOVES = (b"blmove", b"brpoplpush")
 _POPS_ACROSS_TAGS = (*_MOVES, b"blmpop", b"bzmpop")
+_SIDES = {b"blmpop": (LEFT, RIGHT), b"bzmpop": (b"MIN", b"MAX")}
 _SECONDS_MAX = (1 << 63) / 1000  # Beyond it Redis's milliseconds are negative.
 
 
@@ -173,12 +176,11 @@ def blocking(at: int, make_plan: MakePlan) -> Run:
     """Return what runs a command that waits; the word at an index says how long at most."""
 
     def run(client: Client, words: list[bytes]) -> bytes | Operation:
-        timeout_ms = timeout_of(words[at])
-        if isinstance(timeout_ms, bytes):
-            return timeout_ms
-        plan = make_plan(words, client.database)
+        plan = checked_plan(at, make_plan, words, client.database)
         if isinstance(plan, bytes):
             return plan
+        timeout_ms = timeout_of(words[at])
+        assert isinstance(timeout_ms, int)
         leases = client.door.leases
         operation: Blocked
         is_leased = plan.parts[0].words[0] in _LEASED
@@ -190,6 +192,24 @@ def blocking(at: int, make_plan: MakePlan) -> Run:
         return operation.reply or operation
 
     return run
+
+
+def checked_plan(
+    at: int, make_plan: MakePlan, words: list[bytes], database: Database = SPREAD
+) -> Plan | bytes:
+    """Plan a blocking command, and check the options that would else be read only after a wait."""
+    plan, name = make_plan(words, database), words[0].lower()
+    if isinstance(plan, bytes):
+        return plan
+    if name == b"blmove" and not {words[3].upper(), words[4].upper()} <= {LEFT, RIGHT}:
+        return SYNTAX
+    if name in _SIDES:
+        try:
+            pop_options(words[3 + int(words[2]) :], _SIDES[name])
+        except RefusalError as refusal:
+            return refusal.reply
+    timeout_ms = timeout_of(words[at])
+    return timeout_ms if isinstance(timeout_ms, bytes) else plan
 
 
 def timeout_of(word: bytes) -> int | bytes:

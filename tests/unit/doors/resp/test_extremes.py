@@ -76,6 +76,13 @@ def test_numbers_do_not_overflow(client: FakeConnection, command: bytes, reply: 
     assert client.send(command).startswith(reply)
 
 
+@pytest.mark.parametrize("command", [b"BLMPOP 0 2 a b LEFT COUNT 0", b"BLMOVE a b UP LEFT 0"])
+def test_wrong_options_are_refused_before_the_wait(command: bytes) -> None:
+    assert (
+        BY_NAME[command.split()[0].decode().lower()].plan(command.split()).startswith(b"-ERR")
+    )
+
+
 def test_a_wrong_timeout_pops_nothing_in_a_transaction(client: FakeConnection) -> None:
     replies = client.send(b"RPUSH l a", b"MULTI", b"BLPOP l -1", b"LLEN l", b"EXEC")
     assert replies.endswith(b"*2\r\n-ERR timeout is negative\r\n:1\r\n")

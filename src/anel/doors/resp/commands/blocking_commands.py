@@ -5,9 +5,8 @@ from functools import partial
 
 from anel.doors.resp.commands.command import TWO_KEYS, Command, CountedKeys, Keys
 from anel.doors.resp.commands.data_command import data_command
-from anel.doors.resp.databases import SPREAD, Database
-from anel.doors.resp.plan import Plan, Spread
-from anel.doors.resp.waiting import blocking, timeout_of
+from anel.doors.resp.plan import Spread
+from anel.doors.resp.waiting import blocking, checked_plan
 
 _POP = ("write", "noscript", "blocking")
 _FAST_POP = (*_POP, "fast")
@@ -19,14 +18,8 @@ _IN_TURN = "Clients of one node are served in the order in which they came."
 
 def _checking_timeout(at: int, command: Command) -> Command:
     """Refuse a wrong timeout also in a transaction or script, where the command does not wait."""
-    make_plan = command.plan
-    assert make_plan is not None
-
-    def plan(words: list[bytes], database: Database = SPREAD) -> Plan | bytes:
-        found, timeout = make_plan(words, database), timeout_of(words[at])
-        return timeout if isinstance(found, Plan) and isinstance(timeout, bytes) else found
-
-    return replace(command, plan=plan)
+    assert command.plan is not None
+    return replace(command, plan=partial(checked_plan, at, command.plan))
 
 
 COMMANDS = tuple(

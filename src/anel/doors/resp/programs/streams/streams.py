@@ -293,12 +293,12 @@ def xread(view: KeyView, words: list[bytes]) -> bytes:
     """XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...], at once."""
     at, half, limit, *_ = ReadOptions.read(words)
     rest = words[at:]
-    if b">" in rest[half:]:
-        return _NEW_ONLY
-    after = [None if word == b"$" else id_of(word) for word in rest[half:]]
     replies = []
-    for key, id_ in zip(rest[:half], after, strict=True):
+    for key, word in zip(rest[:half], rest[half:], strict=True):
         found = Stream.find(view, key)
+        if word == b">":
+            return _NEW_ONLY
+        id_ = None if word == b"$" else id_of(word)
         if found is None or id_ is None or found.last <= id_:
             continue
         entries = list(islice(found.between(id_.next(), LAST_ID), limit))
