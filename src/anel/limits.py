@@ -306,6 +306,7 @@ CQL_SHAPES_LEARNT_MAX = 64  # Shapes of rows that one plan reads fast; more star
 # Writes of the CQL door.
 CQL_TIMESTAMP_AHEAD_US_MAX = 100 * 365 * 86_400 * 1_000_000  # 100 years: people try far ones,
 # but nanoseconds sent as microseconds are a mistake, and something must fit above each.
+CQL_RECORDED_ROWS_MAX = 1_024  # That one program changes in a table with a change topic.
 CQL_READS_BEFORE_WRITE_MAX = 16  # Rows one statement reads at once before it writes them.
 CQL_WRITES_PER_SLICE = 64  # Rows of one request before others run: about 1 ms.
 CQL_BATCH_PARTS_PER_SLICE = 128  # Statements of a message read, or looked up: about 1 ms.

@@ -5,7 +5,7 @@ port in `anel up`, and its place in status, tables, page and metrics follow from
 registration names the door's code as text, so importing this module imports no door.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import cache
 from importlib import import_module
 from types import MappingProxyType
@@ -69,9 +69,9 @@ class Door(NamedTuple):
             name of the `anel.programs.program.Language`. A node with the door turned off imports
             it on the event loop when the first program arrives, so keep its imports light.
         index_classes: Its kinds of sorted index, by class name.
-        due_rows: By KEYSPACE or KEYSPACE.TABLE, MODULE:FUNCTION of the handler for rows whose due
-            cell has passed (`anel.programs.sweeper`). It takes the node's `Backend`, the table,
-            the store key, the raw row, and a callback for when it has ended.
+        due_rows: By KEYSPACE, KEYSPACE.TABLE or WITH OPTION, MODULE:FUNCTION of the handler for rows
+            whose due cell has passed (`anel.programs.sweeper`). It takes the node's `Backend`, the
+            table, the store key, the raw row, and a callback for when it has ended.
         not_restored: KEYSPACE.TABLE of its tables whose rows make sense only in the ring that
             wrote them. A restore creates these tables empty.
         metrics: The help text of each metric that `OpenDoor.measures` reports, by name. Names
@@ -141,9 +141,9 @@ def index_class(name: str) -> IndexClass | None:
     return next(found, None)
 
 
-def due_handler(keyspace: str, table: str) -> str | None:
+def due_handler(keyspace: str, table: str, options: Iterable[str] = ()) -> str | None:
     """Return the handler of a table's due rows, or None if its rows are never due."""
-    names = (f"{keyspace}.{table}", keyspace)
+    names = (f"{keyspace}.{table}", keyspace, *(f"WITH {option}" for option in options))
     found = (door.due_rows.get(name) for name in names for door in DOORS.values())
     return next(filter(None, found), None)
 
@@ -215,6 +215,7 @@ register(
         "anel.doors.cql.opening:open_door",
         is_slow=True,
         evaluators={"CQL": "anel.doors.cql.conditional.evaluator:evaluate"},
+        due_rows={"WITH change_topic": "anel.doors.kit.changes.relay:relay_overdue"},
         metrics={
             "anel_cql_statements_total": "CQL statements and batches executed.",
             "anel_cql_prepared": "Prepared statements in the cache.",
@@ -246,12 +247,12 @@ register(
         evaluators={
             "DYNAMODB": "anel.doors.aws.dynamodb.evaluator:evaluate",
             "DYNAMODB_TOKEN": "anel.doors.aws.dynamodb.tokens:evaluate",
-            "DYNAMODB_STREAM": "anel.doors.aws.dynamodb.streams.shards:evaluate",
+            "STREAM": "anel.doors.kit.changes.shards:evaluate",
             "QUEUE": "anel.doors.aws.sqs.evaluator:evaluate",
             "AWS_DOCUMENT": "anel.doors.aws.documents:evaluate",
         },
         due_rows={
-            "dynamodb": "anel.doors.aws.dynamodb.streams.relay:relay_overdue",
+            "dynamodb": "anel.doors.kit.changes.relay:relay_overdue",
             "anel_aws.queues": "anel.doors.aws.sqs.follow_ups:resume_overdue",
             "anel_aws.transactions": LOCKS_ONLY,
         },

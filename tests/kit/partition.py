@@ -50,6 +50,6 @@ class _View(Rows):
     def _read(self, suffix):
         return self._stored.get(suffix, b"")
 
-    def _scan(self, start, end, backward):
+    def _scan(self, start, end, backward, bytes_max):
         found = (each for each in self._stored.items() if start <= each[0] < end)
         return iter(sorted(found, reverse=backward))

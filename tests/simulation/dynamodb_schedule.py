@@ -7,7 +7,7 @@ import msgspec
 
 from anel.doors.aws.dynamodb import evaluator
 from anel.doors.aws.dynamodb.catalog import Catalog
-from anel.doors.aws.dynamodb.streams import shards
+from anel.doors.kit.changes import shards
 from anel.doors.kit.ring import Ring
 from anel.programs.program import Language
 from anel.programs.transactions import steps
@@ -24,8 +24,8 @@ SETTLE_MS = 80  # Whatever is not held has happened by then.
 PATIENCE_MS = 200_000
 _PAYLOADS = {
     Language.TRANSACTION: steps.Step,
-    Language.DYNAMODB: evaluator.Read | evaluator.Write | evaluator.Clear,
-    Language.DYNAMODB_STREAM: shards.Append | shards.ReadRecords,
+    Language.DYNAMODB: evaluator.Read | evaluator.Write,
+    Language.STREAM: shards.Append | shards.ReadRecords | shards.Clear,
 }
 
 

@@ -11,11 +11,10 @@ import pytest
 from msgspec.structs import replace
 
 from anel.derived.sorted_index import SortedIndex
-from anel.doors.aws.dynamodb import evaluator, tokens
-from anel.doors.aws.dynamodb.evaluator import Clear
-from anel.doors.aws.dynamodb.streams import shards
-from anel.doors.aws.dynamodb.streams.relay import Relay
-from anel.doors.aws.dynamodb.streams.shards import Append
+from anel.doors.aws.dynamodb import tokens
+from anel.doors.kit.changes import shards
+from anel.doors.kit.changes.relay import Relay
+from anel.doors.kit.changes.shards import Append, Clear
 from anel.errors import AnelError, OutcomeUnknown
 from anel.programs.transactions import coordinator, steps
 from anel.programs.transactions.coordinator import Transactions
@@ -476,7 +475,7 @@ def clear_removes_later_changes(patch):
     def clear(real, step, *rest):
         return real(replace(step, up_to=step.up_to and 1 << 62), *rest)
 
-    wrap(patch, evaluator, "_clear", clear)
+    wrap(patch, shards, "_clear", clear)
 
 
 @caught(coordinator_dies_half_way, "keeps a committed record")

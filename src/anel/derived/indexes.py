@@ -149,7 +149,11 @@ class Indexes:
                 before = self._followed.get(table.id)
                 if before is not None and before.table is table:
                     followed[table.id] = before
-                elif table.indexes or table.views or due_handler(keyspace.name, table.name):
+                elif (
+                    table.indexes
+                    or table.views
+                    or due_handler(keyspace.name, table.name, table.options)
+                ):
                     followed[table.id] = _Followed(table, self._derive(keyspace, table))
         for id_ in [id_ for id_ in self._followed if id_ not in followed]:
             self._store.derive(id_, None)
@@ -196,7 +200,7 @@ class Indexes:
             else:
                 sort_key = load(kind.sort_key)(table, index)
                 sorted_[index.id] = self._sorted(table, index.id, sort_key, kind.on_due)
-        if handler := due_handler(keyspace.name, table.name):
+        if handler := due_handler(keyspace.name, table.name, table.options):
             sorted_[DUE_INDEX_ID] = self._sorted(table, DUE_INDEX_ID, by_due_cell, handler)
         found: dict[bytes, Entries] = dict(sorted_)
         derives += [index.changes for index in sorted_.values()]

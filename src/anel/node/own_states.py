@@ -33,6 +33,7 @@ class Feature(IntEnum):
     VIEWS = 12  # CQL's views, masks, SASI and vector indexes; paging states of format 2.
     REDIS_TRANSACTIONS = 13  # Locks on the partitions of Redis's keys.
     KAFKA = 14  # Programs on Kafka's topics, logs, groups and transactions.
+    CHANGE_TOPICS = 15  # CQL programs that record their changes.
 
 
 def nodes_without(

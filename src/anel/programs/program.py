@@ -30,7 +30,7 @@ class Language(IntEnum):
     FILES = 6  # File names; needs `Feature.FILES` on all nodes.
     RESTORE_KEYS = 7  # Redis keys of a backup; since `Feature.RESTORE_KEYS`.
     DYNAMODB = 8  # Items of DynamoDB tables; since `Feature.DYNAMODB`.
-    DYNAMODB_STREAM = 9  # Shards of DynamoDB's streams.
+    STREAM = 9  # The streams of tables' changes: their shards, and outboxes.
     QUEUE = 10  # The queues of SQS; since `Feature.QUEUES`, like the next.
     AWS_DOCUMENT = 11  # The list of queues, and the topics of SNS.
     KAFKA_LOG = 13  # The logs of topics; since `Feature.KAFKA`, like all of its languages.

@@ -83,15 +83,23 @@ class Rows(dict[bytes, bytes]):
         return bool(raw := self[suffix]) and not row.is_deleted(raw)
 
     def scan(
-        self, start: bytes, end: bytes, *, backward: bool = False, deleted_max: float = inf
+        self,
+        start: bytes,
+        end: bytes,
+        *,
+        backward: bool = False,
+        deleted_max: float = inf,
+        bytes_max: int = 0,
     ) -> Iterator[Record]:
         """Yield the rows with start <= suffix < end in order, skipping deleted ones.
+
+        A caller that stops after about `bytes_max` should say so: no more is then read ahead.
 
         Raises:
             InvalidRequest: The program has exceeded PROGRAM_ROWS_BYTES_MAX.
             ManyDeletedError: More than `deleted_max` deleted rows were skipped.
         """
-        for suffix, raw in self._scan(start, end, backward):
+        for suffix, raw in self._scan(start, end, backward, bytes_max):
             if raw and not row.is_deleted(raw):
                 self._count(raw)
                 yield suffix, raw
@@ -113,25 +121,37 @@ class Rows(dict[bytes, bytes]):
     def _read_many(self, suffixes: list[bytes]) -> list[bytes]:
         return [self._read(suffix) for suffix in suffixes]
 
-    def _scan(self, start: bytes, end: bytes, backward: bool) -> Iterator[Record]:
+    def _scan(
+        self, start: bytes, end: bytes, backward: bool, bytes_max: int
+    ) -> Iterator[Record]:
         """Fetch a range of rows, including deleted ones."""
         raise NotImplementedError
 
 
 def pages(
-    page: Callable[[bytes, bytes, int, int], Page], start: bytes, end: bytes, backward: bool
+    page: Callable[[bytes, bytes, int, int], Page],
+    start: bytes,
+    end: bytes,
+    backward: bool,
+    bytes_max: int = 0,
 ) -> Iterator[Record]:
     """Yield the records with start <= key < end, reading the store in pages of growing size.
 
     Args:
         page: `Store.page`, or `Store.page_back` if `backward` is set.
+        bytes_max: Unless it is 0, no page reads past this many bytes in all by more than a record.
+            A caller that goes on all the same gets pages of the usual size.
     """
     count = _RECORDS_FIRST
     while start < end:
-        found = page(start, end, count, _PAGE_BYTES)
+        found = page(
+            start, end, count, min(bytes_max, _PAGE_BYTES) if bytes_max > 0 else _PAGE_BYTES
+        )
         yield from found.records
         if not found.more:
             return
+        if bytes_max > 0:
+            bytes_max -= sum(len(value) for _, value in found.records)
         if backward:
             end = found.records[-1][0]
         else:

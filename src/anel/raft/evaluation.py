@@ -134,11 +134,15 @@ class AppliedRows(Rows):
             return value
         return row.merge(value, row.encode([row.row_deletion(covered, covered)]))
 
-    def _scan(self, start: bytes, end: bytes, backward: bool) -> Iterator[Record]:
-        for suffix, value in self._present(start, end, backward):
+    def _scan(
+        self, start: bytes, end: bytes, backward: bool, bytes_max: int
+    ) -> Iterator[Record]:
+        for suffix, value in self._present(start, end, backward, bytes_max):
             yield suffix, self._shown(suffix, value)
 
-    def _present(self, start: bytes, end: bytes, backward: bool) -> Iterator[Record]:
+    def _present(
+        self, start: bytes, end: bytes, backward: bool, bytes_max: int = 0
+    ) -> Iterator[Record]:
         """Scan raw records, including range tombstones and changes not yet in the store."""
         self._has_scanned = True
         prefix, store = self._prefix, self._host.store
@@ -153,7 +157,7 @@ class AppliedRows(Rows):
             self._host.keep_alive()
             return store.page_back(*bounds) if backward else store.page(*bounds)
 
-        below = pages(page, first, last, backward)
+        below = pages(page, first, last, backward, bytes_max)
         for key, value in overlaid(below, above, backward=backward):
             yield key[size:], value
 

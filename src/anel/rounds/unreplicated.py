@@ -50,10 +50,12 @@ class HeldRows(Rows):
         view.learn([suffix], [records_in(self._store, self._prefix, [suffix])])
         return view.shown([suffix])[suffix]
 
-    def _scan(self, start: bytes, end: bytes, backward: bool) -> Iterator[Record]:
+    def _scan(
+        self, start: bytes, end: bytes, backward: bool, bytes_max: int
+    ) -> Iterator[Record]:
         prefix, store = self._prefix, self._store
         page = store.page_back if backward else store.page
-        found = pages(page, prefix + start, prefix + end, backward)
+        found = pages(page, prefix + start, prefix + end, backward, bytes_max)
         if store.has_tombstones(prefix[:16]):
             return (
                 (suffix, self._read(suffix))

@@ -1,5 +1,6 @@
 """Kafka's data. The usual clients retry and go to other nodes, so these use a bare connection."""
 
+import json
 from contextlib import contextmanager, suppress
 from functools import cache
 
@@ -150,7 +151,42 @@ class Transactions(Sample):
         producer.write(self.name, _SECRET + b"-%d" % number)
 
 
-SAMPLES = [Topic(), CompactedTopic(), Group(), Transactions()]
+class TableTopic(Sample):
+    """The changes of a CQL table, whose last deletion must not come back."""
+
+    name = "kafka-table-topic"
+    topic = "table.changes.orders"
+
+    def write(self, clients):
+        for statement in (
+            "CREATE KEYSPACE changes WITH replication = "
+            "{'class': 'SimpleStrategy', 'replication_factor': 3}",
+            "CREATE TABLE changes.orders (k text, c int, v text, PRIMARY KEY (k, c)) "
+            "WITH serial = true AND change_topic = true",
+            f"INSERT INTO changes.orders (k, c, v) VALUES ('{SECRET}', 1, 'kept')",
+            f"INSERT INTO changes.orders (k, c, v) VALUES ('{SECRET}', 2, 'deleted')",
+            f"DELETE FROM changes.orders WHERE k = '{SECRET}' AND c = 2",
+        ):
+            clients.cql.execute(statement)
+
+    def change(self, clients, number):
+        clients.cql.execute(
+            f"UPDATE changes.orders SET v = '{number}' WHERE k = '{SECRET}' AND c = 1"
+        )
+
+    def read(self, clients):
+        def replayed():
+            """Return the records once they lead to the table's rows."""
+            records = wire(clients).read(self.topic)
+            images = {each.key: json.loads(each.value)["after"] for each in records}
+            rows = clients.cql.execute("SELECT JSON * FROM changes.orders")
+            latest = [image for image in images.values() if image]
+            return latest == [json.loads(row[0]) for row in rows] and records
+
+        return wait_until(replayed)
+
+
+SAMPLES = [Topic(), CompactedTopic(), Group(), Transactions(), TableTopic()]
 
 
 def is_refusal(error):
@@ -164,4 +200,7 @@ def eavesdrop(clients):
     for sample in SAMPLES:
         with suppress(KafkaError):
             heard.append(repr(sample.read(clients)).encode())
-        heard.append(wire(clients).fetch(sample.name, 3, max_wait_ms=1)["records"])
+        topic = getattr(sample, "topic", sample.name)
+        heard.append(
+            wire(clients).fetch(topic, 0 if "." in topic else 3, max_wait_ms=1)["records"]
+        )

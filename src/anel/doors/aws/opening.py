@@ -5,14 +5,14 @@ from functools import partial
 from typing import NamedTuple, Protocol
 
 from anel.doors.aws.door import AwsDoor
+from anel.doors.aws.dynamodb import streams
 from anel.doors.aws.dynamodb.service import DynamoDb
-from anel.doors.aws.dynamodb.streams import service as streams
-from anel.doors.aws.dynamodb.streams.watches import ShardWatches
 from anel.doors.aws.service import Service
 from anel.doors.aws.sns.service import Sns
 from anel.doors.aws.sqs.broker import Broker
 from anel.doors.aws.sqs.service import Sqs
 from anel.doors.aws.sts import Sts
+from anel.doors.kit.changes.watches import ShardWatches, shard_watches
 from anel.doors.kit.door import Host, OpenDoor
 from anel.doors.kit.http_session import HttpSession
 from anel.doors.kit.origin import Gate
@@ -53,6 +53,6 @@ def open_door(host: AwsHost) -> OpenDoor:
         refusal=door.encode(full, keep_alive=False, with_body=True),
         idle_s_max=AWS_IDLE_S_MAX,
         serves_half_closed=True,
-        sources=AwsSources(broker, ShardWatches(host.backend)),
+        sources=AwsSources(broker, shard_watches(host.backend)),
         shared=door,
     )

@@ -1,6 +1,7 @@
 """What statements see of their node: tables as shapes, what serves them, what functions ask."""
 
 from collections.abc import Callable
+from functools import cached_property
 from typing import Protocol
 
 from anel.data.consistency import ConsistencyLevel
@@ -15,6 +16,8 @@ from anel.doors.cql.redis_data import is_redis_data, shown
 from anel.doors.cql.row_view import RowView
 from anel.doors.cql.serial_rows import SerialRows
 from anel.doors.cql.tracing import Traces
+from anel.doors.kit.changes.relay import Relay
+from anel.doors.kit.ring import Ring
 from anel.errors import AnelError, InvalidRequest
 from anel.limits import CQL_PREPARED_BYTES_MAX, CQL_PREPARED_MAX
 from anel.security.roles import Principal
@@ -100,6 +103,11 @@ class Catalog:
     def warn_unportable(self, what: str) -> None:
         """Make every run of the statement that is being planned warn that Cassandra refuses it."""
         self.warnings[unportable(what)] = None
+
+    @cached_property
+    def relay(self) -> Relay:
+        """Takes the changes of tables with a change topic to their streams."""
+        return Relay(Ring(self.backend))
 
     def forget_shapes(self) -> None:
         """Look tables up anew: the schema has changed."""

@@ -15,6 +15,8 @@ from anel.doors.kafka.groups.store import Groups
 from anel.doors.kafka.logs.access import Logs
 from anel.doors.kafka.news import News
 from anel.doors.kafka.topics.catalog import Catalog
+from anel.doors.kafka.topics.table_topics import TableTopics
+from anel.doors.kafka.topics.topic import Topic
 from anel.doors.kafka.transactions.coordinator import Coordinator
 from anel.doors.kit.door import Host
 from anel.doors.kit.ring import Ring
@@ -44,8 +46,9 @@ class Broker:
         self.meter = host.activity.meter(DOOR)
         self.ring = Ring(backend)
         self.news = News(backend)
-        self.topics = Catalog(self.ring, self.news, host.draw)
-        self.logs = Logs(self.ring, self.news)
+        self.tables = TableTopics(self.ring, self.news)
+        self.topics = Catalog(self.ring, self.news, host.draw, self.tables)
+        self.logs = Logs(self.ring, self.news, self.tables)
         self.groups = Groups(self.ring, self.news.notify)
         self.transactions = Coordinator(self.ring, self.news.notify)
         self.handlers: dict[int, Handler] = {}
@@ -120,6 +123,13 @@ class Call:
         """Raise a `KafkaError` unless the client has a permission on the door's keyspace."""
         if not self.may(permission):
             raise KafkaError(code, f"this role lacks {permission} on keyspace {KAFKA}")
+
+    def require_table(self, topic: Topic) -> None:
+        """Raise a `KafkaError` if a topic shows a table that the client may not read."""
+        for permission, resource in self.broker.tables.needs(topic):
+            if not self.may(permission, resource):
+                reason = f"this role lacks {permission} on the table of {topic.name}"
+                raise KafkaError(Code.TOPIC_AUTHORIZATION_FAILED, reason)
 
     @property
     def is_waiting(self) -> bool:

@@ -105,9 +105,3 @@ def broadcast(
             done([msgspec.msgpack.decode(each) for each in (own, *replies.values()) if each])
 
     calls.ask(door, message, on_replies)
-
-
-def tell_self(door: str, calls: DoorCalls, name: str, *arguments: object) -> None:
-    """Call a function on this node, if its door is open."""
-    if answer := calls.answerers.get(door):
-        answer(SELF, msgspec.msgpack.encode((name, *arguments)))

@@ -16,9 +16,9 @@ from typing import ClassVar
 from anel.data.dynamodb_rows import KEYSPACE
 from anel.data.mutation import FIRST_ROW_KIND, suffix_in
 from anel.data.schema.schema import AWS
-from anel.doors.aws.dynamodb.streams.outbox import outbox_in
 from anel.doors.aws.errors import AwsError
 from anel.doors.aws.shapes import Json
+from anel.doors.kit.changes.outbox import outbox_in
 from anel.node.node import Node
 from anel.node.own_states import Feature
 from anel.programs.transactions.coordinator import TransactionCounters

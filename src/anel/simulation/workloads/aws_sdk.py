@@ -8,8 +8,7 @@ from typing import Any, NamedTuple, TypeAlias
 import msgspec
 
 from anel.doors.aws.dynamodb import service as dynamodb
-from anel.doors.aws.dynamodb.streams import service as streams
-from anel.doors.aws.dynamodb.streams.watches import ShardWatches
+from anel.doors.aws.dynamodb import streams
 from anel.doors.aws.errors import AwsError, from_ring_error
 from anel.doors.aws.opening import AwsSources
 from anel.doors.aws.service import Caller, Service
@@ -17,6 +16,7 @@ from anel.doors.aws.shapes import Json
 from anel.doors.aws.sns import service as sns
 from anel.doors.aws.sqs import service as sqs
 from anel.doors.aws.sqs.broker import Broker
+from anel.doors.kit.changes.watches import shard_watches
 from anel.doors.kit.ring import Ring
 from anel.env import Callback
 from anel.errors import AnelError
@@ -171,7 +171,7 @@ def _open_services(machine: Machine, env: SimEnv) -> OpenServices:
     }
     assert logins.at_first is not None
     caller = Caller(logins.at_first, "us-east-1", "localhost")
-    return OpenServices(services, caller, AwsSources(broker, ShardWatches(ring.backend)))
+    return OpenServices(services, caller, AwsSources(broker, shard_watches(ring.backend)))
 
 
 def _sent(document: Json) -> Json:

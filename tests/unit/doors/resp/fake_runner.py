@@ -80,7 +80,9 @@ class FakeRows(Rows):
     def _read(self, suffix: bytes) -> bytes:
         return self._node.rows.get(self._prefix + suffix, b"")
 
-    def _scan(self, start: bytes, end: bytes, backward: bool) -> Iterator[tuple[bytes, bytes]]:
+    def _scan(
+        self, start: bytes, end: bytes, backward: bool, bytes_max: int
+    ) -> Iterator[tuple[bytes, bytes]]:
         keys = self._node.sorted_keys
         first, last = (bisect_left(keys, self._prefix + suffix) for suffix in (start, end))
         size = len(self._prefix)

@@ -6,10 +6,10 @@ from typing import NamedTuple
 from anel.data.dynamodb_rows import KEYSPACE
 from anel.doors.aws.dynamodb.catalog import Catalog, not_found, table_name
 from anel.doors.aws.dynamodb.statistics import Statistics
-from anel.doors.aws.dynamodb.streams.relay import Relay
 from anel.doors.aws.dynamodb.table import ItemTable, stored_name
 from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json, Structure
+from anel.doors.kit.changes.relay import Relay
 from anel.doors.kit.ring import Ring
 from anel.security.permissions import Permission, table_path
 

@@ -15,7 +15,9 @@ from anel.doors.aws.dynamodb.expressions.conditions import holds
 from anel.doors.aws.dynamodb.expressions.tree import Action, Call
 from anel.doors.aws.dynamodb.expressions.updates import apply_update, check_updated_size
 from anel.doors.aws.dynamodb.keys import KeySchema
-from anel.doors.aws.dynamodb.streams.outbox import (
+from anel.doors.aws.dynamodb.values import Item, decode_item, encode_item, item_size
+from anel.doors.aws.errors import ValidationError
+from anel.doors.kit.changes.outbox import (
     Feed,
     ItemChange,
     change_of,
@@ -23,8 +25,6 @@ from anel.doors.aws.dynamodb.streams.outbox import (
     outbox_in,
     outbox_row,
 )
-from anel.doors.aws.dynamodb.values import Item, decode_item, encode_item, item_size
-from anel.doors.aws.errors import ValidationError
 from anel.errors import CorruptData
 from anel.programs.program import Moment, Outcome
 
@@ -80,13 +80,6 @@ class Write(msgspec.Struct, frozen=True, array_like=True, tag=1):
     feed: Feed | None = None
 
 
-class Clear(msgspec.Struct, frozen=True, array_like=True, tag=2):
-    """Removes the changes up to a stamp from the outbox of the row `suffix`."""
-
-    suffix: bytes
-    up_to: int
-
-
 class ItemResult(msgspec.Struct, frozen=True, array_like=True):
     """The answer to a program. Nothing was written if the condition failed or with a refusal.
 
@@ -106,7 +99,7 @@ class ItemResult(msgspec.Struct, frozen=True, array_like=True):
 
 encode = msgspec.msgpack.Encoder().encode
 decode_result = msgspec.msgpack.Decoder(ItemResult).decode
-_decode_payload = msgspec.msgpack.Decoder(Read | Write | Clear).decode
+_decode_payload = msgspec.msgpack.Decoder(Read | Write).decode
 
 
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
@@ -118,8 +111,6 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     raw = rows[request.suffix]
     if isinstance(request, Read):
         return Outcome(encode(ItemResult(read_item(raw))))
-    if isinstance(request, Clear):
-        return _clear(request, outbox_in(raw), moment)
     return _write(request, raw, moment)
 
 
@@ -144,12 +135,6 @@ def _write(write: Write, raw: bytes, moment: Moment) -> Outcome:
         outbox.append(change_of(write.feed, old, new, moment))
         value = row.merge(value, outbox_row(outbox, moment))
     return Outcome(encode(ItemResult(*items, outbox=outbox)), ((write.suffix, value),))
-
-
-def _clear(clear: Clear, outbox: list[ItemChange], moment: Moment) -> Outcome:
-    left = [change for change in outbox if change.stamp > clear.up_to]
-    records = ((clear.suffix, outbox_row(left, moment)),) if len(left) < len(outbox) else ()
-    return Outcome(encode(ItemResult(outbox=left)), records)
 
 
 def stored(item: Item) -> StoredItem:

@@ -13,10 +13,10 @@ from anel.doors.aws.dynamodb.evaluator import (
     stored,
 )
 from anel.doors.aws.dynamodb.expressions.tree import Action, Call, Constant, Path
-from anel.doors.aws.dynamodb.streams.outbox import Feed
 from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.dynamodb.values import Item
 from anel.doors.aws.errors import InvalidParameterError, ValidationError
+from anel.doors.kit.changes.outbox import Feed
 from anel.limits import DYNAMODB_ITEM_BYTES_MAX
 from anel.programs.program import Language, Program
 

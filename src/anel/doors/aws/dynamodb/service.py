@@ -16,10 +16,10 @@ from anel.doors.aws.dynamodb.operations import (
 )
 from anel.doors.aws.dynamodb.partiql import operations as partiql
 from anel.doors.aws.dynamodb.statistics import Statistics
-from anel.doors.aws.dynamodb.streams.relay import Relay
 from anel.doors.aws.errors import AwsError, shown
 from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json
+from anel.doors.kit.changes.relay import Relay
 from anel.doors.kit.ring import Ring
 
 OPERATIONS: dict[str, Operation] = {

@@ -13,9 +13,9 @@ from anel.data.schema.table_shape import shape_of
 from anel.data.token import murmur3_token, prefix_of
 from anel.doors.aws.dynamodb.indexes import INDEX_CLASS, IndexSettings, settings_of
 from anel.doors.aws.dynamodb.keys import CQL_TYPES, KeyAttribute, KeySchema, sort_keys
-from anel.doors.aws.dynamodb.streams.outbox import Stream
 from anel.doors.aws.dynamodb.values import Item
 from anel.doors.aws.shapes import Json
+from anel.doors.kit.changes.outbox import Stream
 from anel.limits import KEYSPACE_NAME_MAX
 
 _NOT_IN_CQL_NAMES = re.compile(r"\W", re.ASCII)

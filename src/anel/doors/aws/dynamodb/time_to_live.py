@@ -18,11 +18,11 @@ from anel.doors.aws.dynamodb.context import Context, Operation
 from anel.doors.aws.dynamodb.evaluator import Delete, attributes_of, decode_result
 from anel.doors.aws.dynamodb.expressions.request import CONDITION, read_expressions
 from anel.doors.aws.dynamodb.operations import members
-from anel.doors.aws.dynamodb.streams.relay import Relay
 from anel.doors.aws.dynamodb.table import ItemTable, stored_index_name
 from anel.doors.aws.errors import ValidationError
 from anel.doors.aws.shapes import Boolean, Json, Structure, Text
 from anel.doors.kit.backend import Backend
+from anel.doors.kit.changes.relay import Relay
 from anel.doors.kit.ring import Ring
 from anel.env import Callback
 from anel.errors import AnelError

@@ -14,6 +14,7 @@ Source: Cassandra's `CQL3CasRequest`; CORRECTNESS 16 and 18.
 from collections.abc import Mapping
 
 from anel.data.mutation import STATIC
+from anel.doors.cql.conditional.changes import recorded
 from anel.doors.cql.conditional.judging import Judge
 from anel.doors.cql.conditional.payload import (
     ProgramResult,
@@ -23,6 +24,7 @@ from anel.doors.cql.conditional.payload import (
 )
 from anel.doors.cql.conditional.row_steps import PartitionWriter, Refused
 from anel.programs.program import Moment, Outcome
+from anel.programs.rows import Rows
 
 _APPLIED = encode_answer(ProgramResult(Status.APPLIED))
 
@@ -38,6 +40,7 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     if asked.is_read:
         found = tuple(sorted(rows.items()))
         return Outcome(encode_answer(ProgramResult(Status.APPLIED, rows=found)))
+    present = moment
     if asked.now_ms is not None:
         moment = moment._replace(now_ms=asked.now_ms, skew_ms=0)
     judge = Judge(asked, rows, moment)
@@ -49,4 +52,7 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
         records = PartitionWriter(asked, judge, moment.timestamp, moment.now_ms).records()
     except Refused as refused:
         return Outcome(encode_answer(ProgramResult(Status.REFUSED, refused.text)))
+    if asked.recording is not None:
+        assert isinstance(rows, Rows)
+        return recorded(asked, rows, records, present)
     return Outcome(_APPLIED, records)

@@ -64,7 +64,7 @@ class Judge:
         self._payload = payload
         self._rows = rows
         self._moment = moment
-        self._columns = _columns_of(payload.columns, tuple(sorted(payload.types.items())))
+        self._columns = columns_of(payload.columns, tuple(sorted(payload.types.items())))
         self._dropped = dict(payload.dropped)
         self._live: dict[bytes, LiveRow] = {}
         regulars = [column for column in self._columns if column.kind == "regular"]
@@ -116,6 +116,8 @@ class Judge:
         if self._payload.is_redis:
             raw = shown(raw, self._moment.now_ms)
         entries = row.decode(raw)
+        if suffix == STATIC:  # It may hold the outbox of a change topic.
+            entries = [entry for entry in entries if not entry.name.startswith(b"\0")]
         if self._moment.skew_ms:
             for entry in entries:
                 if entry.kind in _EXPIRING:
@@ -157,7 +159,7 @@ class Judge:
 
 
 @lru_cache(maxsize=_COLUMNS_CACHED)
-def _columns_of(
+def columns_of(
     columns: tuple[ConditionColumn, ...], types: tuple[tuple[str, Fields], ...]
 ) -> tuple[ShapeColumn, ...]:
     user_types = {name: UserType("", name, fields) for name, fields in types}

@@ -20,6 +20,7 @@ from typing import Literal, TypeAlias, TypeVar
 import msgspec
 
 from anel.data.schema.schema_state import Fields
+from anel.doors.kit.changes.outbox import ItemChange, Shard
 from anel.errors import CorruptData
 
 FORMAT = 1  # Between nodes: never renumber; one that is unknown is refused.
@@ -185,6 +186,20 @@ class Check(msgspec.Struct, frozen=True, array_like=True):
     tests: tuple[Comparison, ...] = ()
 
 
+class Recording(msgspec.Struct, frozen=True, array_like=True):
+    """What a program needs to record its changes for the table's change topic.
+
+    Attributes:
+        keys: The suffix of each row that it writes, and its primary key as members of a JSON object.
+        columns, types: All other columns, and the user types among their types.
+    """
+
+    shard: Shard
+    keys: tuple[tuple[bytes, str], ...]
+    columns: tuple[ConditionColumn, ...]
+    types: dict[str, Fields]
+
+
 class Payload(msgspec.Struct, frozen=True, array_like=True):
     """A program.
 
@@ -202,6 +217,7 @@ class Payload(msgspec.Struct, frozen=True, array_like=True):
         claims: Columns that were given values before they were declared read those.
         is_redis: The rows are the Redis door's: how they expire is told by cells of theirs.
         is_read: It only asks for rows as they are.
+        recording: Set if the table has a change topic; since `Feature.CHANGE_TOPICS`.
     """
 
     writes: tuple[Write, ...] = ()
@@ -216,6 +232,7 @@ class Payload(msgspec.Struct, frozen=True, array_like=True):
     claims: bool = False
     is_redis: bool = False
     is_read: bool = False
+    recording: Recording | None = None
 
 
 class Status(IntEnum):
@@ -224,6 +241,7 @@ class Status(IntEnum):
     APPLIED = 0
     NOT_APPLIED = 1
     REFUSED = 2
+    THROTTLED = 3  # Nothing was written, because the partition's outbox is full.
 
 
 class ProgramResult(msgspec.Struct, frozen=True, array_like=True):
@@ -234,11 +252,13 @@ class ProgramResult(msgspec.Struct, frozen=True, array_like=True):
         text: Why it was refused, for the client.
         rows: By suffix: of a reading one as stored, of one not applied what lives of the
             rows that were checked; b"" for one that does not exist.
+        outbox: All changes of the partition that its topic may lack; the caller relays them.
     """
 
     status: Status
     text: str = ""
     rows: tuple[tuple[bytes, bytes], ...] = ()
+    outbox: list[ItemChange] = []
 
 
 _encoder = msgspec.msgpack.Encoder(order="deterministic")

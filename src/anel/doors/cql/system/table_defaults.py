@@ -10,6 +10,7 @@ from typing import Final
 from anel.data.schema.keyspace import COMPACT_STORAGE, Table
 from anel.data.schema.schema_state import OptionValue
 from anel.data.types.text import is_hex
+from anel.doors.kit.changes.tables import CHANGE_TOPIC, cql_stream
 
 DEFAULTS: Final[dict[str, OptionValue]] = {
     "additional_write_policy": "99p",
@@ -46,6 +47,8 @@ def options_of(table: Table) -> dict[str, OptionValue]:
     own: dict[str, OptionValue] = {"serial": True} if table.serial else {}
     options = {**DEFAULTS, **table.options, **own}
     options.pop(COMPACT_STORAGE, None)  # Written in words of its own.
+    if options.pop(CHANGE_TOPIC, None) and cql_stream(table):
+        options[CHANGE_TOPIC] = True
     return options
 
 

@@ -190,7 +190,9 @@ async def fetch(call: Call, request: Message) -> Message:
             partition = _Partition(name, each["index"], each["fetch_offset"], each["max_bytes"])
             by_topic[-1][1].append(partition)
             try:
-                partition.key = topic_with(topics, name, each).log_key(partition.index)
+                topic = topic_with(topics, name, each)
+                call.require_table(topic)
+                partition.key = topic.log_key(partition.index)
             except KafkaError as error:
                 partition.error = error
 
@@ -201,6 +203,12 @@ async def fetch(call: Call, request: Message) -> Message:
         wait_ms = request["max_wait_ms"]
         await call.broker.news.wait_for(keys, reading.attempt, wait_ms, call.when_gone)
         call.require(Permission.SELECT)  # The role may have changed meanwhile.
+        for each in partitions:
+            try:
+                if each.error is None:
+                    call.require_table(topics[each.topic])
+            except KafkaError as error:
+                each.error = error
     else:
         await reading.attempt()
     call.broker.counts["anel_kafka_fetched_bytes_total"] += reading.size_bytes

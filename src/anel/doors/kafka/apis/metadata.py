@@ -5,6 +5,7 @@ from anel.doors.kafka.cluster import Cluster
 from anel.doors.kafka.codec import Api, Message
 from anel.doors.kafka.errors import Code, KafkaError, kafka_error
 from anel.doors.kafka.topics.catalog import unknown_topic
+from anel.doors.kafka.topics.table_topics import is_table_name
 from anel.doors.kafka.topics.topic import Topic, check_name
 from anel.errors import AnelError, RequestFailed
 from anel.limits import KAFKA_SLICE_BATCHES
@@ -198,7 +199,7 @@ async def _look_up(call: Call, asked: list[Message], may_create: bool) -> list[T
 async def _create(call: Call, name: str, is_wanted: bool) -> Topic:
     broker = call.broker
     check_name(name)
-    if not (is_wanted and broker.config.auto_create_topics):
+    if is_table_name(name) or not (is_wanted and broker.config.auto_create_topics):
         raise unknown_topic()
     call.require(Permission.CREATE)
     try:

@@ -74,7 +74,9 @@ async def for_each_partition(
 
     async def step(name: str, partition: Message, answer: Message) -> None:
         try:
-            answer |= await serve(topic_with(topics, name, partition), partition)
+            topic = topic_with(topics, name, partition)
+            call.require_table(topic)
+            answer |= await serve(topic, partition)
         except Exception as raised:  # noqa: BLE001 - It fails this partition alone.
             answer |= partition_error(call.broker, name, raised, retriable).fields
 

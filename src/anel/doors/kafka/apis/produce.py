@@ -9,6 +9,7 @@ from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.logs import batches, records
 from anel.doors.kafka.logs.batches import Header
 from anel.doors.kafka.logs.commands import Append, Reply
+from anel.doors.kafka.topics.table_topics import is_table_key, read_only
 from anel.doors.kafka.topics.topic import BatchRules, Topic
 from anel.errors import AnelError
 from anel.flow import Signal
@@ -99,6 +100,8 @@ class _Part:
     def start(self, call: Call, topics: Mapping[str, Topic]) -> None:
         try:
             topic = topic_with(topics, self._topic, self._asked)
+            if is_table_key(topic.id):
+                raise read_only()
             self._header, batch = _checked(call, self._asked["records"] or b"", topic.rules)
         except KafkaError as refusal:
             self._fail(call, refusal)

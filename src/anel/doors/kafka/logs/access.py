@@ -9,6 +9,7 @@ from anel.doors.kafka.logs.log import weight
 from anel.doors.kafka.logs.rows import HEAD
 from anel.doors.kafka.news import News
 from anel.doors.kafka.tables import own_table, partition_prefix
+from anel.doors.kafka.topics.table_topics import TableTopics, is_table_key
 from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.key_batcher import BatchDone, KeyBatcher, Request
 from anel.doors.kit.ring import Ring
@@ -39,7 +40,8 @@ async def run_command(ring: Ring, key: bytes, command: Command) -> Reply:
 class Logs:
     """The commands that clients cause on this node; a log's key is `Topic.log_key`."""
 
-    def __init__(self, ring: Ring, news: News) -> None:
+    def __init__(self, ring: Ring, news: News, tables: TableTopics) -> None:
+        self._tables = tables
         self._ring = ring
         self._news = news
         self._batcher = KeyBatcher[bytes, Command](ring.backend.post)
@@ -61,6 +63,8 @@ class Logs:
 
     async def run(self, key: bytes, command: Command) -> Reply:
         """Run any other command; if it writes, wake the log's readers."""
+        if is_table_key(key):
+            return await self._tables.run(key, command)
         try:
             return await run_command(self._ring, key, command)
         finally:
@@ -84,6 +88,8 @@ class Logs:
 
     async def read(self, key: bytes, command: Read) -> Reply:
         """Read batches, past any gap that compaction has left."""
+        if is_table_key(key):
+            return await self._tables.run(key, command)
         if len(self._ends) >= KAFKA_PARTITIONS_MAX:
             self._ends.clear()
         self._news.watches.subscribe([key])

@@ -134,7 +134,7 @@ class Log:
         until_ms = command.appended_until_ms
         found: list[memoryview] = []
         size_bytes = 0
-        for batch in self.rows.batches(offset, end):
+        for batch in self.rows.batches(offset, end, command.bytes_max):
             if isinstance(batch, int):
                 return Reply(offset=batch, records=b"".join(found))
             size_bytes += len(data := batch.data)

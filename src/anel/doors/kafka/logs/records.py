@@ -21,6 +21,7 @@ from anel.limits import KAFKA_UNPACKED_BYTES_MAX, KAFKA_UNPACKED_RECORDS_MAX
 
 NONE, GZIP, SNAPPY, LZ4, ZSTD = range(5)
 
+OVERHEAD_BYTES_MAX = 36  # Of a record without headers: its lengths and deltas.
 _GZIP_FORMAT = 16 + zlib.MAX_WBITS
 # Java frames snappy as blocks behind this header; librdkafka sends one block without it.
 _XERIAL_HEADER = b"\x82SNAPPY\0\0\0\0\1\0\0\0\1"

@@ -171,14 +171,17 @@ class LogRows(ObjectRows):
         raw = self._rows.read(batch_row(last_offset))
         return _stored(raw) if raw and not row.is_deleted(raw) else None
 
-    def batches(self, first: int, end: int) -> Iterator[StoredBatch | int]:
+    def batches(self, first: int, end: int, bytes_max: int = 0) -> Iterator[StoredBatch | int]:
         """Yield the batches whose last offset is at least `first` and below `end`.
 
         The last item is the offset that the scan has reached. That is `end`, unless it stopped
-        in a long gap that compaction has left.
+        in a long gap that compaction has left. For `bytes_max`, see `Rows.scan`.
         """
         found = self._rows.scan(
-            batch_row(first), batch_row(end), deleted_max=KAFKA_SKIPPED_ROWS_MAX
+            batch_row(first),
+            batch_row(end),
+            deleted_max=KAFKA_SKIPPED_ROWS_MAX,
+            bytes_max=bytes_max,
         )
         try:
             for _, raw in found:

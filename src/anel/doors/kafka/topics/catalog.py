@@ -18,6 +18,7 @@ from anel.doors.kafka.news import News, announce
 from anel.doors.kafka.tables import own_table, partition_prefix
 from anel.doors.kafka.topics import evaluator
 from anel.doors.kafka.topics.evaluator import Command, Reply
+from anel.doors.kafka.topics.table_topics import TableTopics, is_table_name, read_only
 from anel.doors.kafka.topics.topic import Topic, is_valid_name
 from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.object_rows import object_in
@@ -48,7 +49,10 @@ def unknown_topic() -> KafkaError:
 
 
 class Catalog:
-    def __init__(self, ring: Ring, news: News, draw: Callable[[int], bytes]) -> None:
+    def __init__(
+        self, ring: Ring, news: News, draw: Callable[[int], bytes], tables: TableTopics
+    ) -> None:
+        self._tables = tables
         self._ring = ring
         self._news = news
         self._draw = draw
@@ -62,16 +66,20 @@ class Catalog:
     async def find(self, names: Iterable[str], *, fresh: bool = False) -> dict[str, Topic]:
         """Return those of the named topics that exist; with `fresh`, bypass the cache."""
         wanted = list(dict.fromkeys(names))
-        found = {} if fresh else self.cached(wanted)
+        found = self.cached(filter(is_table_name, wanted) if fresh else wanted)
         if len(found) < len(wanted):
-            missing = [name for name in wanted if name not in found and is_valid_name(name)]
+            missing = [
+                name
+                for name in wanted
+                if name not in found and is_valid_name(name) and not is_table_name(name)
+            ]
             for at in range(0, len(missing), KAFKA_SLICE_BATCHES):
                 found |= await self._read(missing[at : at + KAFKA_SLICE_BATCHES])
         return found
 
     async def all(self) -> dict[str, Topic]:
         """Read all topics, in order of name."""
-        return await self._read(None)
+        return dict(sorted((await self._read(None) | self._tables.all()).items()))
 
     def cached(self, names: Iterable[str]) -> dict[str, Topic]:
         """Return those of the named topics that this node has read recently enough."""
@@ -79,6 +87,8 @@ class Catalog:
         found, aging = {}, []
         for name in names:
             topic, read_ns = self._cache.get(name, (None, 0))
+            if topic is None and is_table_name(name):
+                topic, read_ns = self._tables.all().get(name), now_ns
             if topic is not None and now_ns - read_ns < KAFKA_TOPIC_CACHE_MS_MAX * 1_000_000:
                 found[name] = topic
                 if now_ns - read_ns > _REFRESH_NS:
@@ -95,6 +105,8 @@ class Catalog:
 
     async def create(self, name: str, partitions: int, settings: dict[str, str]) -> Topic:
         """Create a topic from a valid name and valid settings."""
+        if is_table_name(name):
+            raise read_only()
         topic = Topic(name, self._draw(16), partitions, settings)
         if not await self._swap(None, topic):
             raise KafkaError(Code.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.")
@@ -108,6 +120,8 @@ class Catalog:
             old = (await self.find([name], fresh=True)).get(name)
             if old is None:
                 raise unknown_topic()
+            if is_table_name(name):
+                raise read_only()
             new = replace(change(old), version=old.version + 1)
             if is_dry_run or await self._swap(old, new):
                 return new

@@ -9,6 +9,7 @@ from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.groups.member_requests import require_reader
 from anel.doors.kafka.groups.offset_requests import offset_commit
 from anel.doors.kafka.groups.store import check_group_id
+from anel.doors.kafka.topics.table_topics import is_table_key
 from anel.doors.kafka.transactions.coordinator import RETRY
 from anel.doors.kafka.transactions.record import Init, Producer
 from anel.limits import KAFKA_TRANSACTION_MS_MAX
@@ -139,7 +140,12 @@ async def add_partitions(call: Call, request: Message) -> Message:
         for name, index in named
         if name in topics and topics[name].has(index)
     }
-    if all(each in keys for each in named):
+    if any(map(is_table_key, keys.values())):
+        codes = [
+            Code.INVALID_TOPIC_EXCEPTION if is_table_key(key) else Code.OPERATION_NOT_ATTEMPTED
+            for key in keys.values()
+        ]
+    elif all(each in keys for each in named):
         codes = await call.broker.transactions.add(*_producer_in(request), [*keys.values()], [])
     else:
         codes = [Code.OPERATION_NOT_ATTEMPTED] * len(keys)

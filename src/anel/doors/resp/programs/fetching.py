@@ -316,7 +316,9 @@ class FetchedRows(Rows):
                 self._miss(key).elements.append(suffix)
         return b""
 
-    def _scan(self, start: bytes, end: bytes, backward: bool) -> Iterator[Record]:
+    def _scan(
+        self, start: bytes, end: bytes, backward: bool, bytes_max: int
+    ) -> Iterator[Record]:
         key = key_in(start)
         if start >= end or self._is_new(key, start):
             return

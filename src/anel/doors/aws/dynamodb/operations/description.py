@@ -7,10 +7,10 @@ from uuid import UUID
 from anel.doors.aws.dynamodb.indexes import IndexSettings
 from anel.doors.aws.dynamodb.keys import KeySchema
 from anel.doors.aws.dynamodb.statistics import Census, Totals
-from anel.doors.aws.dynamodb.streams.outbox import Stream
 from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json
+from anel.doors.kit.changes.outbox import Stream
 
 _WARM_ON_DEMAND = (12_000, 4_000)  # Reads and writes a second of a new on-demand table at AWS.
 

@@ -5,7 +5,6 @@ at once: the SDKs' waiters would otherwise sleep for 20 seconds.
 """
 
 from functools import partial
-from hashlib import blake2b
 from typing import get_args
 
 from msgspec.structs import replace
@@ -17,7 +16,6 @@ from anel.doors.aws.dynamodb.indexes import IndexSettings
 from anel.doors.aws.dynamodb.operations import definitions, members
 from anel.doors.aws.dynamodb.operations.description import describe
 from anel.doors.aws.dynamodb.statistics import Census
-from anel.doors.aws.dynamodb.streams.outbox import Stream, ViewType
 from anel.doors.aws.dynamodb.table import ItemTable, TableSettings
 from anel.doors.aws.errors import (
     AwsError,
@@ -36,6 +34,8 @@ from anel.doors.aws.shapes import (
     Structure,
     Text,
 )
+from anel.doors.kit.changes.outbox import Stream, ViewType
+from anel.doors.kit.changes.tables import new_stream
 from anel.limits import DYNAMODB_STREAMS_MAX
 from anel.security.permissions import Permission, keyspace_path
 
@@ -148,11 +148,8 @@ def _new_stream(context: Context, request: Json) -> Stream | None:
         raise InvalidParameterError(
             "StreamViewType must be specified when StreamEnabled is true"
         )
-    backend = context.ring.backend
-    name = f"{table_name(request['TableName'])}/{backend.now()}".encode()
-    shards = max(1, len(backend.places("aws")) // 3)
-    id_ = blake2b(name, digest_size=16).hexdigest()
-    return Stream(id_, wanted["StreamViewType"], shards, backend.now_ms())
+    name = table_name(request["TableName"])
+    return new_stream(context.ring.backend, "aws", name, wanted["StreamViewType"])
 
 
 def _switched(table: ItemTable, new: Stream | None, now_ms: int) -> tuple[Stream, ...]:

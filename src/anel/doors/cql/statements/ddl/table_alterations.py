@@ -10,6 +10,7 @@ from anel.data.schema.schema import Column, Table
 from anel.data.types.composite import UserTypeType
 from anel.doors.cql.call import VOID, Call, ColumnSpec, SchemaChange
 from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog, unportable
+from anel.doors.cql.change_topics import stored_options
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.ddl.schema_plan import (
     SchemaPlan,
@@ -194,6 +195,8 @@ class _Alteration:
             )
         if any(name == ID for name, _ in given):
             raise InvalidSetting("Cannot alter table id.")
+        name = f"{table.keyspace}.{table.name}"
+        options = stored_options(self._catalog, name, options, table, is_serial=table.is_serial)
         self._change(
             "options",
             lambda schema, at: schema.set_options(table.keyspace, table.name, options, at),

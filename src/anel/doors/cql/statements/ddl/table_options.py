@@ -1,6 +1,6 @@
 """Options of a table: which there are, what they take, how they are kept.
 
-    for Anel too    default_time_to_live, comment, undeclared_columns, serial
+    for Anel too    default_time_to_live, comment, undeclared_columns, serial, change_topic
     kept, shown     all that tune Cassandra's own store (compaction, caching, ...): checked as
                     Cassandra does, so that a script finds its mistakes, then without effect
 
@@ -15,6 +15,7 @@ from uuid import UUID
 from anel.data.schema.schema import OptionValue
 from anel.doors.cql.catalog import UNDECLARED_OPTION
 from anel.doors.cql.grammar.syntax import Option
+from anel.doors.kit.changes.tables import CHANGE_TOPIC
 from anel.errors import InvalidRequest, InvalidSetting, InvalidStatement
 from anel.limits import CQL_TTL_SECONDS_MAX
 
@@ -349,6 +350,7 @@ _CHECKS: dict[str, Check] = {
     "bloom_filter_fp_chance": _false_positives,
     "caching": _caching,
     "cdc": truth,
+    CHANGE_TOPIC: truth,
     "comment": _text,
     "compaction": _compaction,
     "compression": _compression,

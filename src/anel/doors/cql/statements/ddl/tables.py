@@ -3,12 +3,13 @@
 Source: CQL 3.4.7, "Data definition"; the texts of refusals as Cassandra 5.0 words them.
 """
 
-from anel.data.schema.keyspace import COMPACT_STORAGE
+from anel.data.schema.keyspace import COMPACT_STORAGE, COUNTER
 from anel.data.schema.schema import Column, Schema, Stamp, TableDefinition
 from anel.data.types.composite import UserTypeType
 from anel.data.types.cql_type import CqlType
 from anel.doors.cql.call import VOID, Call, SchemaChange
 from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog
+from anel.doors.cql.change_topics import stored_options
 from anel.doors.cql.compact_storage import check_compact
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.ddl.schema_plan import (
@@ -64,6 +65,8 @@ def plan_create_table(
             options[COMPACT_STORAGE] = True
         is_serial = bool(options.pop(SERIAL, False))
         check_programs(catalog, columns, is_serial=is_serial)
+        is_ordered = is_serial or any(column.type == COUNTER for column in columns)
+        options = stored_options(catalog, f"{keyspace}.{name}", options, is_serial=is_ordered)
         _tell_of_id(statement.options, call)
         change = SchemaChange("CREATED", "TABLE", keyspace, name)
         definition = TableDefinition(columns, serial=is_serial, options=options)

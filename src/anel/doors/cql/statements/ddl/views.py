@@ -30,6 +30,7 @@ from anel.doors.cql.statements.select.relations import RelationBinder, Restricti
 from anel.doors.cql.statements.select.restrictions import Restrictions
 from anel.doors.cql.statements.term_binder import unknown_column
 from anel.doors.cql.statements.terms import Markers
+from anel.doors.kit.changes.tables import CHANGE_TOPIC
 from anel.errors import AlreadyExists, InvalidRequest, InvalidSetting, InvalidStatement
 
 _EXPIRES_WITH_TABLE = (
@@ -131,7 +132,7 @@ def _options(
     options = check_options(given)
     if options.get("default_time_to_live"):
         raise InvalidRequest(ttl_refusal)
-    for option in (SERIAL, UNDECLARED_OPTION):
+    for option in (SERIAL, UNDECLARED_OPTION, CHANGE_TOPIC):
         if option in options:
             raise InvalidStatement(f"Unknown property '{option}' for a materialized view")
     return options

@@ -19,22 +19,24 @@ from typing import NamedTuple
 import msgspec
 
 from anel.data.mutation import PREFIX_HEAD_SIZE, ROW, STATIC
-from anel.data.schema.keyspace import Table, UserType, names_in, quoted
 from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.data.types.scalars import BOOLEAN
 from anel.doors.cql.call import Call, ColumnSpec, Rows
-from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.conditional.payload import (
     Check,
     Comparison,
-    ConditionColumn,
     ProgramResult,
     Status,
     Wanted,
 )
 from anel.doors.cql.statements.masks import check_restricted, masking, may_unmask
 from anel.doors.cql.statements.modify.conditions import Condition, Conditions
-from anel.doors.cql.statements.modify.program_run import Draft, ProgramRun
+from anel.doors.cql.statements.modify.program_run import (
+    Draft,
+    ProgramRun,
+    described,
+    user_types,
+)
 from anel.doors.cql.statements.modify.write_execution import Part
 from anel.doors.cql.statements.select.row_reader import Cells, RowReader
 from anel.doors.cql.statements.select.row_sinks import pack_values
@@ -89,8 +91,8 @@ def asked_of(run: ProgramRun, parts: Sequence[Part], *, is_batch: bool) -> Condi
     payload = msgspec.structs.replace(
         run.payload(draft),
         checks=checks.all(),
-        columns=tuple(map(_described, looked_at)),
-        types=_user_types(looked_at, shape.table, run.catalog),
+        columns=tuple(map(described, looked_at)),
+        types=user_types(looked_at, shape.table, run.catalog),
         shown=(
             None if updates_regulars else _cells(looked_at, "regular"),
             None if updates_statics else _cells(looked_at, "static"),
@@ -181,33 +183,8 @@ def _row_wanted(part: Part, conditions: Conditions) -> bytes:
     return plan.row_of(part, part.writing.call)
 
 
-def _described(column: ShapeColumn) -> ConditionColumn:
-    return ConditionColumn(
-        column.name, column.type.name, column.kind == "static", column.dropped_at
-    )
-
-
 def _cells(columns: Sequence[ShapeColumn], kind: str) -> tuple[bytes, ...]:
     return tuple(column.cell for column in columns if column.kind == kind)
-
-
-def _user_types(
-    columns: Sequence[ShapeColumn], table: Table, catalog: Catalog
-) -> dict[str, tuple[tuple[str, str], ...]]:
-    """Return the user types that columns are made of, and those that these are made of."""
-    keyspace = catalog.backend.schema.keyspace(table.keyspace)
-    known: dict[str, UserType] = {}
-    if keyspace is not None:
-        known = {quoted(type_.name): type_ for type_ in keyspace.types}
-    found: dict[str, tuple[tuple[str, str], ...]] = {}
-    names = [column.type.name for column in columns]
-    while known and names:
-        for name in names_in(names.pop()):
-            type_ = known.get(name)
-            if type_ is not None and type_.name not in found:
-                found[type_.name] = type_.fields
-                names += [of for _, of in type_.fields]
-    return found
 
 
 # -------------------------------------------------------------------------------- answering

@@ -14,15 +14,19 @@ Source: Cassandra's `CQL3CasRequest`.
 
 from collections.abc import Sequence
 
+from anel.data.mutation import PREFIX_HEAD_SIZE
 from anel.data.row import Entry, Kind
+from anel.data.schema.keyspace import Table, UserType, names_in, quoted
 from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.doors.cql.call import Call
 from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog
+from anel.doors.cql.change_topics import keys_of, refuse_range_deletion
 from anel.doors.cql.conditional.payload import (
     AddTo,
     AnyStep,
     Append,
     Clear,
+    ConditionColumn,
     Count,
     DeleteRow,
     Mark,
@@ -30,6 +34,7 @@ from anel.doors.cql.conditional.payload import (
     Prepend,
     Put,
     PutAt,
+    Recording,
     Remove,
     RemoveValues,
     Write,
@@ -38,6 +43,7 @@ from anel.doors.cql.conditional.payload import (
 from anel.doors.cql.redis_data import check_write, is_redis_data
 from anel.doors.cql.statements.modify.changes import check_key, check_size
 from anel.doors.cql.statements.modify.writing import Run, Writing, check_indexed
+from anel.doors.kit.changes.tables import cql_stream
 from anel.limits import PROGRAM_ROWS_MAX
 from anel.programs.program import Language, Program
 
@@ -116,6 +122,20 @@ class ProgramRun(Run):
             now_ms=None if call.now_s is None else call.now_s * 1000,
             claims=bool(table.options.get(UNDECLARED_OPTION)),
             is_redis=is_redis_data(table),
+            recording=self._recording(draft),
+        )
+
+    def _recording(self, draft: Draft) -> Recording | None:
+        shape = draft.shape
+        stream = cql_stream(shape.table)
+        if stream is None:
+            return None
+        columns = (*shape.statics, *shape.regulars)
+        return Recording(
+            stream.shard_of(draft.prefix[PREFIX_HEAD_SIZE:]),
+            tuple(keys_of(shape, draft.prefix, (each.suffix for each in draft.writes)).items()),
+            tuple(map(described, columns)),
+            user_types(columns, shape.table, self.catalog),
         )
 
 
@@ -202,7 +222,33 @@ class ProgramWriting(Writing):
 
     def delete(self, shape: TableShape, prefix: bytes, suffix: bytes) -> None:
         """Put the tombstone of a partition or of a range of it into the run's draft."""
+        refuse_range_deletion(shape.table)
         self._programs.draft(shape, prefix, suffix).deletions[suffix] = None
+
+
+def described(column: ShapeColumn) -> ConditionColumn:
+    return ConditionColumn(
+        column.name, column.type.name, column.kind == "static", column.dropped_at
+    )
+
+
+def user_types(
+    columns: Sequence[ShapeColumn], table: Table, catalog: Catalog
+) -> dict[str, tuple[tuple[str, str], ...]]:
+    """Return the user types that columns are made of, and those that these are made of."""
+    keyspace = catalog.backend.schema.keyspace(table.keyspace)
+    known: dict[str, UserType] = {}
+    if keyspace is not None:
+        known = {quoted(type_.name): type_ for type_ in keyspace.types}
+    found: dict[str, tuple[tuple[str, str], ...]] = {}
+    names = [column.type.name for column in columns]
+    while known and names:
+        for name in names_in(names.pop()):
+            type_ = known.get(name)
+            if type_ is not None and type_.name not in found:
+                found[type_.name] = type_.fields
+                names += [of for _, of in type_.fields]
+    return found
 
 
 def _dropped(shape: TableShape) -> tuple[tuple[bytes, int], ...]:

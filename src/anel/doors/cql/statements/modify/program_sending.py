@@ -14,6 +14,7 @@ from anel.data.schema.keyspace import Table
 from anel.data.schema.table_shape import TableShape
 from anel.doors.cql.call import VOID, Call
 from anel.doors.cql.catalog import SERIAL_LEVELS
+from anel.doors.cql.change_topics import relayed
 from anel.doors.cql.conditional.payload import ProgramResult, Status, decode_answer
 from anel.doors.cql.statements.modify.applied import ConditionalProgram, asked_of, told
 from anel.doors.cql.statements.modify.program_run import ProgramRun
@@ -92,7 +93,8 @@ class SerialWriteExecution(WriteExecution):
     def _start(self, item: tuple[Table, Program], done: Done) -> None:
         # Errors are wrapped so that all programs run: the client is told how many were applied.
         call, port = self.run.call, port_of(self._programs)
-        port.run(*item, serial_level(call), call.consistency, lambda answer: done((answer,)))
+        take = relayed(self._programs.catalog, *item, lambda answer: done((answer,)))
+        port.run(*item, serial_level(call), call.consistency, take)
 
     def _take(self, answer: bytes | AnelError) -> None:
         found = answer if isinstance(answer, AnelError) else decode_answer(answer)
@@ -170,7 +172,7 @@ class ConditionalWriteExecution(WriteExecution):
         self._asked = asked = asked_of(run, self.parts, is_batch=self.batching.is_batch)
         table = self.parts[0].plan.shape.table
         level = serial_level(call)
-        take = guarded(self._take, call.done)
+        take = relayed(run.catalog, table, asked.program, guarded(self._take, call.done))
         port_of(run).run(table, asked.program, level, call.consistency, take)
         return iter(())
 

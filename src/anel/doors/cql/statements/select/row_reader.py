@@ -106,7 +106,8 @@ class RowReader:
             entries = live.by_column.get(column.cell)
             values[slot] = None if entries is None else value_of_cells(column.type, entries)
             cells[slot] = entries or ()
-        return bool(live.by_column)
+        # Hidden cells, such as the outbox of a change topic, do not count.
+        return any(not name.startswith(b"\0") for name in live.by_column)
 
     # ------------------------------------------------------------------ rows
 

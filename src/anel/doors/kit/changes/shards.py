@@ -1,4 +1,4 @@
-r"""The language DYNAMODB_STREAM: appends changes to a shard, and reads them by number.
+r"""The language STREAM: appends changes to a shard, reads them by number, and clears outboxes.
 
 A shard is one partition of `anel_aws.streams`, with three kinds of row::
 
@@ -24,8 +24,15 @@ from anel.data.schema.schema import AWS
 from anel.data.schema.schema_state import Column, TableDefinition
 from anel.data.token import murmur3_token, prefix_of
 from anel.data.types.scalars import BLOB
-from anel.doors.aws.dynamodb.streams.outbox import RETENTION_MS, ItemChange, Shard
 from anel.doors.kit.backend import Table
+from anel.doors.kit.changes.outbox import (
+    OUTBOX,
+    RETENTION_MS,
+    ItemChange,
+    Shard,
+    outbox_in,
+    outbox_row,
+)
 from anel.doors.kit.ring import Ring
 from anel.limits import DYNAMODB_PAGE_BYTES_MAX
 from anel.programs.program import Language, Moment, Outcome, Program
@@ -54,17 +61,26 @@ class ReadRecords(msgspec.Struct, frozen=True, array_like=True, tag=1):
     count: int
 
 
+class Clear(msgspec.Struct, frozen=True, array_like=True, tag=2):
+    """Removes the changes up to a stamp from the outbox in a table's row; answers the others."""
+
+    suffix: bytes
+    up_to: int
+
+
 class Records(msgspec.Struct, frozen=True, array_like=True):
     """The answer to a read.
 
     Attributes:
         first: The number of the first change, and where to read on if there is none.
         end: The number that the shard's next change will get, at least.
+        origin: The number at which the shard started, or started again.
     """
 
     first: int
     end: int
     changes: list[ItemChange]
+    origin: int
 
 
 class _Head(NamedTuple):
@@ -74,9 +90,9 @@ class _Head(NamedTuple):
 
 
 _encode = msgspec.msgpack.encode
-_decode_payload = msgspec.msgpack.Decoder(Append | ReadRecords).decode
+_decode_payload = msgspec.msgpack.Decoder(Append | ReadRecords | Clear).decode
 _decode_change = msgspec.msgpack.Decoder(ItemChange).decode
-decode_records = msgspec.msgpack.Decoder(Records).decode
+_decode_records = msgspec.msgpack.Decoder(Records).decode
 
 
 def streams_table(ring: Ring) -> Table:
@@ -87,7 +103,13 @@ def shard_program(table: Table, shard: Shard, request: Append | ReadRecords) -> 
     key = f"{shard.stream_id}/{shard.index}".encode()
     prefix = prefix_of(table.id, murmur3_token(key), key)
     writes = isinstance(request, Append)
-    return Program(Language.DYNAMODB_STREAM, prefix, (), _encode(request), writes)
+    return Program(Language.STREAM, prefix, (), _encode(request), writes)
+
+
+async def read_shard(ring: Ring, shard: Shard, start: int, count: int) -> Records:
+    table = streams_table(ring)
+    program = shard_program(table, shard, ReadRecords(shard, start, count))
+    return _decode_records(await ring.run(table, program))
 
 
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
@@ -96,7 +118,19 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     request = _decode_payload(payload)
     if isinstance(request, Append):
         return Outcome(b"", _append(request.changes, rows, moment))
+    if isinstance(request, Clear):
+        return _clear(request, rows.read(request.suffix), moment)
     return Outcome(_encode(_read(request, rows, moment)))
+
+
+def _clear(clear: Clear, raw: bytes, moment: Moment) -> Outcome:
+    outbox = outbox_in(raw)
+    left = [change for change in outbox if change.stamp > clear.up_to]
+    # Due indexes ignore the deletion of a partition, so an outbox below one must be cleared too.
+    is_covered = not outbox and any(e.name == OUTBOX and e.value for e in row.decode(raw))
+    is_changed = len(left) < len(outbox) or is_covered
+    records = ((clear.suffix, outbox_row(left, moment)),) if is_changed else ()
+    return Outcome(_encode(left), records)
 
 
 def _append(changes: list[ItemChange], rows: Rows, moment: Moment) -> tuple[Record, ...]:
@@ -137,7 +171,7 @@ def _read(request: ReadRecords, rows: Rows, moment: Moment) -> Records:
         changes.append(_decode_change(_value(raw, moment)))
         if (size_bytes := size_bytes + len(raw)) >= DYNAMODB_PAGE_BYTES_MAX:
             break
-    return Records(first, head.end, changes)
+    return Records(first, head.end, changes, head.first)
 
 
 def _head(shard: Shard, rows: Rows, moment: Moment) -> _Head:

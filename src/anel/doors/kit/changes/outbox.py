@@ -1,4 +1,4 @@
-"""A table's streams, and the outbox in which an item keeps the changes that a stream may lack."""
+"""A table's streams, and the outbox in which a row keeps the changes that a stream may lack."""
 
 from typing import Literal, TypeAlias
 
@@ -55,7 +55,10 @@ class Stream(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Feed(msgspec.Struct, frozen=True, array_like=True):
-    """What a write needs to record its change. `by_service` marks a deletion by TTL."""
+    """What a write needs to record its change. `by_service` marks a deletion by TTL.
+
+    The key and the images are JSON: DynamoDB's for an item, and ordinary JSON for a row of CQL.
+    """
 
     shard: Shard
     view_type: ViewType
@@ -83,7 +86,7 @@ class ItemChange(msgspec.Struct, frozen=True, array_like=True):
         return sum(each.size_bytes for each in (self.feed.key, self.old, self.new) if each)
 
 
-_decode = msgspec.msgpack.Decoder(list[ItemChange]).decode
+decode_outbox = msgspec.msgpack.Decoder(list[ItemChange]).decode
 
 
 def change_of(
@@ -102,7 +105,7 @@ def change_of(
 def outbox_in(raw: bytes) -> list[ItemChange]:
     """Return the changes that wait in an item's raw row, the oldest first."""
     cell = row.live(row.decode(raw), now_ms=0).cells.get((OUTBOX, b""))
-    return [] if cell is None else _decode(cell.value)
+    return [] if cell is None else decode_outbox(cell.value)
 
 
 def is_full(outbox: list[ItemChange]) -> bool:

@@ -16,18 +16,13 @@ from anel.doors.aws.dynamodb.operations.description import (
     stream_arn,
     stream_label,
 )
-from anel.doors.aws.dynamodb.streams.outbox import ItemChange, Shard, Stream
-from anel.doors.aws.dynamodb.streams.shards import (
-    ReadRecords,
-    Records,
-    decode_records,
-    shard_program,
-    streams_table,
-)
 from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.errors import AwsError, ValidationError, shown
 from anel.doors.aws.shapes import Document, Integer, Json, OneOf, Structure, Text
-from anel.doors.kit.ring import Ring
+from anel.doors.kit.changes.outbox import ItemChange, Shard, Stream
+from anel.doors.kit.changes.shards import (
+    read_shard,
+)
 from anel.security.permissions import Permission
 
 ITERATOR_LASTS_MS = 15 * 60_000
@@ -136,12 +131,6 @@ def find_stream(
             return table, stream
     message = f"Requested resource not found: Stream: {shown(arn)} not found"
     raise AwsError("ResourceNotFoundException", message)
-
-
-async def read_shard(ring: Ring, shard: Shard, start: int, count: int) -> Records:
-    table = streams_table(ring)
-    program = shard_program(table, shard, ReadRecords(shard, start, count))
-    return decode_records(await ring.run(table, program))
 
 
 def record_of(number: int, change: ItemChange, region: str) -> Json:

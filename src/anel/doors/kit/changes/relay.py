@@ -1,15 +1,17 @@
-"""Moves changes from the outboxes of items to the shards of their streams."""
+"""Moves changes from outboxes to the shards of their streams."""
 
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from functools import partial
+from typing import Protocol
+
+import msgspec
 
 from anel.data.mutation import TABLE_SIZE, prefix_of_key, suffix_in
-from anel.doors.aws.dynamodb.evaluator import Clear, ItemResult, decode_result, encode
-from anel.doors.aws.dynamodb.streams.outbox import ItemChange, Shard
-from anel.doors.aws.dynamodb.streams.shards import Append, shard_program, streams_table
-from anel.doors.aws.dynamodb.streams.watches import announce
 from anel.doors.kit.backend import Backend, Table
+from anel.doors.kit.changes.outbox import ItemChange, Shard, decode_outbox
+from anel.doors.kit.changes.shards import Append, Clear, shard_program, streams_table
+from anel.doors.kit.changes.watches import shard_watches
 from anel.doors.kit.key_batcher import BatchDone, KeyBatcher, Request
 from anel.doors.kit.ring import Ring, call
 from anel.env import Callback
@@ -23,6 +25,14 @@ _WAIT_MS = (
 )
 
 
+class Written(Protocol):
+    """The answer to a write."""
+
+    @property
+    def outbox(self) -> list[ItemChange]:
+        """All changes in the first row that the write's program names."""
+
+
 class Relay:
     """The appends of one node; those to one shard share a program."""
 
@@ -30,7 +40,7 @@ class Relay:
         self._ring = ring
         self._batcher = KeyBatcher[Shard, list[ItemChange]](ring.backend.post)
 
-    async def publish(self, written: Iterable[tuple[Program, ItemResult]]) -> None:
+    async def publish(self, written: Iterable[tuple[Program, Written]]) -> None:
         """Relay the outboxes that some writes have returned, and wait a little for the appends."""
         outboxes = [(program, result.outbox) for program, result in written if result.outbox]
         if not outboxes:
@@ -52,7 +62,7 @@ class Relay:
         timer.cancel()
 
     async def relay(self, key: bytes, outbox: list[ItemChange], appended: Callback) -> None:
-        """Append an item's outbox and clear it. After a failure the row stays due."""
+        """Append a row's outbox and clear it. After a failure the row stays due."""
         by_shard: dict[Shard, list[ItemChange]] = {}  # Two, if the stream was enabled anew.
         for change in outbox:
             by_shard.setdefault(change.feed.shard, []).append(change)
@@ -65,16 +75,14 @@ class Relay:
             await self.clear(key, outbox[-1].stamp)
 
     async def clear(self, key: bytes, up_to: int) -> list[ItemChange]:
-        """Remove the changes up to a stamp from an item's outbox, and return the others."""
+        """Remove the changes up to a stamp from a row's outbox, and return the others."""
         table = self._ring.backend.table_by_id(key[:TABLE_SIZE])
         if table is None:
             return []
         suffix = suffix_in(key)
-        payload = encode(Clear(suffix, up_to))
-        program = Program(
-            Language.DYNAMODB, prefix_of_key(key), (suffix,), payload, writes=True
-        )
-        return decode_result(await self._ring.run(table, program)).outbox
+        payload = msgspec.msgpack.encode(Clear(suffix, up_to))
+        program = Program(Language.STREAM, prefix_of_key(key), (suffix,), payload, writes=True)
+        return decode_outbox(await self._ring.run(table, program))
 
     def _submit(self, shard: Shard, changes: list[ItemChange], done: Ran) -> None:
         size_bytes = sum(change.size_bytes for change in changes)
@@ -82,7 +90,7 @@ class Relay:
 
     def _append(self, shard: Shard, batch: Sequence[list[ItemChange]], done: BatchDone) -> None:
         def ended(answer: bytes | AnelError) -> None:
-            announce(self._ring.backend, shard)
+            shard_watches(self._ring.backend).announce(shard)
             done(answer if isinstance(answer, AnelError) else [answer] * len(batch))
 
         table = streams_table(self._ring)

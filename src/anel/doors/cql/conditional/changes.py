@@ -1,0 +1,91 @@
+"""Records what a program has changed in its partition's outbox, for a table with a change topic.
+
+The outbox lies in the static row, so a deleted row stays deleted for every reader. Images are JSON
+as `SELECT JSON` writes it, by the columns that the table had at the time of the write.
+
+Source: `anel.doors.kit.changes`; decision 0049.
+"""
+
+from collections.abc import Sequence
+
+import msgspec
+
+from anel.data import row
+from anel.data.dynamodb_rows import StoredItem
+from anel.data.mutation import STATIC
+from anel.doors.cql.conditional.judging import Judge, columns_of
+from anel.doors.cql.conditional.payload import (
+    Payload,
+    ProgramResult,
+    Recording,
+    Status,
+    encode_answer,
+)
+from anel.doors.cql.statements.select.cell_values import value_of_cells
+from anel.doors.kit.changes.outbox import Feed, change_of, is_full, outbox_in, outbox_row
+from anel.limits import CQL_RECORDED_ROWS_MAX, DYNAMODB_OUTBOX_BYTES_MAX
+from anel.programs.program import Moment, Outcome
+from anel.programs.rows import Rows
+from anel.storage.store import Record
+
+_TOO_MUCH = (
+    f"one request may change at most {CQL_RECORDED_ROWS_MAX} rows of a partition whose table has a "
+    f"change topic, with {DYNAMODB_OUTBOX_BYTES_MAX} bytes of JSON before and after: split it"
+)
+
+
+def recorded(asked: Payload, rows: Rows, records: Sequence[Record], moment: Moment) -> Outcome:
+    """Return the outcome of a program that writes `records`, with their changes in the outbox."""
+    recording = asked.recording
+    assert recording is not None
+    if len(records) > CQL_RECORDED_ROWS_MAX:
+        return Outcome(encode_answer(ProgramResult(Status.REFUSED, _TOO_MUCH)))
+    written = dict(records)
+    before = {suffix: rows.read(suffix) for suffix in written}
+    after = {suffix: row.merge(before[suffix], raw) for suffix, raw in records}
+    # What a reader of this node would see; an image need not wait until all clocks agree.
+    judges = [Judge(asked, each, moment._replace(skew_ms=0)) for each in (before, after)]
+    keys, changes = dict(recording.keys), []
+    for suffix in written:
+        old, new = (_image(recording, judge, suffix, keys[suffix]) for judge in judges)
+        if old != new:
+            key = _object([keys[suffix]])
+            feed = Feed(recording.shard, "NEW_AND_OLD_IMAGES", key)
+            changes.append(change_of(feed, old, new, moment))
+    if sum(change.size_bytes for change in changes) > DYNAMODB_OUTBOX_BYTES_MAX:
+        return Outcome(encode_answer(ProgramResult(Status.REFUSED, _TOO_MUCH)))
+    outbox = []
+    if changes:
+        outbox = outbox_in(rows.read(STATIC))
+        if is_full(outbox):
+            return Outcome(encode_answer(ProgramResult(Status.THROTTLED)))
+        outbox += changes
+        written[STATIC] = row.merge(written.get(STATIC, b""), outbox_row(outbox, moment))
+    answer = ProgramResult(Status.APPLIED, outbox=outbox)
+    return Outcome(encode_answer(answer), tuple(written.items()))
+
+
+def member(name: str, value_json: str) -> str:
+    """Write one member of a JSON object."""
+    return f"{msgspec.json.encode(name).decode()}:{value_json}"
+
+
+def _image(recording: Recording, judge: Judge, suffix: bytes, key: str) -> StoredItem | None:
+    live = judge.live(suffix)
+    if not live.exists:
+        return None
+    cells: dict[bytes, list[row.Entry]] = {}
+    for (name, _), entry in live.cells.items():
+        cells.setdefault(name, []).append(entry)
+    members = [key]
+    for column in columns_of(recording.columns, tuple(sorted(recording.types.items()))):
+        if (column.kind == "static") == (suffix == STATIC):
+            found, type_ = cells.get(column.cell), column.type
+            value = type_.to_json(value_of_cells(type_, found)) if found else "null"
+            members.append(member(column.name, value))
+    return _object(members)
+
+
+def _object(members: Sequence[str]) -> StoredItem:
+    text = f"{{{','.join(members)}}}".encode()
+    return StoredItem(text, len(text))

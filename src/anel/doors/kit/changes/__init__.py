@@ -1,0 +1,18 @@
+"""Streams of a table's changes: each change of a row once, and in order for that row.
+
+::
+
+    the write   adds its change to an outbox, a hidden cell in the same partition      `outbox`
+    APPEND      gives each change of the outbox the shard's next number, unless the    `shards`
+                shard's mark for the row shows that it has this change already
+    CLEAR       removes the appended changes from the outbox
+
+A change leaves the outbox only once it is in the shard, and is never sent without those before it.
+The node that took the write runs both steps at once (`relay`). An outbox makes its row due, so the
+sweeper runs them if that node dies.
+
+DynamoDB keeps an outbox in each item's row, and CQL one in each partition's static row. DynamoDB
+Streams, functions and Kafka's topics read the shards.
+
+Source: decision 0049.
+"""
