@@ -140,6 +140,7 @@ async def add_partitions(call: Call, request: Message) -> Message:
         for name, index in named
         if name in topics and topics[name].has(index)
     }
+    codes: list[int]
     if any(map(is_table_key, keys.values())):
         codes = [
             Code.INVALID_TOPIC_EXCEPTION if is_table_key(key) else Code.OPERATION_NOT_ATTEMPTED
