@@ -84,6 +84,7 @@ def run(
     for link in (ours, theirs):
         cassandra_server.fresh(link, keyspace)
         if has_views:
+            time.sleep(PERMISSIONS_VALIDITY_S)  # Until the creator's own rights are seen.
             revoked = "UNMASK, SELECT_MASKED"
             _must(link, f"REVOKE {revoked} ON KEYSPACE {keyspace} FROM {views.ROLE}")
     made = views.statements if has_views else comparable

@@ -15,10 +15,12 @@ from anel.data.token import murmur3_token
 from anel.limits import VIEW_ROWS
 from anel.testing import cluster
 from anel.testing.cql import cql_session
+from tests.clients.cql_wire import CqlWire
 from tests.kit import aws
 from tests.kit.http import HttpClient
 from tests.kit.queues import Queue
 from tests.process.waiting import wait_until
+from tests.vectors.cql_corpus import Statement
 
 MANY = 2 * VIEW_ROWS + 20
 NASTY = b"<img src=x onerror=alert(1)>*\\\xff\n"
@@ -359,3 +361,15 @@ def test_a_role_browses_and_queries_only_what_it_may_read(patient_nodes) -> None
         assert ana.send("GET", "/why", key="private")[0] == 403
         assert ana.send("GET", "/why", key="1", table="k.public")[0] == 200
         assert HttpClient(node).send("GET", "/data")[0] == 401
+        with writes_allowed(node):
+            query(root, "cql", "ALTER TABLE k.public ADD pin text MASKED WITH DEFAULT")
+        assert ana.send("GET", "/why", key="1", table="k.public")[0] == 403
+        assert root.send("GET", "/why", key="1", table="k.public")[0] == 200
+        with CqlWire(node.address("cql"), ("root", "secret")) as link:
+
+            def is_listed():
+                link.run(Statement("INSERT INTO k.public (p, pin) VALUES (1, 'SECRET')", ""))
+                return b"SECRET" in root.send("GET", "/requests")[1]
+
+            wait_until(is_listed)
+        assert b"SECRET" not in ana.send("GET", "/requests")[1]

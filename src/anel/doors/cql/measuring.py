@@ -42,6 +42,8 @@ def end_measurement(
         if statement.needs is None:
             statement.needs = needs(statement.tree, statement.keyspace, catalog)
         tables = [table for permission, table in statement.needs if permission in _DATA]
+        if any(_has_masks(catalog, table) for table in tables):
+            tables = []  # The text may hold clear values, so only superusers may see it.
         text = without_password(statement.text)
         request.describe(operation_of(statement), text, principal, tables)
         if request.operation == OTHER:
@@ -50,3 +52,9 @@ def end_measurement(
         request.end(f"{error.code}: syntax error")
     else:
         request.end("" if error is None else str(error))
+
+
+def _has_masks(catalog: Catalog, resource: str) -> bool:
+    keyspace, _, name = resource.partition("/")[2].partition("/")
+    table = catalog.backend.table(keyspace, name)
+    return table is not None and bool(table.masks)

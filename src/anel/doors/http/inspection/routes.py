@@ -89,11 +89,17 @@ class Inspection:
             )
         table = request.query.get("table", [""])[-1]
         table = f"{REDIS}.{REDIS_TABLE}" if table in ("", REDIS) else table
-        resource = table_path(*table.partition(".")[::2])
-        if not who.may(Permission.SELECT, resource):
-            raise NotAuthorised(
-                f"{who.name} has no SELECT permission on {shown(resource[:200])}"
-            )
+        keyspace, _dot, name = table.partition(".")
+        resource = table_path(keyspace, name)
+        defined = self._host.backend.table(keyspace, name)
+        needed = [Permission.SELECT]
+        if defined is not None and defined.masks:  # Copies are shown as they are stored.
+            needed.append(Permission.UNMASK)
+        for permission in needed:
+            if not who.may(permission, resource):
+                raise NotAuthorised(
+                    f"{who.name} has no {permission.name} permission on {shown(resource[:200])}"
+                )
         database = int(_choice(request, "database", *map(str, range(16))))
         copies = await call(partial(self._host.admin.copies, table, texts, database))
         return explain(copies, ", ".join(texts), self._host.backend.now_ms())
