@@ -24,7 +24,7 @@ PARALLEL := -n auto --maxprocesses 4
 # Followed by names: puts those of the programs that this machine lacks into .venv/bin.
 PROGRAMS := sh tools/install_programs.sh $(VENV)
 
-.PHONY: help run tools demo example test pythons process steady promises clients ledger shop-up shop shop-test sim hosts files soak browser check format bench docs readmes wheel ci clean
+.PHONY: help run tools demo example test pythons process steady promises clients ledger orders shop-up shop shop-test sim hosts files soak browser check format bench docs readmes wheel ci clean
 
 help:  ## List these targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-9s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -65,6 +65,9 @@ clients: $(VENV)/.test  ## Real clients as judges: of Redis and CQL, in Python, 
 
 ledger: $(VENV)/.ledger  ## The Bitcoin ledger of examples/ledger; ARGS="-m btcd" beside btcd and a wallet
 	cd examples/ledger && ../../$(BIN)/python -m pytest -q $(ARGS)
+
+orders: $(VENV)/.tools $(VENV)/.quix  ## Event sourcing and Quix Streams on Kafka's port: examples/orders
+	@exec $(BIN)/python -m examples.orders --quix $(VENV)/quix/bin/python
 
 shop-up: $(VENV)/.shop $(VENV)/.basket  ## Run the shop of examples/shop until Ctrl-C
 	@$(PROGRAMS) traefik
@@ -174,6 +177,12 @@ $(VENV)/.ledger: $(VENV)/.test requirements/ledger.txt examples/ledger/pyproject
 $(VENV)/.shop: $(VENV)/.test examples/shop/requirements.txt
 	@echo "Installing what the shop needs into $(VENV)"
 	@$(INSTALL) -r examples/shop/requirements.txt
+	@touch $@
+
+$(VENV)/.quix: $(VENV)/.made examples/orders/requirements.txt
+	@echo "Installing Quix Streams into $(VENV)/quix"
+	@$(BIN)/python -m venv $(VENV)/quix
+	@$(VENV)/quix/bin/pip install --quiet --disable-pip-version-check -r examples/orders/requirements.txt
 	@touch $@
 
 $(VENV)/.basket: $(VENV)/.made examples/shop/basket/package-lock.json

@@ -20,6 +20,7 @@ from typing import Any, NamedTuple
 from bench import parts, report, sizes
 from bench.conditional import conditional
 from bench.dynamodb import dynamodb, dynamodb_sizes
+from bench.functions import functions
 from bench.indexes import indexes, views
 from bench.kafka import kafka, kafka_starts
 from bench.nodes import by_nodes
@@ -166,6 +167,14 @@ def set_line(size: dict[str, Any]) -> str:
     return f"sets of {size['elements']:7,} elements  {size['cpu_us']:6.1f} us CPU to add one"
 
 
+def functions_line(result: dict[str, Any]) -> str:
+    """Return one line: how soon a warm function is called."""
+    return (
+        f"{result['source']:7} RF {result['copies']}: called {result['p50_ms']:.1f} ms after the "
+        f"write was sent, p99 {result['p99_ms']:.1f} ms"
+    )
+
+
 def nodes_line(used: dict[str, Any]) -> str:
     """Return one line: what an operation costs in a simulated ring of one size."""
     return (
@@ -200,6 +209,7 @@ PARTS = {
     "kafka-starts": Part(kafka_starts, kafka_start_line),
     "sqs": Part(sqs, sqs_line),
     "sqs-idle": Part(sqs_idle, idle_line),
+    "functions": Part(functions, functions_line),
     "nodes": Part(by_nodes, nodes_line),
 }
 

@@ -38,6 +38,7 @@ KAFKA_RATIOS = {
 DYNALITE_RATIO = 3.0  # PutItem and GetItem per CPU second, one copy, to dynalite's.
 GROWTH_MAX = 1.5  # Their CPU in a large table, to that with a thousand items.
 # SQS's requests per CPU second, one copy, to the peers' and to those in a short queue.
+FUNCTION_CALL_MS = 50
 SQS_RATIOS = {"ElasticMQ": 1.0, "moto": 5.0, "short queue": 1 / GROWTH_MAX}
 BEGIN, END = "<!-- made by `make bench`: begin -->", "<!-- made by `make bench`: end -->"
 
@@ -254,6 +255,18 @@ def idle_table(results: list[dict[str, Any]]) -> str:
     return table(["long polls", "CPU ms a second, three nodes"], rows)
 
 
+def functions_table(results: list[dict[str, Any]]) -> str:
+    rows = [
+        [
+            f"{each['source']}, RF {each['copies']}",
+            f"{each['p50_ms']:.1f}",
+            f"{each['p99_ms']:.1f}",
+        ]
+        for each in results
+    ]
+    return table(["one write at a time, group", "p50 ms", "p99 ms"], rows)
+
+
 def judged_table(loads: list[dict[str, Any]]) -> str:
     """Write what redis-benchmark found of one node and of redis-server."""
     rows = [
@@ -416,6 +429,15 @@ def aims(run: dict[str, Any]) -> Iterator[Aim]:
     yield from dynamodb_aims(run.get("dynamodb", []), run.get("dynamodb-sizes", []))
     yield from kafka_aims(run.get("kafka", []), run.get("kafka-starts", []))
     yield from sqs_aims(run.get("sqs", []))
+    for each in run.get("functions", []):
+        what, took_ms = f"a function on a {each['source']}, RF {each['copies']}", each["p50_ms"]
+        bound = f"<= {FUNCTION_CALL_MS} ms"
+        yield (
+            f"{what}: median call after",
+            bound,
+            f"{took_ms:.1f} ms",
+            took_ms <= FUNCTION_CALL_MS,
+        )
     yield from start_aims(run.get("starts", []))
 
 
@@ -544,6 +566,7 @@ TABLES: dict[str, tuple[str, Callable[[list[dict[str, Any]]], str]]] = {
     "kafka-starts": ("The first record of Kafka's protocol", kafka_start_table),
     "sqs": ("SQS: send, receive and delete", sqs_table),
     "sqs-idle": ("SQS: idle long polls", idle_table),
+    "functions": ("From sending a write to the call of a warm function", functions_table),
     "nodes": ("From three nodes on, simulated", nodes_table),
     "starts": ("Start and memory", start_table),
 }

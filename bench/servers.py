@@ -9,7 +9,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
@@ -123,13 +123,14 @@ def ring(
     replication: int,
     durability: Durability = "group",
     agreement: str = "groups",
+    options: Sequence[str] = (),
 ) -> Iterator[Server]:
     """Run a fresh ring; its first QUORUM write has been answered when this yields."""
     offset = free_offset(nodes)
     data = folder / f"ring-{nodes}-{replication}-{durability}-{agreement}"
     shutil.rmtree(data, ignore_errors=True)
     command = [anel(), "up", "--json", "--nodes", str(nodes), "--replication", str(replication)]
-    command += ["--agreement", agreement]
+    command += ["--agreement", agreement, *options]
     command += ["--durability", durability, "--data", str(data), "--port-offset", str(offset)]
     started = time.perf_counter()
     with running(command, folder / f"{data.name}.log") as child:

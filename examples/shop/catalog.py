@@ -2,19 +2,17 @@
 
 import os
 import threading
-import time
 from collections import Counter
 from typing import Any
 
-import httpx
+from events import follow
 from fastapi import APIRouter, Depends, HTTPException
-from identity import ADMIN, is_admin, token
+from identity import ADMIN, is_admin
 from pydantic import BaseModel
 from store import Store
 
 VERSION = os.environ.get("VERSION", "v1")
 PRODUCTS = {"book": 30, "ink": 5, "lamp": 40, "pen": 2}
-LOOK_S = 1.0
 
 
 class Product(BaseModel):
@@ -26,7 +24,8 @@ class Product(BaseModel):
 class Sales:
     """Counts what was sold, from the events of the orders.
 
-    Events may come twice and out of order, so each order counts once, by its number.
+    Each copy of the catalog replays the whole topic. An event may come twice, so each
+    order counts once, by its number.
     """
 
     def __init__(self) -> None:
@@ -38,17 +37,8 @@ class Sales:
         return Counter(item for items in list(self._orders.values()) for item in items)
 
     def _follow(self) -> None:
-        after = 0
-        headers = {"Authorization": f"Bearer {token(ADMIN)}"}
-        with httpx.Client(base_url=os.environ["SHOP_URL"], headers=headers) as shop:
-            while True:
-                time.sleep(LOOK_S)
-                try:
-                    events = shop.get("/orders/events", params={"after": after}).json()
-                    self._orders |= {event["id"]: event["items"] for event in events}
-                    after = max([after, *(event["at"] for event in events)])
-                except (httpx.HTTPError, ValueError, TypeError, KeyError):
-                    continue  # The orders are away; their events wait.
+        for number, items in follow():
+            self._orders[number] = items
 
 
 def part(keyspace: str) -> APIRouter:

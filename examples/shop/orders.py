@@ -2,28 +2,23 @@
 
 import json
 import os
-import time
 import uuid
-from typing import Annotated, Any
+from typing import Annotated
 
+from events import Publisher
 from fastapi import APIRouter, Depends, HTTPException
 from identity import is_admin, signed_in
 from store import Store
 
-LATE_MS = 10_000  # Events of several copies may arrive in another order than they have.
-EVENTS_MAX = 5_000
 FORGETS_NUMBERS = "FORGETS_NUMBERS" in os.environ  # A planted bug, for the monkeys to find.
 
 
 def part(keyspace: str) -> APIRouter:
     """Return the routes of this part."""
     store = Store(
-        keyspace,
-        [
-            "orders (login text, id text, items text, PRIMARY KEY (login, id))",
-            "events (topic text, at bigint, id text, items text, PRIMARY KEY (topic, at, id))",
-        ],
+        keyspace, ["orders (login text, id text, items text, PRIMARY KEY (login, id))"]
     )
+    events = Publisher()
     routes = APIRouter(prefix="/orders")
 
     @routes.get("/all", dependencies=[Depends(is_admin)])
@@ -31,16 +26,6 @@ def part(keyspace: str) -> APIRouter:
         """List what a move must copy: who may read it, its path and its content."""
         rows = store.run("SELECT login, id, items FROM orders")
         return [(row.login, f"/orders/{row.id}", json.loads(row.items)) for row in rows]
-
-    @routes.get("/events", dependencies=[Depends(is_admin)])
-    def events(after: int) -> list[dict[str, Any]]:
-        """List what happened since a time, and a little before: the reader knows what is new."""
-        rows = store.run(
-            "SELECT at, id, items FROM events WHERE topic = 'ordered' AND at > ? LIMIT ?",
-            after - LATE_MS,
-            EVENTS_MAX,
-        )
-        return [{"at": row.at, "id": row.id, "items": json.loads(row.items)} for row in rows]
 
     @routes.get("")
     def every(login: Annotated[str, Depends(signed_in)]) -> dict[str, list[str]]:
@@ -60,14 +45,9 @@ def part(keyspace: str) -> APIRouter:
     def order(number: str, items: list[str], login: Annotated[str, Depends(signed_in)]) -> None:
         """Order something, and tell the other parts."""
         number = uuid.uuid4().hex if FORGETS_NUMBERS else number
-        text = json.dumps(items)
-        store.run(
-            "BEGIN BATCH "
-            "INSERT INTO orders (login, id, items) VALUES (?, ?, ?); "
-            "INSERT INTO events (topic, at, id, items) VALUES ('ordered', ?, ?, ?); "
-            "APPLY BATCH",
-            *(login, number, text),
-            *(int(time.time() * 1000), number, text),
-        )
+        insert = "INSERT INTO orders (login, id, items) VALUES (?, ?, ?)"
+        store.run(insert, login, number, json.dumps(items))
+        # If this fails, the client gets no answer and asks again, so the event is not lost.
+        events.publish(number, items)
 
     return routes

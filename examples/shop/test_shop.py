@@ -37,6 +37,10 @@ def wait_until(url: str, holds: Callable[[dict], bool]) -> dict:
     raise AssertionError("the shell does not say so in time")
 
 
+def sold(url: str) -> bool:
+    return any(product["sold"] for product in httpx.get(f"{url}/catalog").json()["products"])
+
+
 def test_no_order_is_lost_or_doubled_while_they_move(anel_services, plan, tmp_path) -> None:
     services = anel_services("moving.toml")
     url = services.url("shop")
@@ -61,6 +65,7 @@ def test_no_order_is_lost_or_doubled_while_they_move(anel_services, plan, tmp_pa
     asyncio.run(live())
     assert (tmp_path / "acknowledged").read_text()
     assert check(url, tmp_path) == []
+    wait_until(url, lambda _: sold(url))  # The catalog has read the orders' topic.
     plan.write_text('basket = "service"\n')
     said = wait_until(url, lambda said: said["wrong"])
     assert said["wrong"] == "no service 'basket' runs"

@@ -271,6 +271,8 @@ def check_functions(tables: object) -> dict[str, FunctionConfig]:
     for name, table in tables.items():
         prefix = f"functions.{name}"
         _refuse_unknown(table, dict.fromkeys(FunctionConfig.__struct_fields__), f"{prefix}.")
+        if missing := [each for each in ("handler", "source") if each not in table]:
+            raise ConfigurationError(f"{prefix}.{missing[0]} is missing")
         if table.get("starting_position", "LATEST") not in ("TRIM_HORIZON", "LATEST"):
             raise ConfigurationError(
                 f"{prefix}.starting_position: accepted: TRIM_HORIZON, LATEST"
@@ -583,10 +585,13 @@ def _check_replaces(config: NodeConfig) -> None:
 
 
 def _check_values(config: NodeConfig) -> None:
-    if config.functions and config.address("aws") is None:
-        raise ConfigurationError(
-            'functions need the AWS port, which their handlers use: set listen.aws = "127.0.0.1:4566"'
-        )
+    for name, function in config.functions.items():
+        for door in function.doors:
+            if config.address(door) is None:
+                raise ConfigurationError(
+                    f"functions.{name} needs listen.{door}, which is off: set it to an address "
+                    f'such as "127.0.0.1:{base_ports()[door]}"'
+                )
     if config.redis_database_0 == "single" and config.new_agreement != "groups":
         raise ConfigurationError('redis_database_0 = "single" needs agreement = "groups"')
     if not config.cluster_name or len(config.cluster_name) > 48:

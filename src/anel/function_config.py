@@ -20,8 +20,9 @@ from anel.limits import (
 _NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
 _HANDLER = re.compile(r"[^./\s]+([./][^./\s]+)*\.\w+")
 _QUEUE = r"sqs:([A-Za-z0-9_-]{1,80}|[A-Za-z0-9_-]{1,75}\.fifo)"
-_SOURCE = re.compile(rf"{_QUEUE}|dynamodb:[A-Za-z0-9_.-]{{3,255}}")
-_SOURCES = "dynamodb:TABLE or sqs:QUEUE"
+_TOPIC = r"kafka:[A-Za-z0-9._-]{1,249}"
+_SOURCE = re.compile(rf"{_QUEUE}|dynamodb:[A-Za-z0-9_.-]{{3,255}}|{_TOPIC}")
+_SOURCES = "dynamodb:TABLE, sqs:QUEUE or kafka:TOPIC"
 _ONLY_FOR_LOGS = ("starting_position", "retries", "record_age_s", "bisect", "on_failure")
 
 
@@ -58,7 +59,7 @@ class FunctionConfig(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     @property
     def doors(self) -> tuple[str, ...]:
         """The doors that its node must have open."""
-        return ("aws",)
+        return ("aws", "kafka") if self.source_kind == "kafka" else ("aws",)
 
     @property
     def batch_records(self) -> int:

@@ -2,13 +2,20 @@
 
 import json
 import os
+import select
 import signal
+import socket
 from contextlib import closing, suppress
 from itertools import count
 
 import pytest
 
+from anel.config import load
+from anel.function_config import FunctionConfig
+from anel.runtime import process
+from anel.runtime.functions.launch import import_errors
 from tests.kit import aws
+from tests.kit.kafka import Wire
 from tests.kit.queues import Queue
 from tests.process.live_ring import all_are_up, get, metric, started
 from tests.process.up_process import anel, is_running
@@ -24,6 +31,12 @@ timeout_s = 60
 [functions.note]
 handler = "app.note"
 source = "sqs:notes"
+timeout_s = 60
+
+[functions.consume]
+handler = "app.consume"
+source = "kafka:events"
+batch_size = 3
 timeout_s = 60
 
 [functions.obey]
@@ -50,6 +63,10 @@ def record(event, context):
 def note(event, context):
     time.sleep(0.05)
     append("notes", [each["body"] for each in event["Records"]])
+
+def consume(event, context):
+    time.sleep(0.05)
+    append("events", [each["offset"] for each in event["records"]["events-0"]])
 
 def obey(event, context):
     append("commands", [event["Records"][0]["body"]])
@@ -145,7 +162,7 @@ def test_a_handler_that_crashes_hangs_or_leaks_hurts_no_node(up, commands):
     listed = anel("functions", "--data", str(up.data))
     assert listed.returncode == 1
     assert "ago: Task timed out" in listed.stdout
-    assert "1 failing, 2 waiting" in anel("status", "--data", str(up.data)).stdout
+    assert "1 failing, 3 waiting" in anel("status", "--data", str(up.data)).stdout
     commands.call("purge_queue")
     wait_until(lambda: report(up, "obey")["state"] == "running")
 
@@ -169,28 +186,33 @@ def test_every_record_is_handled_while_nodes_and_processes_are_killed(up, folder
         with (
             closing(client(up, node, "dynamodb")) as db,
             closing(client(up, node, "sqs")) as sqs,
+            Wire(("127.0.0.1", up.port(node, "kafka"))) as kafka,
         ):
             for number in [next(numbers) for _ in range(how_many)]:
                 item = {"p": {"S": "abc"[number % 3]}, "n": {"N": str(number)}}
                 db.put_item(TableName="orders", Item=item)
                 sqs.send_message(QueueUrl="notes", MessageBody=str(number))
+                assert kafka.append("events", b"event") == number
                 written.append(number)
 
     def is_all_handled():
         records = {number for _, (_, number) in lines_of(folder / "records")}
         notes = {int(body) for _, body in lines_of(folder / "notes")}
-        return records == notes == set(written)
+        events = {offset for _, offset in lines_of(folder / "events")}
+        return records == notes == events == set(written)
 
     with closing(client(up, 0, "dynamodb")) as db, closing(client(up, 0, "sqs")) as sqs:
         aws.create_table(db, "orders", StreamSpecification=stream)
         Queue(sqs, "notes", VisibilityTimeout=2)
-    for _ in range(2):
-        owner = int(wait_until(lambda: report(up, "record")["owners"])[0])
+    with Wire(("127.0.0.1", up.port(0, "kafka"))) as kafka:
+        kafka.create("events", retention_ms=-1)
+    for name in ("record", "consume"):
+        owner = int(wait_until(lambda: report(up, name)["owners"])[0])  # noqa: B023
         other = (owner + 1) % 3
         write(other, 1)
         wait_until(is_all_handled)
-        for file in ("records", "notes"):
-            write(other, 15)
+        for file in ("records", "notes", "events"):
+            write(other, 10)
             with suppress(ProcessLookupError):
                 os.kill(lines_of(folder / file)[-1][0], signal.SIGKILL)
         write(other, 15)
@@ -210,3 +232,24 @@ def test_a_busy_process_and_its_children_end_with_their_node(up, commands, folde
     (pid, child), (_, parent) = wait_until(lambda: lines_of(folder / "pids"))
     up.signal([up.pid(node) for node in range(3)].index(parent), signal.SIGKILL)
     wait_until(lambda: not is_running(pid) and not is_running(child))
+
+
+def test_a_node_that_holds_data_starts_although_its_handler_is_broken(tmp_path, capsys):
+    (tmp_path / "anel.toml").write_text(
+        f'[listen]\naws = "127.0.0.1:0"\nkafka = "127.0.0.1:0"\n{SETTINGS}'
+    )
+    config = load(tmp_path / "anel.toml")
+    assert not process._may_start_with_functions(config)
+    assert "No module named 'app'" in capsys.readouterr().err
+    (tmp_path / "anel-node").mkdir()
+    (tmp_path / "anel-node" / "node.json").touch()
+    assert process._may_start_with_functions(config)
+
+
+def test_the_check_of_a_handler_ends_before_its_import_reaches_the_network(tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        connect = f"socket.create_connection({server.getsockname()})"
+        (tmp_path / "app.py").write_text(f"import socket\n{connect}\n1 / 0")
+        config = FunctionConfig("app.handler", "sqs:q").resolved(tmp_path)
+        assert import_errors({"early": config}) == ""
+        assert select.select([server], [], [], 0)[0] == []

@@ -20,6 +20,7 @@ from tests.process.waiting import HANG_SECONDS, wait_until
 from tests.promises.clients import NO_LOGIN, ROOT, Clients, HttpError, Login
 from tests.promises.sample import SECRET, Sample
 
+FUNCTIONS = ("--functions", str(Path(__file__).with_name("functions") / "functions.toml"))
 _SPARE_NODES = 4  # Ports for the nodes that join.
 _numbers = count(1)
 

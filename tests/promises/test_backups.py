@@ -5,7 +5,7 @@ import time
 import pytest
 
 from tests.process.waiting import wait_until
-from tests.promises.ring import Ring, Survival
+from tests.promises.ring import FUNCTIONS, Ring, Survival
 from tests.promises.sample import samples
 
 PURGED_MS = 300_000  # The first purge waits until the ring has been at rest for a minute.
@@ -13,28 +13,38 @@ PURGED_MS = 300_000  # The first purge waits until the ring has been at rest for
 
 @pytest.fixture(scope="module")
 def ring(tmp_path_factory):
-    with Ring(tmp_path_factory.mktemp("ring") / "data", 3, ANEL_PURGE_INTERVAL_S="1") as ring:
+    with Ring(
+        tmp_path_factory.mktemp("ring") / "data", 3, *FUNCTIONS, ANEL_PURGE_INTERVAL_S="1"
+    ) as ring:
         ring.write(samples())
         yield ring
 
 
 @pytest.fixture(scope="module")
-def smaller(tmp_path_factory):
-    with Ring(tmp_path_factory.mktemp("smaller") / "data", 2) as ring:
-        yield ring
+def backed_up(ring):
+    """What the samples held when the backup was made."""
+    return ring.read(samples("restore"))
 
 
 @pytest.fixture(scope="module")
-def backup(ring):
+def backup(ring, backed_up):
+    ring.anel("backup", "--to", ring.data.parent / "backup")
     return ring.data.parent / "backup"
 
 
 @pytest.fixture(scope="module")
-def restored(ring, backup, smaller):
-    before = ring.read(samples("restore"))
-    ring.anel("backup", "--to", backup)
-    smaller.anel("restore", backup, "--roles")
-    return Survival(before, smaller.read_everywhere(samples("restore")))
+def smaller(tmp_path_factory, backup):
+    """A ring that was restored, and then started again with its functions."""
+    data = tmp_path_factory.mktemp("smaller") / "data"
+    with Ring(data, 2) as ring:
+        ring.anel("restore", backup, "--roles")
+    with Ring(data, 2, *FUNCTIONS) as ring:
+        yield ring
+
+
+@pytest.fixture(scope="module")
+def restored(backed_up, smaller):
+    return Survival(backed_up, smaller.read_everywhere(samples("restore")))
 
 
 @pytest.fixture(scope="module")

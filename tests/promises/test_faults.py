@@ -4,13 +4,13 @@ import shutil
 
 import pytest
 
-from tests.promises.ring import Ring, Survival
+from tests.promises.ring import FUNCTIONS, Ring, Survival
 from tests.promises.sample import samples
 
 
 @pytest.fixture(scope="module")
 def ring(tmp_path_factory):
-    with Ring(tmp_path_factory.mktemp("ring") / "data", 3) as ring:
+    with Ring(tmp_path_factory.mktemp("ring") / "data", 3, *FUNCTIONS) as ring:
         ring.write(samples())
         yield ring
 

@@ -217,6 +217,8 @@ def _reported_failures(response: object, identifiers: set[str]) -> set[str]:
     failed = set()
     for each in failures or ():
         identifier = each.get("itemIdentifier") if isinstance(each, dict) else None
+        if isinstance(identifier, dict):  # That of a Kafka record.
+            identifier = f"{identifier.get('partition')}@{identifier.get('offset')}"
         if not isinstance(identifier, str) or identifier not in identifiers:
             raise ValueError(f"{each!r} has no itemIdentifier of a record in this batch")
         failed.add(identifier)

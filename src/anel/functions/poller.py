@@ -5,6 +5,7 @@ from collections.abc import Callable
 
 from anel.coordinator.fault import fault
 from anel.doors.aws.errors import AwsError
+from anel.doors.kafka.errors import KafkaError
 from anel.doors.kit.watches import LongPoll, Watches
 from anel.flow import Flow, Signal
 from anel.functions.function import Function
@@ -109,7 +110,7 @@ class Poller(ABC):
         self._forget()
 
     def _report(self, error: Exception) -> None:
-        reason = error if isinstance(error, AwsError) else fault(error)
+        reason = error if isinstance(error, AwsError | KafkaError) else fault(error)
         self.function.report_error(f"polling {self.function.config.source} failed: {reason}")
 
     async def _pause(self, delay_ms: int, *, is_sleep: bool) -> None:

@@ -14,6 +14,7 @@ from anel.env import NodeId
 from anel.function_config import FunctionConfig
 from anel.functions.function import Function, Invoker, Output
 from anel.functions.leases import ShardFinder
+from anel.functions.log_source import LogSource
 from anel.functions.queue_poller import Queue, QueueGauge, QueuePoller
 from anel.functions.stream_source import StreamSource
 
@@ -60,7 +61,7 @@ class Runner:
             for _ in range(config.concurrency):
                 QueuePoller(function, aws.broker)
             return function
-        source = StreamSource(function, aws.shard_watches)
+        source = self._log_source(function, aws)
         queue_name = config.on_failure.removeprefix("sqs:")
         failure_queue = Queue(aws.broker, function, queue_name) if queue_name else None
         self._finders.append(ShardFinder(function, source, self._node_id, failure_queue))
@@ -118,6 +119,15 @@ class Runner:
             yield "anel_function_records_total", report.name, report.records
             yield "anel_function_discarded_total", report.name, report.discarded
             yield "anel_function_lag", report.name, report.lag
+
+    def _log_source(self, function: Function, aws: AwsSources) -> LogSource:
+        if function.config.source_kind == "dynamodb":
+            return StreamSource(function, aws.shard_watches)
+        from anel.functions.topic_source import (
+            TopicSource,
+        )  # Only such a node needs Kafka's door.
+
+        return TopicSource(function, self._sources["kafka"])
 
     def _logs(self, _: NodeId, name: str, after_us: dict[str, int]) -> list[LogLine]:
         known_us = after_us.get(self._node_name, 0)

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 from anel import __version__
 from anel.config import NodeConfig, parse_address
+from anel.doors.http.functions import report_starting
 from anel.doors.kit.activity import Activity
 from anel.doors.kit.door import OpenDoor
 from anel.doors.resp.server.script_runs import run_script
@@ -96,6 +97,7 @@ class NodeServer:
         reached: Where others reach it.
         failure: What `on_fatal` was told.
         functions: Runs the node's functions, if it has any.
+        sources: `OpenDoor.sources` of each open door.
         links: What makes the node's transport.
         departure, leaving: How the node left its ring, and what lets its clients go then.
         when_gone: Called with that once the node has stopped.
@@ -123,7 +125,7 @@ class NodeServer:
         self.leaving: asyncio.Task[None] | None = None
         self.when_gone: list[Callable[[Departure], None]] = []
         self.functions: Runner | None = None
-        self._sources: dict[str, object] = {}
+        self.sources: dict[str, object] = {}
         self._loop = loop
         self._machine = machine
         self._settings = settings
@@ -479,6 +481,8 @@ class NodeServer:
             encryption=self._encryption,
         )
         sweep_when_ready(node, env, self._logins)
+        if self.config.functions:
+            report_starting(node.door_calls, self._name, self.config.functions)
         self._quota = ClientQuota(clients_max(), self.config.limits.client_buffer_bytes)
         node.replica.tracer.tap = Wiretap(node, env, self.transport)
         self._activity = Activity(
@@ -574,17 +578,23 @@ class NodeServer:
         """Open the doors that some functions need, and return the runner to add them to."""
         from anel.functions.runner import Runner
 
-        for name in (door for function in functions for door in function.doors):
-            if name in self._unused_ports:
-                self._open_late(name)
-        await asyncio.gather(*self._late_openings)
+        await self.open_now(door for function in functions for door in function.doors)
         if self.functions is None:
             assert self.env is not None
             assert self._logins is not None
-            backend, own = DoorBackend(self.node, self.env, self._logins), self.node.settings
-            name = short(own.node) if own.number is None else str(own.number)
-            self.functions = Runner(backend, self._sources, own.node, name, self._machine.draw)
+            backend, own = (
+                DoorBackend(self.node, self.env, self._logins),
+                self.node.settings.node,
+            )
+            self.functions = Runner(backend, self.sources, own, self._name, self._machine.draw)
         return self.functions
+
+    async def open_now(self, doors: Iterable[str]) -> None:
+        """Open some doors without waiting for their first clients."""
+        for name in doors:
+            if name in self._unused_ports:
+                self._open_late(name)
+        await asyncio.gather(*self._late_openings)
 
     def _open_on_first_use(self, name: str) -> None:
         """Import and open a door when a client connects; the client waits in the backlog."""
@@ -622,7 +632,7 @@ class NodeServer:
         assert self._make_host is not None
         opened: OpenDoor = door.open(self._make_host(opens=partial(self._admit, name)))
         self.stand_between(name, opened.shared)
-        self._sources[name] = opened.sources
+        self.sources[name] = opened.sources
         assert self._quota is not None
         self.listeners[name] = listener = Listener(
             self._loop, name, opened, self._quota, self._disk.log_buffer
@@ -645,6 +655,11 @@ class NodeServer:
         """A door is about to open that asks its node through `asked`: tests step in here."""
 
     # Running.
+
+    @property
+    def _name(self) -> str:
+        own = self.node.settings
+        return short(own.node) if own.number is None else str(own.number)
 
     @property
     def _uptime_s(self) -> float:
@@ -707,7 +722,7 @@ class NodeServer:
         if self.functions is not None:
             self.functions.close()
             self.functions = None
-        self._sources.clear()
+        self.sources.clear()
         for door in self.listeners.values():
             door.abort()
         self.listeners.clear()

@@ -4,6 +4,7 @@
     anel_keyspace    the name of a fresh keyspace, dropped after the test
     anel_cql         a session of cassandra-driver in that keyspace
     anel_aws         a fresh ring for one test, where the environment sends AWS's SDKs
+    anel_kafka       a fresh ring for one test, with the addresses for Kafka's clients
     anel_services    starts the programs of a services.toml, to be broken one by one
     --anel-nodes N   how many nodes (or `anel_nodes = N` in the ini file); 3 unless given
     --anel-store S   where they keep their rows (or `anel_store = S`): memory, or rocksdb for
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from cassandra.cluster import Session
 
     from anel.testing.aws.local_aws import LocalAws
+    from anel.testing.local_kafka import LocalKafka
     from anel.testing.local_ring import LocalRing
     from anel.testing.programs.running import Services
 
@@ -37,6 +39,7 @@ NODES_DEFAULT = 3
 STORES = ("memory", "rocksdb")
 LINES_SHOWN = 20
 
+_FRESH_RINGS = ("anel_aws", "anel_kafka")
 _AWS_PORT = pytest.StashKey[int]()
 
 
@@ -67,7 +70,10 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "anel_aws(nodes): the size of this test's anel_aws ring")
+    for name in _FRESH_RINGS:
+        config.addinivalue_line(
+            "markers", f"{name}(nodes): the size of this test's {name} ring"
+        )
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -79,7 +85,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     text = "storage of the anel_ring fixture: memory (the default) or rocksdb"
     group.addoption("--anel-store", choices=STORES, default=None, help=text)
     parser.addini("anel_store", text, default=STORES[0])
-    parser.addini("anel_aws_nodes", "number of nodes of the anel_aws fixture", default="1")
+    for name in _FRESH_RINGS:
+        parser.addini(f"{name}_nodes", f"number of nodes of the {name} fixture", default="1")
     text = "set anel_aws's environment for the whole run, for clients created at import time"
     parser.addini("anel_aws_at_import", text, type="bool", default=False)
     text = "the only AWS services that go to anel_aws, such as dynamodb; by default all"
@@ -146,12 +153,25 @@ def anel_aws(request: pytest.FixtureRequest) -> "Iterator[LocalAws]":
     """Yield an empty ring that `boto3.client("dynamodb")` reaches without further arguments."""
     from anel.testing.aws.local_aws import LocalAws
 
-    config, marker = request.config, request.node.get_closest_marker("anel_aws")
-    if marker is not None and (marker.args or marker.kwargs.keys() != {"nodes"}):
-        pytest.fail("write the marker as @pytest.mark.anel_aws(nodes=3)", pytrace=False)
-    nodes = marker.kwargs["nodes"] if marker else int(config.getini("anel_aws_nodes"))
+    config, nodes = request.config, _nodes_of(request, "anel_aws")
     with LocalAws(nodes, services=_aws_services(config), port=_aws_port(config)) as aws:
         yield aws
+
+
+@pytest.fixture
+def anel_kafka(request: pytest.FixtureRequest) -> "Iterator[LocalKafka]":
+    """Yield an empty ring for Kafka's clients: `anel_kafka.bootstrap_servers`."""
+    from anel.testing.local_kafka import LocalKafka
+
+    with LocalKafka(_nodes_of(request, "anel_kafka")) as kafka:
+        yield kafka
+
+
+def _nodes_of(request: pytest.FixtureRequest, fixture: str) -> int:
+    marker = request.node.get_closest_marker(fixture)
+    if marker is not None and (marker.args or marker.kwargs.keys() != {"nodes"}):
+        pytest.fail(f"write the marker as @pytest.mark.{fixture}(nodes=3)", pytrace=False)
+    return int(marker.kwargs["nodes"] if marker else request.config.getini(f"{fixture}_nodes"))
 
 
 def _aws_port(config: pytest.Config) -> int:
@@ -215,8 +235,7 @@ def pytest_runtest_makereport(
         return report
     fixtures = getattr(item, "funcargs", {})
     rings: list[LocalRing] = [fixtures["anel_ring"]] if "anel_ring" in fixtures else []
-    if "anel_aws" in fixtures:
-        rings.append(fixtures["anel_aws"].ring)
+    rings += [fixtures[name].ring for name in _FRESH_RINGS if name in fixtures]
     for ring in rings:
         for node in ring.nodes:
             lines = node.log_lines()[-LINES_SHOWN:]

@@ -11,7 +11,7 @@ from anel.limits import DROPPED_TABLES_REMEMBERED
 from tests.kit import aws
 from tests.kit.queues import Queue
 from tests.process.waiting import wait_until
-from tests.promises.sample import SECRET, Sample
+from tests.promises.sample import SECRET, Manual, Sample
 
 
 @cache
@@ -296,6 +296,45 @@ class Topics(Sample):
         )
 
 
+class Checkpoints(Sample):
+    """A function's place in a stream; without it, the first record would be handled again.
+
+    Only the rings that are started with `FUNCTIONS` run the function.
+    """
+
+    name = "function-checkpoints"
+    table = "promised.function"
+    exempt = dict.fromkeys(
+        ("rights", "requests", "failures", "status"),
+        Manual("reference/functions.md", "Only nodes read and write checkpoints."),
+    )
+
+    def write(self, clients):
+        stream = {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}
+        Queue(client(clients, "sqs"), "discarded")
+        aws.create_table(client(clients), self.table, StreamSpecification=stream)
+        self.change(clients, 0)
+        if json.loads(clients.http("GET", "/functions").body):
+            self.read(clients)
+
+    def change(self, clients, number):
+        client(clients).put_item(TableName=self.table, Item={"p": {"S": f"{SECRET} {number}"}})
+
+    def read(self, clients):
+        items = aws.all_items(client(clients).scan, TableName=self.table)
+        keys = sorted(item["p"]["S"] for item in items)
+
+        def handled():
+            """Return the keys of all calls, once an owner has reached the end of the stream."""
+            (report,) = json.loads(clients.http("GET", "/functions").body)
+            messages = peek(client(clients, "sqs"), "discarded")[2]
+            events = [json.loads(json.loads(body)["payload"]) for _, (body, _) in messages]
+            found = [r["dynamodb"]["Keys"]["p"]["S"] for e in events for r in e["Records"]]
+            return report["owners"] and not report["lag"] and set(found) == set(keys) and found
+
+        return keys, wait_until(handled).count(f"{SECRET} 0")
+
+
 SAMPLES = [
     Items(),
     Indexes(),
@@ -305,6 +344,7 @@ SAMPLES = [
     AfterManyDrops(),
     Queues(),
     Topics(),
+    Checkpoints(),
 ]
 
 

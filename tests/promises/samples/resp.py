@@ -277,7 +277,7 @@ class Roles(Sample):
     name = "roles"
     is_in_95f00597 = True
     _NO_REQUEST = Manual(
-        "reference/http.md", "changes of roles and of the schema are not counted"
+        "reference/http.md", "changes of roles and of the schema are not among them"
     )
     _IN_THE_LOG = Manual(
         "reference/security.md", "on one that was away about a second after its start"

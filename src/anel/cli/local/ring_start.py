@@ -34,8 +34,6 @@ def start_ring(
     if options.faults and options.in_process:
         raise ConfigurationError("--faults cannot be combined with --in-process")
     doors = chosen_doors(options.protocols)
-    if options.functions and "aws" not in doors:
-        raise ConfigurationError("--functions needs aws among the --protocols")
     folder = DataFolder(options.data)
     folder.lock()
     try:

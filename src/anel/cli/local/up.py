@@ -36,7 +36,7 @@ def run(options: UpOptions, started_at: float) -> int:
     Raises:
         AnelError: It cannot start; the message says why and what to do.
     """
-    if options.functions and not _can_import(options.functions):
+    if options.functions and not _can_import(options.functions, options.protocols):
         return 1
     if options.detach:
         from anel.cli.local.detach import run_detached
@@ -45,14 +45,20 @@ def run(options: UpOptions, started_at: float) -> int:
     return serve(options, started_at, show=lambda text, _: write(text), say=teller(options))
 
 
-def _can_import(file: str) -> bool:
+def _can_import(file: str, protocols: str | None) -> bool:
     """Check a file of functions and their handlers; print the tracebacks of those that fail."""
     from pathlib import Path
 
+    from anel.cli.local.ports import chosen_doors
     from anel.config import load_functions
+    from anel.errors import ConfigurationError
     from anel.runtime.functions.launch import import_errors
 
-    errors = import_errors(load_functions(Path(file)))
+    functions = load_functions(Path(file))
+    for name, function in functions.items():
+        if closed := [door for door in function.doors if door not in chosen_doors(protocols)]:
+            raise ConfigurationError(f"the function {name} needs {closed[0]} in --protocols")
+    errors = import_errors(functions)
     if errors:
         sys.stderr.write(f"{errors}\nnothing was started\n")
     return not errors

@@ -1,14 +1,15 @@
 """GET /functions and /functions/logs: what the functions of all live nodes are doing."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeVar
 
 import msgspec
 
 from anel.doors.http.failure import failure
 from anel.doors.kit.http import Request, Respond, Response
-from anel.doors.kit.peer_calls import DoorCalls, broadcast
+from anel.doors.kit.peer_calls import DoorCalls, PeerCalls, broadcast
 from anel.errors import InvalidRequest
+from anel.function_config import FunctionConfig
 from anel.limits import FUNCTION_LOG_REPLY_CHARS_MAX
 
 T = TypeVar("T")
@@ -35,14 +36,14 @@ class FunctionReport(msgspec.Struct, kw_only=True):
     state: str
     waiting_for: str
     nodes: list[str]
-    owners: list[str]
-    lag: int
-    calls: int
-    errors: int
-    records: int
-    discarded: int
-    last_error: str
-    last_error_ms: int
+    owners: list[str] = []
+    lag: int = 0
+    calls: int = 0
+    errors: int = 0
+    records: int = 0
+    discarded: int = 0
+    last_error: str = ""
+    last_error_ms: int = 0
 
 
 class LogLine(msgspec.Struct, frozen=True, order=True):
@@ -99,6 +100,24 @@ class Functions:
             done([msgspec.convert(each, kind) for reply in replies for each in reply])
 
         broadcast(CALLS, self._calls, *call, done=on_replies)
+
+
+def report_starting(
+    calls: DoorCalls, node: str, functions: Mapping[str, FunctionConfig]
+) -> None:
+    """Answer for a node's functions until its runner takes over; its first doors open earlier."""
+    reports = [
+        FunctionReport(
+            name=name,
+            source=config.source,
+            handler=config.handler,
+            state="waiting",
+            waiting_for="its node to start",
+            nodes=[node],
+        )
+        for name, config in functions.items()
+    ]
+    PeerCalls(CALLS, calls).functions[REPORT] = lambda _: reports
 
 
 def newest(lines: Sequence[LogLine]) -> list[LogLine]:

@@ -46,5 +46,6 @@ def open_door(host: Host) -> OpenDoor:
         session=partial(KafkaSession, broker),
         connections_max=KAFKA_CONNECTIONS_MAX,
         measures=lambda: [(name, "", broker.counts[name]) for name in DOORS[DOOR].metrics],
+        sources=broker,
         shared=broker,
     )

@@ -17,7 +17,12 @@ from anel.testing.programs.program import Program, is_answering
 COMMAND = "from anel.cli.main import main; main()"
 OFFSETS = (10, 230)  # Of 100 ports; above them connections have theirs.
 ORDER_S = 60.0
-VARIABLES = {"resp": "RING_REDIS", "cql": "RING_CQL", "http": "RING_HTTP"}
+VARIABLES = {
+    "resp": "RING_REDIS",
+    "cql": "RING_CQL",
+    "http": "RING_HTTP",
+    "kafka": "RING_KAFKA",
+}
 
 
 class Ring:

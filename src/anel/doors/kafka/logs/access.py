@@ -1,9 +1,9 @@
 """A node's way to the logs: it batches the appends to each, and remembers where each ends."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 
-from anel.doors.kafka.logs import commands
+from anel.doors.kafka.logs import batches, commands, records
 from anel.doors.kafka.logs.commands import Append, Command, Read, Reply
 from anel.doors.kafka.logs.log import weight
 from anel.doors.kafka.logs.rows import HEAD
@@ -35,6 +35,29 @@ async def run_command(ring: Ring, key: bytes, command: Command) -> Reply:
     """Run one command in a program of its own. The caller announces what it has changed."""
     answer = await ring.run(*log_program(ring.backend, key, [command]))
     return commands.decode_reply(commands.split_replies(answer)[0])
+
+
+def stable_batches(reply: Reply) -> list[tuple[batches.Header, bytes, bool]]:
+    """Split the reply to a committed read into batches, each with whether it was aborted."""
+    begins = sorted(reply.aborted, key=lambda each: -each[1])
+    aborting: set[int] = set()
+    found = []
+    for header, batch in batches.split(reply.records):
+        while begins and begins[-1][1] <= header.last_offset:
+            aborting.add(begins.pop()[0])
+        if header.attributes & batches.CONTROL:
+            aborting.discard(header.producer_id)
+        is_transactional = bool(header.attributes & batches.TRANSACTIONAL)
+        found.append((header, batch, is_transactional and header.producer_id in aborting))
+    return found
+
+
+def committed_records(reply: Reply, offset: int) -> Iterator[tuple[records.Record, int]]:
+    """Yield that reply's committed records from an offset on, with their batches' attributes."""
+    for header, batch, is_aborted in stable_batches(reply):
+        if not (is_aborted or header.attributes & batches.CONTROL):
+            wanted = (each for each in records.unpack(batch) if each.offset >= offset)
+            yield from ((each, header.attributes) for each in wanted)
 
 
 class Logs:

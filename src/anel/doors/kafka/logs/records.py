@@ -77,6 +77,20 @@ def unpack(batch: bytes) -> list[Record]:
     return records
 
 
+def headers_of(record: Record) -> list[tuple[bytes, bytes | None]]:
+    """Decode a record's headers into names and values."""
+    headers = []
+    try:
+        count, at = _read_number(record.headers, 0)
+        for _ in range(count):
+            name, at = _read_bytes(record.headers, at)
+            value, at = _read_bytes(record.headers, at)
+            headers.append((name or b"", value))
+    except (IndexError, MalformedError):
+        raise _malformed() from None
+    return headers
+
+
 def pack(header: Header, records: Sequence[Record]) -> bytes:
     """Return a batch of these records, with the header's offsets, producer and compression."""
     if not records:

@@ -14,7 +14,7 @@ from hashlib import blake2b
 from anel.coordinator.fault import fault
 from anel.doors.kafka.errors import KafkaError
 from anel.doors.kafka.logs import batches, commands, records
-from anel.doors.kafka.logs.access import run_command
+from anel.doors.kafka.logs.access import run_command, stable_batches
 from anel.doors.kafka.logs.batches import Header
 from anel.doors.kafka.logs.commands import Command, Compaction, Reply
 from anel.doors.kafka.logs.records import Record
@@ -72,17 +72,7 @@ class Cleaner:
     ) -> tuple[list[tuple[Header, bytes, bool]], int]:
         """Return the next stable batches, each with whether it was aborted, and where to go on."""
         reply = await self._ask(commands.Read(offset, _READ_BYTES, True, until_ms))
-        begins = sorted(reply.aborted, key=lambda each: -each[1])
-        aborting: set[int] = set()
-        found = []
-        for header, batch in batches.split(reply.records):
-            while begins and begins[-1][1] <= header.last_offset:
-                aborting.add(begins.pop()[0])
-            if header.attributes & batches.CONTROL:
-                aborting.discard(header.producer_id)
-            is_transactional = bool(header.attributes & batches.TRANSACTIONAL)
-            found.append((header, batch, is_transactional and header.producer_id in aborting))
-        return found, reply.offset
+        return stable_batches(reply), reply.offset
 
     async def _map_keys(self, task: Compaction) -> int:
         """Find the last offset of each dirty key; return the offset up to which that was done."""

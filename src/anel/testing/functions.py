@@ -17,7 +17,7 @@ Handler: TypeAlias = Callable[[Any, Any], object]
 
 
 class LocalFunction:
-    """What `anel_aws.function()` returns.
+    """What `function()` of `anel_aws` or `anel_kafka` returns.
 
     Attributes:
         events: Those of all calls so far, retries included.
@@ -34,7 +34,14 @@ class LocalFunction:
     @property
     def records(self) -> list[dict[str, Any]]:
         """The records of all events, in the order of the calls."""
-        return [record for event in self.events for record in event["Records"]]
+        batches = (
+            batch
+            for event in self.events
+            for batch in (
+                event["records"].values() if "records" in event else [event["Records"]]
+            )
+        )
+        return [record for batch in batches for record in batch]
 
     def call(self, request_id: str, event: bytes) -> Result:
         config = self.config

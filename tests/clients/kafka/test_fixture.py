@@ -1,0 +1,187 @@
+"""The fixture `anel_kafka`: its faults and its clock, and topics as a source of functions."""
+
+import json
+from base64 import b64decode
+from contextlib import closing
+
+import pytest
+from confluent_kafka import Producer
+from kafka import KafkaProducer
+from kafka.errors import MessageSizeTooLargeError
+
+from tests.kit import aws
+from tests.kit.kafka import Wire
+from tests.kit.queues import Queue
+from tests.process.waiting import wait_until
+
+PATIENCE_S = 60
+
+
+@pytest.fixture
+def producer(anel_kafka):
+    servers = anel_kafka.bootstrap_servers
+    # With idempotence, kafka-python sends nothing more after its first refused batch.
+    with closing(KafkaProducer(bootstrap_servers=servers, enable_idempotence=False)) as client:
+        yield client
+
+
+@pytest.fixture
+def wire(anel_kafka):
+    with Wire(anel_kafka.ring.nodes[0].address("kafka")) as connection:
+        yield connection
+
+
+def values(anel_kafka, topic="orders"):
+    return [record.value for record in anel_kafka.records(topic)]
+
+
+def handled(function):
+    return [b64decode(record["value"]) for record in function.records]
+
+
+def ignore(event, context):
+    pass
+
+
+@pytest.mark.parametrize("after", [False, True])
+def test_an_idempotent_producer_gets_through_timeouts_in_order(anel_kafka, after):
+    fault = anel_kafka.fail("Produce", times=2, after=after)
+    settings = {"enable.idempotence": True, "batch.num.messages": 1, "linger.ms": 0}
+    producer = Producer({"bootstrap.servers": anel_kafka.bootstrap_servers, **settings})
+    sent = [b"%d" % number for number in range(6)]
+    for value in sent:
+        producer.produce(
+            anel_kafka.create_topic("orders") if value == b"0" else "orders", value
+        )
+    assert producer.flush(PATIENCE_S) == 0
+    assert (values(anel_kafka), fault.met) == (sent, 2)
+
+
+def test_a_chosen_error_reaches_the_client_until_the_ring_is_healed(anel_kafka, producer):
+    anel_kafka.fail("Produce", "MESSAGE_TOO_LARGE", times=None)
+    with pytest.raises(MessageSizeTooLargeError):
+        producer.send("orders", b"1").get(PATIENCE_S)
+    anel_kafka.heal()
+    producer.send("orders", b"2", b"k", headers=[("h", b"v")]).get(PATIENCE_S)
+    (record,) = anel_kafka.records("orders")
+    assert (record.key, record.value, record.headers) == (b"k", b"2", [("h", b"v")])
+
+
+def test_advance_ends_the_retention(anel_kafka, producer):
+    anel_kafka.create_topic("orders", settings={"retention.ms": 60_000})
+    producer.send("orders", b"1").get(PATIENCE_S)
+    assert values(anel_kafka) == [b"1"]
+    anel_kafka.advance(3_600)
+    assert values(anel_kafka) == []
+
+
+def test_wrong_arguments_are_named(anel_kafka):
+    anel_kafka.create_topic("orders")
+    for call, message in [
+        (lambda: anel_kafka.create_topic("orders"), "already exists"),
+        (lambda: anel_kafka.create_topic("a b"), "invalid topic name"),
+        (lambda: anel_kafka.create_topic("t", settings={"retention": 1}), "retention"),
+        (lambda: anel_kafka.records("missing"), "no topic 'missing'"),
+        (lambda: anel_kafka.fail("Send"), "unknown API 'Send'"),
+        (lambda: anel_kafka.fail("Fetch", "OOPS"), "unknown error 'OOPS'"),
+    ]:
+        with pytest.raises(ValueError, match=message):
+            call()
+
+
+def test_a_function_gets_lambdas_event_without_being_asked(anel_kafka, producer):
+    function = anel_kafka.function(ignore, "kafka:orders")
+    anel_kafka.create_topic("orders", 2)
+    headers = [("trace", b"\x01\xff")]
+    sent = producer.send(
+        "orders", b"hi", headers=headers, partition=1, timestamp_ms=1_900 * 10**6
+    )
+    sent.get(PATIENCE_S)
+    assert wait_until(lambda: function.events) == [
+        {
+            "eventSource": "SelfManagedKafka",
+            "bootstrapServers": anel_kafka.bootstrap_servers,
+            "records": {
+                "orders-1": [
+                    {
+                        "topic": "orders",
+                        "partition": 1,
+                        "offset": 0,
+                        "timestamp": 1_900 * 10**6,
+                        "timestampType": "CREATE_TIME",
+                        "value": "aGk=",
+                        "headers": [{"trace": [1, 255]}],
+                    }
+                ]
+            },
+        }
+    ]
+
+
+def test_a_producers_batch_is_split_and_filtered_and_deleted_records_are_passed(
+    anel_kafka, wire
+):
+    wire.create("orders", retention_ms=-1)
+    wire.append("orders", *(b'{"n": %d}' % number for number in range(9)), attributes=1)
+    wire.delete_records("orders", 2)
+    small = {"value": {"n": [{"numeric": ["<", 7]}]}}
+    function = anel_kafka.function(ignore, "kafka:orders", batch_size=2, filters=[small])
+    late = anel_kafka.function(ignore, "kafka:orders", starting_position="LATEST")
+    wire.append("orders", b"text")
+    anel_kafka.settle()
+    assert [json.loads(value)["n"] for value in handled(function)] == [2, 3, 4, 5, 6]
+    assert (len(function.events), handled(late)) == (3, [b"text"])
+
+
+def test_a_function_sees_only_committed_transactions(anel_kafka):
+    anel_kafka.create_topic("orders")
+    function = anel_kafka.function(ignore, "kafka:orders")
+    producer = Producer(
+        {"bootstrap.servers": anel_kafka.bootstrap_servers, "transactional.id": "t"}
+    )
+    producer.init_transactions(PATIENCE_S)
+    for value, end in (
+        (b"no", producer.abort_transaction),
+        (b"yes", producer.commit_transaction),
+    ):
+        producer.begin_transaction()
+        producer.produce("orders", value)
+        producer.flush(PATIENCE_S)
+        anel_kafka.settle()
+        assert handled(function) == []
+        end(PATIENCE_S)
+    anel_kafka.settle()
+    assert handled(function) == values(anel_kafka) == [b"yes"]
+
+
+def test_a_partial_failure_names_partition_and_offset(anel_kafka, wire):
+    wire.create("orders", retention_ms=-1)
+    wire.append("orders", b"0", b"1", b"2")
+    failure = {"itemIdentifier": {"partition": "orders-0", "offset": 1}}
+    with closing(aws.connect(anel_kafka.ring.nodes[0].url("aws"), "sqs")) as sqs:
+        failures = Queue(sqs, "failures")
+        function = anel_kafka.function(
+            lambda *_: {"batchItemFailures": [failure]},
+            "kafka:orders",
+            partial_failures=True,
+            retries=1,
+            on_failure="sqs:failures",
+        )
+        anel_kafka.settle()
+        (message,) = map(json.loads, failures.bodies())
+    assert handled(function) == [b"0", b"1", b"2", b"1", b"2"]
+    assert message["KafkaBatchInfo"]["recordsInfo"][0]["firstRecordOffset"] == 1
+
+
+def test_a_tables_topic_feeds_a_function_from_its_oldest_record(anel_kafka):
+    with closing(aws.connect(anel_kafka.ring.nodes[0].url("aws"))) as db:
+        stream = {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}
+        aws.create_table(db, "orders", StreamSpecification=stream)
+        for key in ("expired", "old"):
+            anel_kafka.advance(20 * 3_600)
+            db.put_item(TableName="orders", Item={"p": {"S": key}})
+        anel_kafka.advance(5 * 3_600)
+        function = anel_kafka.function(ignore, "kafka:table.dynamodb.orders")
+        db.delete_item(TableName="orders", Key={"p": {"S": "old"}})
+    anel_kafka.settle()
+    assert [json.loads(value)["op"] for value in handled(function)] == ["c", "d"]
