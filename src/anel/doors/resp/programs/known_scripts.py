@@ -116,8 +116,7 @@ def sweep_bindings(view: KeyView, key: bytes, arguments: list[bytes]) -> bytes:
     for exchange in overdue:
         if view.find(lasting + exchange) is None:
             view.delete(tables + exchange)
-        found.discard(exchange)
-    if overdue:
+    if found.discard(overdue):
         found.save()
     return b":%d\r\n" % len(overdue)
 

@@ -1,6 +1,6 @@
 """A sorted set: members with scores, and a row for each in the order of the scores."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cached_property
 from itertools import dropwhile, islice, takewhile
 from math import inf
@@ -158,14 +158,17 @@ class SortedSet(Members):
             self._tighten(gone)
         return before
 
-    def discard(self, member: bytes) -> bool:
-        """Remove a member; return whether it was there."""
-        gone = self.remove(member)
-        if gone is not None:
-            name = ordered(float(gone.value)) + member
-            self._delete_row(name)
+    def discard(self, members: Iterable[bytes]) -> int:
+        """Remove members; return how many were there."""
+        names = []
+        for member in members:
+            gone = self.remove(member)
+            if gone is not None:
+                names.append(ordered(float(gone.value)) + member)
+                self._delete_row(names[-1])
+        for name in dict.fromkeys((min(names), max(names)) if names else ()):
             self._tighten(name)
-        return gone is not None
+        return len(names)
 
     def pop(self, count: int, *, backward: bool) -> list[Scored]:
         """Remove the members with the least or greatest scores and return them."""

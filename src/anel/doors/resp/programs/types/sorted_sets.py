@@ -131,7 +131,7 @@ def zrem(view: KeyView, words: list[bytes]) -> bytes:
 
 
 def _remove(found: SortedSet, gone: Sequence[bytes]) -> bytes:
-    removed = sum(found.discard(member) for member in gone)
+    removed = found.discard(gone)
     if removed:
         found.save()
     return b":%d\r\n" % removed
