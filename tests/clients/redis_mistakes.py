@@ -100,7 +100,7 @@ def _is_comparable(words: Words) -> bool:
         name.startswith(b"SORT") and b"BY" in words[2:-1]
     ):  # A pattern without * leaves a set's order.
         return b"*" in words[words.index(b"BY", 2) + 1]
-    if name in (b"TIME", b"WAIT"):
+    if name in (b"TIME", b"WAIT", b"READWRITE"):
         return False
     if name == b"LPOS":  # Redis 7.0 overflows when it negates this rank.
         return b"%d" % -(2**63) not in words

@@ -344,7 +344,10 @@ def score_range(low: bytes, high: bytes) -> ScoreRange:
     Raises:
         RefusalError: A bound is none.
     """
-    scores = [double_of(word.removeprefix(b"("), clips=True) for word in (low, high)]
+    texts = (
+        word.removeprefix(b"(") or b"0" for word in (low, high)
+    )  # As C's strtod reads them.
+    scores = [double_of(text.lstrip(), clips=True) for text in texts]
     if scores[0] is None or scores[1] is None:
         raise RefusalError(_NOT_A_SCORE)
     return ScoreRange(scores[0], scores[1], low[:1] == b"(", high[:1] == b"(")
