@@ -19,7 +19,7 @@ _NULLS = (b"$-1\r\n", b"_\r\n")
 _NOTHING = frozenset(
     (*_NULLS, b"*-1\r\n", b"*0\r\n", b"%0\r\n", b"~0\r\n", b":0\r\n", b":-2\r\n", b"+none\r\n")
 )
-_NOTHING_BYTES_MAX = max(map(len, _NOTHING))
+_NOTHING_BYTES_MAX = 7  # A longer reply is not even hashed.
 _PERCENTILES = (50, 99, 99.9)
 _SECOND_NS = 1_000_000_000
 
