@@ -1,4 +1,4 @@
-"""Functions whose handlers run in a test's own process, where mocks and breakpoints work."""
+"""Functions whose handlers run in a test's own process, where mocks and coverage work."""
 
 import json
 import threading
