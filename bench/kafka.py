@@ -26,17 +26,29 @@ from bench.processes import resident_mb
 from bench.servers import START_WAIT_S, Server, kafka_broker, ring
 
 CONNECTIONS = {200: 32, 16 * KIB: 32, 256 * KIB: 8}  # By the bytes of a batch.
+FETCH_CONNECTIONS = 4
 FETCHED_BYTES = 32 * MIB
-FETCHED_BATCHES_MAX = 20_000
-WARM_UP_FACTOR = 5  # Times the seconds of a measurement, so that the JVM has compiled its code.
+FETCHED_BATCHES_MAX = 12_000
+WARM_UP_APPENDS = 50_000  # For each second of a measurement, so that the JVM compiles its code.
+LOADS: dict[str, Operation] = {"fetch": "GET", "append": "SET"}
 
 
 def kafka(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
-    """Measure a ring of one node, in turns with the broker, and then a ring of three."""
-    with ring(folder, 1, replication=1) as node, kafka_broker(folder) as peer:
-        yield from _compare([node, peer] if peer else [node], options)
-    with ring(folder, 3, replication=3) as nodes:
-        yield from _compare([nodes], options)
+    """Measure a ring of one node, in turns with the broker, and then a ring of three.
+
+    Each size of batch gets a new ring, so that none pays for the data of another.
+    """
+    with kafka_broker(folder) as peer:
+        if peer:
+            appends = int(WARM_UP_APPENDS * options.seconds)
+            warm_up = Workload([_first_record(peer, "warm")], "FILL", 0, 32, 1, appends, 200)
+            generate(replace(warm_up, protocol="kafka", table="warm"))
+        for size_bytes in CONNECTIONS:
+            with ring(folder, 1, replication=1) as node:
+                yield from _compare([node, peer] if peer else [node], size_bytes, options)
+    for size_bytes in CONNECTIONS:
+        with ring(folder, 3, replication=3) as nodes:
+            yield from _compare([nodes], size_bytes, options)
 
 
 def kafka_starts(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
@@ -70,34 +82,32 @@ def kafka_starts(folder: Path, options: argparse.Namespace) -> Iterator[dict[str
             }
 
 
-def _compare(servers: list[Server], options: argparse.Namespace) -> Iterator[dict[str, Any]]:
-    loads: dict[str, Operation] = {"append": "SET", "fetch": "GET"}
-    for size_bytes, connections in CONNECTIONS.items():
-        for what, operation in loads.items():
-            topic = f"{what}-{size_bytes}"
-            count = min(FETCHED_BYTES // size_bytes, FETCHED_BATCHES_MAX)
-            work = Workload([], operation, options.seconds, connections, 1, count, size_bytes)
-            work = replace(work, protocol="kafka", table=topic)
-            leaders = [
-                replace(each, addresses=[_first_record(each, topic, size_bytes)])
-                for each in servers
-            ]
-            if operation == "GET":
-                for server in leaders:
-                    generate(replace(work, addresses=server.addresses, operation="FILL"))
-                work = replace(work, connections=4)
-            for peer in leaders[1:]:
-                seconds = options.seconds * (WARM_UP_FACTOR if size_bytes < KIB else 1)
-                generate(replace(work, addresses=peer.addresses, seconds=seconds))
-            own, *others = in_turns(leaders, work, options.rounds)
-            for server in servers:
-                _ask(
-                    server.kafka[0],
-                    DELETE_TOPICS,
-                    {"topics": [{"name": topic}], "timeout_ms": 30_000},
-                )
-            shape = {"what": what, "copies": len(servers[0].pids), "batch_bytes": size_bytes}
-            yield {**shape, **own, "peer": others[0] if others else None}
+def _compare(
+    servers: list[Server], size_bytes: int, options: argparse.Namespace
+) -> Iterator[dict[str, Any]]:
+    count = min(FETCHED_BYTES // size_bytes, FETCHED_BATCHES_MAX)
+    for what, operation in LOADS.items():
+        topic = f"{what}-{size_bytes}"
+        work = Workload(
+            [], operation, options.seconds, CONNECTIONS[size_bytes], 1, count, size_bytes
+        )
+        work = replace(work, protocol="kafka", table=topic)
+        leaders = [replace(e, addresses=[_first_record(e, topic, size_bytes)]) for e in servers]
+        if operation == "GET":
+            for server in leaders:
+                generate(replace(work, addresses=server.addresses, operation="FILL"))
+            work = replace(work, connections=FETCH_CONNECTIONS)
+        for peer in leaders[1:]:
+            generate(replace(work, addresses=peer.addresses))
+        own, *others = in_turns(leaders, work, options.rounds)
+        for peer in leaders[1:]:
+            _ask(
+                peer.kafka[0],
+                DELETE_TOPICS,
+                {"topics": [{"name": topic}], "timeout_ms": 30_000},
+            )
+        shape = {"what": what, "copies": len(servers[0].pids), "batch_bytes": size_bytes}
+        yield {**shape, **own, "peer": others[0] if others else None}
 
 
 def _first_record(server: Server, topic: str, size_bytes: int = 200) -> tuple[str, int]:

@@ -6,6 +6,7 @@ and GET fetches a MiB of them at a time from the first `Workload.keys`.
 
 import itertools
 import random
+import time
 from collections.abc import Iterator
 
 from anel.doors.kafka.apis.fetch import FETCH
@@ -34,8 +35,11 @@ def response(api: Api, received: bytes) -> Message:
 def batch_of(size_bytes: int) -> bytes:
     """Return an uncompressed batch of random records; one record if it has 200 bytes."""
     chance, count = random.Random(7), size_bytes // RECORD_BYTES
+    now_ms = time.time_ns() // 1_000_000  # Kafka soon deletes records with old timestamps.
     value_bytes = (size_bytes - batches.HEADER_SIZE) // count - 10
-    some = [records.Record(n, 1, None, chance.randbytes(value_bytes)) for n in range(count)]
+    some = [
+        records.Record(n, now_ms, None, chance.randbytes(value_bytes)) for n in range(count)
+    ]
     return records.pack(batches.Header(last_offset_delta=count - 1), some)
 
 
