@@ -373,3 +373,11 @@ def test_a_role_browses_and_queries_only_what_it_may_read(patient_nodes) -> None
 
             wait_until(is_listed)
         assert b"SECRET" not in ana.send("GET", "/requests")[1]
+
+
+def test_a_query_calls_the_current_version_of_a_function(ring, http) -> None:
+    code = "#!lua name=shown\nredis.register_function{function_name='shown', flags={'no-writes'}, callback=function() return %d end}"
+    with redis.Redis(*ring.nodes[0].address("resp")) as client:
+        for version in (1, 2):
+            client.function_load(code % version, replace=True)
+            assert cells(query(http, "redis", "FCALL_RO shown 0")) == [[str(version)]]

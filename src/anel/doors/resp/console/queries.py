@@ -54,6 +54,8 @@ async def execute(client: Client, *words: bytes) -> Any:
         raise NotAuthorised(reply[1:].decode(errors="replace").rstrip())
     if not command.words_min <= len(words) <= command.words_max:
         return _Decoder(wrong_arity(command.name)).value()
+    if command.needs_libraries:
+        await call(lambda done: client.door.libraries.refresh(partial(done, None)))
     started = command.run(client, given)
     if isinstance(started, bytes):
         return _Decoder(started).value()
