@@ -24,7 +24,7 @@ PARALLEL := -n auto --maxprocesses 4
 # Followed by names: puts those of the programs that this machine lacks into .venv/bin.
 PROGRAMS := sh tools/install_programs.sh $(VENV)
 
-.PHONY: help run tools demo example test pythons process steady promises clients ledger orders shop-up shop shop-test sim hosts files soak browser check format bench docs readmes wheel ci clean
+.PHONY: help run tools demo example test pythons process steady promises clients ledger orders shop-up shop shop-test sim hosts files soak browser pictures check format bench docs readmes wheel ci clean
 
 help:  ## List these targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-9s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -97,8 +97,11 @@ files: $(VENV)/.test  ## aria2, Transmission and libtorrent in one swarm with a 
 soak: $(VENV)/.test  ## New simulated rings until stopped, from where the last soak ended; ARGS=changes
 	@$(BIN)/python -m tools.soak $(ARGS)
 
-browser: $(VENV)/.browser  ## Web pages in a real browser: headless Chromium, by Playwright
+browser: $(VENV)/.browser $(VENV)/.axe  ## Web pages in a real browser: headless Chromium, by Playwright
 	$(PYTEST) tests/browser
+
+pictures: $(VENV)/.browser  ## Take the manual's screenshots of the console; ARGS="--all DIR" takes every page
+	$(BIN)/python -m tests.browser.screenshots $(ARGS)
 
 check: $(VENV)/.check  ## Format, lint, types, layers, determinism, house rules: reads only
 	$(BIN)/ruff format --check --quiet .
@@ -166,6 +169,11 @@ $(VENV)/.check: $(VENV)/.test requirements/check.txt
 $(VENV)/.browser: $(VENV)/.test requirements/browser.txt
 	@echo "Installing what drives the browser into $(VENV)"
 	@$(INSTALL) -r requirements/browser.txt
+	@touch $@
+
+$(VENV)/.axe: $(VENV)/.made tests/browser/package-lock.json
+	@$(PROGRAMS) node npm
+	@cd tests/browser && PATH="$$PATH:$(CURDIR)/$(BIN)" npm ci --no-audit --no-fund --silent
 	@touch $@
 
 $(VENV)/.ledger: $(VENV)/.test requirements/ledger.txt examples/ledger/pyproject.toml

@@ -3,12 +3,14 @@
 import json
 from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler
+from importlib.resources import files
 from pathlib import Path
 from typing import TypeAlias
 
 Do: TypeAlias = Callable[[dict[str, str]], dict[str, object]]
 
 BODY_BYTES_MAX = 4_096
+STYLE_SHEET = files("anel") / "doors/http/console/static/console.css"
 
 
 def handler(page: Path, do: Do, *failures: type[Exception]) -> type[BaseHTTPRequestHandler]:
@@ -24,6 +26,8 @@ def handler(page: Path, do: Do, *failures: type[Exception]) -> type[BaseHTTPRequ
         def do_GET(self) -> None:
             if self.path == "/":
                 self._answer(200, "text/html; charset=utf-8", page.read_bytes())
+            elif self.path == "/console.css":
+                self._answer(200, "text/css", STYLE_SHEET.read_bytes())
             else:
                 self.send_error(404)
 

@@ -57,7 +57,9 @@ class Rule(NamedTuple):
 OPEN = r"is open: (http\S+)"
 RULES = {
     # Servers.
-    "make run": Rule("make run ARGS=--port-offset={offset}", "Ctrl-C here", stays=True),
+    "make run( ARGS=--faults)?": Rule(
+        "make run ARGS='--faults --port-offset={offset}'", "Ctrl-C here", stays=True
+    ),
     "anel seed": Rule("anel seed --listen 127.0.0.1:0", "seeding at"),
     "make example NAME=(cart|twissandra)": Rule(r"\g<0> ARGS=--port=0", OPEN),
     "make shop-up": Rule(ready=OPEN),

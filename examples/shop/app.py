@@ -2,14 +2,16 @@
 
 import os
 from importlib import import_module
+from importlib.resources import files
 from pathlib import Path
 
 from fastapi import FastAPI
-from fastapi.responses import HTMLResponse
+from fastapi.responses import HTMLResponse, Response
 from shell import PARTS, Shell
 from starlette.types import ASGIApp
 
 PAGE = Path(__file__).with_name("page.html")
+STYLE_SHEET = files("anel") / "doors/http/console/static/console.css"
 
 alone = os.environ.get("PART")
 parts = FastAPI(title=alone or "shop")
@@ -28,6 +30,12 @@ def healthz() -> str:
 def page() -> str:
     """Return the shop's page."""
     return PAGE.read_text()
+
+
+@parts.get("/console.css")
+def style_sheet() -> Response:
+    """Return the style sheet of Anel's console."""
+    return Response(STYLE_SHEET.read_bytes(), media_type="text/css")
 
 
 plan = os.environ.get("SHOP_PLAN")

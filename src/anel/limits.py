@@ -135,6 +135,7 @@ HTTP_BODY_BYTES_MAX = 64 * KIB  # A keyspace's definition has 100 bytes.
 HTTP_RESTORE_BYTES_MAX = 24 * MIB  # Rows of a backup: one of the greatest size, in base64.
 HTTP_RESTORES_MAX = 4  # Such bodies coming in at once; nobody has said who they are yet.
 HTTP_PIPELINE_MAX = 100  # Requests waiting behind one that waits for the ring.
+FAULT_DELAY_MS_MAX = 10_000  # Of a node slowed from the console; beyond every timeout.
 
 # Files.
 FILE_PATH_BYTES_MAX = 1_024  # As in S3.

@@ -1,5 +1,6 @@
 """A headless Chromium that reaches this machine only."""
 
+import re
 import shutil
 import signal
 import subprocess
@@ -56,16 +57,13 @@ def page(browser: Browser) -> Iterator[Page]:
     """Give a page on which nothing may go wrong, nor come from elsewhere."""
     wrong: list[str] = []
 
-    def only_here(route: Route) -> None:
-        if route.request.url.startswith("http://127.0.0.1:"):
-            route.continue_()
-        else:
-            wrong.append(f"asks {route.request.url}")
-            route.abort()
+    def refuse(route: Route) -> None:
+        wrong.append(f"asks {route.request.url}")
+        route.abort()
 
     page = browser.new_page()
     page.set_default_timeout(PATIENCE_MS)
-    page.route("**/*", only_here)
+    page.route(re.compile(r"^(?!http://127\.0\.0\.1:)"), refuse)
     page.on("pageerror", lambda error: wrong.append(str(error)))
     yield page
     page.close()

@@ -196,7 +196,7 @@ def cli(ca: str | None, user: str | None, password_file: str | None) -> None:
 )
 @click.option("--in-process", is_flag=True, help="Run all nodes as threads of one process.")
 @click.option(
-    "--faults", is_flag=True, help="For tests: let `anel chaos --data` inject faults."
+    "--faults", is_flag=True, help="For tests: let the console and `anel chaos` inject faults."
 )
 @click.option(
     "--detach",

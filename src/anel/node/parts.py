@@ -103,7 +103,9 @@ class ChordPort(Protocol):
     def lookups_report(self) -> Any:
         """Return the cost of lookups as an `anel.doors.http.backend.LookupsReport`."""
 
-    def trace(self, report: Any, bits: int, done: Callable[[Any], None]) -> None:
+    def trace(
+        self, report: Any, bits: int, done: Callable[[Any], None], start: int | None
+    ) -> None:
         """Add the route to the report's token (`anel.doors.http.backend.AdminBackend.trace`)."""
 
 

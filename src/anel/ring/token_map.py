@@ -9,6 +9,7 @@ list, and `sides` tells them apart: requests need enough of both (CORRECTNESS 21
 """
 
 from bisect import bisect_left
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TypeAlias, TypeVar
 
@@ -69,6 +70,7 @@ class TokenMap:
             )
         self._lists: dict[Placement, list[tuple[NodeId, ...]]] = {}
         self._sides: dict[Placement, list[Sides | None]] = {}
+        self._leaves_held: dict[Placement, Counter[NodeId]] = {}
         self._span_ends: dict[tuple[Placement, bool], list[int]] = {}
 
     def replicas(self, token: int, replication: Placement) -> tuple[NodeId, ...]:
@@ -138,7 +140,12 @@ class TokenMap:
 
     def share(self, node: NodeId, replication: Placement = 1) -> float:
         """Return which part of all keys a node holds a copy of: 0 to 1."""
-        return sum(len(part.leaves) for part in self.ranges_of(node, replication)) / LEAVES
+        leaves = self._leaves_held.get(replication)
+        if leaves is None:  # Counted for all nodes at once, since a status asks for each.
+            leaves = self._leaves_held[replication] = Counter()
+            for part in self.ranges(replication):
+                leaves.update(dict.fromkeys(part.replicas, len(part.leaves)))
+        return leaves[node] / LEAVES
 
     def _place(self, replication: Placement) -> list[tuple[NodeId, ...]]:
         lists = self._old.lists(replication)

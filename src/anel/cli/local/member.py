@@ -62,6 +62,8 @@ class Member:
         self.started_at = 0.0
         self.ready_after: float | None = None
         self.asked_to_end = ""
+        self.delay_ms = 0  # The faults of its links: see `anel.cli.local.link_faults`.
+        self.is_cut = False
         self._waiting: list[tuple[str, Answer]] = []
 
     @property
@@ -101,6 +103,7 @@ class Member:
     def has_ended(self, how: str, last_words: str = "") -> str:
         """Note that the node has ended, and what its log says; give the line that tells so."""
         self.state, self.facts["pid"] = STOPPED, None
+        self.delay_ms, self.is_cut = 0, False
         is_asked = bool(self.asked_to_end)
         if self.asked_to_end == _HAS_STOPPED:
             is_asked = how in _IN_ORDER

@@ -28,7 +28,8 @@ STOP_SECONDS_MAX = 60.0  # A store closes slowly on a busy machine; one that han
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 _GROWS = ("add", "replace")
-_OF_A_NODE = ("start", "drain", "kill", "pause", "resume", "replace", "forget")
+_FAULTS = ("slow", "cut", "heal")
+_OF_A_NODE = ("start", "drain", "kill", "pause", "resume", "replace", "forget", *_FAULTS)
 
 STOPS = "the ring is stopping; start it again with `anel up`"
 
@@ -227,6 +228,8 @@ class Supervisor:
                 self._add(1, answer, dead=member)
             elif what == "forget":
                 self._forget_if_stopped(member, answer)
+            elif what in _FAULTS:
+                self._order_fault(member, order, answer)
             else:
                 self._order_node(member, what, answer)
         else:
@@ -251,6 +254,25 @@ class Supervisor:
         if line:
             self._say(line)
         self._note()
+
+    def _order_fault(self, member: Member, order: dict[str, Any], answer: Answer) -> None:
+        """Slow or cut a node's links, or heal it of every fault."""
+        from anel.cli.local.link_faults import change_links  # Imports the whole node.
+
+        if order["do"] == "heal" and member.state == STOPPED:
+            self._order_node(member, "start", answer)
+            return
+        if order["do"] == "heal" and member.state == PAUSED:
+            self._order_node(member, "resume", lambda _ok, _text: None)
+        folder = self._folder.node_folder(member.number)
+        try:
+            line = change_links(member, order, self.members, folder)
+        except CommandFailed as error:
+            answer(False, error.text)
+            return
+        self._say(line)
+        self._note()
+        answer(True, line)
 
     # ------------------------------------------------------------------ who comes and goes
 
@@ -344,6 +366,11 @@ class Supervisor:
         self._ring["up"] = {"pid": os.getpid(), "control": self._control.path}
         for member in self.members:
             member.facts["paused"] = member.state == PAUSED
+        if self._ring.get("faults"):  # For `anel.runtime.admin.fault_relay`.
+            self._ring["up"]["faults"] = [
+                {"node": m.number, "state": m.state, "delay_ms": m.delay_ms, "is_cut": m.is_cut}
+                for m in self.members
+            ]
         self._write()
 
     def _write(self, *, settings: bool = False) -> None:

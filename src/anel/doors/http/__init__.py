@@ -1,1 +1,1 @@
-"""The HTTP door: status page, metrics, and what the command line asks."""
+"""The HTTP door: the console, metrics, and what the command line asks."""

@@ -6,7 +6,7 @@ JavaScript cannot hold 64 bits.
 """
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Literal, NamedTuple, Protocol, TypeAlias
+from typing import Annotated, Any, Literal, NamedTuple, Protocol, TypeAlias
 
 import msgspec
 
@@ -17,6 +17,7 @@ from anel.doors.http.functions import Functions
 from anel.doors.http.restore import RestorePort
 from anel.doors.kit.door import Host
 from anel.errors import RequestFailed, RequestRefused
+from anel.limits import FAULT_DELAY_MS_MAX
 
 
 class NodeReport(msgspec.Struct):
@@ -257,6 +258,30 @@ class Copies(NamedTuple):
     by_node: dict[bytes, Copy | None]
 
 
+class FaultReport(msgspec.Struct):
+    """The faults of one node of `anel up --faults`.
+
+    Attributes:
+        node: Its number.
+        state: Of its process: `starting`, `serving`, `paused`, `stopping` or `stopped`.
+        delay_ms: How late it sends its messages to other nodes.
+        is_cut: It exchanges nothing with other nodes.
+    """
+
+    node: int
+    state: str
+    delay_ms: int
+    is_cut: bool
+
+
+class FaultOrder(msgspec.Struct, forbid_unknown_fields=True):
+    """The body of POST /faults. `heal` ends every fault of the node, and starts it if needed."""
+
+    do: Literal["kill", "pause", "slow", "cut", "heal"]
+    node: int
+    delay_ms: Annotated[int, msgspec.Meta(ge=1, le=FAULT_DELAY_MS_MAX)] = 100
+
+
 Answer: TypeAlias = Callable[[RequestRefused | RequestFailed | None], None]
 """Takes None (done) or why not."""
 
@@ -264,6 +289,16 @@ RingWish: TypeAlias = Literal["leave", "remove", "give_up", "accept_loss", "use_
 
 Found: TypeAlias = Callable[[LookupReport | RequestFailed], None]
 """Takes a key's place with a route, or why there is none."""
+
+
+class FaultPort(Protocol):
+    """Fault injection. Both methods raise NotSupported outside a ring of `anel up --faults`."""
+
+    def report(self) -> list[FaultReport]:
+        """Return the faults of every node."""
+
+    def inject(self, order: FaultOrder, done: Answer) -> None:
+        """Start or end a fault."""
 
 
 class AdminBackend(Protocol):
@@ -280,6 +315,7 @@ class AdminBackend(Protocol):
     buckets: Buckets
     files: FileStore
     functions: Functions
+    faults: FaultPort
 
     @property
     def is_ready(self) -> bool:
@@ -320,8 +356,10 @@ class AdminBackend(Protocol):
             InvalidRequest: It is no identifier.
         """
 
-    def trace(self, report: LookupReport, bits: int, done: Found) -> None:
-        """Add the route to a report's token.
+    def trace(
+        self, report: LookupReport, bits: int, done: Found, start: int | None = None
+    ) -> None:
+        """Add the route to a report's token, from the identifier `start` or from this node.
 
         Raises:
             InvalidRequest: The ring's vnodes have no identifiers of so few bits.

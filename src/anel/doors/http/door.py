@@ -27,6 +27,7 @@ from anel.limits import (
 from anel.security.roles import Principal
 
 _RESTORE = "/restore"
+_STATIC = "/console/"
 
 
 class StatusDoor(HttpDoor):
@@ -72,6 +73,11 @@ class StatusDoor(HttpDoor):
             self.endpoints.answer(request, partial(self._tell_health, respond))
         elif request.path in (ANNOUNCE, SCRAPE):  # Its clients cannot log in.
             self.endpoints.answer(request, respond)
+        elif request.method in ("GET", "HEAD") and request.path.startswith(_STATIC):
+            from anel.doors.http.console.pages import static_file  # Only for browsers.
+
+            # These hold no data, and the login page needs some of them.
+            respond(static_file(request.path.removeprefix(_STATIC)))
         elif request.method == "POST" and request.path == LOGIN:
             entrance.log_in(request, respond, is_secure=is_secure)
         elif request.method == "POST" and request.path == LOGOUT:

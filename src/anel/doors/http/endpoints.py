@@ -9,7 +9,7 @@ import msgspec
 from anel.coordinator.fault import fault
 from anel.data.token import TOKEN_BITS
 from anel.doors.http import functions
-from anel.doors.http.backend import AdminBackend, Answer, LookupReport, RingWish
+from anel.doors.http.backend import AdminBackend, Answer, FaultOrder, LookupReport, RingWish
 from anel.doors.http.buckets import endpoint as buckets
 from anel.doors.http.failure import failure
 from anel.doors.http.files import endpoint as files
@@ -21,7 +21,7 @@ from anel.doors.kit.origin import refusal_of_origin
 from anel.errors import InvalidRequest, NotReady, RequestFailed, RequestRefused
 
 GETS = {
-    "/": "the status page",
+    "/": "the console",
     "/healthz": "200 if the node is ready for clients, else 503",
     "/livez": "200 while the process is alive",
     "/readyz": "200 once the node is ready, its peers see it and it has caught up",
@@ -30,6 +30,7 @@ GETS = {
     "/lookup": "the replicas of a key",
     "/metrics": "Prometheus metrics",
     "/keyspaces": "all keyspaces",
+    "/faults": "the faults of a ring of `anel up --faults`",
 }
 HEALTH = ("/healthz", "/livez", "/readyz")
 POSTS = {
@@ -38,6 +39,7 @@ POSTS = {
     "/ring-log": "start a new ring log without the lost voters",
     "/restore": "restore rows from a backup",
     "/accept-loss": "accept the data loss of a damaged store",
+    "/faults": "kill, pause, slow, cut or heal a node of `anel up --faults`",
 }
 
 
@@ -88,6 +90,7 @@ class Endpoints:
             "/lookup": self._lookup,
             "/metrics": self._metrics,
             "/keyspaces": lambda _: _json(backend.keyspaces()),
+            "/faults": lambda _: _json(backend.faults.report()),
         }
         self._posts: dict[str, Callable[[bytes, Respond], None]] = {
             "/keyspaces": self._change,
@@ -95,6 +98,7 @@ class Endpoints:
             "/ring-log": self._begin_log_anew,
             "/restore": partial(restore, backend.restoring),
             "/accept-loss": self._accept_loss,
+            "/faults": self._inject_fault,
         }
         tracker = Tracker(backend.files)
         self._data: dict[str, Callable[[Request, Respond], None]] = {
@@ -149,9 +153,9 @@ class Endpoints:
             )
 
     def _page(self, request: Request) -> Response:
-        from anel.doors.http.page import page  # Built only for people's browsers.
+        from anel.doors.http.console.pages import console_page  # Only for browsers.
 
-        return page(self._backend.status(), self._backend.ring_report(), request.user)
+        return console_page(self._backend.status(), request.user)
 
     def _functions(self, request: Request, respond: Respond) -> None:
         self._backend.functions.answer(request, respond)
@@ -185,7 +189,7 @@ class Endpoints:
         def found(report: LookupReport | RequestFailed) -> None:
             respond(failure(report) if isinstance(report, RequestFailed) else _json(report))
 
-        self._backend.trace(self._found(request), _bits(request), found)
+        self._backend.trace(self._found(request), _bits(request), found, _start(request))
 
     def _metrics(self, _: Request) -> Response:
         content_type, text = render(self._backend.measures())
@@ -215,6 +219,11 @@ class Endpoints:
         node = msgspec.json.decode(body, type=AcceptLoss).node
         self._backend.accept_loss(node)
         respond(_json({"node": node}))
+
+    def _inject_fault(self, body: bytes, respond: Respond) -> None:
+        order = msgspec.json.decode(body, type=FaultOrder)
+        done = _answer_with(respond, {"node": order.node, "done": order.do})
+        self._backend.faults.inject(order, done)
 
     def _begin_log_anew(self, body: bytes, respond: Respond) -> None:
         without = msgspec.json.decode(body, type=BeginLogAnew).without
@@ -249,7 +258,7 @@ class Endpoints:
             )
 
 
-def _answer_with(respond: Respond, done: dict[str, str]) -> Answer:
+def _answer_with(respond: Respond, done: dict[str, str | int]) -> Answer:
     def answer(error: RequestRefused | RequestFailed | None) -> None:
         respond(_json(done) if error is None else failure(error))
 
@@ -260,6 +269,15 @@ def _bits(request: Request) -> int:
     text = request.query.get("bits", [str(TOKEN_BITS)])[-1]
     if not (text.isascii() and text.isdecimal() and 1 <= int(text[:4]) <= TOKEN_BITS):
         raise InvalidRequest(f"invalid bits {text[:40]!r}: use 1 to {TOKEN_BITS}")
+    return int(text)
+
+
+def _start(request: Request) -> int | None:
+    if "from" not in request.query:
+        return None
+    text = request.query["from"][-1]
+    if not (text.isascii() and text.isdecimal() and len(text) <= 20):
+        raise InvalidRequest(f"invalid from {text[:40]!r}: use the identifier of a vnode")
     return int(text)
 
 

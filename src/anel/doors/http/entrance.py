@@ -87,7 +87,7 @@ class Entrance:
     def refuse(self, request: Request, reason: LoginFailed) -> Response:
         """Ask for a login: a person on the page, a program in the header."""
         if request.path == "/":
-            from anel.doors.http.login_page import login_page  # Only for people's browsers.
+            from anel.doors.http.console.pages import login_page  # Only for browsers.
 
             return login_page("" if reason.text == _NEEDED else reason.text)
         # To `Basic` a browser would open a window of its own, whatever the page says.
@@ -114,7 +114,7 @@ class Entrance:
 
         def entered(outcome: Principal | LoginFailed) -> None:
             if isinstance(outcome, LoginFailed):
-                from anel.doors.http.login_page import login_page
+                from anel.doors.http.console.pages import login_page
 
                 respond(login_page("Wrong name or password."))
             else:

@@ -62,7 +62,9 @@ class ChordOnNode:
             ranges=router.known,
         )
 
-    def trace(self, report: LookupReport, bits: int, done: Found) -> None:
+    def trace(
+        self, report: LookupReport, bits: int, done: Found, start: int | None = None
+    ) -> None:
         """Add the way to a report's token: the hops of a request, or a route to look at.
 
         Raises:
@@ -82,7 +84,7 @@ class ChordOnNode:
             done(report)
 
         try:
-            self.tracer.trace(int(report.token), bits, traced)
+            self.tracer.trace(int(report.token), bits, traced, start)
         except ConfigurationError as error:
             raise InvalidRequest(f"{error}; leave the number of bits out") from error
 

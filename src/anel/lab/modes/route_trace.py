@@ -18,7 +18,7 @@ import msgspec
 
 from anel.data.token import TOKEN_BITS
 from anel.env import Env, NodeId, short
-from anel.errors import ConfigurationError, NotReady, RequestFailed
+from anel.errors import ConfigurationError, InvalidRequest, NotReady, RequestFailed
 from anel.internode.messages import REPLY, MessageType, body_of, pack_control, request_of
 from anel.internode.poll import Poll, Replies, body
 from anel.internode.requests import Requests
@@ -99,20 +99,24 @@ class RouteTracer:
         self._positions: Positions | None = None
         self._of: object = None
 
-    def trace(self, token: int, bits: int, done: Traced) -> None:
-        """Trace the route to a token.
+    def trace(self, token: int, bits: int, done: Traced, start: int | None = None) -> None:
+        """Trace the route to a token, from the vnode at `start` or from this node's nearest.
 
         Raises:
+            InvalidRequest: No vnode has the identifier `start`.
             ConfigurationError: With so few bits the ring's vnodes have no identifiers.
         """
         positions = self._view(bits)
         key = positions.identifier_of(token)
-        start = positions.entry_of(self._node, key)
+        if start is None:
+            start = positions.entry_of(self._node, key)
         if start is None:
             done(NotReady("this node has no vnode yet; ask again when it has joined"))
             return
-        walk = _Walk(self, positions, key, done)
-        walk.arrive(Visit(start, self._node, 0, 0))
+        node = positions.node_at(start)
+        if node is None:
+            raise InvalidRequest(f"no vnode has the identifier {start} of {bits} bits")
+        _Walk(self, positions, key, done).arrive(Visit(start, node, 0, 0))
 
     def on_route_step(self, peer: NodeId, message: bytes) -> None:
         """Tell a peer what a position of this node does with a key."""

@@ -3,18 +3,20 @@
 import logging
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cache
 
 from msgspec import UNSET
 
 from anel import __version__
 from anel.data.consistency import ConsistencyLevel, quorum
 from anel.data.redis_rows import tag_of
-from anel.data.replication import by_datacenter
+from anel.data.replication import Replication, by_datacenter
 from anel.data.schema.schema import Keyspace
 from anel.doors.http.backend import (
     Answer,
     Copies,
     DebtReport,
+    FaultPort,
     Found,
     KeyspaceReport,
     LookupReport,
@@ -38,6 +40,7 @@ from anel.node.node import Node
 from anel.registry import DOORS
 from anel.ring.partitioner import Murmur3Partitioner, arc_end
 from anel.runtime.admin.copies import read_copies
+from anel.runtime.admin.fault_relay import FaultRelay
 from anel.runtime.admin.key_lookup import REDIS, partition_key
 from anel.runtime.admin.measures import node_measures
 from anel.runtime.admin.problems import problems_of
@@ -106,6 +109,7 @@ class NodeAdmin:
         self.functions = Functions(node.door_calls)
         self._partitioner = Murmur3Partitioner()
         self.restoring: RestorePort = Restoring(node)
+        self.faults: FaultPort = FaultRelay(faults_at)
         self.buckets = Buckets(BucketNode(node))
         self.files = FileStore(FileNode(node))
         Sweeper(self.files).start()
@@ -233,22 +237,25 @@ class NodeAdmin:
         replicas = [] if keyspace is None else self._replicas(token, keyspace)
         return LookupReport(REDIS, str(number), str(token), replicas)
 
-    def trace(self, report: LookupReport, bits: int, done: Found) -> None:
+    def trace(
+        self, report: LookupReport, bits: int, done: Found, start: int | None = None
+    ) -> None:
         """Add the way to a report's token: the hops of a request, or a route to look at."""
 
         if not self._node.ring.is_formed:
             done(NotReady("this node is joining the ring; retry soon"))
             return
-        self._node.chord.trace(report, bits, done)
+        self._node.chord.trace(report, bits, done, start)
 
     def keyspaces(self) -> list[KeyspaceReport]:
         """Describe every keyspace."""
+        levels = cache(self._levels)  # Most keyspaces are placed alike.
         return [
             KeyspaceReport(
                 name=keyspace.name,
                 replication=keyspace.replication_factor,
                 first_copy=keyspace.first_copy,
-                levels=self._levels(keyspace),
+                levels=levels(keyspace.replication, is_redis=keyspace.name == REDIS),
                 tables=[table.name for table in keyspace.tables],
             )
             for keyspace in self._node.schema.keyspaces()
@@ -362,19 +369,19 @@ class NodeAdmin:
             return not node.store.recovering
         return node.membership.is_alive(node_id) and not node.membership.is_recovering(node_id)
 
-    def _levels(self, keyspace: Keyspace) -> dict[str, float]:
+    def _levels(self, replication: Replication, *, is_redis: bool) -> dict[str, float]:
         ring = self._node.ring
         if not ring.is_formed:
             return {}
         token_map = ring.token_map
         answering = {node: self._counts(node) for node in token_map.nodes}
         # These nodes cannot rejoin their Raft groups until the log records their new disks.
-        is_agreed = keyspace.name == REDIS and self._node.groups.is_on
+        is_agreed = is_redis and self._node.groups.is_on
         outsiders = self._node.log.voters.lost_for_good() if is_agreed else []
         answering.update(dict.fromkeys(outsiders, False))
         tokens_by_able: dict[tuple[NodeId, ...], int] = {}
         total = 0
-        for part in token_map.ranges(keyspace.replication):
+        for part in token_map.ranges(replication):
             able = tuple(sorted(node for node in part.replicas if answering[node]))
             tokens_by_able[able] = tokens_by_able.get(able, 0) + part.end - part.start
             total += part.end - part.start
@@ -382,7 +389,7 @@ class NodeAdmin:
         local = datacenter_of[self._node.settings.node]
         shares = {}
         for level in _LEVELS if len(token_map.datacenters) == 1 else _ALL_LEVELS:
-            wanted = quorum(level, keyspace.replication, local)
+            wanted = quorum(level, replication, local)
             tokens = sum(
                 tokens
                 for able, tokens in tokens_by_able.items()

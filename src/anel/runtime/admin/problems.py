@@ -1,6 +1,6 @@
 """Problems that keep a ring from working although its nodes are up, each with its remedy.
 
-`/status`, the status page and `/readyz` all report them from here.
+`/status`, the console and `/readyz` all report them from here.
 """
 
 from collections.abc import Iterable

@@ -1,4 +1,4 @@
-"""Where a node takes faults from `anel chaos`: a socket in its folder.
+"""Where a node takes faults from `anel chaos` and `anel up`: a socket in its folder.
 
     {"delay_ms": 50, "skew_ms": -200}   ->   ok            see `anel.runtime.net.faults.Faults`
 

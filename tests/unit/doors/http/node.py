@@ -7,6 +7,8 @@ from typing import Any
 
 from anel.doors.http.backend import (
     Answer,
+    FaultOrder,
+    FaultReport,
     Found,
     KeyspaceReport,
     LookupReport,
@@ -51,6 +53,20 @@ class FakeRestoring:
         done(Outcome(len(put.records), 0, 0))
 
 
+class FakeFaults:
+    """`FaultPort` that keeps its orders."""
+
+    def __init__(self) -> None:
+        self.orders: list[FaultOrder] = []
+
+    def report(self) -> list[FaultReport]:
+        return [FaultReport(0, "serving", 0, is_cut=False)]
+
+    def inject(self, order: FaultOrder, done: Answer) -> None:
+        self.orders.append(order)
+        done(None)
+
+
 class FakeNode:
     """`AdminBackend` over values that a test sets."""
 
@@ -64,6 +80,7 @@ class FakeNode:
         self.changes: list[tuple[str, str, int | None, bool | None]] = []
         self.waiting: list[Answer] = []
         self.restoring: RestorePort = FakeRestoring()
+        self.faults = FakeFaults()
         self.losses: list[str] = []
         no_node: Any = SimpleNamespace(node=b"", draw=bytes)
         self.buckets = Buckets(no_node)  # `buckets/test_endpoint.py` has real ones.
@@ -95,7 +112,9 @@ class FakeNode:
     def identifier(self, text: str, bits: int) -> LookupReport:
         return LookupReport("redis", text, str(bits), self.nodes[:1])
 
-    def trace(self, report: LookupReport, bits: int, done: Found) -> None:
+    def trace(
+        self, report: LookupReport, bits: int, done: Found, start: int | None = None
+    ) -> None:
         if bits == 7:
             raise InvalidRequest("two vnodes share an identifier")
         if report.key == "lost":

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from anel.env import NodeId
-from anel.errors import ConfigurationError, NotReady, RequestFailed
+from anel.errors import ConfigurationError, InvalidRequest, NotReady, RequestFailed
 from anel.internode.messages import MessageType, pack_control
 from anel.lab.modes.route_trace import StepRequest, Trace
 from anel.lab.scenarios.figure_ring import FigureRing, node_of_identifier, token_of_identifier
@@ -86,3 +86,13 @@ def test_with_all_bits_the_route_ends_at_the_owner_too(ring: FigureRing) -> None
     trace = traced(ring, 1, 26, bits=64)
     assert isinstance(trace, Trace)
     assert trace.visits[-1].node == NodeId(node_of_identifier(28))
+
+
+def test_a_route_starts_at_any_vnode() -> None:
+    ring = FigureRing((1, 4, 9, 11, 14, 18, 20, 21, 28), replication=2)
+    tracer, found = ring.node(4).chord.tracer, []
+    tracer.trace(token_of_identifier(31), 5, found.append, start=21)
+    assert ring.world.run(1_000, lambda: bool(found))
+    assert [visit.position for visit in found[0].visits] == [21, 28, 1]
+    with pytest.raises(InvalidRequest, match="no vnode has the identifier 22"):
+        tracer.trace(0, 5, found.append, start=22)

@@ -2,7 +2,6 @@
 
 import pytest
 
-from anel.doors.http.page import summary
 from anel.runtime.admin.admin import NodeAdmin
 from anel.runtime.admin.measures import node_measures
 from anel.runtime.admin.readiness import Readiness
@@ -74,7 +73,6 @@ def test_writes_that_a_dead_node_lacks_are_reported_until_it_has_them(lagging):
             assert (
                 f"{lagging.name(1)} lacks committed writes of its Raft groups" in status.behind
             )
-            assert "catching up" in summary(status)
         lagging.world.run(15_000)
     lagging.ring.start(1)
     assert lagging.world.run(WAIT_MS, lambda: not lagging.node(0).groups.lacks())

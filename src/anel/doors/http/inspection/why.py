@@ -63,6 +63,7 @@ class WhyReport(msgspec.Struct):
     table: str
     key: str
     token: str
+    is_serial: bool
     rule: str
     verdict: str
     replicas: list[ReplicaState]
@@ -87,6 +88,7 @@ def explain(copies: Copies, key: str, now_ms: int) -> WhyReport:
         table=f"{shape.keyspace}.{shape.name}",
         key=key,
         token=str(copies.token),
+        is_serial=shape.table.is_serial,
         rule=_SERIAL_RULE if shape.table.is_serial else _PLAIN_RULE,
         verdict=_verdict([each.state for each in replicas], has_data=bool(merged)),
         replicas=replicas,

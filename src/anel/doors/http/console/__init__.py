@@ -1,0 +1,1 @@
+"""The web console: the documents that a node serves, and the scripts in `static/`."""

@@ -1,0 +1,55 @@
+// Requests to the node that served the page.
+
+const GET_TIMEOUT_MS = 10_000;
+const POST_TIMEOUT_MS = 60_000; // Starting a node reads its whole store.
+
+/** Returns a query string. A list repeats its name, and null or undefined is left out. */
+export function queryString(parameters = {}) {
+  const pairs = Object.entries(parameters).flatMap(([name, values]) =>
+    [values ?? []].flat().map((value) => [name, value]),
+  );
+  return pairs.length ? `?${new URLSearchParams(pairs)}` : "";
+}
+
+/** Returns the address of a page of the console. */
+export function pageLink(name, parameters) {
+  return `#/${name}${queryString(parameters)}`;
+}
+
+/** Resolves to `{ data }` or `{ error }`, where `error` is a message for people. */
+export function get(path, parameters) {
+  return send(path + queryString(parameters), { signal: AbortSignal.timeout(GET_TIMEOUT_MS) });
+}
+
+/** Sends JSON, and resolves like `get`. */
+export function post(path, body) {
+  return send(path, {
+    method: "POST",
+    headers: { "Content-Type": "application/json" },
+    body: JSON.stringify(body),
+    signal: AbortSignal.timeout(POST_TIMEOUT_MS),
+  });
+}
+
+/** Runs `task` again and again until `signal` aborts. A hidden tab asks for nothing. */
+export async function repeat(task, pauseMs, signal) {
+  while (!signal?.aborted) {
+    if (document.hidden) {
+      await new Promise((wake) => document.addEventListener("visibilitychange", wake, { once: true }));
+    } else {
+      await task().catch(reportError);
+      await new Promise((wake) => setTimeout(wake, pauseMs()));
+    }
+  }
+}
+
+async function send(url, options) {
+  try {
+    const response = await fetch(url, options);
+    if (response.status === 401) location.reload(); // The session has ended: show the login.
+    const body = await response.json();
+    return response.ok ? { data: body } : { error: body.message };
+  } catch {
+    return { error: "This node does not answer." };
+  }
+}

@@ -1,0 +1,80 @@
+// The page "Data". It knows no protocol: each door describes its own pages through /data.
+
+import { pageLink } from "./api.js";
+import { h } from "./dom.js";
+import { capitalized } from "./format.js";
+import { rowsTable } from "./rows.js";
+import { errorBanner, facts, heading, onSubmit } from "./widgets.js";
+
+export function open(page) {
+  const path = page.parameters.getAll("path");
+  const [filter, cursor] = ["filter", "cursor"].map((name) => page.parameters.get(name));
+  const answer = page.load("/data", { path, filter, cursor });
+
+  return () => {
+    const { data } = answer;
+    if (!data)
+      return [
+        heading("Data", path.length > 0 && h("a", { href: pageLink("data") }, "All data")),
+        errorBanner(answer.error),
+      ];
+    if (!path.length)
+      return [
+        heading("Data", "Everything that the ring stores, by the protocol that wrote it."),
+        tiles(data),
+      ];
+    const link = (text, parameters) =>
+      h("a.button", { href: pageLink("data", { path, filter, ...parameters }) }, text);
+    return [
+      heading(
+        data.title,
+        breadcrumbs(data.crumbs),
+        data.query && h("a.button", { href: pageLink("query", data.query) }, "Open as a query"),
+      ),
+      h(
+        "section.card.tall",
+        data.facts.length > 0 && facts(data.facts),
+        data.filter && filterForm(page, data.filter, filter),
+        rowsTable(
+          data,
+          cursor && link("First page"),
+          data.cursor && link("Next page", { cursor: data.cursor }),
+        ),
+      ),
+    ];
+  };
+}
+
+function tiles({ rows }) {
+  const tile = ({ cells: [name, ...rest], path }) =>
+    h(
+      "li",
+      h(
+        "a.card",
+        { href: pageLink("data", { path }) },
+        h("b", name),
+        h("span.note", capitalized(rest.join(" · "))),
+      ),
+    );
+  return h("ul.tiles", rows.map(tile));
+}
+
+function breadcrumbs(crumbs) {
+  const links = crumbs
+    .slice(0, -1)
+    .map(({ label, path }) => [h("a", { href: pageLink("data", { path }) }, label), " / "]);
+  return h("span", { role: "navigation", "aria-label": "Breadcrumbs" }, links, crumbs.at(-1).label);
+}
+
+function filterForm(page, label, value) {
+  return h(
+    "form.fields",
+    { onsubmit: onSubmit((form) => page.go({ filter: form.get("filter") || null, cursor: null })) },
+    h(
+      "label.grows",
+      label,
+      h("input", { name: "filter", type: "search", value: value ?? "", spellcheck: "false" }),
+    ),
+    h("button", "Filter"),
+  );
+}

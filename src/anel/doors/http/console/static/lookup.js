@@ -1,0 +1,199 @@
+// The page "Ring" with a key: its replicas, the way to them, and what each of them holds.
+
+import { ChordRing } from "./chord.js";
+import { cluster, nodeById, ownNode } from "./cluster.js";
+import { h } from "./dom.js";
+import { capitalized, listed, microseconds, plural } from "./format.js";
+import { arrow } from "./geometry.js";
+import * as picture from "./ring-picture.js";
+import { card, choice, errorBanner, facts, nodeLabel, stateBadge, table } from "./widgets.js";
+
+const ROUTES = { direct: "Directly", chord: "By Chord's fingers" };
+
+export function lookupView(page, asked) {
+  const route = page.parameters.get("route") === "chord" ? "chord" : "direct";
+  const chord = new ChordRing();
+  const lookup = page.load("/lookup", asked);
+  const startId = page.parameters.get("start") ?? ownNode().id;
+  const from = chord.positions.find(({ id }) => id === startId)?.identifier;
+  // The trace fails where a node on the way is down, and the copies need the right to read.
+  const trace = page.load("/lookup", { ...asked, trace: 1, bits: chord.bits, from });
+  const copies = page.load("/why", asked);
+  let shownHop = 0;
+  const showHop = (index) => page.change(() => (shownHop = index));
+
+  return () => {
+    if (!lookup.data) {
+      const drawing = picture.ringPicture(picture.describeRing(), picture.band(), picture.nodeDiscs());
+      return { drawing, side: errorBanner(lookup.error) };
+    }
+    const token = BigInt(lookup.data.token);
+    const replicas = lookup.data.replicas.flatMap(({ id }) => cluster.nodes.filter((node) => node.id === id));
+    const isOrdered = copies.data?.is_serial ?? asked.table === "redis";
+    const leaderId = copies.data?.replicas.find((replica) => replica.is_leader)?.node;
+    const leader = isOrdered ? replicas.find((node) => node.id === leaderId) : undefined;
+    const way =
+      route === "chord"
+        ? chordWay(chord, chord.identifierOf(token), trace, shownHop, showHop)
+        : directWay(token, replicas, { isOrdered, leader }, trace.data?.route?.one_hop);
+    const owner = cluster.vnodes.find((vnode) => vnode.token >= token) ?? cluster.vnodes[0];
+    const layers = [
+      picture.band((vnode) => vnode === owner),
+      way.layers,
+      picture.keyPointer(picture.turnOfToken(token)),
+    ];
+    const labels = replicas.map((node) => [nodeLabel(node), node.state !== "up" && stateBadge(node)]);
+    const summary = facts([
+      ["Token", h("code", lookup.data.token)],
+      ["Replicas", h("span.labels", labels)],
+      ["Raft leader", leader && nodeLabel(leader)],
+    ]);
+    return {
+      drawing: picture.ringPicture(`The way of a lookup from ${ownNode().name}`, layers),
+      caption: way.caption,
+      side: card(
+        ["Lookup", choice("Route", ROUTES, route, (value) => page.go({ route: value }))],
+        summary,
+        route === "chord" && startChooser(page, startId),
+        way.steps,
+      ),
+      below: copiesCard(copies),
+    };
+  };
+}
+
+// A node that routes by Chord shows the way of its own requests, so there is no choice.
+function startChooser(page, startId) {
+  const options = cluster.nodes.map(({ id, name }) =>
+    h("option", { value: id, selected: id === startId }, name),
+  );
+  const onchange = (event) => page.go({ start: event.target.value });
+  return (
+    !cluster.status.chord && h("label", "Start at the first vnode of ", h("select", { onchange }, options))
+  );
+}
+
+function directWay(token, replicas, { isOrdered, leader }, oneHop) {
+  const self = ownNode();
+  const { radius, centres } = picture.nodeLayout();
+  // Only replicas know their leader. Other nodes try the first replica, which normally leads.
+  const relay = leader || (isOrdered && replicas.find((node) => node.state !== "dead")) || self;
+  const others = replicas.filter((node) => node.id !== relay.id);
+  const names = listed(others.map((node) => node.name));
+  const hop = (from, to, order) =>
+    arrow(centres.get(from.id), centres.get(to.id), radius + 4, {
+      class: to.state === "dead" && "lost",
+      "data-key": token,
+      "--order": order,
+    });
+  const isForwarded = relay.id !== self.id;
+  const steps = [
+    `${capitalized(self.name)} hashes the key, and finds its replicas in its own copy of the ring.`,
+    isForwarded &&
+      `It sends the request straight to ${relay.name}, ${leader ? "the leader" : "which normally leads"}.`,
+    leader && !isForwarded && "It is the leader itself, so the request needs no hop.",
+    others.length > 0 &&
+      (isOrdered ? `The leader replicates a write to ${names}.` : `It sends a write to ${names} at once.`),
+  ];
+  const involved = [self, relay, ...replicas].map((node) => node.id);
+  const caption = (node) =>
+    node.state !== "up" ? node.state : node.id === leader?.id ? "leader" : node.is_self && "asked";
+  return {
+    layers: [
+      picture.nodeDiscs({ isChosen: ({ id }) => involved.includes(id), caption }),
+      isForwarded && hop(self, relay, 0),
+      others.map((node) => hop(relay, node, isForwarded ? 1 : 0)),
+    ],
+    caption: "The pointer marks the key's token. The node of that range holds the first copy.",
+    steps: [
+      h(
+        "ol.steps",
+        steps.filter(Boolean).map((text) => h("li", text)),
+      ),
+      oneHop?.microseconds > 0 &&
+        h(
+          "p.note",
+          `One hop to ${nodeById(oneHop.node).name} and back just took ${microseconds(oneHop.microseconds)}.`,
+        ),
+    ],
+  };
+}
+
+function chordWay(chord, identifier, trace, shown, showHop) {
+  if (!trace.data) return { steps: errorBanner(trace.error) };
+  const visits = visitsOf(chord, identifier, trace.data);
+  const hopButton = (_, index) =>
+    h(
+      "button.plain",
+      { "aria-pressed": index === shown, onclick: () => showHop(index) },
+      index ? `Hop ${index}` : "Start",
+    );
+  const hopColumns = [
+    { title: "Step", cell: hopButton },
+    { title: "Node", cell: (visit) => nodeLabel(nodeById(visit.id)) },
+    { title: "Vnode", class: "number", cell: (visit) => visit.identifier },
+    { title: "By finger", class: "number optional", cell: (visit) => visit.finger || "–" },
+    { title: "Answer", class: "number", cell: (visit) => microseconds(visit.microseconds || null) },
+  ];
+  const fingerColumns = [
+    { title: "Finger", cell: ({ entry, last }) => (entry === last ? entry : `${entry}–${last}`) },
+    { title: "Start", class: "number", cell: (finger) => finger.start },
+    { title: "Successor", class: "number", cell: (finger) => finger.identifier },
+    { title: "Node", cell: (finger) => nodeLabel(nodeById(finger.id)) },
+  ];
+  const at = visits[shown].identifier;
+  const runs = Map.groupBy(chord.fingers(at), (finger) => finger.identifier);
+  const fingers = [...runs.values()].map((run) => ({ ...run[0], last: run.at(-1).entry }));
+  const isTaken = (finger) => finger.identifier === visits[shown + 1]?.identifier;
+  return {
+    layers: chord.drawRoute(visits, shown),
+    caption:
+      "Each hop takes the longest finger that does not pass the key. Thin lines are the chosen vnode's fingers.",
+    steps: [
+      h(
+        "p",
+        `The key's identifier is ${identifier} of ${chord.size}, and it is found in ${plural(visits.length - 1, "hop")}.`,
+      ),
+      table("Hops", hopColumns, visits, { rowClass: (visit) => visit === visits[shown] && "chosen" }),
+      h("h3", `Finger table of vnode ${at}`),
+      table("Fingers", fingerColumns, fingers, { rowClass: (finger) => isTaken(finger) && "chosen" }),
+    ],
+  };
+}
+
+// A node that routes by Chord reports the nodes that it asked, but not their vnodes.
+function visitsOf(chord, identifier, { route, hops }) {
+  if (route)
+    return route.fingers.map((visit) => ({ ...visit, id: visit.node, identifier: BigInt(visit.identifier) }));
+  return [{ node: ownNode().id }, ...hops].map((hop) => ({
+    ...hop,
+    ...chord.positionOf(hop.node, identifier),
+  }));
+}
+
+function copiesCard({ data, error }) {
+  if (!data) return error && card("Copies", h("p.note", capitalized(error)));
+  const tones = { current: "good", unreachable: "bad" };
+  const states = data.replicas.map(({ node, state }) =>
+    h("span", nodeLabel(nodeById(node)), " ", h("span.badge", { class: tones[state] ?? "warn" }, state)),
+  );
+  const versions = data.cells.flatMap((cell) => cell.versions.map((version) => ({ ...cell, ...version })));
+  const columns = [
+    { title: "Cell", class: "wraps", cell: ({ row, column }) => [row, column].filter(Boolean).join(" · ") },
+    { title: "Value", class: "value", cell: (version) => version.value },
+    { title: "Written", cell: (version) => version.written },
+    { title: "Held by", class: "wraps", cell: ({ nodes }) => listed(nodes.map((id) => nodeById(id).name)) },
+    {
+      title: "Outcome",
+      class: "wraps",
+      cell: (version) => (version.is_winner ? [h("b", "Wins. "), version.reason] : "Loses."),
+    },
+  ];
+  return card(
+    "Copies",
+    h("p", `${data.verdict} ${data.rule}`),
+    h("p.labels", states),
+    versions.length > 0 && table("Versions of each cell", columns, versions, { stacks: true }),
+    data.is_cut && h("p.note", "Only the first rows are shown."),
+  );
+}

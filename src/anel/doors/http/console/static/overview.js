@@ -1,0 +1,168 @@
+// The page "Overview": traffic and latency by protocol, the nodes, and what replicas lack.
+
+import { pageLink } from "./api.js";
+import { chart, legendEntry } from "./chart.js";
+import { cluster, nodeById, ownNode } from "./cluster.js";
+import { h } from "./dom.js";
+import { bytes, capitalized, clock, milliseconds, number, percent } from "./format.js";
+import { band, describeRing, links, nodeDiscs, ringPicture } from "./ring-picture.js";
+import {
+  card,
+  choice,
+  errorBanner,
+  facts,
+  heading,
+  levelsCard,
+  nodeLabel,
+  replicationCard,
+  stateBadge,
+  table,
+} from "./widgets.js";
+
+const WINDOWS = { minutes: "5 minutes", hours: "6 hours" };
+const PERCENTILES = ["p50", "p95", "p99"];
+const POINTS_MIN = 15;
+const STATS_PAUSE_MS = 2000;
+
+export function open(page) {
+  const period = page.parameters.get("window") === "hours" ? "hours" : "minutes";
+  const stats = page.poll("/stats", { window: period }, STATS_PAUSE_MS);
+  const traffic = trafficView(page, stats);
+  return () => [
+    heading(
+      "Overview",
+      `The whole ring, as ${ownNode().name} sees it.`,
+      choice("Period", WINDOWS, period, (value) => page.go({ window: value })),
+    ),
+    movementCard(),
+    h("div.columns", ringCard(), traffic()),
+    nodesCard(stats.data),
+    h("div.columns", replicationCard(), levelsCard()),
+  ];
+}
+
+function ringCard() {
+  const up = cluster.nodes.filter((node) => node.state === "up");
+  const diskBytes = cluster.nodes.reduce((sum, node) => sum + Math.max(0, node.disk_bytes), 0);
+  return card(
+    ["Ring", h("a", { href: pageLink("ring") }, "Look up a key")],
+    ringPicture(describeRing(), band(), links(), nodeDiscs()),
+    facts([
+      ["Nodes up", `${up.length} of ${cluster.nodes.length}`],
+      ["On disk", bytes(diskBytes)],
+      ["Writes to repair", number(cluster.status.debt.writes)],
+    ]),
+  );
+}
+
+function trafficView(page, stats) {
+  let cursor = null;
+  let chosenDoor = null;
+  const moveCursor = (index) => index !== cursor && page.change(() => (cursor = index));
+  const chooseDoor = (door) => page.change(() => (chosenDoor = door));
+
+  return () => {
+    if (!stats.data) return card("Traffic", errorBanner(stats.error));
+    const { time, protocols } = sinceFirstRequest(stats.data);
+    const total = (protocol, field = "rate") => protocol[field].reduce((sum, rate) => sum + rate, 0);
+    const busiest = protocols.reduce((best, protocol) => (total(protocol) > total(best) ? protocol : best));
+    const chosen = protocols.find((protocol) => protocol.door === chosenDoor) ?? busiest;
+    const plot = (title, unit, lines) => chart({ title, unit, lines, time, cursor, moveCursor });
+    const byProtocol = (field) =>
+      protocols
+        .filter((protocol) => total(protocol, field) > 0)
+        .map((protocol) => ({ ...protocol, values: protocol[field] }));
+    const latencies = PERCENTILES.map((name) => ({
+      label: name,
+      class: [chosen.class[0], name],
+      values: chosen[`${name}_ms`],
+    }));
+
+    const at = cursor ?? time.points - 1;
+    const toggle = (protocol) =>
+      h(
+        "button.plain",
+        { "aria-pressed": protocol === chosen, onclick: () => chooseDoor(protocol.door) },
+        legendEntry(protocol),
+      );
+    const columns = [
+      { title: "Protocol", cell: toggle },
+      { title: "Ops/s", class: "number", cell: (protocol) => number(protocol.rate[at]) },
+      ...PERCENTILES.map((name) => ({
+        title: name,
+        class: "number",
+        cell: (protocol) => milliseconds(protocol[`${name}_ms`][at]),
+      })),
+      { title: "Err/s", class: "number", cell: (protocol) => number(protocol.error_rate[at]) },
+    ];
+    const moment = `at ${clock(time.start_ms + at * time.step_ms)}`;
+    return card(
+      ["Traffic", h("span.note", total(busiest) ? moment : "No client has sent a request in this period.")],
+      h(
+        "div.charts",
+        plot("Operations", "per second", byProtocol("rate")),
+        plot(`${chosen.label} latency`, "ms", latencies),
+        plot("Errors", "per second", byProtocol("error_rate")),
+        table("Traffic by protocol", columns, protocols, {
+          rowClass: (protocol) => protocol === chosen && "chosen",
+        }),
+      ),
+    );
+  };
+}
+
+// Leaves out the time before the first request, so that a young ring's charts are not empty.
+function sinceFirstRequest({ start_ms: startMs, step_ms: stepMs, protocols }) {
+  const points = protocols[0].rate.length;
+  const firsts = protocols.map(({ rate }) => rate.findIndex(Boolean)).filter((index) => index >= 0);
+  const skipped = Math.min(points - POINTS_MIN, ...firsts);
+  const cut = ([field, value]) => [field, Array.isArray(value) ? value.slice(skipped) : value];
+  return {
+    time: { start_ms: startMs + skipped * stepMs, step_ms: stepMs, points: points - skipped },
+    protocols: protocols.map((protocol, place) => ({
+      ...Object.fromEntries(Object.entries(protocol).map(cut)),
+      class: [`c${place}`, `dash${place % 4}`],
+    })),
+  };
+}
+
+function nodesCard({ protocols = [], memory_bytes: memory = {} } = {}) {
+  const label = (door) => protocols.find((protocol) => protocol.door === door)?.label ?? door;
+  const ports = (node) =>
+    Object.entries(node.doors).map(([door, address]) => `${label(door)}\u00a0${address.split(":").at(-1)}`);
+  const name = (node) => [
+    nodeLabel(node),
+    node.is_self && h("span.note", " (this one)"),
+    node.damage && h("p.bad", node.damage),
+  ];
+  const columns = [
+    { title: "Node", class: "wraps", cell: name },
+    { title: "State", cell: stateBadge },
+    { title: "Address", class: "address", cell: (node) => node.address },
+    { title: "Client ports", class: "wraps address", cell: (node) => ports(node).join(", ") },
+    { title: "Share", class: "number", cell: (node) => percent(node.share) },
+    { title: "Rows", class: "number", cell: (node) => number(node.rows) },
+    { title: "Disk", class: "number", cell: (node) => bytes(node.disk_bytes) },
+    { title: "Memory", class: "number", cell: (node) => bytes(memory[node.id]) },
+    { title: "Hints", class: "number", cell: (node) => number(node.hints) },
+    { title: "In sync", cell: (node) => (node.state === "dead" ? "–" : node.in_sync ? "yes" : "not yet") },
+  ];
+  const troubledFirst = cluster.nodes.toSorted((one, other) => (one.state === "up") - (other.state === "up"));
+  return card("Nodes", table("Nodes", columns, troubledFirst, { stacks: true }));
+}
+
+function movementCard() {
+  const { change } = cluster.status;
+  if (!change) return h("div", { hidden: true }); // Keeps the place, so the cards below stay.
+  const parts = change.nodes.map((part) =>
+    h(
+      "label.movement",
+      nodeLabel(nodeById(part.node)),
+      h("progress", { max: 100, value: part.percent }),
+      `${part.percent} %`,
+      part.waiting_for && h("span.note", `waits for ${part.waiting_for}`),
+    ),
+  );
+  const waiting = change.waiting_for && `; it waits for ${change.waiting_for}`;
+  return card("Range movement", h("p", `${capitalized(change.what)}${waiting}.`), parts);
+}

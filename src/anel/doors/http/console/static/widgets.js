@@ -1,0 +1,117 @@
+// The small parts that several pages share.
+
+import { cluster } from "./cluster.js";
+import { h } from "./dom.js";
+import { capitalized, percent, plural } from "./format.js";
+
+export function heading(title, subtitle, ...controls) {
+  return h("header.heading", h("div", h("h1", title), h("p", subtitle)), controls);
+}
+
+/** Returns a titled box. `title` is text, or a list of the text and the controls beside it. */
+export function card(title, ...content) {
+  const [text, ...controls] = [title].flat();
+  return h("section.card", h("header", h("h2", text), controls), content);
+}
+
+export function errorBanner(message) {
+  return message && h("p.banner.bad", { role: "alert" }, withCode(capitalized(message)));
+}
+
+export function empty(...content) {
+  return h("p.empty", content);
+}
+
+/** Returns a message of the node with its `commands` set as code. */
+export function withCode(text) {
+  return text.split("`").map((part, index) => (index % 2 ? h("code", part) : part));
+}
+
+/** Returns a row of buttons of which one is pressed. `options` maps values to labels. */
+export function choice(label, options, chosen, choose) {
+  const buttons = Object.entries(options).map(([value, text]) =>
+    h("button", { type: "button", "aria-pressed": value === chosen, onclick: () => choose(value) }, text),
+  );
+  return h("div.choice", { role: "group", "aria-label": label }, buttons);
+}
+
+/** Returns a form's `onsubmit`, which passes the fields to `submit` and stays on the page. */
+export function onSubmit(submit) {
+  return (event) => {
+    event.preventDefault();
+    submit(new FormData(event.currentTarget));
+  };
+}
+
+/** Returns a list of [name, value] pairs, without those that have no value. */
+export function facts(pairs) {
+  const known = pairs.filter(([, value]) => value);
+  return h(
+    "dl.facts",
+    known.map(([name, value]) => h("div", h("dt", name), h("dd", value))),
+  );
+}
+
+/**
+ * Returns a table. A column has a `title`, a `cell` function from row to content, and perhaps a
+ * `class`. With `stacks`, each row becomes a block on a narrow screen; otherwise it scrolls.
+ */
+export function table(label, columns, rows, { stacks = false, rowClass = () => "" } = {}) {
+  const head = columns.map((column) => h("th", { scope: "col", class: column.class }, column.title));
+  const cells = (row, index) =>
+    columns.map((column) =>
+      h("td", { class: column.class, "data-title": column.title }, column.cell(row, index)),
+    );
+  const body = rows.map((row, index) => h("tr", { class: rowClass(row) }, cells(row, index)));
+  return h(
+    "div.scroll",
+    { role: "region", "aria-label": label, tabindex: 0 },
+    h("table", { class: stacks && "stacks" }, h("thead", h("tr", head)), h("tbody", body)),
+  );
+}
+
+export function nodeLabel(node) {
+  return h("span.node", { class: node.colour }, node.name);
+}
+
+export function stateBadge({ state, sign, tone }) {
+  return h("span.badge", { class: tone }, h("span", { "aria-hidden": true }, sign), state);
+}
+
+/** Returns what replicas lack, and what the operator should do about it. */
+export function replicationCard() {
+  const { behind, problems, next_step: nextStep, debt } = cluster.status;
+  const lines = [...problems, ...behind];
+  if (debt.writes) lines.unshift(`this node knows of ${plural(debt.writes, "write")} that a replica lacks`);
+  const items = lines.map((line) => h("li", withCode(`${capitalized(line)}.`)));
+  return card(
+    "Replication",
+    lines.length
+      ? h("ul.lines.bounded", { tabindex: 0, "aria-label": "What replicas lack" }, items)
+      : h("p.good", "✓ All writes are fully replicated."),
+    nextStep && h("p.note", "Next: ", withCode(nextStep)),
+  );
+}
+
+/** Returns the consistency levels that work now. Keyspaces that fare alike share a row. */
+export function levelsCard() {
+  const { keyspaces } = cluster.status;
+  const groups = Map.groupBy(keyspaces, (each) => JSON.stringify([each.replication, each.levels]));
+  const columns = [
+    { title: "Keyspaces", class: "wraps", cell: (group) => group.map((each) => each.name).join(", ") },
+    { title: "Copies", cell: ([keyspace]) => keyspace.replication },
+    ...Object.keys(keyspaces[0]?.levels ?? {}).map((level) => ({
+      title: level,
+      cell: ([keyspace]) => availability(keyspace.levels[level]),
+    })),
+  ];
+  return card(
+    "Consistency levels",
+    table("Levels by keyspace", columns, [...groups.values()], { stacks: true }),
+  );
+}
+
+function availability(part) {
+  if (part >= 1) return h("span.good", "✓ works");
+  return part > 0 ? h("span.warn", `${percent(part)} of keys`) : h("span.bad", "✕ fails");
+}

@@ -1,0 +1,78 @@
+"""Passes the console's fault orders to the `anel up --faults` that runs this node.
+
+Only `anel up` can kill, pause and start its nodes. It takes orders on its control socket
+(`anel.cli.local.control`) and records the faults of every node in the ring's `ring.json`.
+"""
+
+import asyncio
+from pathlib import Path
+
+import msgspec
+
+from anel.doors.http.backend import Answer, FaultOrder, FaultReport
+from anel.errors import InvalidRequest, NotReady, NotSupported, RequestFailed, RequestRefused
+
+_ANSWER_S_MAX = 50  # Below the minute after which the HTTP port closes a silent connection.
+_OFF = "this ring takes no faults; start a test ring with `anel up --faults`"
+
+
+class _Supervisor(msgspec.Struct):
+    control: str
+    faults: list[FaultReport]
+
+
+class _RingFile(msgspec.Struct):
+    up: _Supervisor
+
+
+class _Outcome(msgspec.Struct):
+    ok: bool
+    text: str
+
+
+class FaultRelay:
+    """Reads and changes the faults of a local ring.
+
+    Args:
+        folder: This node's folder inside the ring's; empty if the node takes no faults.
+    """
+
+    def __init__(self, folder: str) -> None:
+        self._folder = folder
+        self._tasks: set[asyncio.Task[None]] = set()  # The loop holds tasks only weakly.
+
+    def report(self) -> list[FaultReport]:
+        return self._supervisor().faults
+
+    def inject(self, order: FaultOrder, done: Answer) -> None:
+        control = self._supervisor().control
+
+        async def relay() -> None:
+            done(await _send(control, order))
+
+        task = asyncio.get_running_loop().create_task(relay())
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    def _supervisor(self) -> _Supervisor:
+        if not self._folder:
+            raise NotSupported(_OFF)
+        try:
+            text = Path(self._folder).with_name("ring.json").read_bytes()
+            return msgspec.json.decode(text, type=_RingFile).up
+        except (OSError, msgspec.MsgspecError) as error:
+            raise NotSupported(_OFF) from error
+
+
+async def _send(control: str, order: FaultOrder) -> RequestRefused | RequestFailed | None:
+    try:
+        async with asyncio.timeout(_ANSWER_S_MAX):
+            reader, writer = await asyncio.open_unix_connection(control)
+            try:
+                writer.write(msgspec.json.encode(order) + b"\n")
+                outcome = msgspec.json.decode(await reader.readline(), type=_Outcome)
+            finally:
+                writer.close()
+    except (OSError, msgspec.MsgspecError):
+        return NotReady("`anel up` did not answer; see `anel status`")
+    return None if outcome.ok else InvalidRequest(outcome.text)

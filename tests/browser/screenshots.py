@@ -1,0 +1,153 @@
+"""Take the screenshots of the console.
+
+python -m tests.browser.screenshots             the pictures of the README and the manual
+python -m tests.browser.screenshots --all DIR   every page at both widths and in both themes
+
+Name `traffic`, `data`, `chapter`, `faults` or `large` to take only those.
+"""
+
+import argparse
+import io
+import shutil
+import tempfile
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from PIL import Image
+from playwright.sync_api import Page, sync_playwright
+
+from tests.browser.conftest import ARGS, PATIENCE_MS, ROOT
+from tests.browser.sample_ring import LargeRing, SampleRing, sample_ring
+
+PUBLISHED = {"overview": "light", "faults": "dark", "request": "light", "large-chord": "light"}
+WIDTHS = (1280, 400)
+HEIGHT = 760
+SETTLE_MS = 300
+TRAFFIC_S = 30
+
+
+def visit(page: Page, ring: SampleRing, **addresses: str) -> Iterator[str]:
+    for name, address in addresses.items():
+        page.goto(f"{ring.url}#/{address}")
+        page.locator("main[aria-busy=false]").wait_for()
+        page.wait_for_timeout(SETTLE_MS)
+        yield name.replace("_", "-")
+
+
+def traffic(page: Page, ring: SampleRing) -> Iterator[str]:
+    with ring.traffic():
+        charts_are_full = time.monotonic() + TRAFFIC_S
+        page.goto(f"{ring.url}#/requests")
+        row = page.get_by_role("row").filter(has_text="visits:0").first
+        row.wait_for()
+        page.get_by_role("button", name="Pause").click()
+        yield "requests"
+        row.get_by_role("link").click()
+        page.get_by_role("heading", name="Messages").wait_for()
+        yield "request"
+        page.goto(f"{ring.url}#/overview")
+        page.wait_for_timeout(1000 * max(1, charts_are_full - time.monotonic()))
+        yield "overview"
+
+
+def data(page: Page, ring: SampleRing) -> Iterator[str]:
+    yield from visit(
+        page,
+        ring,
+        ring_page="ring",
+        lookup="ring?key=greeting",
+        chord="ring?key=greeting&route=chord",
+        data="data",
+        keys="data?path=redis&path=db0",
+        table="data?path=cql&path=shop.people",
+    )
+    page.goto(f"{ring.url}#/query?language=cql&text=SELECT * FROM shop.people")
+    page.get_by_role("button", name="Run").click()
+    page.get_by_role("heading", name="Result").wait_for()
+    yield "query"
+
+
+def chapter(page: Page, ring: SampleRing) -> Iterator[str]:
+    yield from visit(
+        page,
+        ring,
+        stale_read="chapter?step=3",
+        conflict="chapter?step=7",
+        join="chapter?story=join&step=4",
+        torus="chapter?story=torus&step=4",
+    )
+
+
+def faults(page: Page, ring: SampleRing) -> Iterator[str]:
+    page.goto(f"{ring.url}#/faults")
+    page.get_by_role("button", name="Start writing").click()
+    page.wait_for_timeout(6_000)
+    page.get_by_role("button", name="Kill node 1").click()
+    page.wait_for_timeout(6_000)
+    page.get_by_role("button", name="Slow node 2").click()
+    page.wait_for_timeout(6_000)
+    yield "faults"
+    yield from visit(page, ring, overview_down="overview", lookup_down="ring?key=visits:0")
+
+
+def large(page: Page, ring: SampleRing) -> Iterator[str]:
+    LargeRing().stand_in(page)
+    page.goto("about:blank")
+    yield from visit(
+        page,
+        ring,
+        large_overview="overview",
+        large_ring="ring",
+        large_lookup="ring?key=user:7",
+        large_chord="ring?key=user:17&route=chord",
+    )
+
+
+# Each brings the page into one state after the other, and yields the name of the state.
+SCENES = {scene.__name__: scene for scene in (traffic, data, chapter, faults, large)}
+
+
+def publish(page: Page, name: str) -> None:
+    """Save the top of the page among the manual's pictures, in few colours to keep it small."""
+    page.emulate_media(color_scheme=PUBLISHED[name])
+    picture = Image.open(io.BytesIO(page.screenshot(animations="disabled"))).convert("RGB")
+    small = picture.quantize(256, Image.Quantize.FASTOCTREE, dither=Image.Dither.NONE)
+    small.save(ROOT / "docs" / "console" / f"{name}.png", optimize=True)
+
+
+def save_all(page: Page, folder: Path, name: str) -> None:
+    folder.mkdir(exist_ok=True)
+    for width in reversed(WIDTHS):
+        page.set_viewport_size({"width": width, "height": HEIGHT})
+        for theme in ("dark", "light"):
+            page.emulate_media(color_scheme=theme)
+            path = folder / f"{name}-{width}-{theme}.png"
+            page.screenshot(path=path, full_page=True, animations="disabled")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--all", type=Path, metavar="DIR")
+    parser.add_argument("scenes", nargs="*", default=list(SCENES))
+    options = parser.parse_args()
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        sample_ring(Path(folder)) as ring,
+        sync_playwright() as playwright,
+        playwright.chromium.launch(
+            executable_path=shutil.which("chromium"), args=ARGS
+        ) as browser,
+    ):
+        page = browser.new_page(viewport={"width": WIDTHS[0], "height": HEIGHT})
+        page.set_default_timeout(PATIENCE_MS)
+        for scene in options.scenes:
+            for name in SCENES[scene](page, ring):
+                if options.all:
+                    save_all(page, options.all, name)
+                elif name in PUBLISHED:
+                    publish(page, name)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,337 @@
+"""The console on a live ring of three, as a person uses it. All tests share that ring."""
+
+import csv
+import json
+import re
+import time
+from collections.abc import Iterator
+from itertools import pairwise
+from pathlib import Path
+from urllib.error import HTTPError
+
+import pytest
+from playwright.sync_api import ConsoleMessage, Locator, Page, expect
+
+from tests.browser.audit import audit, findings
+from tests.browser.conftest import PATIENCE_MS
+from tests.browser.sample_ring import (
+    HOSTILE_KEY,
+    HOSTILE_VALUE,
+    ORDERS,
+    LargeRing,
+    SampleRing,
+    sample_ring,
+)
+from tests.process.waiting import wait_until
+
+
+@pytest.fixture(scope="module")
+def ring(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SampleRing]:
+    with sample_ring(tmp_path_factory.mktemp("console")) as ring:
+        yield ring
+
+
+@pytest.fixture
+def errors(page: Page) -> Iterator[list[str]]:
+    """What the browser complains of. A test that provokes a complaint takes it out."""
+    logged: list[str] = []
+
+    def listen(message: ConsoleMessage) -> None:
+        if message.type in ("error", "warning"):
+            logged.append(f"{message.text} at {message.location['url']}")
+
+    page.on("console", listen)
+    page.on("dialog", lambda dialog: logged.append(f"a script ran: {dialog.message}"))
+    yield logged
+    assert not logged
+
+
+@pytest.fixture
+def console(page: Page, ring: SampleRing, errors: list[str]) -> Page:
+    expect.set_options(timeout=PATIENCE_MS)
+    page.goto(ring.url)
+    return page
+
+
+def follow(page: Page, *links: str) -> None:
+    for name in links:
+        page.get_by_role("link", name=name, exact=True).first.click()
+        expect(page.get_by_role("main")).to_have_attribute("aria-busy", "false")
+
+
+def press(page: Page, name: str) -> None:
+    page.get_by_role("button", name=name, exact=True).click()
+
+
+def rows(page: Page, table: str) -> Locator:
+    return page.get_by_role("region", name=table, exact=True).locator("tbody tr")
+
+
+def look_up(page: Page, key: str) -> None:
+    follow(page, "Ring")
+    page.get_by_role("textbox", name="Key").fill(key)
+    page.keyboard.press("Enter")
+
+
+def test_the_audit_finds_planted_defects(page: Page) -> None:
+    page.set_content('<p style="width: 2000px; color: #eee">pale</p><input>')
+    found = " ".join(findings(page))
+    assert all(word in found for word in ("color-contrast", "label", "wider than"))
+
+
+def test_the_overview_shows_the_traffic_of_each_protocol(
+    console: Page, ring: SampleRing
+) -> None:
+    with ring.traffic():
+        for protocol in ("Redis", "CQL", "AWS"):
+            row = rows(console, "Traffic by protocol").filter(has_text=protocol)
+            expect(row).to_contain_text(re.compile(r"\d\s(µs|ms|s)"))
+    press(console, "CQL")
+    expect(console.get_by_role("img", name=re.compile("^CQL latency: at most"))).to_be_visible()
+    expect(rows(console, "Nodes")).to_contain_text(["MiB"] * 3)
+    audit(console)
+    press(console, "6 hours")
+    expect(rows(console, "Traffic by protocol").first).to_be_visible()
+
+
+def test_a_lookup_is_drawn_directly_and_along_the_fingers(
+    console: Page, ring: SampleRing
+) -> None:
+    look_up(console, "greeting")
+    expect(
+        console.get_by_text(json.loads(ring.http("GET", "lookup?key=greeting"))["token"])
+    ).to_be_visible()
+    expect(console.get_by_text("Raft leader")).to_be_visible()
+    expect(console.get_by_role("textbox", name="Key")).to_be_focused()
+    expect(console.locator(".ring .arrow").nth(1)).to_be_attached()
+    expect(rows(console, "Versions of each cell").filter(has_text="good day")).to_be_visible()
+    audit(console)
+
+    press(console, "By Chord's fingers")
+    expect(rows(console, "Hops").nth(1)).to_be_visible()
+    hops = [row.locator("td").all_inner_texts() for row in rows(console, "Hops").all()]
+    expect(console.locator(".ring .arrow")).to_have_count(len(hops) - 1)
+    # The nodes chose each hop, and the page's own finger tables must agree with them.
+    for (step, *_), (_, node, vnode, *_) in pairwise(hops):
+        press(console, step)
+        taken = console.get_by_role("region", name="Fingers").locator("tr.chosen td")
+        expect(taken).to_contain_text([vnode, node])
+    audit(console)
+
+
+def test_a_traced_request_is_drawn_as_a_sequence_diagram(
+    console: Page, ring: SampleRing
+) -> None:
+    follow(console, "Requests")
+    row = rows(console, "Requests").filter(has_text=HOSTILE_KEY).first
+
+    def is_sampled() -> bool:
+        ring.redis.set(HOSTILE_KEY, HOSTILE_VALUE)
+        console.wait_for_timeout(200)
+        return row.is_visible()
+
+    wait_until(is_sampled)
+    press(console, "Pause")
+    audit(console)
+    row.get_by_role("link", name="SET").click()
+    diagram = console.get_by_role("region", name="Sequence diagram")
+    expect(diagram.get_by_role("listitem")).to_contain_text(
+        ["client to node 0: SET", "AppendEntries", "node 0 to client"]
+    )
+    expect(console.get_by_text(HOSTILE_KEY)).to_be_visible()
+    audit(console)
+
+
+def test_every_kind_of_data_is_browsed_and_stays_text(console: Page) -> None:
+    ways = (
+        (("Redis keys", "db0", HOSTILE_KEY), HOSTILE_VALUE),
+        (("Redis keys", "db0", "user:1"), HOSTILE_KEY),
+        (("Redis keys", "db0", "jobs"), "send mail"),
+        (("Redis keys", "db0", "tags"), "raft"),
+        (("Redis keys", "db0", "scores"), "bia"),
+        (("Redis keys", "db0", "events"), "login"),
+        (("CQL tables", "shop.people"), HOSTILE_KEY),
+        (("DynamoDB tables", "carts"), HOSTILE_KEY),
+        (("SQS queues", "invoices"), HOSTILE_VALUE),
+        (("SNS topics",), "news"),
+        (("Kafka topics", "clicks", "partition 0"), HOSTILE_KEY),
+        (("Buckets", "wishes/ana"), "<script>"),
+        (("Files",), "docs/readme.txt"),
+    )
+    follow(console, "Data")
+    expect(console.locator(".tiles b")).not_to_have_count(0)
+    assert set(console.locator(".tiles b").all_inner_texts()) >= {way[0] for way, _ in ways}
+    audit(console)
+    for (view, *links), text in ways:
+        follow(console, "Data")
+        console.locator(".tiles a", has_text=view).click()
+        follow(console, *links)
+        expect(console.get_by_role("heading", level=1)).to_contain_text((view, *links)[-1])
+        expect(console.get_by_role("cell", name=text)).to_be_visible()
+        expect(console.locator("main :is(img, script)")).to_have_count(0)
+    audit(console)
+
+
+def test_keys_are_filtered_and_a_large_table_is_paged(console: Page, ring: SampleRing) -> None:
+    console.goto(f"{ring.url}#/data?path=redis&path=db0")
+    console.get_by_role("searchbox").fill("type:zset")
+    press(console, "Filter")
+    expect(console.locator("tbody td:first-child")).to_have_text(["scores"])
+
+    console.goto(f"{ring.url}#/data?path=cql&path=shop.orders")
+    ids = console.locator("tbody td:nth-child(2)")
+    expect(ids.first).to_have_text("0")
+    page_size = ids.count()
+    assert page_size < ORDERS
+    follow(console, "Next page")
+    expect(ids.first).to_have_text(str(page_size))
+    follow(console, "Open as a query")
+    press(console, "Run")
+    press(console, "Next page")
+    expect(ids.first).to_have_text(str(page_size))
+
+
+def run_query(page: Page, language: str, statement: str) -> None:
+    follow(page, "Query")
+    press(page, language)
+    expect(page.get_by_role("button", name=language, pressed=True)).to_be_visible()
+    page.get_by_label("Statement").clear()
+    page.keyboard.type(statement)
+    page.keyboard.press("Control+Enter")
+
+
+def test_queries_read_but_do_not_write(
+    console: Page, ring: SampleRing, errors: list[str]
+) -> None:
+    for language, statement, cell in (
+        ("Redis", "GET greeting", "good day"),
+        ("PartiQL", "SELECT * FROM carts", "a book"),
+        ("CQL", "SELECT * FROM shop.people", "Porto"),
+    ):
+        run_query(console, language, statement)
+        expect(console.get_by_role("cell", name=cell)).to_be_visible()
+    audit(console)
+    run_query(console, "Redis", "DEL greeting")
+    expect(console.get_by_role("main").get_by_role("alert")).to_contain_text("allow_writes")
+    assert ring.redis.exists("greeting")
+    assert "403" in errors.pop()
+
+
+def test_exports_keep_formulas_from_running(console: Page) -> None:
+    def export(kind: str) -> str:
+        with console.expect_download() as download:
+            press(console, f"Export {kind}")
+        return Path(download.value.path()).read_text()
+
+    run_query(console, "CQL", "SELECT name, born, city FROM shop.people")
+    assert [HOSTILE_KEY, "-44", f"'{HOSTILE_VALUE}"] in csv.reader(export("CSV").splitlines())
+    assert [HOSTILE_KEY, "-44", HOSTILE_VALUE] in json.loads(export("JSON"))["rows"]
+
+
+def test_characters_that_hide_text_are_spelled_out(console: Page, ring: SampleRing) -> None:
+    ring.redis.set(f"{HOSTILE_KEY}2", "a\u202eb\x1b")
+    look_up(console, f"{HOSTILE_KEY}2")
+    expect(rows(console, "Versions of each cell").filter(has_text="u202e")).to_be_visible()
+    expect(console.get_by_role("textbox", name="Key")).to_have_value(f"{HOSTILE_KEY}2")
+    assert not re.search("[\u202e\x1b]", console.get_by_role("main").inner_text())
+
+
+@pytest.mark.parametrize(
+    ("story", "last_words"),
+    [
+        ("Stale read and conflict", "By vectors: key 25 is C and D; nothing is lost"),
+        ("Anti-entropy", "B, says node 28"),
+        ("With quorums", "All copies of every key are equal"),
+        ("A Chord join", "Stabilise"),
+        ("From random to torus", "100.0 % of the links are right"),
+        ("A torus that stalls", "no node finds a nearer neighbour"),
+    ],
+)
+def test_the_chapter_is_stepped_through(console: Page, story: str, last_words: str) -> None:
+    follow(console, "Chapter")
+    press(console, story)
+    expect(console.get_by_role("button", name=story, pressed=True)).to_be_visible()
+    stepper = console.locator(".stepper")
+    steps = int(stepper.get_by_text("Step 1 of").inner_text().split()[-1])
+    stepper.get_by_role("button", name="Next").focus()
+    for step in range(2, steps + 1):
+        console.keyboard.press("Enter")
+        expect(stepper).to_contain_text(f"Step {step} of")
+        if step == 4 and story in (
+            "Stale read and conflict",
+            "A Chord join",
+            "A torus that stalls",
+        ):
+            audit(console)
+    expect(stepper).to_contain_text(last_words)
+    expect(console.locator("td mark")).to_have_count(0)  # No stale finger is left.
+    console.keyboard.press("ArrowLeft")
+    expect(stepper).to_contain_text(f"Step {steps - 1} of")
+
+
+def test_a_ring_of_64_nodes_stays_readable(console: Page) -> None:
+    LargeRing().stand_in(console)
+    console.reload()
+    expect(console.locator("#health")).to_contain_text("62 of 64 up")
+    expect(rows(console, "Nodes").first).to_contain_text(re.compile("node 12.*dead"))
+    audit(console, with_axe=False)
+    follow(console, "Ring")
+    press(console, "node 7")
+    expect(console.locator(".arc.chosen")).to_have_count(16)
+    look_up(console, "user:17")
+    press(console, "By Chord's fingers")
+    expect(rows(console, "Hops").nth(3)).to_be_visible()
+    audit(console, with_axe=False)
+
+
+def test_a_killed_node_is_shown_suspect_dead_and_back(console: Page) -> None:
+    follow(console, "Faults")
+    events = console.get_by_role("list", name="Events")
+    expect(console.get_by_role("button", name="Kill node 0")).to_be_disabled()
+    # A node is suspect for one second, which a browser on a stalled machine can miss.
+    for _ in range(3):
+        expect(console.locator("#health")).to_contain_text("3 of 3 up")
+        press(console, "Kill node 1")
+        expect(console.get_by_role("img", name=re.compile("node 1 is dead"))).to_be_visible()
+        if "Node 1 is suspect" in events.inner_text():
+            break
+        press(console, "Heal node 1")
+    press(console, "Start writing")
+    expect(console.get_by_text(re.compile("on node 0 for node 1"))).to_be_visible()
+    press(console, "Stop writing")
+    audit(console)
+    press(console, "Heal node 1")
+    expect(events.get_by_role("listitem")).to_contain_text(
+        [
+            "Every replica has caught up",
+            "Node 1 is up again",
+            "Node 1 is dead",
+            "Node 1 is suspect",
+        ]
+    )
+
+
+@pytest.mark.parametrize("fault", ["Pause", "Cut"])
+def test_a_silent_node_counts_as_dead_until_it_is_healed(console: Page, fault: str) -> None:
+    follow(console, "Faults")
+    press(console, f"{fault} node 2")
+    expect(console.locator(".links .cut")).to_have_count(2)
+    expect(rows(console, "Faults by node").nth(2)).to_contain_text("dead")
+    press(console, "Heal node 2")
+    expect(console.locator("#health")).to_contain_text("3 of 3 up")
+    expect(console.locator(".links .cut")).to_have_count(0)
+
+
+def test_a_slow_node_answers_late(console: Page, ring: SampleRing) -> None:
+    follow(console, "Faults")
+    press(console, "Slow node 0")
+    expect(console.locator(".links .slow")).to_have_count(2)
+    started = time.monotonic()
+    ring.redis.set("late", 1)
+    assert time.monotonic() - started >= 0.09  # Load can only make it longer.
+    press(console, "Heal node 0")
+    expect(console.locator(".links .slow")).to_have_count(0)
+    with pytest.raises(HTTPError) as refusal:
+        ring.http("POST", "faults", {"do": "kill", "node": 9})
+    with refusal.value as answer:
+        assert b"there is no node 9" in answer.read()
