@@ -9,6 +9,7 @@ from anel.env import NodeId
 from anel.errors import AnelError
 from anel.node.node import Node
 from anel.raft.groups import Groups
+from anel.raft.local_reads import LocalReads
 from anel.raft.member import Member
 from anel.simulation.checkers import linearizability
 from anel.simulation.checkers.sequential import Action, Add, Get
@@ -22,6 +23,11 @@ from anel.simulation.workloads.conditional_clients import (
 from anel.simulation.world import SimEnv, World
 
 WAIT_MS = 5_000
+
+
+def read_at_leaders_only(monkeypatch) -> None:
+    """Send every read to the leader's queue, as happens to those that a replica cannot serve."""
+    monkeypatch.setattr(LocalReads, "run", lambda *_: False)
 
 
 class Least(Random):

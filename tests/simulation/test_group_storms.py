@@ -6,9 +6,10 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from anel.env import NodeId
+from anel.raft import local_reads
 from anel.raft.election import Election
 from anel.raft.evaluation import AppliedRows
-from anel.raft.messages import VOTE
+from anel.raft.messages import VOTE, ReadPoint
 from anel.raft.write_batch import WriteBatch
 from anel.simulation.script import Fault, with_changes
 from anel.simulation.storms.conditional_script import draw_conditional_script
@@ -139,3 +140,14 @@ def test_a_read_confirmed_by_a_heartbeat_of_an_old_term_is_caught(
     assert caught is not None, "200 seeds did not notice"
     monkeypatch.undo()
     assert complaints(caught) == []
+
+
+def test_a_replica_that_reads_without_asking_its_leader_is_caught(monkeypatch) -> None:
+    def ask(reads, member, requests):
+        host = reads._host
+        point = ReadPoint(1, 1 << 62, host.env.wall_us() // 1000, False, host.schema_digest())
+        reads._asked[member] = local_reads._Batch(requests, None, 0, 0, 0, True, point)
+        host.batch.wake()
+
+    monkeypatch.setattr(local_reads.LocalReads, "_ask", ask)
+    assert any(complaints(seed) for seed in range(20))

@@ -15,6 +15,10 @@ from anel.ring.token_range import Sides
 class SchemaPort(Protocol):
     """The node's current schema."""
 
+    @property
+    def digest(self) -> str:
+        """Equal on two nodes exactly when their schemas are, truncations included."""
+
     def keyspace(self, name: str) -> Keyspace | None:
         """Return the keyspace with this name, or None if there is none."""
 

@@ -58,6 +58,8 @@ class MessageType(IntEnum):
     PAXOS_GUARD = 0x67
     PAXOS_STATES = 0x68
     PAXOS_PENDING = 0x69  # In `anel.rounds.range_finish`.
+    GROUP_READ_POINT = 0x6E
+    GROUP_READ_POINT_REPLY = 0x6F
     GROUP_VOTE = 0x70  # These are packed in `anel.raft.messages`. None has an answer that
     GROUP_VOTE_REPLY = 0x71  # its sender waits for: each may be lost.
     GROUP_APPEND = 0x72

@@ -22,7 +22,7 @@ from anel.env import Address, Callback, Env, NodeId, Timer, short
 from anel.errors import ConfigurationError, CorruptData, ProtocolError, UnknownFormat
 from anel.internode.messages import REPLY, request_of
 from anel.metadata.change_requests import Done
-from anel.node.own_states import rows_in, states_of
+from anel.node.own_states import Feature, rows_in, states_of
 from anel.node.parts import NodeParts
 from anel.node.ring_history import UPGRADED
 from anel.node.settings import NodeSettings
@@ -135,6 +135,7 @@ class Node(NodeParts):
         self.is_ready = True
         self.schema.found_redis(self.settings.replication)
         self._start_groups()
+        self._follow_releases()
         self._tell_figures()
         self._tell_self()
         self.membership.start()
@@ -304,6 +305,7 @@ class Node(NodeParts):
         self._beat = self.env.set_timer(BEAT_MS, self._on_beat)
         self._beats += 1
         self.debt.beat()
+        self._follow_releases()
         if self._beats % FIGURES_BEATS == 0:
             self._tell_figures()
             self.membership_check.beat()
@@ -320,10 +322,12 @@ class Node(NodeParts):
         is_empty = not self.hints.count and not len(self.batches)
         return is_empty and self.leftovers.is_clean and self.groups.holds_nothing()
 
-    def _tell_figures(self) -> None:
-        self.history.update()
-        if self.history.is_upgraded:
+    def _follow_releases(self) -> None:
+        self.groups.has_quiet_groups = self.history.all_support(Feature.QUIET_GROUPS)
+        if self.history.is_upgraded and UPGRADED not in self.membership.own.states:
             self.membership.update(**{UPGRADED: 1})
+
+    def _tell_figures(self) -> None:
         self.membership.update(rows=self.rows(), disk_bytes=self.store.disk_bytes())
 
     def rows(self) -> int:

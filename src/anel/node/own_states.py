@@ -34,6 +34,7 @@ class Feature(IntEnum):
     REDIS_TRANSACTIONS = 13  # Locks on the partitions of Redis's keys.
     KAFKA = 14  # Programs on Kafka's topics, logs, groups and transactions.
     CHANGE_TOPICS = 15  # CQL programs that record their changes.
+    QUIET_GROUPS = 16  # Reads at replicas, and groups that go quiet while they are idle.
 
 
 def nodes_without(

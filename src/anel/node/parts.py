@@ -266,7 +266,9 @@ class NodeParts:
             on_rows_received=lambda: self.leftovers.rows_came(),
         )
         self._raft_engine = RaftEngine(services, self.groups)
-        single_copy = SingleCopy(services, self.proposers.is_settled)
+        single_copy = SingleCopy(
+            services, self.proposers.is_settled, self.groups.local_reads.read_row
+        )
         self.acceptor.is_single_copy = single_copy.is_only_here
         self.programs = ProgramRunner(services, evaluators, self._raft_engine, single_copy)
         self.transactions = Transactions(services, self.programs, self._raft_engine)
@@ -466,6 +468,8 @@ class NodeParts:
             MessageType.GROUP_APPEND_REPLY: self.groups.dispatcher.on_append_reply,
             MessageType.GROUP_HEARTBEAT: self.groups.dispatcher.on_heartbeat,
             MessageType.GROUP_HEARTBEAT_REPLY: self.groups.dispatcher.on_heartbeat_reply,
+            MessageType.GROUP_READ_POINT: self.groups.dispatcher.on_read_point,
+            MessageType.GROUP_READ_POINT_REPLY: self.groups.dispatcher.on_read_point_reply,
             MessageType.GROUP_TIMEOUT_NOW: self.groups.dispatcher.on_timeout_now,
             MessageType.GROUP_SNAPSHOT: self.groups.dispatcher.on_snapshot,
             MessageType.GROUP_SNAPSHOT_REPLY: self.groups.dispatcher.on_snapshot_reply,

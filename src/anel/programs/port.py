@@ -31,14 +31,25 @@ class ProgramRequest(NamedTuple):
     deadline_ns: int
 
 
+RowRead: TypeAlias = Callable[[bytes | None, int], None]
+"""Receives a raw row and the wall clock by which it expires; or None, and must ask by a program."""
+
+
 class SingleCopyPort(Protocol):
-    """A fast path for single rows of partitions whose only replica is this node."""
+    """Fast paths for single rows that this node stores, above all if it has their only copy."""
 
     def serves(self, table: Table) -> bool:
         """Return whether this node may be the only replica of some partitions of the table."""
 
     def read(self, table: Table, prefix: bytes, suffix: bytes) -> bytes | None:
         """Return the raw row (b"" if absent), or None if the caller must run a program instead."""
+
+    def read_replica(self, prefix: bytes, suffix: bytes, done: RowRead) -> bool:
+        """Begin a linearizable read of a serial table's row from this node's copy among several.
+
+        Returns:
+            False, without calling `done`, if the row must be read by a program.
+        """
 
     def overwrite(
         self,

@@ -103,7 +103,10 @@ class Rows(dict[bytes, bytes]):
             if raw and not row.is_deleted(raw):
                 self._count(raw)
                 yield suffix, raw
-            elif (deleted_max := deleted_max - 1) < 0:
+                continue
+            if raw and (stamp := row.stamp_of(raw)) > self.newest:
+                self.newest = stamp
+            if (deleted_max := deleted_max - 1) < 0:
                 raise ManyDeletedError(suffix)
 
     def _count(self, raw: bytes) -> None:

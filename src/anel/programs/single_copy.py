@@ -17,6 +17,7 @@ from anel.data.schema.keyspace import Table
 from anel.errors import AnelError
 from anel.internode.messages import Origin, Status
 from anel.limits import MIB, ROW_BYTES_MAX
+from anel.programs.port import RowRead
 from anel.programs.preparing import Preparing
 
 _WRITTEN_AT_ONCE = MIB  # Bytes in one batch, so that large values are not in memory twice.
@@ -29,12 +30,20 @@ class SingleCopy:
     Args:
         is_settled: Returns whether the store has all that consensus has decided for a
             partition, with nothing in flight.
+        read_replica: The Raft groups' way to read a row that has several replicas.
 
     Attributes:
         preparing: Partitions on which a script is running under Paxos; writes must wait for it.
     """
 
-    def __init__(self, services: Services, is_settled: Callable[[bytes], bool]) -> None:
+    def __init__(
+        self,
+        services: Services,
+        is_settled: Callable[[bytes], bool],
+        read_replica: Callable[[bytes, bytes, RowRead], bool],
+    ) -> None:
+        self._read_replica = read_replica
+        self._tracer = services.replica.tracer
         self._is_settled = is_settled
         self._alone = (services.self_id,)
         self._keyspace = services.schema.keyspace
@@ -81,6 +90,9 @@ class SingleCopy:
         raw = self._replica.read_now(prefix + suffix)
         self._begun["reads"] += raw is not None
         return raw
+
+    def read_replica(self, prefix: bytes, suffix: bytes, done: RowRead) -> bool:
+        return self._tracer.current is None and self._read_replica(prefix, suffix, done)
 
     def overwrite(
         self,

@@ -6,6 +6,8 @@
     leader            evaluates programs on the applied rows, and logs the rows that they change
     replication       sends entries to followers and advances the commit index (`progress`)
     heartbeat         checks the leader's quorum, and confirms reads (`read_index`)
+    pulse             the timer of all groups, which slows down while they are idle
+    local_reads       serves reads from a member's own rows, at a point that the leader confirms
     follower          appends entries, and acknowledges them after the fsync
     election          terms, votes and pre-vote
     snapshot          streams rows to a node that cannot catch up from the log

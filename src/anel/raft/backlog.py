@@ -84,7 +84,7 @@ class Backlog:
             return True
         own = member.host.self_id
         first = next(node for node in member.group.members if node == own or is_reachable(node))
-        return first == own and now_ns - member.heard_ns > _SILENT_NS
+        return first == own and not member.is_quiet and now_ns - member.heard_ns > _SILENT_NS
 
 
 def by_node(lacks: Iterable[Lack]) -> list[Lack]:

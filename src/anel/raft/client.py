@@ -24,6 +24,7 @@ from anel.limits import GROUP_RUNNING_MAX
 from anel.programs.errors import unpack_failure
 from anel.programs.port import ProgramRequest
 from anel.raft.election import ELECTION_TIMEOUT_MS
+from anel.raft.local_reads import LocalReads
 from anel.raft.member import GroupHost
 from anel.raft.messages import RESPONSE, ClientRequest, ProgramId, Reply, pack_request
 from anel.raft.single_member import SingleMemberPath
@@ -77,6 +78,7 @@ class RaftClient:
 
     Attributes:
         single_member: The fast path for groups whose only member is this node.
+        local_reads: The fast path for reads on the other groups that it is a member of.
     """
 
     def __init__(self, host: GroupHost, services: Services, ring: Ring) -> None:
@@ -90,6 +92,12 @@ class RaftClient:
         self._tracer = services.replica.tracer
         self._admission = Admission(host.env, GROUP_RUNNING_MAX, self._tracer)
         self.single_member = SingleMemberPath(host, services, self._admit)
+        self.local_reads = LocalReads(host, services, self._admit)
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether no request waits for a leader."""
+        return not self._pending
 
     def ring_changed(self) -> None:
         """Forget the cached leaders."""
@@ -102,9 +110,20 @@ class RaftClient:
         if tracer.current is not None:
             if not request.program.writes:  # The result of a write also wakes other clients.
                 request = request._replace(done=tracer.bind(request.done))
-            label = "Write and fsync" if request.program.writes else "Read"
+            label = "Write and fsync" if request.program.writes else "Read this node's replica"
             local = request._replace(done=tracer.timed(label, request.done))
-        if not self.single_member.run(local):
+        member = self._owner_of(request.program.prefix)
+        if member is None:
+            is_taken = False
+        elif not member.others:
+            is_taken = self.single_member.run(local)
+        else:
+            # The trace of a leader's read shows its heartbeats, if it goes the long way.
+            is_long = request.program.writes or (
+                local is not request and member.lead is not None
+            )
+            is_taken = not is_long and self.local_reads.run(local, member)
+        if not is_taken:
             self._admit(request)
 
     def _admit(self, request: ProgramRequest) -> None:
@@ -118,6 +137,8 @@ class RaftClient:
             services.in_flight -= 1
             request.done(Overloaded("too many conditional requests are queued on this node"))
             return
+        if host.is_slow:
+            host.hurry()
         stamp = host.clock.now()
         writes = request.program.writes
         timeout_ms = services.write_timeout_ms if writes else services.read_timeout_ms
@@ -161,6 +182,8 @@ class RaftClient:
             pending.node = host.self_id
             member.lead.submit(host.self_id, attempt)
             return
+        if member is not None:
+            member.stir()
         suspect = pending.suspect if pending.sent_ns < pending.suspect_until_ns else None
         if member is not None and not pending.has_leader_hint:
             # A member learns of new leaders by itself.
@@ -279,12 +302,14 @@ class RaftClient:
 
     def link_down(self, peer: NodeId) -> None:
         """Retry the requests sent to a peer whose connection broke."""
+        self.local_reads.give_up(self._host.env.now_ns(), peer)
         for pending in [pending for pending in self._pending.values() if pending.node == peer]:
             self._resend(pending)
 
     def on_timer(self, now_ns: int) -> None:
         """Retry the attempts that have timed out, and fail the requests past their deadline."""
         self.single_member.on_timer(now_ns)
+        self.local_reads.give_up(now_ns)
         for pending in list(self._pending.values()):
             if now_ns < pending.deadline_ns:
                 if pending.node is None:

@@ -9,14 +9,18 @@ from anel.raft.backlog import Backlog
 from anel.raft.election import Election
 from anel.raft.follower import Follower
 from anel.raft.leader import Leader
+from anel.raft.local_reads import LocalReads
 from anel.raft.member import GroupHost, Member
 from anel.raft.messages import (
     HEARTBEAT,
     HEARTBEAT_PART,
     HEARTBEAT_REPLY_PART,
+    READ_POINT,
+    READ_POINT_REPLY,
     SNAPSHOT,
     TIMEOUT_NOW,
     GroupInfo,
+    ReadPoint,
 )
 from anel.raft.ranges.handover import OpenReply, OpenRequest
 from anel.raft.ranges.ownership import Group, Open
@@ -54,6 +58,7 @@ class Dispatcher:
         host: GroupHost,
         parts: Mapping[int, Roles],
         receiver: SnapshotReceiver,
+        local_reads: LocalReads,
         *,
         join: Callable[[Group], Member | None],
         wake: Callable[[NodeId, int], Roles | None],
@@ -63,6 +68,7 @@ class Dispatcher:
         self._host = host
         self._roles = parts
         self._receiver = receiver
+        self._local_reads = local_reads
         self._join = join
         self._wake = wake
         self._is_on = is_on
@@ -71,12 +77,15 @@ class Dispatcher:
     def on_heartbeat(self, peer: NodeId, message: bytes) -> None:
         """Answer the heartbeats of all groups that `peer` leads, in one message."""
         parts = [HEARTBEAT.pack(MessageType.GROUP_HEARTBEAT_REPLY, 0)]
+        is_quiet = bool(request_of(message))
         for group, term, committed, sequence in HEARTBEAT_PART.iter_unpack(
             message[HEARTBEAT.size :]
         ):
             roles = self._roles_in(peer, group)
             if roles is not None:
-                reply = roles.follower.on_heartbeat(peer, term, committed, sequence)
+                reply = roles.follower.on_heartbeat(
+                    peer, term, committed, sequence, is_quiet=is_quiet
+                )
                 parts.append(HEARTBEAT_REPLY_PART.pack(*reply))
         self._host.env.send(peer, b"".join(parts))
 
@@ -134,6 +143,25 @@ class Dispatcher:
         roles = self._roles_in(peer, request_of(message))
         if roles is not None and roles.member.lead is not None:
             roles.member.lead.on_append_reply(peer, message)
+
+    def on_read_point(self, peer: NodeId, message: bytes) -> None:
+        """Tell a follower of the present term up to where it must apply the log to serve reads."""
+        _, group, term, number = READ_POINT.unpack(message)
+        member, kind = self._member(group), MessageType.GROUP_READ_POINT_REPLY
+
+        def reply(point: ReadPoint | None) -> None:
+            self._host.env.send(
+                peer, READ_POINT_REPLY.pack(kind, group, number, *point or ReadPoint())
+            )
+
+        if member is None or member.lead is None or term != member.log.term:
+            reply(None)
+        else:
+            member.lead.confirm(peer, reply)
+
+    def on_read_point_reply(self, _: NodeId, message: bytes) -> None:
+        if (member := self._member(request_of(message))) is not None:
+            self._local_reads.on_reply(member, message)
 
     def on_timeout_now(self, peer: NodeId, message: bytes) -> None:
         """Start an election at once, without a pre-vote: the leader is transferring leadership."""

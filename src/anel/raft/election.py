@@ -22,6 +22,8 @@ from anel.raft.messages import VOTE, VOTE_REPLY
 HEARTBEAT_MS = 50
 ELECTION_TIMEOUT_MS = 250  # Five heartbeats.
 ELECTION_TIMEOUT_MS_MAX = 1_000  # Half of a write's timeout.
+QUIET_HEARTBEAT_MS = 500  # Of a group that nobody has used for a while.
+QUIET_TIMEOUT_MS = 2_000
 RANK_MS = 40  # Added to the timeout for each position in the group, to avoid split votes.
 _DOUBLINGS_MAX = 2
 _IDLE_TERMS_MAX = 3
@@ -62,7 +64,8 @@ class Election:
 
         On an overloaded machine a new leader would be as slow as the old one.
         """
-        return max(ELECTION_TIMEOUT_MS * _NS, 2 * self._member.pause_ns)
+        least_ms = QUIET_TIMEOUT_MS if self._member.is_quiet else ELECTION_TIMEOUT_MS
+        return max(least_ms * _NS, 2 * self._member.pause_ns)
 
     @property
     def _doublings(self) -> int:
@@ -105,6 +108,7 @@ class Election:
         """Start an election; a pre-vote does not raise the term (Ongaro, 9.6)."""
         member = self._member
         log, host = member.log, member.host
+        member.stir()
         self._campaigned_ns = host.env.now_ns()
         term = log.term + 1
         kind = MessageType.GROUP_VOTE
@@ -158,6 +162,8 @@ class Election:
         is_leaderless = member.lead is None and (
             member.leader in host.unlinked or now_ns - member.heard_ns > self._timeout_ns // 2
         )
+
+        member.stir()
 
         def reply(is_granted: bool) -> None:
             kind = MessageType.GROUP_VOTE_REPLY

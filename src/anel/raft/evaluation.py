@@ -178,13 +178,14 @@ class Evaluation:
     Args:
         own_since: Rows stamped from here on got their expiry times from this leader's clock. For
             older rows, a write must allow for clock skew before it treats them as expired.
+        now_ms: The leader's wall clock, if this node is not the leader.
     """
 
-    def __init__(self, host: GroupHost, own_since: int) -> None:
+    def __init__(self, host: GroupHost, own_since: int, now_ms: int | None = None) -> None:
         self._host = host
         self._own_since = own_since
         self._read_us = host.env.wall_us()
-        self._now_ms = self._read_us // 1000
+        self._now_ms = self._read_us // 1000 if now_ms is None else now_ms
         self._written: dict[bytes, bytes] = {}  # By store key.
 
     def run(self, program: Program, stamp: int) -> tuple[Outcome, AppliedRows]:

@@ -23,12 +23,14 @@ class Follower:
     def __init__(self, member: Member) -> None:
         self.member = member
 
-    def follow(self, leader: NodeId, term: int) -> bool:
+    def follow(self, leader: NodeId, term: int, *, is_quiet: bool = False) -> bool:
         """Accept `leader` for `term` and reset the election timer; False if the term is stale."""
         member = self.member
         if term < member.log.term:
             return False
         member.observe_term(term)
+        if member.is_quiet and not is_quiet:
+            member.stir()
         now_ns = member.host.env.now_ns()
         if member.leader != leader:
             member.leader = leader
@@ -37,10 +39,13 @@ class Follower:
                 member.failed_transfers = 0
         elif leader in member.host.unlinked:
             return True  # The leader may have sent this just before it was killed.
-        elif member.pause_ns < now_ns - member.heard_ns < ELECTION_TIMEOUT_MS_MAX * 1_000_000:
+        elif (
+            not is_quiet
+            and member.pause_ns < now_ns - member.heard_ns < ELECTION_TIMEOUT_MS_MAX * 1_000_000
+        ):
             # A longer gap would have caused an election, so it was this node that stalled.
             member.pause_ns = now_ns - member.heard_ns
-        member.heard_ns = now_ns
+        member.heard_ns, member.is_quiet = now_ns, is_quiet
         return True
 
     def on_append(self, peer: NodeId, message: bytes) -> None:
@@ -97,12 +102,12 @@ class Follower:
         member.host.env.send(peer, message)
 
     def on_heartbeat(
-        self, peer: NodeId, term: int, committed: int, sequence: int
+        self, peer: NodeId, term: int, committed: int, sequence: int, *, is_quiet: bool = False
     ) -> tuple[int, int, int, int, int]:
         """Return the fields of the reply. It does not wait for the disk, since reads wait for it."""
         member = self.member
         log = member.log
-        if self.follow(peer, term):
+        if self.follow(peer, term, is_quiet=is_quiet):
             member.commit(min(committed, member.matched))
         else:  # The reply carries the present term, in which the sender may lead again.
             sequence = 0

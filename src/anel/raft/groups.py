@@ -19,7 +19,7 @@ from anel.data.replication import Replication, simple
 from anel.data.schema.keyspace import Table
 from anel.data.schema.schema import REDIS
 from anel.data.token import TOKEN_MAX, prefix_of
-from anel.env import NodeId, Timer
+from anel.env import NodeId
 from anel.errors import CorruptData, Overloaded, RequestFailed, RequestRefused
 from anel.internode.messages import MessageType, pack_control
 from anel.limits import LEAVES
@@ -29,17 +29,16 @@ from anel.raft.backlog import by_node
 from anel.raft.client import RaftClient
 from anel.raft.dispatch import Dispatcher, Roles
 from anel.raft.duplicates import DuplicateFilter
-from anel.raft.election import HEARTBEAT_MS
 from anel.raft.log import GroupLog
 from anel.raft.member import GroupHost, Member
 from anel.raft.messages import (
-    HEARTBEAT,
     RESPONSE,
     ClientRequest,
     GroupInfo,
     Reply,
     unpack_request,
 )
+from anel.raft.pulse import Pulse
 from anel.raft.ranges.keyspaces import Keyspaces
 from anel.raft.ranges.ownership import (
     Forget,
@@ -115,13 +114,12 @@ class Groups(GroupHost):
         self._foreign: dict[int, bool] = {}
         self.receiver = SnapshotReceiver(self)
         self._client = RaftClient(self, services, ring)
+        self.local_reads = self._client.local_reads
         self._duplicates = DuplicateFilter(max(services.clock.last_us, self.env.wall_us()))
         # The logs of one-member groups that were not fully applied at startup, with their last
         # index.
         self._behind: list[tuple[GroupLog, int]] = []
-        self._timer: Timer | None = None
-        self._timer_fired_ns = self._heartbeat_ns = 0
-        self._checks_timeouts = True
+        self._pulse = Pulse(self, self.roles, self._client, self._on_timer, self._is_reachable)
         self._placed: tuple[int, dict[int, Replication]] | None = None
         self._placement = DesiredPlacement()
         self._is_in_place: bool | None = None  # Cached; None when out of date.
@@ -134,6 +132,7 @@ class Groups(GroupHost):
             self,
             self.roles,
             self.receiver,
+            self.local_reads,
             join=self._join,
             wake=self._wake,
             is_on=lambda: self.is_on,
@@ -152,6 +151,7 @@ class Groups(GroupHost):
 
         `redis_copies` is the configured replication factor of Redis, used only for a new ring.
         """
+        self.hurry()
         if not view.uses_raft or self.members:
             return
         stored = self.store.get_meta(INCARNATION)
@@ -207,6 +207,7 @@ class Groups(GroupHost):
     def _keyspaces_changed(self) -> None:
         """Join the groups that must open the initial ranges of new keyspaces."""
         self._starts.clear()
+        self.hurry()
         self._placed = None
         if not self.is_on:
             return
@@ -282,12 +283,11 @@ class Groups(GroupHost):
 
     def start(self) -> None:
         """Start the timer that drives heartbeats and elections."""
-        if self.is_on and self._timer is None:
-            self._timer = self.env.set_timer(HEARTBEAT_MS, self._on_timer)
+        if self.is_on:
+            self._pulse.start()
 
     def stop(self) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
+        self._pulse.stop()
 
     @property
     def is_held_up(self) -> bool:
@@ -663,10 +663,17 @@ class Groups(GroupHost):
 
     def link_up(self, peer: NodeId) -> None:
         self.unlinked.pop(peer, None)
+        self._stir_groups_of(peer)
+
+    def _stir_groups_of(self, peer: NodeId) -> None:
+        for member in self.members.values():
+            if member.leader == peer or (member.lead is not None and peer in member.others):
+                member.stir()
 
     def link_down(self, peer: NodeId) -> None:
         """Note a broken connection: elect sooner, and retry the requests sent to that peer."""
         self.unlinked.setdefault(peer, self.env.now_ns())
+        self._stir_groups_of(peer)
         self._client.link_down(peer)
 
     def on_request(self, peer: NodeId, message: bytes) -> None:
@@ -684,6 +691,8 @@ class Groups(GroupHost):
             member.lead.submit(peer, request)
         else:
             leader = None if member is None else member.leader
+            if member is not None:
+                member.stir()  # The sender may be here because the leader is silent.
             self.respond(peer, request, Reply.NOT_LEADER, leader or b"")
 
     def respond(self, peer: NodeId, request: ClientRequest, reply: Reply, body: bytes) -> None:
@@ -711,6 +720,7 @@ class Groups(GroupHost):
                 if member.lead is not None:
                     member.lead.on_tick_end()
             self._client.single_member.on_tick_end()
+            self.local_reads.on_tick_end()
         except CorruptData:  # The store has recorded the damage, and the node will refill it.
             self.batch.is_broken = True
             for member in list(self.members.values()):
@@ -722,47 +732,19 @@ class Groups(GroupHost):
         log = member.log
         return not (member.is_needed or log.compacted < log.last or self.batch.is_held_up)
 
-    def _send_heartbeats(self, now_ns: int) -> None:
-        self._heartbeat_ns = now_ns
-        by_peer: dict[NodeId, list[bytes]] = {}
-        for member in self.members.values():
-            if member.lead is not None:
-                for node in member.others:
-                    by_peer.setdefault(node, []).append(member.lead.pack_heartbeat())
-        head = HEARTBEAT.pack(MessageType.GROUP_HEARTBEAT, 0)
-        for node, parts in by_peer.items():
-            self.env.send(node, head + b"".join(parts))
+    def hurry(self) -> None:
+        self._pulse.hurry()
 
     def keep_alive(self) -> None:
-        now_ns = self.env.now_ns()
-        if now_ns - self._heartbeat_ns > 2 * HEARTBEAT_MS * _MS:
-            self._send_heartbeats(now_ns)
-            self.env.flush()
+        self._pulse.keep_alive()
 
-    def _on_timer(self) -> None:
-        self._timer = self.env.set_timer(HEARTBEAT_MS, self._on_timer)
+    def _on_timer(self, now_ns: int) -> None:
+        """Follow the ring's changes, and unload the members that have long been idle."""
         self._update_placement()
-        now_ns = self.env.now_ns()
-        # After a stall, unread messages make live peers look silent. Timeouts are skipped once,
-        # but never twice in a row.
-        is_late = now_ns - self._timer_fired_ns > 2 * HEARTBEAT_MS * _MS
-        self._timer_fired_ns = now_ns
-        self._checks_timeouts = checks_timeouts = not (is_late and self._checks_timeouts)
         for id_ in self._steps:
             self.members[id_].need()
         self._duplicates.on_timer(self.clock.last_us)
-        for roles in list(self.roles.values()):
-            member = roles.member
-            member.log.compact()
-            roles.backlog.update(now_ns, self._is_reachable)
-            lead = member.lead
-            if lead is None:
-                if checks_timeouts:
-                    roles.election.on_timer(now_ns)
-                if now_ns - member.heard_ns > IDLE_MS * _MS and self._is_idle(member):
-                    del self.members[member.group.id], self.roles[member.group.id]
-                continue
-            lead.heartbeat(now_ns)
-        self._send_heartbeats(now_ns)
-        if checks_timeouts:
-            self._client.on_timer(now_ns)
+        for member in list(self.members.values()):
+            is_silent = member.lead is None and now_ns - member.heard_ns > IDLE_MS * _MS
+            if is_silent and self._is_idle(member):
+                del self.members[member.group.id], self.roles[member.group.id]

@@ -5,7 +5,7 @@ follower was still in this term after that heartbeat was sent, which is what Rea
 also shows that entries sent before the heartbeat have either arrived or been lost.
 
 The periodic heartbeats of all groups that a node leads travel in one message per peer
-(`GroupHost.send_heartbeats`).
+(`anel.raft.pulse`).
 
 Source: Ongaro (2014), sections 6.2 (a leader without a quorum steps down) and 6.4.
 """
@@ -14,7 +14,7 @@ from operator import attrgetter
 
 from anel.env import NodeId
 from anel.internode.messages import MessageType
-from anel.raft.election import ELECTION_TIMEOUT_MS_MAX, HEARTBEAT_MS
+from anel.raft.election import ELECTION_TIMEOUT_MS_MAX, HEARTBEAT_MS, QUIET_TIMEOUT_MS
 from anel.raft.member import Member
 from anel.raft.messages import HEARTBEAT, HEARTBEAT_PART
 from anel.raft.progress import ProgressTracker
@@ -117,4 +117,5 @@ class Heartbeats:
     def has_quorum(self, now_ns: int) -> bool:
         """Return whether a majority has replied within the longest election timeout."""
         self._tracker.own.last_ack_ns = now_ns
-        return now_ns - self._tracker.quorum(_LAST_ACK_NS) <= ELECTION_TIMEOUT_MS_MAX * _NS
+        timeout_ms = QUIET_TIMEOUT_MS if self._member.is_quiet else ELECTION_TIMEOUT_MS_MAX
+        return now_ns - self._tracker.quorum(_LAST_ACK_NS) <= timeout_ms * _NS

@@ -20,6 +20,7 @@ Source: Ongaro and Ousterhout (2014), sections 5.3, 5.4 and 8; Ongaro (2014), se
 """
 
 from collections import deque
+from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
@@ -32,7 +33,7 @@ from anel.limits import GROUP_ENTRY_BYTES_MAX, GROUP_ENTRY_PROGRAMS_MAX, GROUP_Q
 from anel.programs.preparing import Preparing
 from anel.programs.program import Program, UnreadyError, UnsureError
 from anel.programs.transactions.locks import LockedError, LockQueue, releases_lock
-from anel.raft.election import ELECTION_TIMEOUT_MS, ELECTION_TIMEOUT_MS_MAX
+from anel.raft.election import ELECTION_TIMEOUT_MS, ELECTION_TIMEOUT_MS_MAX, QUIET_HEARTBEAT_MS
 from anel.raft.evaluation import FEW_ROWS, AppliedRows, Evaluation
 from anel.raft.heartbeat import Heartbeats
 from anel.raft.member import Member
@@ -43,6 +44,7 @@ from anel.raft.messages import (
     ClientRequest,
     Item,
     ProgramId,
+    ReadPoint,
     Reply,
     pack_item,
     pack_step,
@@ -55,6 +57,7 @@ from anel.raft.read_index import Read, ReadIndex
 from anel.raft.replication import Replicator
 
 _NS = 1_000_000
+_QUIET_AFTER_BEATS = 40  # Two seconds.
 _TRANSFER_PAUSE_MS = 20  # No entry is appended for this long, so the target stays up to date.
 _TRANSFER_RETRY_MS = 1_000  # Doubled after each failed leadership transfer,
 _TRANSFER_DOUBLINGS_MAX = 6  # up to about a minute.
@@ -128,10 +131,19 @@ class Leader:
                         self.member.wake_later()
                     else:
                         self._append_programs()
+        self.reads.answer_confirmed()
         self.reads.confirm_queued()
+
+    def confirm(self, voter: NodeId, done: Callable[[ReadPoint | None], None]) -> None:
+        self.member.stir()
+        if self.is_ready:
+            self.reads.confirm(voter, done)
+        else:
+            done(None)
 
     def stop(self) -> None:
         respond = self._host.respond
+        self.reads.refuse_unconfirmed()
         self.preparing.end()
         self._queue += self.lock_queue.drain()
         for response in self._responses:  # The next leader may still commit their entry.
@@ -147,6 +159,7 @@ class Leader:
 
     def submit(self, peer: NodeId, request: ClientRequest) -> None:
         host, program = self._host, request.program
+        self.member.stir()
         if max(len(self._queue), len(self.reads.queued)) >= GROUP_QUEUE_MAX:
             host.respond(peer, request, Reply.NOT_LEADER, b"")
         elif program.quorum_read is None and host.plain.applies_to(program):
@@ -302,6 +315,7 @@ class Leader:
     def propose(self, step: Step) -> None:
         if self.is_ready and step not in self._steps:
             self._steps.append(step)
+            self.member.stir()
             self.member.wake()
 
     def propose_next_step(self) -> None:
@@ -390,6 +404,35 @@ class Leader:
             self.propose_next_step()
             self.handover.on_timer(now_ns)
         self._transfer_leadership(now_ns)
+        member = self.member
+        if not self._is_at_rest(now_ns):
+            member.stir()
+        else:
+            member.idle_beats += 1
+            member.is_quiet = member.idle_beats > _QUIET_AFTER_BEATS
+
+    def _is_at_rest(self, now_ns: int) -> bool:
+        """Return whether nothing is left to do, and every follower answers and knows that."""
+        member, host = self.member, self._host
+        last, since_ns = member.log.last, now_ns - 2 * QUIET_HEARTBEAT_MS * _NS
+        return (
+            host.has_quiet_groups
+            and member.group.members[0] == host.self_id
+            and member.log.applied == last
+            and not (self._queue or self.lock_queue.waiting or self.preparing.waiting)
+            and member.log.ownership.leaving is None
+            and host.misplaced(member) is None
+            and all(
+                each.applied_index == last and each.last_ack_ns > since_ns
+                for each in self.tracker.followers.values()
+            )
+        )
+
+    def resume(self) -> None:
+        now_ns = self._host.env.now_ns()
+        for each in self.tracker.followers.values():
+            if now_ns - each.last_ack_ns < 2 * QUIET_HEARTBEAT_MS * _NS:
+                each.last_ack_ns = now_ns
 
     def _can_go_idle(self) -> bool:
         """Return whether the group has no work, and every follower that can return knows it."""

@@ -176,6 +176,14 @@ class GroupLog:
         """Return the term of the entry at `index`, which must not be before `compacted`."""
         return self.last_term if index == self.last else self.head_of(index)[0]
 
+    def stamp_at(self, index: int) -> int:
+        """Return the stamp of the entry at `index`, from `compacted` on, without reading it."""
+        return (
+            self._ages[index - self.last - 1][4]
+            if index > self.compacted
+            else self.compacted_stamp
+        )
+
     def head_of(self, index: int) -> tuple[int, int]:
         """Return the term and stamp of the entry at `index`, from `compacted` on."""
         if index == self.compacted:

@@ -1,7 +1,7 @@
 """A node's replica of one Raft group (`Member`), and the node that hosts it (`GroupHost`)."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Protocol
@@ -18,7 +18,7 @@ from anel.programs.preparing import Preparing
 from anel.programs.program import Evaluator, Language
 from anel.programs.transactions.locks import LockQueue
 from anel.raft.log import GroupLog
-from anel.raft.messages import ClientRequest, Reply
+from anel.raft.messages import ClientRequest, ReadPoint, Reply
 from anel.raft.plain_tables import PlainTables, WriteBack
 from anel.raft.ranges.keyspaces import Keyspaces
 from anel.raft.ranges.ownership import Group, Open, Span, Step
@@ -68,6 +68,8 @@ class GroupHost(ABC):
         due: The members that have work to do at the end of this tick, as an ordered set.
         unlinked: The peers whose connection is broken, and since when. A killed process is noticed
             this way long before the election timeout.
+        has_quiet_groups: Every member of the ring knows quiet heartbeats and reads at replicas.
+        is_slow: All groups are quiet, and the timer runs at their pace.
     """
 
     def __init__(
@@ -90,6 +92,7 @@ class GroupHost(ABC):
         self.batch = WriteBatch(self.env, store, self.on_tick_end, self.truncated_at)
         self.plain = PlainTables(services)
         self.counters = GroupCounters()
+        self.has_quiet_groups = self.is_slow = False
         self.accepted_losses: dict[NodeId, int] = {}
         self.due: dict[Member, None] = {}
         self.unlinked: dict[NodeId | None, int] = {}
@@ -113,6 +116,10 @@ class GroupHost(ABC):
         """Return the timestamp of a table's last truncation; rows up to it are void."""
         found = self._services.schema.table_by_id(table)
         return 0 if found is None else found.truncated_at
+
+    def schema_digest(self) -> bytes:
+        """Return enough of the schema's digest to tell whether a peer has the same."""
+        return self._services.schema.digest[:16].encode()
 
     def tables(self, numbers: Iterable[int]) -> Iterator[tuple[int, bytes]]:
         """Yield (keyspace number, table id) for the stored tables of the given keyspaces.
@@ -201,6 +208,10 @@ class GroupHost(ABC):
         """Send OPEN or OPEN_REPLY to a node, which may be this one."""
 
     @abstractmethod
+    def hurry(self) -> None:
+        """Return the timer to its short period, if all groups were quiet."""
+
+    @abstractmethod
     def keep_alive(self) -> None:
         """Send overdue heartbeats from the middle of long work.
 
@@ -239,6 +250,9 @@ class LeaderPort(Protocol):
     def requeue(self, peer: NodeId, request: ClientRequest) -> None:
         """Evaluate a request, even a read, with the writes of the next entry."""
 
+    def confirm(self, voter: NodeId, done: Callable[[ReadPoint | None], None]) -> None:
+        """Call back once a majority is known to be in this term, as `voter` was when it asked."""
+
     def propose(self, step: Step) -> None:
         """Queue an ownership step. It is discarded if it is no longer valid when its turn comes."""
 
@@ -250,6 +264,9 @@ class LeaderPort(Protocol):
 
     def heartbeat(self, now_ns: int) -> None:
         """Do the periodic work: check the quorum, retry transfers, and give up leadership if due."""
+
+    def resume(self) -> None:
+        """Return from quiet: followers that kept answering count as heard from just now."""
 
     def pack_heartbeat(self) -> bytes:
         """Return this group's part of a heartbeat message."""
@@ -294,6 +311,8 @@ class Member:
         failed_transfers: How many leadership transfers in a row have failed.
         next_transfer_ns: The earliest time for another leadership transfer.
         needed_ns: When `need` was last called.
+        is_quiet: Nobody has used the group for a while, so its heartbeats and timeouts are slow.
+        idle_beats: At the leader, how many heartbeats have passed since the last `stir`.
     """
 
     def __init__(self, host: GroupHost, group: Group) -> None:
@@ -310,6 +329,19 @@ class Member:
         self._has_wake_timer = False
         self.failed_transfers = self.next_transfer_ns = 0
         self.needed_ns = -NEEDED_NS
+        self.is_quiet = False
+        self.idle_beats = 0
+        host.hurry()
+
+    def stir(self) -> None:
+        """Note that the group is in use. A quiet one returns to its short timeouts, from now on."""
+        self.idle_beats = 0
+        if self.is_quiet:
+            self.is_quiet = False
+            self.heard_ns = self.host.env.now_ns()
+            if self.lead is not None:
+                self.lead.resume()
+            self.host.hurry()
 
     def update_quorum(self) -> None:
         """Recompute the voters after an accepted loss, and step down if they have changed."""
@@ -331,6 +363,7 @@ class Member:
 
     def step_down(self) -> None:
         """Stop leading, if this node leads. The term does not change."""
+        self.stir()
         lead, self.lead = self.lead, None
         if lead is not None:
             self.leader = None
@@ -383,6 +416,8 @@ class Member:
     def need(self) -> None:
         """Make the group keep a leader for the next few seconds, even if it owns no ranges."""
         self.needed_ns = self.host.env.now_ns()
+        self.stir()
+        self.host.hurry()
 
     @property
     def is_needed(self) -> bool:

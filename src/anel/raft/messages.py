@@ -7,8 +7,10 @@ the type byte, where other messages have a request id, most of these have the gr
     VOTE_REPLY       group(8) term(8) pre_vote(1) is_granted(1) voter_term(8)
     APPEND           group(8) term(8) prev_index(8) prev_term(8) committed(8) entry?
     APPEND_REPLY     group(8) term(8) index(8) status(1) applied(8)
-    HEARTBEAT        0(8) {group(8) term(8) committed(8) sequence(8)}
+    HEARTBEAT        is_quiet(8) {group(8) term(8) committed(8) sequence(8)}
     HEARTBEAT_REPLY  0(8) {group(8) term(8) sequence(8) matched(8) applied(8)}
+    READ_POINT       group(8) term(8) number(8)
+    READ_POINT_REPLY group(8) number(8) `ReadPoint`                         index 0: refused
     TIMEOUT_NOW      group(8) term(8)
     SNAPSHOT         group(8) term(8) transfer(8) page(4) kind(1) body      see `snapshot`
     SNAPSHOT_REPLY   group(8) term(8) transfer(8) page(4) body
@@ -48,6 +50,8 @@ APPEND_REPLY = Struct(">BQQQBQ")
 HEARTBEAT = Struct(">BQ")
 HEARTBEAT_PART = Struct(">QQQQ")
 HEARTBEAT_REPLY_PART = Struct(">QQQQQ")
+READ_POINT = Struct(">BQQQ")
+READ_POINT_REPLY = Struct(">BQQQQq?16s")
 TIMEOUT_NOW = Struct(">BQQ")
 SNAPSHOT = Struct(">BQQQIB")
 SNAPSHOT_REPLY = Struct(">BQQQI")
@@ -72,6 +76,23 @@ class Reply(IntEnum):
     UNKNOWN = 3  # The write may still be committed; retry it.
     TOO_OLD = 4  # This attempt did nothing, and the results of its time are forgotten.
     FAILED = 5  # Nothing was done. The error follows.
+
+
+class ReadPoint(NamedTuple):
+    """A leader's state at a moment when it was certain to lead.
+
+    Attributes:
+        index, stamp: Of its last committed entry.
+        now_ms: Its wall clock, by which rows expire.
+        has_locks: A transaction may have held one of its partitions.
+        schema: The digest of its schema, which includes the truncations.
+    """
+
+    index: int = 0
+    stamp: int = 0
+    now_ms: int = 0
+    has_locks: bool = False
+    schema: bytes = b""
 
 
 class ClientRequest(NamedTuple):

@@ -2,8 +2,8 @@
 
 A deposed leader may not know that it has been deposed. A read therefore waits until a majority
 has acknowledged a heartbeat that was sent after the read arrived, and is then evaluated on the
-applied rows. No commit index has to be recorded, because a write is acknowledged only after its
-leader has applied it, and a new leader serves nothing until it has applied its first entry.
+applied rows, once these have all that is committed. A new leader serves nothing until it has
+applied its first entry. Most reads only get their confirmation here (`local_reads`).
 
 One heartbeat confirms a whole batch. Reads that arrive meanwhile wait for the next one.
 
@@ -14,6 +14,7 @@ applied, so that every quorum includes a replica that has them.
 Source: Ongaro (2014), section 6.4.
 """
 
+from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
 from operator import attrgetter
@@ -26,7 +27,7 @@ from anel.programs.program import Language, UnsureError
 from anel.programs.transactions.locks import LockedError
 from anel.raft.evaluation import Evaluation
 from anel.raft.heartbeat import Heartbeats
-from anel.raft.messages import ClientRequest, Reply
+from anel.raft.messages import ClientRequest, ReadPoint, Reply
 from anel.raft.plain_tables import WriteBack
 from anel.raft.progress import Progress
 from anel.raft.replication import Replicator
@@ -73,6 +74,25 @@ class ReadIndex:
         self.queued: list[Read] = []
         self.in_flight: list[Read] = []
         self._barriers: list[tuple[int, Read]] = []  # With the index that must become durable.
+        self._confirming: deque[tuple[int, Callable[[ReadPoint | None], None]]] = deque()
+
+    def confirm(self, voter: NodeId, done: Callable[[ReadPoint | None], None]) -> None:
+        """Do `LeaderPort.confirm`. In a group of three, a follower and the leader are a majority."""
+        if voter in self._member.others and self._member.majority <= 2:
+            done(self._point())
+        else:
+            self._confirming.append((self._heartbeats.send_to_quorum(), done))
+
+    def refuse_unconfirmed(self) -> None:
+        """Refuse the calls of `confirm` that still wait: this node has stopped leading."""
+        while self._confirming:
+            self._confirming.popleft()[1](None)
+
+    def _point(self) -> ReadPoint:
+        host, index = self._host, self._member.committed
+        stamp, now_ms = self._member.log.stamp_at(index), host.env.wall_us() // 1000
+        has_locks = bool(host.locked) or host.batch.is_held_up
+        return ReadPoint(index, stamp, now_ms, has_locks, host.schema_digest())
 
     def confirm_queued(self) -> None:
         """Send a heartbeat for the queued reads, unless an earlier batch is still in flight."""
@@ -84,7 +104,17 @@ class ReadIndex:
 
     def answer_confirmed(self) -> None:
         """Answer the batch in flight if a majority has acknowledged its heartbeat."""
-        if self.in_flight and self._heartbeats.confirmed() >= self._sequence:
+        if not self.in_flight and not self._confirming:
+            return
+        sequence, member = self._heartbeats.confirmed(), self._member
+        while self._confirming and self._confirming[0][0] <= sequence:
+            self._confirming.popleft()[1](self._point())
+        # A follower may already have served a read from an entry that is committed.
+        if (
+            self.in_flight
+            and sequence >= self._sequence
+            and member.log.applied >= member.committed
+        ):
             confirmed, self.in_flight = self.in_flight, []
             self._answer(confirmed)
 

@@ -205,6 +205,10 @@ class NoShortWay:
     def read(self, *_: object) -> None:
         """Ask by a program."""
 
+    def read_replica(self, *_: object) -> bool:
+        """Ask by a program."""
+        return False
+
     def put(self, *_: object) -> bool:
         """Ask by a program."""
         return False

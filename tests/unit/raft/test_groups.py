@@ -14,7 +14,7 @@ from anel.raft.read_index import ReadIndex
 from anel.simulation.checkers.sequential import Add, Get
 from anel.simulation.ring import table_of
 from anel.simulation.workloads.conditional_clients import Result
-from tests.kit.groups import GroupRing
+from tests.kit.groups import GroupRing, read_at_leaders_only
 
 
 def test_what_one_node_is_told_the_others_answer() -> None:
@@ -40,7 +40,9 @@ def cut_off_leader_is_read() -> list[str]:
     return town.complaints()
 
 
-def test_a_leader_that_is_cut_off_answers_no_read() -> None:
+def test_a_leader_that_is_cut_off_answers_no_read(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert cut_off_leader_is_read() == []
+    read_at_leaders_only(monkeypatch)
     assert cut_off_leader_is_read() == []
 
 
@@ -48,6 +50,7 @@ def test_reads_answered_without_a_question_are_caught(monkeypatch: pytest.Monkey
     def ask_for_reads(reads: ReadIndex) -> None:
         reads._answer(reads.drain())
 
+    read_at_leaders_only(monkeypatch)
     monkeypatch.setattr(ReadIndex, "confirm_queued", ask_for_reads)
     monkeypatch.setattr(Leader, "heartbeat", lambda *_: None)  # It never finds out by itself.
     assert cut_off_leader_is_read() != []

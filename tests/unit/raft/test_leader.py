@@ -21,7 +21,7 @@ from anel.raft.ranges.ownership import Forget, Open, RangeOwnership
 from anel.simulation.checkers.sequential import Add, Get
 from anel.simulation.ring import table_of
 from anel.simulation.workloads.conditional_clients import Result
-from tests.kit.groups import GroupRing
+from tests.kit.groups import GroupRing, read_at_leaders_only
 
 
 def is_truncation(message: bytes) -> bool:
@@ -322,7 +322,10 @@ def test_who_stood_for_election_knows_nothing_of_the_next_leaders_log() -> None:
     assert follower.leader is None
 
 
-def test_programs_that_change_nothing_are_answered_at_once_when_ranges_move() -> None:
+def test_programs_that_change_nothing_are_answered_at_once_when_ranges_move(
+    monkeypatch,
+) -> None:
+    read_at_leaders_only(monkeypatch)
     town = GroupRing()
     town.add(0)
     town.world.run(200)

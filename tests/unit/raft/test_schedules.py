@@ -36,7 +36,7 @@ from anel.simulation.workloads.conditional_clients import (
     partition_of,
 )
 from anel.simulation.world import MS, World
-from tests.kit.groups import GroupRing, Least
+from tests.kit.groups import GroupRing, Least, read_at_leaders_only
 from tests.kit.schedules import Patch, Plant, Schedule, Schedules, each_bug, each_schedule
 
 
@@ -220,8 +220,8 @@ def old_append_comes_late(_: Patch) -> list[str]:
 def old_terms_are_obeyed(patch: Patch) -> None:
     real = Follower.follow
 
-    def follow(follower: Follower, leader: NodeId, term: int) -> bool:
-        real(follower, leader, term)
+    def follow(follower: Follower, leader: NodeId, term: int, **quiet: bool) -> bool:
+        real(follower, leader, term, **quiet)
         return True
 
     patch.setattr(Follower, "follow", follow)
@@ -253,6 +253,7 @@ def answer_to_an_older_question(_: Patch) -> list[str]:
 
 
 def reads_join_the_present_question(patch: Patch) -> None:
+    read_at_leaders_only(patch)
     real = ReadIndex.confirm_queued
 
     def go(reads: ReadIndex) -> None:
@@ -269,6 +270,7 @@ def heartbeat_of_an_old_term_comes_late(_: Patch) -> list[str]:
     town = GroupRing()
     town.add(0)
     town.world.run(3_000)  # The first term's sequence numbers grow past those of the next.
+    town.get(0)  # The group was quiet.
     town.delays = lambda source, peer, message: (
         (source, peer) == (0, 2) and message[0] == MessageType.GROUP_HEARTBEAT
     )
@@ -301,9 +303,16 @@ def followers_echo_old_heartbeats(patch: Patch) -> None:
     real = Follower.on_heartbeat
 
     def on_beat(
-        follower: Follower, peer: NodeId, term: int, committed: int, sequence: int
+        follower: Follower,
+        peer: NodeId,
+        term: int,
+        committed: int,
+        sequence: int,
+        **quiet: bool,
     ) -> tuple[int, ...]:
-        group, own_term, _, matched, applied = real(follower, peer, term, committed, sequence)
+        group, own_term, _, matched, applied = real(
+            follower, peer, term, committed, sequence, **quiet
+        )
         return group, own_term, sequence, matched, applied
 
     patch.setattr(Follower, "on_heartbeat", on_beat)
@@ -338,6 +347,7 @@ def leader_sleeps(_: Patch) -> list[str]:
 
 def reads_are_from_memory(patch: Patch) -> None:
     patch.setattr(ReadIndex, "confirm_queued", lambda it: it._answer(it.drain()))
+    patch.setattr(ReadIndex, "confirm", lambda it, _, done: done(it._point()))
 
 
 def new_leader_is_read_at_once(_: Patch) -> list[str]:

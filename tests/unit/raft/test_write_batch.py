@@ -147,7 +147,7 @@ def test_a_group_stays_in_memory_until_its_log_is_cut_and_written() -> None:
     assert member.log.compacted == member.log.last
     assert town.group.id in members
     store.is_slow = False
-    assert town.world.run(200, lambda: town.group.id not in members)
+    assert town.world.run(1_000, lambda: town.group.id not in members)
 
 
 def with_a_full_leader(*slow: int) -> GroupRing:

@@ -65,8 +65,17 @@ _WEAK = (
 def runner(name: str, plan: MakePlan) -> Run:
     """Return what runs a command on keys: its short way where it has one."""
     if name == "get":
-        return partial(read_string, partial(run_planned, plan))
+        return partial(read_string, partial(_get, plan))
     return partial(_set if name == "set" else run_planned, plan)
+
+
+def _get(plan: MakePlan, client: Client, words: list[bytes]) -> bytes | Operation:
+    if len(words[1]) <= SHORT_KEY_BYTES and client.read_level not in _WEAK:
+        operation = _ShortWay(client, plan, words)
+        prefix, suffix = client.database.place(client.table.id, words[1])
+        if client.backend.programs.single_copy.read_replica(prefix, suffix, operation.read):
+            return operation
+    return run_planned(plan, client, words)
 
 
 def _set(plan: MakePlan, client: Client, words: list[bytes]) -> bytes | Operation:
@@ -75,7 +84,7 @@ def _set(plan: MakePlan, client: Client, words: list[bytes]) -> bytes | Operatio
         and len(words[1]) <= SHORT_KEY_BYTES
         and client.backend.programs.single_copy.serves(client.table)
     ):
-        operation = _Overwriting(client, plan, words)
+        operation = _ShortWay(client, plan, words)
         if write_string(client, words[1], words[2], operation.written):
             return operation.reply or operation
     return run_planned(plan, client, words)
@@ -91,10 +100,15 @@ def read_string(
     raw = single_copy.read(table, *client.database.place(table.id, words[1]))
     if raw is None:
         return otherwise(client, words)
+    return _string_in(raw, client, client.backend.now_ms)
+
+
+def _string_in(raw: bytes, client: Client, now_ms: Callable[[], int]) -> bytes:
+    """Return the reply to GET of a head row."""
     value = plain_value(raw) if raw else None
     if value is None:
         try:
-            head = head_of(raw, client.backend.now_ms())
+            head = head_of(raw, now_ms())
         except CorruptData as error:
             return failure(error)
         if head is None:
@@ -172,8 +186,8 @@ class PartRun(Operation):
         self.finish(answer if isinstance(answer, bytes) else failure(answer))
 
 
-class _Overwriting(PartRun):
-    """A plain SET under way."""
+class _ShortWay(PartRun):
+    """A plain GET or SET under way."""
 
     def __init__(self, client: Client, plan: MakePlan, words: list[bytes]) -> None:
         super().__init__(client)
@@ -184,7 +198,17 @@ class _Overwriting(PartRun):
         """Answer, or have the program do it: something later lies in the way."""
         if is_written:
             self.finish(OK)
-            return
+        else:
+            self._run_program()
+
+    def read(self, raw: bytes | None, now_ms: int) -> None:
+        """Answer with the row of this node's replica, or ask by a program."""
+        if raw is None:
+            self._run_program()
+        else:
+            self.finish(_string_in(raw, self.client, lambda: now_ms))
+
+    def _run_program(self) -> None:
         plan = self._plan(self._words, self.client.database)
         assert not isinstance(plan, bytes)
         start_program(self.client, plan, plan.parts[0], self.done)

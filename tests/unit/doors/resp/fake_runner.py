@@ -47,6 +47,9 @@ class FakeSingleCopy:
         self.done += 1
         return self._node.rows.get(prefix + suffix, b"")
 
+    def read_replica(self, *_: object) -> bool:
+        return False
+
     def overwrite(
         self,
         table: Table,

@@ -1,0 +1,231 @@
+"""Linearizable reads from this node's own replica, whether or not it leads.
+
+::
+
+    the reads of a tick    one question for each group: how far has the leader committed?
+    the leader             makes sure that it still leads, and answers with a `ReadPoint`
+    this node              applies its log up to there, and evaluates the reads on its own rows
+
+A read counts only if it gives what the leader would have answered at that point. So it goes by the
+leader's clock, and no row that it touches may be newer than the point's entry. That also rules out
+rows which a repair has brought ahead of the log. Any other read goes to the leader.
+
+Source: CORRECTNESS 16; decision 0064; Ongaro (2014), section 6.4.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from typing import NamedTuple, TypeAlias
+
+from anel.coordinator.services import Services
+from anel.data import row
+from anel.data.mutation import STATIC, TABLE_SIZE
+from anel.derived.locked_partitions import lock_cell
+from anel.env import NodeId
+from anel.errors import CorruptData
+from anel.internode.messages import MessageType
+from anel.programs.port import ProgramRequest, RowRead
+from anel.programs.program import Language
+from anel.raft.election import ELECTION_TIMEOUT_MS
+from anel.raft.evaluation import Evaluation
+from anel.raft.member import GroupHost, Member
+from anel.raft.messages import READ_POINT, READ_POINT_REPLY, ReadPoint
+
+_TIMEOUT_NS = ELECTION_TIMEOUT_MS * 1_000_000
+
+
+class _RowRead(NamedTuple):
+    """A read of one raw row, which needs no evaluator; see `SingleCopyPort.read_replica`."""
+
+    prefix: bytes
+    key: bytes
+    done: RowRead
+
+
+_Read: TypeAlias = ProgramRequest | _RowRead
+
+
+@dataclass(slots=True)
+class _Batch:
+    """Reads that share one question to the leader of a term.
+
+    Attributes:
+        number: A stamp of this node, so that no earlier process can have asked with it.
+        is_answered: The leader has sent a `point`, or has refused.
+    """
+
+    requests: list[_Read]
+    leader: NodeId | None
+    term: int
+    number: int
+    asked_ns: int
+    is_answered: bool = False
+    point: ReadPoint | None = None
+
+
+class LocalReads:
+    """The reads of this node's clients on the groups that it is a member of.
+
+    Args:
+        fall_back: Sends a read to the leader instead.
+    """
+
+    def __init__(
+        self, host: GroupHost, services: Services, fall_back: Callable[[ProgramRequest], None]
+    ) -> None:
+        self._host = host
+        self._services = services
+        self._owner_of = host.owner_of
+        self._fall_back = fall_back
+        self._queued: dict[Member, list[_Read]] = {}
+        self._asked: dict[Member, _Batch] = {}  # One batch in flight for each group.
+
+    def run(self, request: ProgramRequest, member: Member) -> bool:
+        """Queue a read; return False, having done nothing, if only the leader can serve it."""
+        program = request.program
+        if program.language is Language.NOTHING or self._host.plain.applies_to(program):
+            return False
+        return self._queue(request, member)
+
+    def read_row(self, prefix: bytes, suffix: bytes, done: RowRead) -> bool:
+        """Queue the read of a serial table's row; return False if it needs a program."""
+        member, services = self._owner_of(prefix), self._services
+        if member is None or not member.others or services.in_flight >= services.in_flight_max:
+            return False
+        return self._queue(_RowRead(prefix, prefix + suffix, done), member)
+
+    def _queue(self, request: _Read, member: Member) -> bool:
+        if member.leader is None or not (
+            self._host.has_quiet_groups or member.lead is not None
+        ):
+            return False
+        self._services.in_flight += 1
+        queued = self._queued.get(member)
+        if queued is not None:
+            queued.append(request)
+            return True
+        self._queued[member] = [request]
+        if member not in self._asked:
+            self._host.batch.wake()
+        return True
+
+    def on_tick_end(self) -> None:
+        """Evaluate the batches that were answered, and ask for the next ones."""
+        if not self._asked and not self._queued:
+            return
+        for member, batch in list(self._asked.items()):
+            if batch.is_answered:
+                del self._asked[member]
+                self._evaluate(member, batch)
+        for member in [member for member in self._queued if member not in self._asked]:
+            self._ask(member, self._queued.pop(member))
+
+    def _ask(self, member: Member, requests: list[_Read]) -> None:
+        host, leader, term = self._host, member.leader, member.log.term
+        batch = _Batch(requests, leader, term, host.clock.now(), host.env.now_ns())
+        self._asked[member] = batch
+        member.stir()
+        if member.lead is not None:
+            member.lead.confirm(host.self_id, partial(self._on_point, batch))
+            return
+        question = READ_POINT.pack(
+            MessageType.GROUP_READ_POINT, member.group.id, term, batch.number
+        )
+        if leader is None or not host.env.send(leader, question):
+            self._on_point(batch, None)
+
+    def on_reply(self, member: Member, message: bytes) -> None:
+        """Handle READ_POINT_REPLY. The point is an entry of the log that this node has matched."""
+        _, _, number, *fields = READ_POINT_REPLY.unpack(message)
+        batch, point = self._asked.get(member), ReadPoint(*fields)
+        if batch is None or batch.number != number:
+            return
+        if point.index and (member.leader, member.log.term) == (batch.leader, batch.term):
+            member.commit(min(point.index, member.matched))
+        self._on_point(batch, point if point.index else None)
+
+    def _on_point(self, batch: _Batch, point: ReadPoint | None) -> None:
+        if not batch.is_answered:
+            batch.is_answered, batch.point = True, point
+            self._host.batch.wake()
+
+    def give_up(self, now_ns: int, unlinked: NodeId | None = None) -> None:
+        """Stop waiting for leaders that are slow, were replaced, or whose connection broke."""
+        for member, batch in self._asked.items():
+            if (
+                now_ns - batch.asked_ns > _TIMEOUT_NS
+                or batch.leader != member.leader
+                or batch.leader == unlinked
+            ):
+                self._on_point(batch, None)
+
+    def _evaluate(self, member: Member, batch: _Batch) -> None:
+        host, services, point = self._host, self._services, batch.point
+        if (
+            point is None
+            or member.log.applied < point.index
+            or point.schema != host.schema_digest()
+        ):
+            # Those that came meanwhile would only wait as long again.
+            for request in batch.requests + self._queued.pop(member, []):
+                services.in_flight -= 1
+                self._decline(request)
+            return
+        evaluation = Evaluation(host, 0, point.now_ms)
+        services.in_flight -= len(batch.requests)
+        for request in batch.requests:
+            if isinstance(request, _RowRead):
+                answer = self._row(member, request, point)
+            else:
+                answer = self._answer(member, request, point, evaluation)
+            if answer is None:
+                self._decline(request)
+                continue
+            host.counters.reads += 1
+            if isinstance(request, _RowRead):
+                services.request_counts.begun["reads"] += 1
+                request.done(answer, point.now_ms)
+            else:
+                request.done(answer)
+
+    def _decline(self, request: _Read) -> None:
+        if isinstance(request, _RowRead):
+            request.done(None, 0)
+        else:
+            self._fall_back(request)
+
+    def _row(self, member: Member, read: _RowRead, point: ReadPoint) -> bytes | None:
+        """Return a row as the leader had it at the point; None if that is not certain."""
+        host, prefix = self._host, read.prefix
+        table = prefix[:TABLE_SIZE]
+        if (
+            self._owner_of(prefix) is not member
+            or table in host.fences.standing
+            or host.store.has_tombstones(table)
+        ):
+            return None
+        try:
+            raw = host.batch.row(read.key)
+            static = host.batch.row(prefix + STATIC) if point.has_locks else b""
+        except CorruptData:
+            return None
+        if static and (row.stamp_of(static) > point.stamp or lock_cell(static) is not None):
+            return None
+        return None if raw and row.stamp_of(raw) > point.stamp else raw
+
+    def _answer(
+        self, member: Member, request: ProgramRequest, point: ReadPoint, evaluation: Evaluation
+    ) -> bytes | None:
+        """Return what the leader would have answered at the point; None if that is not certain."""
+        host, prefix = self._host, request.program.prefix
+        if self._owner_of(prefix) is not member or prefix[:TABLE_SIZE] in host.fences.standing:
+            return None
+        try:
+            outcome, rows = evaluation.read(request.program)
+            # A lock that was held at the point may have been released here since.
+            static = host.batch.row(prefix + STATIC) if point.has_locks else b""
+        except Exception:  # noqa: BLE001 - The leader will wait for the lock, or report the error.
+            return None
+        is_newer = rows.newest > point.stamp or (static and row.stamp_of(static) > point.stamp)
+        return None if is_newer else outcome.answer

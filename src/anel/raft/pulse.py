@@ -1,0 +1,129 @@
+"""The timer of a node's groups: it sends their heartbeats and checks their timeouts.
+
+A group that nobody has used for two seconds goes *quiet*. Its leader then sends heartbeats ten times
+less often and marks them, and the followers wait that much longer before they campaign. A request,
+a vote or a broken connection ends the quiet at once, on whichever member it reaches. While all
+groups are quiet, the timer slows down too. No rule of safety depends on any of these times.
+
+Source: decision 0064.
+"""
+
+from collections.abc import Callable, Mapping
+
+from anel.env import NodeId, Timer
+from anel.internode.messages import MessageType
+from anel.raft.client import RaftClient
+from anel.raft.dispatch import Roles
+from anel.raft.election import HEARTBEAT_MS, QUIET_HEARTBEAT_MS
+from anel.raft.member import GroupHost
+from anel.raft.messages import HEARTBEAT
+
+_MS = 1_000_000
+
+
+class Pulse:
+    """Drives the periodic work of all loaded groups.
+
+    Args:
+        roles: The loaded groups, by id.
+        before: Called first at each beat, with the monotonic time.
+    """
+
+    def __init__(
+        self,
+        host: GroupHost,
+        roles: Mapping[int, Roles],
+        client: RaftClient,
+        before: Callable[[int], None],
+        is_reachable: Callable[[NodeId], bool],
+    ) -> None:
+        self._host = host
+        self._env = host.env
+        self._roles = roles
+        self._client = client
+        self._before = before
+        self._is_reachable = is_reachable
+        self._timer: Timer | None = None
+        self._due_ns = self._sent_ns = self._quiet_sent_ns = 0
+        self._checks_timeouts = True
+
+    def start(self) -> None:
+        if self._timer is None:
+            self._beat_in(HEARTBEAT_MS)
+
+    def stop(self) -> None:
+        self._host.is_slow = False
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def hurry(self) -> None:
+        """Do `GroupHost.hurry`."""
+        if self._host.is_slow:
+            self.stop()
+            self._beat_in(HEARTBEAT_MS)
+
+    def _beat_in(self, delay_ms: int) -> None:
+        self._timer = self._env.set_timer(delay_ms, self._beat)
+        self._due_ns = self._env.now_ns() + delay_ms * _MS
+
+    def _beat(self) -> None:
+        host, now_ns = self._host, self._env.now_ns()
+        # After a stall, unread messages make live peers look silent. Timeouts are skipped once,
+        # but never twice in a row.
+        is_late = now_ns - self._due_ns > HEARTBEAT_MS * _MS
+        self._checks_timeouts = checks_timeouts = not (is_late and self._checks_timeouts)
+        includes_quiet = host.is_slow or self._is_quiet_due(now_ns)
+        host.is_slow = False
+        self._beat_in(HEARTBEAT_MS)
+        self._before(now_ns)
+        for roles in list(self._roles.values()):
+            member = roles.member
+            if member.is_quiet and not includes_quiet:
+                continue
+            member.log.compact()
+            roles.backlog.update(now_ns, self._is_reachable)
+            if member.lead is not None:
+                member.lead.heartbeat(now_ns)
+                # Its followers must learn at once that it has gone quiet.
+                includes_quiet |= member.is_quiet
+            elif checks_timeouts:
+                roles.election.on_timer(now_ns)
+        self._send(now_ns, includes_quiet=includes_quiet)
+        if checks_timeouts:
+            self._client.on_timer(now_ns)
+        if includes_quiet and checks_timeouts and self._client.is_idle and self._is_all_quiet():
+            self.stop()
+            self._beat_in(QUIET_HEARTBEAT_MS)
+            host.is_slow = True
+
+    def _is_quiet_due(self, now_ns: int) -> bool:
+        return now_ns - self._quiet_sent_ns >= QUIET_HEARTBEAT_MS * _MS
+
+    def _is_all_quiet(self) -> bool:
+        members = (roles.member for roles in self._roles.values())
+        return all(each.is_quiet or not (each.lead or each.is_needed) for each in members)
+
+    def keep_alive(self) -> None:
+        """Do `GroupHost.keep_alive`."""
+        now_ns = self._env.now_ns()
+        if now_ns - self._sent_ns > 2 * HEARTBEAT_MS * _MS:
+            self._send(now_ns, includes_quiet=self._is_quiet_due(now_ns))
+            self._env.flush()
+
+    def _send(self, now_ns: int, *, includes_quiet: bool) -> None:
+        """Send each peer one message for the busy groups, and one for the quiet groups."""
+        self._sent_ns = now_ns
+        if includes_quiet:
+            self._quiet_sent_ns = now_ns
+        parts: dict[tuple[NodeId, bool], list[bytes]] = {}
+        for roles in self._roles.values():
+            member = roles.member
+            if member.lead is not None and (includes_quiet or not member.is_quiet):
+                for node in member.others:
+                    parts.setdefault((node, member.is_quiet), []).append(
+                        member.lead.pack_heartbeat()
+                    )
+        for (node, is_quiet), some in parts.items():
+            self._env.send(
+                node, HEARTBEAT.pack(MessageType.GROUP_HEARTBEAT, is_quiet) + b"".join(some)
+            )
