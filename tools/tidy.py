@@ -31,6 +31,11 @@ RUN_AS_PROGRAMS = {
     "anel.cli.main": "tests/process and tests/clients run the command `anel`",
     "anel.cli.node_shell": "each node of `anel up` is a process that runs it",
     "anel.runtime.process": "`anel node` runs it",
+    **{
+        view.browse.partition(":")[0]: "tests/clients/test_data_views.py opens every view"
+        for door in DOORS.values()
+        for view in door.views.values()
+    },
     "anel.testing.plugin": "pytest loads it",
     FIRST_COPY.partition(":")[0]: "each test with a first-copy keyspace imports it",
     **{

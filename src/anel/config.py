@@ -167,6 +167,7 @@ class NodeConfig(Strict, frozen=True):
     agreement: Literal["auto", "rounds", "groups"] = "auto"
     redis_database_0: RedisDatabase0 = "spread"
     faults: bool = False
+    log_format: Literal["text", "json"] = "text"
     purge_interval_s: int = PURGE_INTERVAL_S
     listen: dict[str, str] = msgspec.field(default_factory=_default_listen)
     resp: Resp = Resp()

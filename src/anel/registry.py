@@ -204,6 +204,11 @@ register(
                 "anel.doors.http.views:browse_buckets",
             ),
             "files": View("Files", "names and sizes", "anel.doors.http.views:browse_files"),
+            "functions": View(
+                "Functions",
+                "their state, lag and output",
+                "anel.doors.http.views:browse_functions",
+            ),
         },
     )
 )
@@ -321,7 +326,12 @@ register(
                 "Kafka topics",
                 "topics, partitions and records",
                 "anel.doors.kafka.console:browse_topics",
-            )
+            ),
+            "groups": View(
+                "Kafka consumer groups",
+                "groups and their lag",
+                "anel.doors.kafka.console:browse_groups",
+            ),
         },
     )
 )

@@ -1,13 +1,19 @@
 """What real clients have written can be browsed and queried over HTTP, page by page."""
 
 import json
+import re
 from contextlib import contextmanager
 
 import pytest
 import redis
+from cassandra.auth import PlainTextAuthProvider
+from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile
+from cassandra.policies import RoundRobinPolicy
+from click.testing import CliRunner
 from confluent_kafka import Producer
 from msgspec.structs import force_setattr
 
+from anel.cli.commands import cli
 from anel.config import Console
 from anel.data import row
 from anel.data.mutation import ROW, one_row, prefix_of
@@ -18,6 +24,8 @@ from anel.testing.cql import cql_session
 from tests.clients.cql_wire import CqlWire
 from tests.kit import aws
 from tests.kit.http import HttpClient
+from tests.kit.kafka import Wire
+from tests.kit.kafka_groups import Member
 from tests.kit.queues import Queue
 from tests.process.waiting import wait_until
 from tests.vectors.cql_corpus import Statement
@@ -164,6 +172,16 @@ def test_cql_tables_are_listed_paged_and_filtered(http, cql) -> None:
     ]
 
 
+def test_a_materialized_view_is_browsed_like_a_table(http, cql) -> None:
+    cql.execute("CREATE TABLE base (p int PRIMARY KEY, v int)")
+    cql.execute(
+        "CREATE MATERIALIZED VIEW by_v AS SELECT * FROM base WHERE v IS NOT NULL AND p IS NOT NULL PRIMARY KEY (v, p)"
+    )
+    cql.execute("INSERT INTO base (p, v) VALUES (1, 2)")
+    wait_until(lambda: http.send("GET", "/data", path=["cql", "k.by_v"])[0] == 200)
+    assert cells(browse(http, "cql", "k.by_v")) == [["2", "1"]]
+
+
 def test_dynamodb_items_and_queued_messages_are_shown(ring, http) -> None:
     url = ring.nodes[0].url("aws")
     dynamodb, queue = aws.connect(url), Queue(aws.connect(url, "sqs"))
@@ -197,7 +215,12 @@ def test_kafka_records_are_shown_from_the_end_or_from_an_offset(ring, http) -> N
     for number in range(MANY):
         producer.produce("events", str(number), partition=0)
     assert producer.flush(100) == 0
+    with Wire(ring.nodes[1].address("kafka")) as wire:
+        wait_until(lambda: not Member(wire, "billing").commit("events", 100)["error_code"])
+    assert cells(browse(http, "groups")) == [["billing", "empty", "0", "20", "events"]]
+    assert cells(browse(http, "groups", "billing")) == [["events", "0", "100", "120", "20"]]
     (topic,) = browse(http, "topics")[0]["rows"]
+    assert ["Lag of billing", "20"] in browse(http, *topic["path"])[0]["facts"]
     partition = browse(http, *topic["path"])[0]["rows"][0]
     assert partition["cells"][:3] == ["partition 0", "0", str(MANY)]
     assert len(cells(browse(http, *partition["path"]))) == VIEW_ROWS
@@ -318,6 +341,13 @@ def test_why_names_the_winner_and_the_stale_replicas_and_repairs_nothing(
         ("old", sorted(ids[1:])),
     ]
     assert (w["versions"][0]["value"], "greater bytes" in w["reason"]) == ("c", True)
+    contact = "{}:{}".format(*ring.nodes[1].address("http"))
+    text = (
+        CliRunner().invoke(cli, ["why", "a", "--table", "k.why", "--contact", contact]).output
+    )
+    assert re.search(
+        r"v +new +1970-01-01 00:00:00.003500 +0 +wins\n +old .* 1, 2 +loses", text
+    ), text
     cql.execute("DELETE FROM why WHERE p = 'a'")
     assert "was deleted" in http.get("/why", table="k.why", key="a")["cells"][-1]["reason"]
 
@@ -356,10 +386,39 @@ def test_a_role_browses_and_queries_only_what_it_may_read(patient_nodes) -> None
         assert post(ana, "cql", "SELECT * FROM k.private")[0] == 403
         assert post(ana, "partiql", "SELECT * FROM private")[0] == 403
         paths = [["cql", "k.private"], ["redis", "db0", "private"], ["dynamodb", "private"]]
-        for path in [*paths, ["sqs"], ["sns"], ["topics"], ["buckets"], ["files"]]:
+        for path in [
+            *paths,
+            ["sqs"],
+            ["sns"],
+            ["topics"],
+            ["groups"],
+            ["functions"],
+            ["buckets"],
+            ["files"],
+        ]:
             assert ana.send("GET", "/data", path=path)[0] == 403, path
         assert ana.send("GET", "/why", key="private")[0] == 403
         assert ana.send("GET", "/why", key="1", table="k.public")[0] == 200
+        root.get("/requests")
+        with writes_allowed(node):
+            query(root, "cql", "ALTER TABLE k.public ADD v text MASKED WITH mask_default()")
+            query(root, "cql", "INSERT INTO k.public (p, v) VALUES (1, 'SECRET')")
+        with Cluster(
+            [node.address("cql")],
+            auth_provider=PlainTextAuthProvider("root", "secret"),
+            protocol_version=5,
+            execution_profiles={EXEC_PROFILE_DEFAULT: ExecutionProfile(RoundRobinPolicy())},
+        ) as driver:
+            session = driver.connect()
+
+            def is_listed():
+                session.execute("UPDATE k.public SET v = 'SECRET' WHERE p = 1")
+                return b"SECRET" in root.send("GET", "/requests")[1]
+
+            wait_until(is_listed)
+        assert b"SECRET" not in ana.send("GET", "/requests")[1]
+        assert cells(browse(ana, "cql", "k.public")) == [["1", "****"]]
+        assert ana.send("GET", "/why", key="1", table="k.public")[0] == 403
         assert HttpClient(node).send("GET", "/data")[0] == 401
         with writes_allowed(node):
             query(root, "cql", "ALTER TABLE k.public ADD pin text MASKED WITH DEFAULT")

@@ -23,6 +23,7 @@ from anel.cli.admin import (
 from anel.cli.backup import backup_commands
 from anel.cli.failures import EXIT_FAILED, EXIT_USAGE
 from anel.cli.files import file_commands
+from anel.cli.help_page import Commands, completion
 from anel.cli.lab import lab_commands, trial_commands
 from anel.cli.local.up_options import (
     AGREEMENTS,
@@ -37,7 +38,7 @@ from anel.cli.local.up_options import (
     ROUTINGS,
     UpOptions,
 )
-from anel.cli.options import contact_option, data_option, json_option, ring_at
+from anel.cli.options import complete_node, contact_option, data_option, json_option, ring_at
 from anel.cli.screen import door_titles
 from anel.errors import AnelError
 from anel.printable import printable
@@ -71,7 +72,7 @@ def run() -> int:
     return code if isinstance(code, int) else 0
 
 
-@click.group(context_settings=SETTINGS)
+@click.group(cls=Commands, context_settings=SETTINGS)
 @click.version_option(anel.__version__, message="anel %(version)s")
 @click.option(
     "--ca",
@@ -93,7 +94,8 @@ def run() -> int:
 def cli(ca: str | None, user: str | None, password_file: str | None) -> None:
     """Anel: a masterless distributed database.
 
-    Start a ring with `anel up`, check it with `anel status`, connect with redis-cli or cqlsh.
+    Start a ring with `anel up`, check it with `anel status`, and connect with a client of Redis,
+    Cassandra, DynamoDB, SQS or Kafka. `anel COMMAND --help` explains a command.
     """
     given = {"ANEL_TLS_CA": ca, "ANEL_USER": user, "ANEL_PASSWORD_FILE": password_file}
     os.environ.update({name: value for name, value in given.items() if value is not None})
@@ -230,7 +232,7 @@ def down(*, data: str, delete_data: bool, yes: bool, as_json: bool) -> int:
 
 def _order(name: str, text: str, *, what: str = "") -> None:
     @cli.command(name=name, help=text)
-    @click.argument("node", type=click.IntRange(0))
+    @click.argument("node", type=click.IntRange(0), shell_complete=complete_node)
     @data_option
     @json_option
     def order(*, node: int, data: str, as_json: bool) -> None:
@@ -299,15 +301,49 @@ def config() -> None:
 @cli.command()
 @data_option
 @contact_option
+@click.option(
+    "--watch", is_flag=True, help="Refresh every second, with request rates, until Ctrl-C."
+)
 @json_option
-def status(*, data: str, contact: str | None, as_json: bool) -> int:
+def status(*, data: str, contact: str | None, watch: bool, as_json: bool) -> int:
     """Show the nodes, available consistency levels, replication lag and what to do next.
 
     Exit code 0 when every node is up, else 1.
     """
     from anel.cli.admin.status import status as show
 
+    if watch:
+        from anel.cli.admin.watch import watch as keep_showing
+
+        return keep_showing(lambda: ring_at(data, contact), as_json=as_json)
     return show(*ring_at(data, contact), as_json=as_json)
+
+
+@cli.command()
+@click.argument("key", nargs=-1, required=True)
+@click.option("--table", default="redis.data", show_default=True, help="KEYSPACE.TABLE.")
+@click.option(
+    "--database", type=click.IntRange(0, 15), default=0, help="The Redis database of the key."
+)
+@data_option
+@contact_option
+@json_option
+def why(
+    *,
+    key: tuple[str, ...],
+    table: str,
+    database: int,
+    data: str,
+    contact: str | None,
+    as_json: bool,
+) -> None:
+    """Show each replica's copy of KEY, and which write won and why.
+
+    KEY is written as for `anel lookup`. Looking repairs nothing.
+    """
+    from anel.cli.admin.why import why as explain
+
+    explain(*ring_at(data, contact), key, table, database, as_json=as_json)
 
 
 @cli.command()
@@ -376,6 +412,7 @@ for _command in (
     file_commands.seed,
     function_commands.functions,
     role_commands.role,
+    completion,
 ):
     cli.add_command(_command)
 

@@ -4,8 +4,10 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
+from click.shell_completion import CompletionItem
 
 from anel.cli.local.up_options import DATA_DEFAULT
+from anel.errors import AnelError
 
 if TYPE_CHECKING:
     from anel.cli.contact import Contact
@@ -16,11 +18,30 @@ F = TypeVar("F", bound=Callable[..., Any])
 DATA_HELP = "Data folder of the ring."
 
 
+def _complete_folder(_: click.Context, __: click.Parameter, typed: str) -> list[CompletionItem]:
+    return [CompletionItem(typed, type="dir")]
+
+
+def complete_node(context: click.Context, _: click.Parameter, typed: str) -> list[str]:
+    """Offer the numbers of the nodes in the data folder to the shell."""
+    from anel.cli.local.data_folder import DataFolder
+
+    try:
+        ring = DataFolder(context.params.get("data") or DATA_DEFAULT).read() or {"nodes": []}
+    except AnelError:  # The command itself will say what is wrong with the folder.
+        return []
+    return [number for node in ring["nodes"] if (number := str(node["node"])).startswith(typed)]
+
+
 def data_option(function: F) -> F:
     """Add --data."""
-    return click.option("--data", default=DATA_DEFAULT, show_default=True, help=DATA_HELP)(
-        function
-    )
+    return click.option(
+        "--data",
+        default=DATA_DEFAULT,
+        show_default=True,
+        help=DATA_HELP,
+        shell_complete=_complete_folder,
+    )(function)
 
 
 def contact_option(function: F) -> F:

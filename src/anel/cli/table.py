@@ -30,7 +30,7 @@ def plain(
         width_max: Columns beyond it go to further tables, which repeat the first column; a
             column that is too wide even so is broken between words.
         paint_head: Colours the heads of the columns.
-        paints: Colour cells of these texts.
+        paints: Colour cells of these texts, which a remark in parentheses may follow.
     """
     head, rows = _seen(head), [_seen(row) for row in rows]
     widths = [max(len(row[column]) for row in (head, *rows)) for column in range(len(head))]
@@ -40,7 +40,7 @@ def plain(
         for column in columns:
             cell, width = row[column], widths[column]
             padded = cell.rjust(width) if column in right else cell.ljust(width)
-            cells.append(paints.get(cell, str)(padded))
+            cells.append(paints.get(cell.partition(" (")[0], str)(padded))
         start = sum(len(_GAP) + widths[column] for column in columns[:-1]) + len(_GAP)
         if width_max is not None and start + widths[columns[-1]] > width_max:
             last = _wrapped(row[columns[-1]], width_max, start)
@@ -89,7 +89,11 @@ def facts(pairs: Sequence[tuple[str, str]], *, width_max: int | None = None) -> 
 def _wrapped(text: str, width_max: int | None, indent: int) -> Iterator[str]:
     """Break long lines between words, but for commands: those are to be copied."""
     for line in map(printable, text.split("\n")):
-        if width_max is None or line.startswith("anel ") or len(line) <= width_max - indent:
+        if (
+            width_max is None
+            or line.startswith(("anel ", "export "))
+            or len(line) <= width_max - indent
+        ):
             yield line
         else:
             width = max(width_max - indent, 20)

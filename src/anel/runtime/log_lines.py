@@ -1,7 +1,9 @@
 """Log lines: one for each event whatever user text it quotes, and repeats once a minute."""
 
+import json
 import logging
 from collections.abc import Callable
+from datetime import UTC, datetime
 
 from anel.printable import printable
 
@@ -15,6 +17,22 @@ class LineFormatter(logging.Formatter):
     def formatMessage(self, record: logging.LogRecord) -> str:  # noqa: N802 - `logging`'s own.
         """Write the event's own line."""
         return printable(super().formatMessage(record))
+
+
+class JsonFormatter(logging.Formatter):
+    """Writes each event as one JSON object on one line, its traceback included."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        time = datetime.fromtimestamp(record.created, UTC).isoformat(timespec="milliseconds")
+        event = {
+            "time": time.replace("+00:00", "Z"),
+            "level": record.levelname,
+            "part": record.name,
+            "message": record.getMessage(),
+        }
+        if record.exc_info and record.exc_info[0] is not None:
+            event["exception"] = self.formatException(record.exc_info)
+        return json.dumps(event)
 
 
 class FewTraces(logging.Filter):

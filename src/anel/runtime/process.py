@@ -26,7 +26,7 @@ from anel.env import address_text
 from anel.errors import AnelError, CorruptData, StorageError
 from anel.registry import DOORS
 from anel.runtime.leaving import Departure
-from anel.runtime.log_lines import FewTraces, LineFormatter
+from anel.runtime.log_lines import FewTraces, JsonFormatter, LineFormatter
 from anel.runtime.loop import new_event_loop
 from anel.runtime.net.listener import Connection
 from anel.runtime.net.tls_link import beneath_tls
@@ -220,7 +220,7 @@ def main(argv: Sequence[str]) -> int:
         if "--watch-fd" not in options and not _may_start_with_functions(config):
             return EXIT_USAGE  # `anel up`, which passes that option, has checked them itself.
         raise_limit()
-        log_to(Path(config.data) / "anel.log")
+        log_to(Path(config.data) / "anel.log", as_json=config.log_format == "json")
     except (AnelError, OSError) as error:
         _tell(f"anel: {error}")
         return EXIT_USAGE
@@ -269,8 +269,8 @@ class LogFile(logging.FileHandler):
             _tell(f"anel: cannot write to the log: {sys.exception()}")
 
 
-def log_to(path: Path) -> None:
-    """Send the log of this process to a file, one line of plain text per event."""
+def log_to(path: Path, *, as_json: bool = False) -> None:
+    """Send the log of this process to a file, one line for each event."""
     path.parent.mkdir(parents=True, exist_ok=True)
     handler = LogFile(path, mode="a", encoding="utf-8")
     form = LineFormatter(
@@ -278,7 +278,7 @@ def log_to(path: Path) -> None:
         "%Y-%m-%dT%H:%M:%S",
     )
     form.converter = time.gmtime
-    handler.setFormatter(form)
+    handler.setFormatter(JsonFormatter() if as_json else form)
     handler.addFilter(FewTraces())
     root = logging.getLogger("anel")
     root.setLevel(logging.INFO)

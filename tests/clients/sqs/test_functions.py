@@ -7,7 +7,9 @@ import pytest
 
 from anel.errors import ConfigurationError, NotReady
 from tests.kit import aws
+from tests.kit.http import HttpClient
 from tests.kit.queues import Queue
+from tests.process.waiting import wait_until
 
 STREAM = {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}
 
@@ -302,3 +304,19 @@ def test_settle_follows_a_chain_and_a_restart_goes_on_at_the_checkpoint(anel_aws
 def test_wrong_settings_are_named(anel_aws, source, settings, message):
     with pytest.raises(ConfigurationError, match=message):
         anel_aws.function(ignore, source, **settings)
+
+
+def test_the_console_shows_a_function_and_its_last_error(anel_aws, db):
+    anel_aws.function(refuse("a"), "dynamodb:orders", name="f")
+    put(db, "a")
+    http = HttpClient(anel_aws.ring.nodes[0])
+    facts = wait_until(
+        lambda: (
+            "Last error" in (found := dict(http.get("/data", path=["functions", "f"])["facts"]))
+            and found
+        )
+    )
+    assert "bad a" in facts["Last error"]
+    assert [row["path"] for row in http.get("/data", path="functions")["rows"]] == [
+        ["functions", "f"]
+    ]

@@ -1,9 +1,10 @@
 """Under test: anel.runtime.log_lines: one line for each event."""
 
+import json
 import logging
 import sys
 
-from anel.runtime.log_lines import FewTraces, LineFormatter
+from anel.runtime.log_lines import FewTraces, JsonFormatter, LineFormatter
 
 
 def test_users_text_makes_no_second_line_and_a_traceback_keeps_its_own() -> None:
@@ -15,6 +16,10 @@ def test_users_text_makes_no_second_line_and_a_traceback_keeps_its_own() -> None
     first, *others = LineFormatter("%(levelname)s %(message)s").format(record).splitlines()
     assert first == r"ERROR refused name=a\nb\x1b[2J"
     assert others[-1] == "ValueError: why"
+    (line,) = JsonFormatter().format(record).splitlines()
+    event = json.loads(line)
+    assert (event["level"], event["message"]) == ("ERROR", "refused name=a\nb\x1b[2J")
+    assert event["exception"].endswith("ValueError: why")
 
 
 def test_a_bug_that_is_met_again_and_again_is_logged_once_a_minute() -> None:

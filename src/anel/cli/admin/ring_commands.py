@@ -3,7 +3,7 @@
 import click
 
 from anel.cli.local.up_options import NODES_MAX
-from anel.cli.options import contact_option, data_option, json_option, ring_at
+from anel.cli.options import complete_node, contact_option, data_option, json_option, ring_at
 from anel.limits import CAPACITY_MAX, CAPACITY_MIN
 
 
@@ -106,7 +106,7 @@ def add(*, nodes: int, capacity: float, data: str, as_json: bool) -> None:
 
 
 @click.command()
-@click.argument("node")
+@click.argument("node", shell_complete=complete_node)
 @data_option
 @contact_option
 @json_option
@@ -132,7 +132,7 @@ decommission = click.Command(
 
 
 @click.command()
-@click.argument("node")
+@click.argument("node", shell_complete=complete_node)
 @data_option
 @contact_option
 @json_option
@@ -147,7 +147,7 @@ def remove(*, node: str, data: str, contact: str | None, as_json: bool) -> None:
 
 
 @click.command()
-@click.argument("node", type=click.IntRange(0))
+@click.argument("node", type=click.IntRange(0), shell_complete=complete_node)
 @data_option
 @json_option
 def replace(*, node: int, data: str, as_json: bool) -> None:

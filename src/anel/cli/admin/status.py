@@ -1,6 +1,7 @@
 """`anel status`: each node's own word, what works now, what lags, what to do next."""
 
 from collections import Counter
+from collections.abc import Sequence
 from typing import Any
 
 from anel.cli.contact import Contact, ask_all
@@ -28,7 +29,7 @@ LEAD_SHOWN_S = 2  # A restart or a small skew makes timestamps lead the clock by
 def status(contact: Contact, folder: DataFolder, *, as_json: bool) -> int:
     """Show how the ring is; exit 0 only when every node is up and in order."""
     report = gather(contact, folder)
-    emit(report, as_json=as_json, text=lambda: _text(report))
+    emit(report, as_json=as_json, text=lambda: status_text(report))
     well = all(node["state"] == UP and not node["damage"] for node in report["nodes"])
     return EXIT_WELL if well and not report["problems"] else EXIT_FAILED
 
@@ -61,7 +62,7 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
     report["asked_all"] = all(answers.values())  # Some may want another login.
     report["nodes"] = numbered(folder, report["nodes"])
     for node in report["nodes"]:
-        told = node["state"]
+        node["seen_as"] = told = node["state"]
         _look_at_process(node, local.get(node["id"]))
         if node["state"] in DOWN and told in COUNTED:
             behind.append(
@@ -187,7 +188,8 @@ def _next_step(report: dict[str, Any], folder: DataFolder) -> str:
     return str(report["next_step"])
 
 
-def _text(report: dict[str, Any]) -> str:
+def status_text(report: dict[str, Any], more: Sequence[tuple[str, str]] = ()) -> str:
+    """Lay out a report; `more` facts go first."""
     nodes = sorted(report["nodes"], key=_place)
     up = sum(node["state"] == UP for node in nodes)
     title = f"Ring {printable(report['cluster_name'])}: {up} of {len(nodes)} nodes up, epoch {report['epoch']}"
@@ -196,7 +198,7 @@ def _text(report: dict[str, Any]) -> str:
         (
             str(node.get("node", "-")),
             node["id"][:8],
-            node["state"],
+            _state(node),
             _sync(node),
             _share(node),
             _count(node["rows"]),
@@ -206,13 +208,19 @@ def _text(report: dict[str, Any]) -> str:
         )
         for node in nodes
     ]
-    first = 0 if any("node" in node for node in nodes) else 1  # Only `anel up` gives numbers.
+    titles = (*head, *door_titles())
+    # Nodes may lack numbers, and a door may be off everywhere.
+    shown = [
+        column
+        for column in range(len(titles))
+        if 0 < column < len(head) or any(row[column] != "-" for row in rows)
+    ]
     table = table_text(
-        (*head, *door_titles())[first:],
-        [row[first:] for row in rows],
-        right=[column - first for column in (0, 4, 5, 6, 7) if column >= first],
+        [titles[column] for column in shown],
+        [[row[column] for column in shown] for row in rows],
+        right=[at for at, column in enumerate(shown) if column in (0, 4, 5, 6, 7)],
     )
-    return f"{title}\n\n{table}\n\n{facts_text(facts_of(report, nodes))}"
+    return f"{title}\n\n{table}\n\n{facts_text([*more, *facts_of(report, nodes)])}"
 
 
 def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[str, str]]:
@@ -228,6 +236,8 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
     pairs = [("works now", _works(report["keyspaces"])), ("replication", "\n".join(behind))]
     if report.get("problems"):
         pairs.insert(0, ("problem", "\n".join(report["problems"])))
+    if report.get("warnings"):
+        pairs.append(("warning", "\n".join(report["warnings"])))
     if report.get("clock_lead_seconds", 0) > LEAD_SHOWN_S:
         pairs.append(("clock", lead_text(report["clock_lead_seconds"])))
     if report["change"]:
@@ -242,7 +252,11 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
         pairs.append(("functions", f"{summary}; see `anel functions`"))
     if report.get("log"):  # A node of an earlier release says nothing of it.
         pairs.append(("ring log", str(report["log"])))
-    damage = [f"{node['id'][:8]}: {node['damage']}" for node in nodes if node["damage"]]
+    damage = [
+        f"node {node.get('node', node['id'][:8])}: {node['damage']}"
+        for node in nodes
+        if node["damage"]
+    ]
     if damage:
         pairs.append(("damage", "\n".join(damage)))
     pairs.append(("next", report["next_step"] or "nothing to do"))
@@ -302,6 +316,15 @@ def _share(node: dict[str, Any]) -> str:
     capacity = node.get("capacity", 1.0)  # A node of an earlier release says nothing of it.
     weighted = f" (capacity {capacity:g})" if capacity != 1 else ""
     return share_text(node["share"]) + weighted
+
+
+def _state(node: dict[str, Any]) -> str:
+    """Write a state in the console's word, with what only this command can know of the process."""
+    state: str = node["state"]
+    if state not in (*DOWN, "silent"):
+        return state
+    seen_as = node.get("seen_as", UP)
+    return f"{state} (seen as up)" if seen_as == UP else f"{seen_as} ({state})"
 
 
 def _sync(node: dict[str, Any]) -> str:

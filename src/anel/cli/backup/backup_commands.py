@@ -4,7 +4,7 @@ from pathlib import Path
 
 import click
 
-from anel.cli.options import contact_option, data_option, json_option, ring_at
+from anel.cli.options import complete_node, contact_option, data_option, json_option, ring_at
 
 
 @click.command()
@@ -82,7 +82,7 @@ def restore(
 
 
 @click.command(name="accept-loss")
-@click.argument("node")
+@click.argument("node", shell_complete=complete_node)
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
 @data_option
 @contact_option

@@ -10,7 +10,7 @@ class Finding(NamedTuple):
 
     Attributes:
         level: A problem keeps the node from starting or endangers data; a warning does not.
-        part: config, clock, disk, limits, memory or network.
+        part: config, clock, disk, limits, memory, network or copies.
         text: What is so; of a problem and a warning also what to do.
     """
 

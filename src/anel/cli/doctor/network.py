@@ -7,7 +7,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from anel.cli.admin.status import LEAD_SHOWN_S, lead_text
+from anel.cli.contact import find
 from anel.cli.doctor.finding import Finding
+from anel.cli.local.data_folder import DataFolder
 from anel.cli.local.ports import holder
 from anel.config import NodeConfig
 from anel.env import Address
@@ -37,6 +39,7 @@ def look_at_network(config: NodeConfig) -> Iterator[Finding]:
     if (own := _ask_own(config)) is not None:
         yield Finding("ok", "network", "the node is running and listens on its ports")
         yield from _lead("this node", own.hello)
+        yield from _copies(config)
     else:
         yield from _ports(config)
     for seed in config.seed_addresses:
@@ -54,6 +57,18 @@ def _ask_own(config: NodeConfig) -> Heard | None:
     except (OSError, AnelError, OldRelease):
         return None
     return heard if heard is not None and heard.hello.node_id == own else None
+
+
+def _copies(config: NodeConfig) -> Iterator[Finding]:
+    """Ask the running node where the ring keeps its copies."""
+    if config.address("http") is None:
+        return
+    try:
+        warnings = find(None, DataFolder(config.data)).get("/status").get("warnings", [])
+    except AnelError as error:
+        warnings = [f"the placement of copies could not be checked: {error.text}"]
+    for text in warnings:
+        yield Finding("warning", "copies", text)
 
 
 def _lead(name: str, hello: Hello) -> Iterator[Finding]:

@@ -15,11 +15,17 @@ ACKNOWLEDGED = {
     "periodic": "acknowledged before fsync, which runs about once a second",
     "none": "acknowledged before fsync, which is left to the operating system",
 }
-_CONNECT = {  # By door; the fields are its host and port.
-    "resp": "redis-cli -p {1}    or in Python: redis.Redis(port={1})",
-    "cql": "cqlsh {0} {1}    or cassandra.cluster.Cluster(port={1})",
-    "aws": "export AWS_ENDPOINT_URL=http://{0}:{1}    for boto3 and `aws dynamodb`",
-    "kafka": "kcat -b {0}:{1} -L    or bootstrap.servers={0}:{1}",
+_CONNECT = {  # By door: what people call it, and how to connect. The fields are host and port.
+    "resp": ("Redis", "redis-cli -p {1}    or redis.Redis(port={1})"),
+    "cql": ("CQL", "cqlsh {0} {1}    or cassandra.cluster.Cluster(port={1})"),
+    "aws": (
+        "AWS",
+        "export AWS_ENDPOINT_URL=http://{0}:{1} AWS_DEFAULT_REGION=us-east-1\n"
+        "export AWS_ACCESS_KEY_ID=any AWS_SECRET_ACCESS_KEY=any\n"
+        "aws dynamodb list-tables    likewise SQS and SNS, boto3 and other SDKs",
+    ),
+    "kafka": ("Kafka", "kcat -b {0}:{1} -L    or bootstrap.servers={0}:{1}"),
+    "http": ("HTTP", "curl -X PUT -d hello http://{0}:{1}/kv/notes/first"),
 }
 
 
@@ -40,7 +46,7 @@ def ready_text(folder: DataFolder, ring: dict[str, Any], supervisor: Supervisor)
         )
         for member in members
     ]
-    head = ("node", *(door.label.lower() for door in doors), "status page", "ready", "process")
+    head = ("node", *(door.label.lower() for door in doors), "console", "ready", "process")
     first = next((m.facts for m in members if m.state == SERVING), members[0].facts)
     table = table_text(head, rows, right=(0, len(head) - 2, len(head) - 1))
     return (
@@ -54,12 +60,16 @@ def _hints(
 ) -> list[tuple[str, str]]:
     where = folder.option
     connect = [
-        hint.format(*first[door].split(":")) for door, hint in _CONNECT.items() if door in first
+        (clients, text.format(*first[door].split(":")))
+        for door, (clients, text) in _CONNECT.items()
+        if door in first
     ]
     functions = f"anel functions{where}    output: anel functions logs --follow{where}"
     return [
-        ("connect", "\n".join(connect)),
-        ("look", f"anel status{where}    or open http://{first['http']}/"),
+        ("console", f"http://{first['http']}/"),
+        *connect,
+        ("", ""),
+        ("look", f"anel status --watch{where}"),
         *([("functions", functions)] if ring.get("functions") else []),
         ("data", f"{folder.path}    logs: {folder.path}/nodeK/anel.log"),
         ("writes", ACKNOWLEDGED[ring["durability"]]),

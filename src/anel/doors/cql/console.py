@@ -7,7 +7,7 @@ from typing import cast
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.dynamodb_rows import is_dynamodb_table
-from anel.data.schema.keyspace import Table, quoted
+from anel.data.schema.keyspace import Keyspace, Table, quoted
 from anel.data.schema.schema import OWNERS
 from anel.doors.cql.call import VOID, ColumnSpec, Outcome, Rows, SchemaChange, Value
 from anel.doors.cql.door import CqlDoor
@@ -113,11 +113,20 @@ async def browse(door: CqlDoor, request: Browse) -> Sheet:
     if not request.path:
         return _list_tables(door, request)
     keyspace, _, name = request.path[0].partition(".")
-    request.require(table_path(keyspace, name))
-    table = door.backend.table(keyspace, name)
+    known = door.backend.schema.keyspace(keyspace)
+    table = next((t for t in _tables(known) if t.name == name), None) if known else None
+    request.require(table_path(keyspace, name) if table is None else _resource(table))
     if table is None or request.path[1:]:
         raise request.not_found()
     return await _rows(door, request, table)
+
+
+def _tables(keyspace: Keyspace) -> list[Table]:
+    return [*keyspace.tables, *(view.table for view in keyspace.views)]
+
+
+def _resource(table: Table) -> str:
+    return table_path(table.keyspace, table.base or table.name)
 
 
 def _list_tables(door: CqlDoor, request: Browse) -> Sheet:
@@ -125,9 +134,8 @@ def _list_tables(door: CqlDoor, request: Browse) -> Sheet:
         (f"{keyspace.name}.{table.name}", table, keyspace.replication_factor)
         for keyspace in door.backend.schema.keyspaces()
         if keyspace.name not in OWNERS
-        for table in keyspace.tables
-        if not is_dynamodb_table(table)
-        and request.may_read(table_path(keyspace.name, table.name))
+        for table in _tables(keyspace)
+        if not is_dynamodb_table(table) and request.may_read(_resource(table))
     ]
     page, cursor = page_of(
         [each for each in tables if request.filter in each[0]], request.cursor
@@ -163,7 +171,9 @@ async def _rows(door: CqlDoor, request: Browse, table: Table) -> Sheet:
         ),
         ("Writes", "linearizable" if table.is_serial else "last write wins"),
     ]
-    if table.indexes:
+    if table.base:
+        sheet.facts[-1] = ("Materialized view of", table.base)
+    elif table.indexes:
         sheet.facts.append(("Indexes", ", ".join(index.name for index in table.indexes)))
     sheet.filter = f"Partition key ({key.name})" if has_filter else ""
     sheet.query = Statement("cql", select)

@@ -136,6 +136,7 @@ class StatusReport(msgspec.Struct):
     Attributes:
         behind: What is not yet everywhere, one sentence each; empty: all writes are fully replicated.
         problems: What does not work although the nodes are up, and why; one sentence each.
+        warnings: What works but puts data at risk, with the remedy; one sentence each.
         next_step: What a person should do now; empty: nothing.
         loop_lag_ms: The longest that the event loop was late within the last seconds.
         log: How far the ring's log is here, and whether the schema can change now.
@@ -166,6 +167,7 @@ class StatusReport(msgspec.Struct):
     chord: LookupsReport | None = None
     faults_at: str = ""
     clock_lead_seconds: float = 0.0
+    warnings: list[str] = []
     functions: dict[str, str] = {}
 
 

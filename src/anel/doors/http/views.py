@@ -1,4 +1,4 @@
-"""Buckets and files in the console (`anel.doors.kit.views`)."""
+"""Buckets, files and functions in the console (`anel.doors.kit.views`)."""
 
 from functools import partial
 
@@ -9,12 +9,18 @@ from anel.data.schema.table_shape import shape_of
 from anel.doors.http.backend import node_names
 from anel.doors.http.buckets.buckets import Place
 from anel.doors.http.door import StatusDoor
+from anel.doors.http.functions import FunctionReport
 from anel.doors.kit.ring import call
-from anel.doors.kit.views import Browse, Row, Sheet, cell, scan, time_text
+from anel.doors.kit.views import Browse, Row, Sheet, cell, number_in, page_of, scan, time_text
+from anel.errors import NotAuthorised
 from anel.files.rows import NAMES, read_file
+from anel.limits import VIEW_ROWS
 from anel.security.permissions import table_path
+from anel.security.roles import ANYONE
 
 _NO_BUCKETS = "There are no buckets yet. Write a value with PUT /kv/BUCKET/KEY."
+_NO_FUNCTIONS = "There are no functions. Add some with `anel up --functions FILE`."
+_FIGURES = ("State", "Source", "Lag", "Calls", "Errors")
 _NO_FILES = "There are no files yet. Store one with `anel files put`."
 
 
@@ -103,3 +109,46 @@ async def browse_files(_: StatusDoor, request: Browse) -> Sheet:
     return Sheet(
         ["Path", "Bytes", "Type", "Modified"], rows, filter="Path prefix", cursor=cursor
     )
+
+
+async def browse_functions(door: StatusDoor, request: Browse) -> Sheet:
+    who = request.principal
+    if not (who is ANYONE or who.is_superuser):  # Their output may quote any data.
+        raise NotAuthorised(f"functions are shown only to superusers, which {who.name} is not")
+    reports = await call(door.backend.functions.reports)
+    if not request.path:
+        page, cursor = page_of(reports, request.cursor)
+        rows = [Row([each.name, *_figures(each)], [each.name]) for each in page]
+        return Sheet(
+            ["Function", *_FIGURES], rows, cursor=cursor, note="" if rows else _NO_FUNCTIONS
+        )
+    report = next((each for each in reports if [each.name] == list(request.path)), None)
+    if report is None:
+        raise request.not_found()
+    lines = await call(partial(door.backend.functions.logs, report.name, {}))
+    before_us = number_in(request.cursor)
+    matching = [
+        line
+        for line in reversed(lines)
+        if request.filter in line.text and (not before_us or line.time_us < before_us)
+    ]
+    shown = matching[:VIEW_ROWS]
+    facts = [("Handler", report.handler), *zip(_FIGURES, _figures(report), strict=True)]
+    if report.waiting_for:
+        facts.append(("Waiting for", report.waiting_for))
+    if report.last_error:
+        facts.append(
+            ("Last error", f"{time_text(report.last_error_ms)}: {cell(report.last_error)}")
+        )
+    return Sheet(
+        ["Time", "Node", "Output"],
+        [Row([time_text(line.time_us // 1000), line.node, cell(line.text)]) for line in shown],
+        facts,
+        filter="Output contains",
+        cursor=str(shown[-1].time_us) if matching[VIEW_ROWS:] else "",
+    )
+
+
+def _figures(report: FunctionReport) -> list[str]:
+    counts = (report.lag, report.calls, report.errors)
+    return [report.state, report.source, *(f"{count:,}" for count in counts)]

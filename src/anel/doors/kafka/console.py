@@ -1,4 +1,4 @@
-"""Kafka's topics, their partitions and their records in the console (`doors.kit.views`)."""
+"""Kafka's topics, records and consumer groups in the console (`doors.kit.views`)."""
 
 from collections.abc import Callable, Coroutine, Sequence
 from functools import wraps
@@ -6,8 +6,10 @@ from itertools import islice
 from typing import Any, TypeAlias
 
 from anel.data.schema.schema import KAFKA
-from anel.doors.kafka.broker import Broker
+from anel.doors.kafka.broker import RESOURCE, Broker
 from anel.doors.kafka.errors import KafkaError
+from anel.doors.kafka.groups.lag import Lag, lag_of
+from anel.doors.kafka.groups.store import Groups, Listing
 from anel.doors.kafka.logs import batches, records
 from anel.doors.kafka.logs.access import log_program, run_command
 from anel.doors.kafka.logs.commands import Describe, Read, Reply, decode_reply, split_replies
@@ -17,9 +19,9 @@ from anel.doors.kit.views import Browse, Row, Sheet, cell, number_in, page_of, t
 from anel.errors import AnelError, InvalidRequest
 from anel.limits import KIB, VIEW_READS_MAX, VIEW_ROWS
 from anel.printable import duration_text
-from anel.security.permissions import keyspace_path
 
 _View: TypeAlias = Callable[[Broker, Browse], Coroutine[Any, Any, Sheet]]
+_GROUP_FACTS = ("State", "Members", "Lag")
 _READ_BYTES = 64 * KIB
 
 
@@ -28,7 +30,7 @@ def _guarded(view: _View) -> _View:
 
     @wraps(view)
     async def guarded(broker: Broker, request: Browse) -> Sheet:
-        request.require(keyspace_path(KAFKA))
+        request.require(RESOURCE)
         if broker.backend.schema.keyspace(KAFKA) is None:  # Looking creates no tables.
             if request.path:
                 raise request.not_found()
@@ -88,6 +90,7 @@ async def _partitions(request: Browse, topic: Topic) -> Sheet:
         figures = (f"{each:,}" for each in (log.start, log.end, log.size_bytes))
         rows.append(Row([name, *figures], [topic.name, name]))
     facts = list(zip(("Cleanup", "Retention"), _cleanup(topic), strict=True))
+    facts += await _readers(request.ring, topic)
     return Sheet(
         ["Partition", "First offset", "Next offset", "Bytes"], rows, facts, cursor=cursor
     )
@@ -127,3 +130,66 @@ async def _records(request: Browse, key: bytes) -> Sheet:
 def _row_of(record: records.Record) -> Row:
     data = (None if each is None else cell(each) for each in (record.key, record.value))
     return Row([str(record.offset), time_text(record.timestamp), *data])
+
+
+@_guarded
+async def browse_groups(_: Broker, request: Browse) -> Sheet:
+    groups = await Groups(request.ring).listings()
+    if not request.path:
+        page, cursor = page_of(
+            [g for g in groups if request.filter in g.group_id], request.cursor
+        )
+        rows = []
+        for group in page:
+            lags = await lag_of(request.ring, group.group_id)
+            topics = cell(", ".join(dict.fromkeys(each.topic for each in lags)))
+            rows.append(
+                Row([cell(group.group_id), *_summary(group, lags), topics], [group.group_id])
+            )
+        note = "" if groups else "There are no consumer groups yet."
+        return Sheet(
+            ["Group", *_GROUP_FACTS, "Topics"],
+            rows,
+            filter="Name contains",
+            cursor=cursor,
+            note=note,
+        )
+    found = next((each for each in groups if [each.group_id] == list(request.path)), None)
+    if found is None:
+        raise request.not_found()
+    lags = await lag_of(request.ring, found.group_id)
+    shown, cursor = page_of(lags, request.cursor)
+    return Sheet(
+        ["Topic", "Partition", "Committed offset", "Next offset", "Lag"],
+        [
+            Row(
+                [
+                    lag.topic,
+                    *(f"{n:,}" for n in (lag.partition, lag.committed, lag.end, lag.offsets)),
+                ]
+            )
+            for lag in shown
+        ],
+        list(zip(_GROUP_FACTS, _summary(found, lags), strict=True)),
+        cursor=cursor,
+    )
+
+
+def _summary(group: Listing, lags: Sequence[Lag]) -> tuple[str, str, str]:
+    state = group.state.name.replace("_", " ").lower()
+    return state, str(group.members), f"{sum(each.offsets for each in lags):,}"
+
+
+async def _readers(ring: Ring, topic: Topic) -> list[tuple[str, str]]:
+    """Return the lag of the groups that read a topic; only the first page of groups is searched."""
+    groups = await Groups(ring).listings()
+    facts = []
+    for group in groups[:VIEW_ROWS]:
+        lags = [each for each in await lag_of(ring, group.group_id) if each.topic == topic.name]
+        if lags:
+            facts.append((f"Lag of {cell(group.group_id)}", _summary(group, lags)[-1]))
+    if groups[VIEW_ROWS:]:
+        facts.append(
+            ("Other groups", f"{len(groups) - VIEW_ROWS:,}, under Kafka consumer groups")
+        )
+    return facts

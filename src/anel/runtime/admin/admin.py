@@ -42,6 +42,7 @@ from anel.ring.partitioner import Murmur3Partitioner, arc_end
 from anel.runtime.admin.copies import read_copies
 from anel.runtime.admin.fault_relay import FaultRelay
 from anel.runtime.admin.key_lookup import REDIS, partition_key
+from anel.runtime.admin.machines import shared_machine_warnings
 from anel.runtime.admin.measures import node_measures
 from anel.runtime.admin.problems import problems_of
 from anel.runtime.admin.restoring import Restoring
@@ -144,6 +145,7 @@ class NodeAdmin:
             change=change_report(node),
             chord=node.chord.lookups_report() if node.settings.routing == "chord" else None,
             faults_at=self._faults_at,
+            warnings=shared_machine_warnings(node),
             functions=self._function_states(),
             clock_lead_seconds=round(node.clock.lead_us / 1e6, 3),
         )

@@ -115,7 +115,7 @@ def test_a_stopped_node_of_anel_up_is_numbered_and_its_start_is_the_next_step(
     assert status.status(contact_of(seen), folder, as_json=False) == 1
     text = capsys.readouterr().out
     assert "1 of 2 nodes up" in text
-    assert "stopped" in text
+    assert "dead (stopped)" in text
     assert f"anel start 1 --data {folder.path}" in text
     assert "redis (replication 3): ONE, QUORUM; not ALL" in text
 

@@ -251,7 +251,11 @@ def _column_text(shape: TableShape, suffix: bytes, entry: Entry) -> str:
 
 def _value_text(shape: TableShape, entry: Entry, siblings: list[Entry]) -> str:
     if entry.kind in _DELETIONS:
-        return "(deleted)"
+        return (
+            "(older elements deleted)"
+            if entry.kind is Kind.COLLECTION_DELETION
+            else "(deleted)"
+        )
     if not entry.name or not entry.value:
         text = "(exists)" if entry.path or not entry.name else ""
     elif shape.keyspace == REDIS:

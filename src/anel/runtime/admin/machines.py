@@ -1,0 +1,65 @@
+"""Finds rows that have two copies on one machine, which one crash would take together."""
+
+from functools import lru_cache
+from ipaddress import ip_address
+
+from anel.data.replication import Replication
+from anel.node.node import Node
+from anel.ring.token_map import TokenMap
+
+
+def shared_machine_warnings(node: Node) -> list[str]:
+    """Return a warning if any keyspace has such rows. A machine is known by its address.
+
+    A ring that lies entirely on one loopback address is for development, and gets none.
+    """
+    if not node.ring.is_formed:
+        return []
+    hosts = tuple(
+        (each.node, (node.membership.endpoint(each.node) or each).address[0])
+        for each in node.ring.view.members
+        if each.tokens
+    )
+    names = [host for _, host in hosts]
+    if len(set(names)) == len(names) or (len(set(names)) == 1 and _is_loopback(names[0])):
+        return []
+    exposed = {
+        keyspace.name: host
+        for keyspace in node.schema.keyspaces()
+        if (host := _shared_host(node.ring.token_map, keyspace.replication, hosts))
+    }
+    if not exposed:
+        return []
+    copies = max(
+        each.replication_factor for each in node.schema.keyspaces() if each.name in exposed
+    )
+    remedy = (
+        f"add machines until there are {copies}"
+        if len(set(names)) < copies
+        else "give the nodes of each machine a rack of their own, then run `anel keyspace alter`"
+    )
+    return [
+        f"some rows of {', '.join(exposed)} have two copies on one machine, such as "
+        f"{min(exposed.values())}: {remedy}"
+    ]
+
+
+@lru_cache(maxsize=16)  # /status is polled, and a token map never changes.
+def _shared_host(
+    token_map: TokenMap, replication: Replication, hosts: tuple[tuple[bytes, str], ...]
+) -> str:
+    host_of = dict(hosts)
+    for each in token_map.ranges(replication):
+        if each.sides is not None:  # A range on the move has its old and its new replicas.
+            continue
+        held = [host_of[replica] for replica in each.replicas if replica in host_of]
+        if shared := [host for host in held if held.count(host) > 1]:
+            return shared[0]
+    return ""
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"

@@ -1,0 +1,55 @@
+"""`anel --help` is grouped and complete, and a real shell can complete commands."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import click
+from click.testing import CliRunner
+
+from anel.cli.commands import cli
+from anel.cli.help_page import GROUPS
+from anel.cli.local.data_folder import DataFolder
+
+
+def help_of(*words):
+    return CliRunner().invoke(cli, [*words, "--help"], terminal_width=78).output
+
+
+def test_every_command_is_in_one_group_with_a_summary_of_one_line() -> None:
+    assert sorted(name for group in GROUPS.values() for name in group) == sorted(cli.commands)
+    lines = [" ".join(line.split()) for line in help_of().splitlines()]
+    listed = [
+        f"{name} {summary}" for group in GROUPS.values() for name, summary in group.items()
+    ]
+    assert [line for line in lines if line in listed] == listed
+    assert listed[0].startswith("up ")
+
+
+def test_no_summary_is_cut_off() -> None:
+    groups = [[name] for name, each in cli.commands.items() if isinstance(each, click.Group)]
+    for words in ([], *groups):
+        lines = help_of(*words).splitlines()[1:]
+        assert [line for line in lines if line.endswith("...")] == []
+
+
+def test_bash_completes_commands_options_and_node_numbers(tmp_path: Path) -> None:
+
+    script = """
+        eval "$(anel completion bash)"
+        try() { COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); COMPREPLY=(); _anel_completion anel; echo "${COMPREPLY[*]}"; }
+        try anel sta; try anel status --w; try anel kill ''
+    """
+    (tmp_path / "data").mkdir()
+    DataFolder(str(tmp_path / "data")).write({"format": 1, "nodes": [{"node": 0}, {"node": 1}]})
+    path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
+    done = subprocess.run(
+        ["bash", "-c", script],
+        cwd=tmp_path,
+        env={**os.environ, "PATH": path},
+        capture_output=True,
+        text=True,
+        check=True,
+    )
+    assert done.stdout.splitlines() == ["start status", "--watch", "0 1"]

@@ -1,0 +1,62 @@
+"""A ring warns exactly when some row has two copies at one address."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from anel.data.replication import by_datacenter, simple
+from anel.data.schema.keyspace import Keyspace
+from anel.ring.allocation import initial_tokens
+from anel.ring.ring_view import Location, Member, RingView
+from anel.ring.token_map import TokenMap
+from anel.runtime.admin.machines import shared_machine_warnings
+
+BY_RACK = by_datacenter({"dc": 3})
+THREE = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
+
+
+def warnings(hosts, racks, replication):
+    members = tuple(
+        Member(bytes([at]) * 16, (host, 7000 + at), Location("dc", rack), tuple(tokens))
+        for at, (host, rack, tokens) in enumerate(
+            zip(hosts, racks, initial_tokens(len(hosts), 16), strict=True)
+        )
+    )
+    view = RingView(b"r" * 16, 1, members)
+    return shared_machine_warnings(
+        SimpleNamespace(
+            ring=SimpleNamespace(is_formed=True, view=view, token_map=TokenMap(view)),
+            membership=SimpleNamespace(endpoint=lambda _: None),
+            schema=SimpleNamespace(keyspaces=lambda: [Keyspace("shop", replication)]),
+        )
+    )
+
+
+@pytest.mark.parametrize(
+    ("hosts", "racks", "replication"),
+    [
+        (THREE, "aaa", simple(3)),
+        (THREE * 2, "abcabc", BY_RACK),
+        (THREE * 2, "aaaaaa", simple(1)),
+        (["127.0.0.1"] * 3, "aaa", simple(3)),
+    ],
+)
+def test_there_is_no_warning(hosts, racks, replication) -> None:
+    assert warnings(hosts, racks, replication) == []
+
+
+@pytest.mark.parametrize(
+    ("hosts", "racks", "replication", "remedy"),
+    [
+        (THREE * 2, "abcabc", simple(3), "a rack of their own"),
+        (THREE * 2, "abcdef", BY_RACK, "a rack of their own"),
+        (THREE[:2] * 2, "abab", BY_RACK, "add machines until there are 3"),
+        (THREE[:1] * 3, "aaa", simple(3), "add machines until there are 3"),
+    ],
+)
+def test_the_warning_names_the_keyspace_and_the_remedy(
+    hosts, racks, replication, remedy
+) -> None:
+    (text,) = warnings(hosts, racks, replication)
+    assert text.startswith("some rows of shop have two copies on one machine, such as 10.0.0.")
+    assert remedy in text
