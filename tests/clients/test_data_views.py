@@ -230,6 +230,19 @@ def test_kafka_records_are_shown_from_the_end_or_from_an_offset(ring, http) -> N
     ]
 
 
+def test_a_table_is_browsed_as_a_topic(http, cql) -> None:
+    cql.execute(
+        "CREATE TABLE changing (p int PRIMARY KEY) WITH serial = true AND change_topic = true"
+    )
+    cql.execute("INSERT INTO changing (p) VALUES (7)")
+
+    def keys():
+        partitions = browse(http, "topics", "table.k.changing")[0]["rows"]
+        return [each[2] for one in partitions for each in cells(browse(http, *one["path"]))]
+
+    assert wait_until(keys) == ['{"p":7}']
+
+
 def test_buckets_show_siblings_and_files_their_sizes(http) -> None:
     for value in (b"book", b"pen"):
         http.send("PUT", "/kv/carts/ana", value)
@@ -399,6 +412,17 @@ def test_a_role_browses_and_queries_only_what_it_may_read(patient_nodes) -> None
             assert ana.send("GET", "/data", path=path)[0] == 403, path
         assert ana.send("GET", "/why", key="private")[0] == 403
         assert ana.send("GET", "/why", key="1", table="k.public")[0] == 200
+        with writes_allowed(node):
+            query(
+                root,
+                "cql",
+                "CREATE TABLE k.fed (p int PRIMARY KEY) WITH serial = true AND change_topic = true",
+            )
+            with Wire(node.address("kafka"), ("root", "secret")) as wire:
+                wire.create()
+            query(root, "cql", "GRANT SELECT ON KEYSPACE anel_kafka TO ana")
+        assert ana.send("GET", "/data", path="topics")[0] == 200
+        assert ana.send("GET", "/data", path=["topics", "table.k.fed", "partition 0"])[0] == 403
         root.get("/requests")
         with writes_allowed(node):
             query(root, "cql", "ALTER TABLE k.public ADD v text MASKED WITH mask_default()")

@@ -1,5 +1,7 @@
 """What real clients do shows in /metrics, /stats and /requests of a ring of three."""
 
+from itertools import count
+
 import pytest
 import redis
 from cassandra import ConsistencyLevel
@@ -96,19 +98,27 @@ def test_a_write_is_traced_through_the_leader_to_both_followers(ring) -> None:
     assert forwarded
 
 
-def test_a_read_is_confirmed_by_a_heartbeat_and_has_no_step_of_the_writes_beside_it(
-    ring,
-) -> None:
-    with redis_at(ring.nodes[1]) as client:
+def test_a_read_shows_how_it_was_confirmed_and_no_step_of_the_writes_beside_it(ring) -> None:
+    http = HttpClient(ring.nodes[2])
 
-        def act():
-            with client.pipeline(transaction=False) as pipeline:
-                pipeline.set("{a}1", 1).get("{a}read").set("{a}2", 1).execute()
+    def labels_at(node):
+        with redis_at(node) as client, client.pipeline(transaction=False) as pipeline:
 
-        steps = steps_of(
-            HttpClient(ring.nodes[2]), act, "{a}read", "Heartbeat (ReadIndex)", "Ack"
-        )
-    assert not arrows(steps, "Append")
+            def act():
+                pipeline.set("{a}1", next(values)).get("{a}read").set("{a}2", 1).execute()
+
+            return {
+                step["label"].partition(" (e")[0] for step in steps_of(http, act, "{a}read")
+            }
+
+    values, seen = count(), set()
+
+    def has_seen_a_leader_and_a_follower():
+        seen.update(*map(labels_at, ring.nodes))
+        assert not any(label.startswith("Append") for label in seen)
+        return seen >= {"Heartbeat (ReadIndex)", "Ask for the read index", "Read index"}
+
+    wait_until(has_seen_a_leader_and_a_follower, within_ms=60_000)
 
 
 def test_a_dynamodb_call_is_traced_through_its_flow(ring) -> None:

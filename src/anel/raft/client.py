@@ -110,7 +110,7 @@ class RaftClient:
         if tracer.current is not None:
             if not request.program.writes:  # The result of a write also wakes other clients.
                 request = request._replace(done=tracer.bind(request.done))
-            label = "Write and fsync" if request.program.writes else "Read this node's replica"
+            label = "Write and fsync" if request.program.writes else "Read"
             local = request._replace(done=tracer.timed(label, request.done))
         member = self._owner_of(request.program.prefix)
         if member is None:
@@ -122,7 +122,7 @@ class RaftClient:
             is_long = request.program.writes or (
                 local is not request and member.lead is not None
             )
-            is_taken = not is_long and self.local_reads.run(local, member)
+            is_taken = not is_long and self.local_reads.run(request, member)
         if not is_taken:
             self._admit(request)
 

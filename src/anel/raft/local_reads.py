@@ -13,12 +13,13 @@ rows which a repair has brought ahead of the log. Any other read goes to the lea
 Source: CORRECTNESS 16; decision 0064; Ongaro (2014), section 6.4.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple, TypeAlias
 
 from anel.coordinator.services import Services
+from anel.coordinator.tracing import HERE, Step, StepKind, Trace
 from anel.data import row
 from anel.data.mutation import STATIC, TABLE_SIZE
 from anel.derived.locked_partitions import lock_cell
@@ -62,6 +63,7 @@ class _Batch:
     asked_ns: int
     is_answered: bool = False
     point: ReadPoint | None = None
+    traces: Sequence[Trace] = ()
 
 
 class LocalReads:
@@ -80,13 +82,17 @@ class LocalReads:
         self._fall_back = fall_back
         self._queued: dict[Member, list[_Read]] = {}
         self._asked: dict[Member, _Batch] = {}  # One batch in flight for each group.
+        self._traces: dict[Member, list[Trace]] = {}  # Of the queued reads that are traced.
 
     def run(self, request: ProgramRequest, member: Member) -> bool:
         """Queue a read; return False, having done nothing, if only the leader can serve it."""
         program = request.program
         if program.language is Language.NOTHING or self._host.plain.applies_to(program):
             return False
-        return self._queue(request, member)
+        is_queued = self._queue(request, member)
+        if is_queued and (trace := self._services.replica.tracer.current) is not None:
+            self._traces.setdefault(member, []).append(trace)
+        return is_queued
 
     def read_row(self, prefix: bytes, suffix: bytes, done: RowRead) -> bool:
         """Queue the read of a serial table's row; return False if it needs a program."""
@@ -125,6 +131,7 @@ class LocalReads:
         host, leader, term = self._host, member.leader, member.log.term
         batch = _Batch(requests, leader, term, host.clock.now(), host.env.now_ns())
         self._asked[member] = batch
+        batch.traces = self._traces.pop(member, ())
         member.stir()
         if member.lead is not None:
             member.lead.confirm(host.self_id, partial(self._on_point, batch))
@@ -134,6 +141,16 @@ class LocalReads:
         )
         if leader is None or not host.env.send(leader, question):
             self._on_point(batch, None)
+        elif batch.traces:
+            self._trace(batch, HERE, leader, "Ask for the read index")
+
+    def _trace(self, batch: _Batch, source: bytes, target: bytes, label: str) -> None:
+        """Add a step to the traced reads of a batch; only this node's end of it has a time."""
+        now_us = self._host.env.wall_us()
+        kind: StepKind = "local" if source == target else "raft"
+        start_us, end_us = (now_us if end == HERE else None for end in (source, target))
+        for trace in batch.traces:
+            trace.add(Step(source, target, kind, label, start_us, end_us))
 
     def on_reply(self, member: Member, message: bytes) -> None:
         """Handle READ_POINT_REPLY. The point is an entry of the log that this node has matched."""
@@ -141,6 +158,9 @@ class LocalReads:
         batch, point = self._asked.get(member), ReadPoint(*fields)
         if batch is None or batch.number != number:
             return
+        if batch.traces and batch.leader is not None:
+            label = f"Read index (entry {point.index})" if point.index else "Not the leader"
+            self._trace(batch, batch.leader, HERE, label)
         if point.index and (member.leader, member.log.term) == (batch.leader, batch.term):
             member.commit(min(point.index, member.matched))
         self._on_point(batch, point if point.index else None)
@@ -168,10 +188,13 @@ class LocalReads:
             or point.schema != host.schema_digest()
         ):
             # Those that came meanwhile would only wait as long again.
+            self._traces.pop(member, None)
             for request in batch.requests + self._queued.pop(member, []):
                 services.in_flight -= 1
                 self._decline(request)
             return
+        if batch.traces:
+            self._trace(batch, HERE, HERE, "Read this node's replica")
         evaluation = Evaluation(host, 0, point.now_ms)
         services.in_flight -= len(batch.requests)
         for request in batch.requests:

@@ -11,12 +11,11 @@ from anel.doors.kafka.errors import KafkaError
 from anel.doors.kafka.groups.lag import Lag, lag_of
 from anel.doors.kafka.groups.store import Groups, Listing
 from anel.doors.kafka.logs import batches, records
-from anel.doors.kafka.logs.access import log_program, run_command
-from anel.doors.kafka.logs.commands import Describe, Read, Reply, decode_reply, split_replies
+from anel.doors.kafka.logs.commands import Describe, Read, Reply
 from anel.doors.kafka.topics.topic import Topic
 from anel.doors.kit.ring import Ring
 from anel.doors.kit.views import Browse, Row, Sheet, cell, number_in, page_of, time_text
-from anel.errors import AnelError, InvalidRequest
+from anel.errors import InvalidRequest, NotAuthorised
 from anel.limits import KIB, VIEW_READS_MAX, VIEW_ROWS
 from anel.printable import duration_text
 
@@ -44,15 +43,8 @@ def _guarded(view: _View) -> _View:
     return guarded
 
 
-async def _bounds(ring: Ring, keys: Sequence[bytes]) -> list[Reply]:
-    replies = []
-    for answer in await ring.run_all(
-        log_program(ring.backend, key, [Describe()]) for key in keys
-    ):
-        if isinstance(answer, AnelError):
-            raise answer
-        replies.append(decode_reply(split_replies(answer)[0]).checked())
-    return replies
+async def _bounds(broker: Broker, key: bytes) -> Reply:
+    return (await broker.logs.run(key, Describe())).checked()
 
 
 @_guarded
@@ -67,12 +59,15 @@ async def browse_topics(broker: Broker, request: Browse) -> Sheet:
         return Sheet(columns, rows, filter="Name contains", cursor=cursor)
     name, *rest = request.path
     topic = (await broker.topics.find([name])).get(name)
+    for permission, resource in broker.tables.needs(topic) if topic else ():
+        if not request.principal.may(permission, resource):
+            raise NotAuthorised(f"this role lacks {permission} on the table of {name}")
     if topic is not None and not rest:
-        return await _partitions(request, topic)
+        return await _partitions(broker, request, topic)
     number = rest[0].removeprefix("partition ") if len(rest) == 1 else ""
     if topic is None or not number or not topic.has(number_in(number)):
         raise request.not_found()
-    return await _records(request, topic.log_key(int(number)))
+    return await _records(broker, request, topic.log_key(int(number)))
 
 
 def _cleanup(topic: Topic) -> tuple[str, str]:
@@ -81,9 +76,9 @@ def _cleanup(topic: Topic) -> tuple[str, str]:
     return topic.setting("cleanup.policy"), retention
 
 
-async def _partitions(request: Browse, topic: Topic) -> Sheet:
+async def _partitions(broker: Broker, request: Browse, topic: Topic) -> Sheet:
     numbers, cursor = page_of(range(topic.partitions), request.cursor)
-    logs = await _bounds(request.ring, [topic.log_key(number) for number in numbers])
+    logs = [await _bounds(broker, topic.log_key(number)) for number in numbers]
     rows = []
     for number, log in zip(numbers, logs, strict=True):
         name = f"partition {number}"
@@ -96,9 +91,9 @@ async def _partitions(request: Browse, topic: Topic) -> Sheet:
     )
 
 
-async def _records(request: Browse, key: bytes) -> Sheet:
+async def _records(broker: Broker, request: Browse, key: bytes) -> Sheet:
     """Show the newest records, or those from an offset on; uncommitted ones too."""
-    (log,) = await _bounds(request.ring, [key])
+    log = await _bounds(broker, key)
     if request.filter and not (request.filter.isascii() and request.filter.isdecimal()):
         raise InvalidRequest("an offset is a number, such as 0")
     wanted = request.cursor or request.filter
@@ -107,7 +102,7 @@ async def _records(request: Browse, key: bytes) -> Sheet:
     for _ in range(VIEW_READS_MAX):
         if offset >= log.end or len(rows) == VIEW_ROWS:
             break
-        reply = (await run_command(request.ring, key, Read(offset, _READ_BYTES))).checked()
+        reply = (await broker.logs.run(key, Read(offset, _READ_BYTES))).checked()
         found = (
             record
             for header, batch in batches.split(reply.records)

@@ -335,13 +335,15 @@ class RespSession(PacedSession):
                 reply = meter.tracer.run(trace, command.run, client, words)
         except Exception as error:  # noqa: BLE001 - It fails this command, nothing else.
             reply = failure(fault(error))
-        if isinstance(reply, bytes):
+        if not isinstance(reply, bytes):
+            waits = "blocking" in command.flags
+            reply.measure = partial(measure, client, command, words, started_ns, trace, waits)
+            return reply
+        duration_ns = meter.now_ns() - started_ns
+        if trace or duration_ns >= meter.slow_ns or reply[:1] == b"-" or command.subcommands:
             measure(client, command, words, started_ns, trace, False, reply)
-        else:
-            may_wait = "blocking" in command.flags
-            reply.measure = partial(
-                measure, client, command, words, started_ns, trace, may_wait
-            )
+        else:  # What `measure` would do, without the call: this is every GET with one copy.
+            meter.record(command.name, duration_ns)
         return reply
 
     def _keep(self, command: Command, words: list[bytes], refusal: bytes | None) -> bytes:
