@@ -6,6 +6,8 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 
 import pytest
+from cassandra import InvalidRequest
+from cassandra.query import SimpleStatement
 from redis import ResponseError
 
 from tests.process.live_ring import PATIENT_NODES
@@ -53,12 +55,44 @@ def renames(client):
         return False
 
 
+def make_table_to_page(ring):
+    with ring.clients() as clients:
+        clients.cql.execute("CREATE TABLE promises.paged (k int PRIMARY KEY)")
+        for key in range(9):
+            clients.cql.execute(f"INSERT INTO promises.paged (k) VALUES ({key})")
+
+
+def check_paging_and_views(ring, upgraded, *, is_last):
+    """A page continues at a node of either release; views wait until the last is upgraded."""
+    with ExitStack() as stack:
+        sessions = {node: stack.enter_context(ring.clients(node)).cql for node in ring.members}
+        select, state, keys = (
+            SimpleStatement("SELECT k FROM promises.paged", fetch_size=2),
+            None,
+            [],
+        )
+        for session in [*sessions.values(), *sessions.values()][:5]:
+            page = session.execute(select, paging_state=state)
+            state, keys = page.paging_state, keys + [row[0] for row in page.current_rows]
+        assert sorted(keys) == list(range(9))
+        create = (
+            "CREATE MATERIALIZED VIEW promises.paged_view AS "
+            "SELECT k FROM promises.paged WHERE k IS NOT NULL PRIMARY KEY (k)"
+        )
+        if is_last:
+            sessions[upgraded].execute(create)
+        else:
+            with pytest.raises(InvalidRequest, match="need the present release on all nodes"):
+                sessions[upgraded].execute(create)
+
+
 @pytest.fixture(scope="module")
 def steps(tmp_path_factory):
     """What survived the upgrade of each node."""
     folder, chosen, steps = tmp_path_factory.mktemp("ring"), samples("upgrade"), []
     with Ring(folder / "data", 3, sources=sources(folder)) as ring, ExitStack() as upgraded:
         ring.write(chosen)
+        make_table_to_page(ring)
         for node in ring.members:
             before = ring.read(chosen)
             assert "problems" not in ring.status(node), "this node is not of the old release"
@@ -66,6 +100,7 @@ def steps(tmp_path_factory):
             upgraded.enter_context(node_of_this_release(ring, node))
             ring.settle()
             check_keys_of_several_tags(ring, is_last=node == ring.members[-1])
+            check_paging_and_views(ring, node, is_last=node == ring.members[-1])
             steps.append(Survival(before, ring.read_everywhere(chosen)))
             ring.change(chosen, node=1)  # A node of the old release, then one of this release.
     return steps

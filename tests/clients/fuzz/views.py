@@ -6,6 +6,7 @@ The client is the role ROLE, which creates everything and gives up UNMASK on the
 import json
 import re
 from collections.abc import Iterator
+from itertools import compress
 from random import Random
 from typing import Any
 
@@ -87,6 +88,8 @@ class _Viewed:
         self.keys = Keys(random, table)
         self.writes = Writes(random, table, self.keys)
         self.readers = [Selects(random, table, self.keys)]
+        # Views whose partition key has a DESC column of the table; see docs/reference/cql.md.
+        self._reversed: list[Selects] = []
 
     def definitions(self) -> Iterator[str]:
         yield self.table.create()
@@ -99,7 +102,12 @@ class _Viewed:
 
     def read(self) -> Statement:
         reader = self.random.choice(self.readers)
-        return reader.everything() if self.random.random() < 0.2 else reader.make()
+        if self.random.random() < 0.2:
+            return reader.everything()
+        read = reader.make()
+        if reader in self._reversed and re.search(r" IN |token\(", read.text):
+            return reader.everything()
+        return read
 
     def _view(self, name: str) -> str:
         random, table = self.random, self.table
@@ -117,6 +125,8 @@ class _Viewed:
         descending = [random.random() < 0.4 for _ in key[split:]]
         view = Table(name, key[:split], key[split:], descending, [], others)
         self.readers.append(Selects(random, view, self.keys))
+        if any(each in view.partition for each in compress(table.clustering, table.descending)):
+            self._reversed.append(self.readers[-1])
         where = [f"{each.name} IS NOT NULL" for each in key]
         if table.clustering and random.random() < 0.3:
             column = table.clustering[0]
