@@ -23,6 +23,7 @@ DIMENSION, LATENT, NOISE = 384, 24, 0.5
 NEAREST = 10
 QUERIES = 256
 IN_FLIGHT = (1, 32)
+FILL_IN_FLIGHT = 2  # Cassandra fails inserts into a graph beyond one more than its cores.
 WAIT_S = 120
 
 
@@ -63,7 +64,7 @@ def _fill(server: Server, encoded: Sequence[bytes]) -> None:
         ):
             cql.ask(link, cql.QUERY, cql.long_string(text) + b"\0\1\0")
         values = [(struct.pack(">i", key), vector) for key, vector in enumerate(encoded)]
-        _run(link, "INSERT INTO bench.vectors (k, v) VALUES (?, ?)", values, max(IN_FLIGHT))
+        _run(link, "INSERT INTO bench.vectors (k, v) VALUES (?, ?)", values, FILL_IN_FLIGHT)
 
 
 def _search(
