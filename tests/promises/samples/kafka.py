@@ -4,6 +4,8 @@ import json
 from contextlib import contextmanager, suppress
 from functools import cache
 
+from cassandra import Unauthorized
+
 from anel.doors.kafka.apis.configs import DESCRIBE_CONFIGS, TOPIC
 from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.groups.apis import OFFSET_DELETE
@@ -190,6 +192,8 @@ SAMPLES = [Topic(), CompactedTopic(), Group(), Transactions(), TableTopic()]
 
 
 def is_refusal(error):
+    if isinstance(error, Unauthorized):  # A table's topic is changed through CQL.
+        return True
     return isinstance(error, KafkaError) and error.code in _REFUSALS
 
 
