@@ -16,6 +16,7 @@ import pytest
 from anel.cli.admin import certs
 from anel.doors.kafka.apis.metadata import METADATA
 from anel.doors.kafka.errors import Code, KafkaError
+from tests.kit import kafka_groups
 from tests.kit.kafka import PATIENCE_S, Wire, batch, kcat
 from tests.process.evidence import by_length, tell
 from tests.process.kills import kill_and_return
@@ -142,11 +143,17 @@ class TestWithPasswordsAndTls:
             for attempt in (ana.create, ana.delete, ana.configure):
                 with pytest.raises(KafkaError, match="lacks"):
                     attempt(topic)
+            member = kafka_groups.Member(ana, topic).join_alone()
+            assert member.commit(topic, 0)["error_code"] == 0
+            assert member.delete_group()["error_code"] == Code.GROUP_AUTHORIZATION_FAILED
+            with pytest.raises(KafkaError, match="53"):
+                kafka_groups.Producer(ana, topic).init()
             receive = ana.send_fetch(topic, 0, max_wait_ms=600_000)
             role(up, "revoke", "ana", "SELECT", "--on", "anel_kafka")
             root.append(topic, b"not for ana")
             answer = receive()
             assert (answer["error_code"], answer["records"]) == (refused, b"")
+            assert member.heartbeat() == Code.GROUP_AUTHORIZATION_FAILED
 
 
 def role(up, *words):

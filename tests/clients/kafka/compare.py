@@ -17,16 +17,21 @@ from pathlib import Path
 
 from anel.testing.local_ring import LocalRing
 from bench.servers import kafka_broker
-from tests.clients.kafka.random_requests import STORIES, Both, Diverged
+from tests.clients.kafka import random_groups, random_requests
+from tests.clients.kafka.random_requests import Both, Diverged
 from tests.kit.kafka import Wire
 
+STORIES = random_requests.STORIES | random_groups.STORIES
 # The reason, and a pattern for a difference as it is printed. docs/reference/kafka.md lists them.
 EXPLAINED = {
     "a request with two faults may be told of the other one": (
-        r"^\S+error_code (3 / (35|40|42)|21 / (3|76|87)) "
+        r"^\S+error_code (3 / (35|40|42)|(47|48) / (3|12)|12 / (22|25|27|82)|(25|82) / 23|21 / (3|76|87)) "
     ),
-    "a batch that is refused before it reaches its log is not told the log's start": (
-        r"^Produce\S+log_start_offset\s+Anel -1 "
+    "a refused batch is not always told the log's start": (
+        r"^Produce\S+log_start_offset\s+Anel (-1 |\d+ Kafka -1 )"
+    ),
+    "only the partitions of its transaction know that a producer was fenced": (
+        r"^Produce\S+error_code 48 / 47 .*'is_former': True"
     ),
     "Kafka gives a repeated batch its own timestamp as the append time": (
         r"^Produce\S+log_append_time_ms\s+Anel True"

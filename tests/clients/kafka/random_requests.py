@@ -33,7 +33,7 @@ class Both:
 
     def __init__(self, *connectors):
         self._connectors = connectors
-        self.wires = [connect() for connect in connectors]
+        self.wires = self.connect()
         self.requests = Counter()
         self.differences = []
 
@@ -43,7 +43,10 @@ class Both:
 
     def reconnect(self):
         self.close()
-        self.wires = [connect() for connect in self._connectors]
+        self.wires = self.connect()
+
+    def connect(self):
+        return [connect() for connect in self._connectors]
 
     def ask(self, api, version, /, **request):
         """Send a request to both, note any difference, and return Kafka's response."""

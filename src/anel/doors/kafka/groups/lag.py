@@ -9,7 +9,6 @@ from anel.doors.kafka.logs.access import run_command
 from anel.doors.kafka.topics.catalog import read_topics
 from anel.doors.kafka.topics.table_topics import TableTopics, is_table_key
 from anel.doors.kit.ring import Ring
-from anel.errors import AnelError
 from anel.flow import gather
 from anel.limits import KAFKA_PARTITIONS_AT_ONCE
 
@@ -40,11 +39,11 @@ async def lag_of(ring: Ring, group_id: str) -> list[Lag]:
         if at.topic in topics and topics[at.topic].id == each.topic_id
     ]
 
-    async def describe(key: bytes) -> commands.Reply | AnelError:
+    async def describe(key: bytes) -> commands.Reply | Exception:
         run = tables.run if is_table_key(key) else partial(run_command, ring)
         try:
             return await run(key, commands.Describe())
-        except AnelError as error:
+        except Exception as error:  # noqa: BLE001 - It is raised again below.
             return error
 
     found = []
@@ -53,7 +52,7 @@ async def lag_of(ring: Ring, group_id: str) -> list[Lag]:
         keys = [topics[each.at.topic].log_key(each.at.partition) for each in some]
         replies = await gather(ring.backend, [partial(describe, key) for key in keys])
         for each, reply in zip(some, replies, strict=True):
-            if isinstance(reply, AnelError):
+            if isinstance(reply, Exception):
                 raise reply
             found.append(Lag(*each.at, each.offset, reply.end))
     return found

@@ -124,6 +124,10 @@ async def sync_group(call: Call, request: Message) -> Message:
     }
 
 
+def _refuse_member(call: Call, request: Message, error: KafkaError) -> Message:
+    return error.fields | {"member_id": request["member_id"]}
+
+
 async def heartbeat(call: Call, request: Message) -> Message:
     require_reader(call)
     command = commands.Heartbeat(identity_in(request))
@@ -147,6 +151,7 @@ async def _wait(call: Call, group_id: str, command: Command, reply: Reply) -> Re
 
     async def attempt() -> bool:
         nonlocal reply
+        require_reader(call)  # The role may have changed meanwhile.
         reply = await call.broker.groups.run(group_id, command)
         return not reply.wait_ms
 
@@ -160,8 +165,8 @@ async def _wait(call: Call, group_id: str, command: Command, reply: Reply) -> Re
 
 HANDLERS = [
     Handler(apis.FIND_COORDINATOR, find_coordinator, RETRY, _refuse_find),
-    Handler(apis.JOIN_GROUP, join_group, RETRY),
-    Handler(apis.SYNC_GROUP, sync_group, RETRY),
+    Handler(apis.JOIN_GROUP, join_group, RETRY, _refuse_member),
+    Handler(apis.SYNC_GROUP, sync_group, RETRY, _refuse_member),
     Handler(apis.HEARTBEAT, heartbeat, RETRY),
     Handler(apis.LEAVE_GROUP, leave_group, RETRY),
 ]

@@ -154,8 +154,8 @@ class Membership:
 
     def _check_admission(self, command: commands.Join, old_id: str) -> Code:
         head = self.head
-        common = self.rebalancer.common_protocols(without=old_id)
-        if common is not None and (
+        common = self.rebalancer.common_protocols()
+        if head.members and (
             command.protocol_type != head.protocol_type
             or not any(name in common for name in command.subscription.protocols)
         ):

@@ -61,7 +61,7 @@ async def offset_fetch(call: Call, request: Message) -> Message:
     if call.version < 8:
         return await _fetch(call, request, request["require_stable"])
     groups = []
-    for asked in request["groups"]:
+    for asked in {group["group_id"]: group for group in request["groups"]}.values():
         try:
             found = await _fetch(call, asked, request["require_stable"])
         except Exception as error:  # noqa: BLE001 - It fails this group alone.
@@ -103,7 +103,7 @@ async def _fetch(call: Call, asked: Message, requires_stable: bool) -> Message:
     }
     committed = Committed(valid, committed.unstable if requires_stable else set())
     by_topic: dict[str, list[Message]] = {}
-    for at in valid if wanted is None else wanted:
+    for at in valid if wanted is None else dict.fromkeys(wanted):
         by_topic.setdefault(at.topic, []).append(_fetched(at, committed))
     return {"topics": [{"name": name, "partitions": each} for name, each in by_topic.items()]}
 

@@ -7,7 +7,7 @@ from anel.doors.kafka.errors import Code
 from anel.doors.kafka.groups import commands
 from anel.doors.kafka.groups.commands import Identity, Offset, Reply, State, TopicPartition
 from anel.doors.kafka.groups.membership import Membership
-from anel.doors.kafka.groups.rows import OFFSETS, PRODUCERS, Producer, offset_row, producer_row
+from anel.doors.kafka.groups.rows import OFFSETS, STAGING, Producer, offset_row, producer_row
 from anel.doors.kafka.transactions.participant import Decision, TransactionRef
 from anel.doors.kit.object_rows import ObjectRows
 from anel.limits import (
@@ -40,8 +40,8 @@ class Offsets:
         return Code.NONE
 
     def read(self, command: commands.ReadOffsets) -> Reply:
-        producers = self._rows.scan(*PRODUCERS, Producer)
-        unstable = [offset.at for _, producer in producers for offset in producer.offsets]
+        producers = map(self._producer, self._staging())
+        unstable = [offset.at for producer in producers for offset in producer.offsets]
         if command.partitions is not None:
             found = filter(None, map(self._committed, command.partitions))
             return Reply(offsets=list(found), unstable=unstable)
@@ -71,9 +71,9 @@ class Offsets:
         page, cursor = self._page(b"")
         for offset in page:
             self._rows.delete(offset_row(offset.at))
-        for _, producer in self._rows.scan(*PRODUCERS, Producer):
-            if producer.open is not None and producer.offsets:
-                self._save(producer.open.producer_id, Producer(producer.closed, producer.open))
+        for producer_id in self._staging():
+            if (producer := self._producer(producer_id)).open is not None:
+                self._save(producer_id, Producer(producer.closed, producer.open))
         return cursor
 
     def open(self, transaction: TransactionRef) -> Code:
@@ -133,7 +133,16 @@ class Offsets:
     def _producer(self, producer_id: int) -> Producer:
         return self._rows.get(producer_row(producer_id), Producer) or Producer()
 
+    def _staging(self) -> list[int]:
+        return self._rows.get(STAGING, list[int]) or []
+
     def _save(self, producer_id: int, producer: Producer) -> None:
+        staging = self._staging()
+        if (producer_id in staging) != bool(producer.offsets):
+            others = [each for each in staging if each != producer_id]
+            self._rows.put(
+                STAGING, [*staging, producer_id] if producer.offsets else others or None
+            )
         suffix = producer_row(producer_id)
         if producer.open is None:
             expiry_ms = self._moment.now_ms + KAFKA_PRODUCER_EXPIRY_MS

@@ -103,13 +103,11 @@ class Rebalancer:
         head.state, head.deadline_ms = state, self.now_ms + max(timeouts, default=0)
         self.has_advanced = True
 
-    def common_protocols(self, *, without: str = "") -> list[str] | None:
-        """List the protocols that all members but one support; None if there are no such members."""
-        others = [each for name, each in self.head.members.items() if name != without]
-        if not others:
-            return None
+    def common_protocols(self) -> list[str]:
+        """List the protocols that all members support."""
+        lists = [member.protocols for member in self.head.members.values()]
         return [
-            name for name in others[0].protocols if all(name in m.protocols for m in others)
+            name for first in lists[:1] for name in first if all(name in each for each in lists)
         ]
 
     def elect_protocol(self) -> str:

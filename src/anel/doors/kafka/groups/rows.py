@@ -7,6 +7,7 @@
     assignment, member       what the leader gave it
     offset, topic, number    a committed offset
     producer, id             its open transaction's offsets; due when that is overdue
+    staging                  the ids of the producers that hold any offsets
 
 The head sorts first, so that a listing can skip the rest of a group. All of this is on disk: add
 fields only at the end, with defaults.
@@ -20,7 +21,7 @@ from anel.doors.kit.object_rows import suffix_of
 
 HEAD = suffix_of(b"a")
 OFFSETS = suffix_of(b"o"), suffix_of(b"p")
-PRODUCERS = suffix_of(b"p"), suffix_of(b"q")
+STAGING = suffix_of(b"s")
 
 
 def subscription_row(member_id: str) -> bytes:

@@ -90,7 +90,7 @@ class Groups:
                 replies.append(await self.run(group_id, commands.ReadOffsets(None, cursor)))
         else:
             replies = []
-            partitions = [at for at in partitions if is_valid_name(at.topic)]
+            partitions = [at for at in dict.fromkeys(partitions) if is_valid_name(at.topic)]
             for first in range(0, len(partitions), KAFKA_OFFSETS_SLICE):
                 some = list(partitions[first : first + KAFKA_OFFSETS_SLICE])
                 replies.append(await self.run(group_id, commands.ReadOffsets(some)))

@@ -76,7 +76,7 @@ class Log:
         """Return the open transaction that a batch belongs to; raise if it may not be appended."""
         transaction = self.head.transactions.get(header.producer_id)
         if not header.attributes & batches.TRANSACTIONAL:
-            if transaction is None:
+            if transaction is None or transaction.first_offset is None:
                 return None
             raise KafkaError(Code.INVALID_TXN_STATE, "the producer is in a transaction here")
         if transaction is not None and transaction.ref.epoch == header.producer_epoch:
