@@ -6,6 +6,7 @@
 from collections import Counter
 
 from anel.simulation.storms.conditional_storm import any_scripted
+from anel.simulation.storms.redis_storm import RedisStorm
 from tests.kit.redis_doors import Doors
 from tools.soak_courses import COURSES
 
@@ -13,7 +14,9 @@ from tools.soak_courses import COURSES
 def test_storms_keep_every_promise_while_transactions_conflict():
     counts = Counter()
     for options in map(COURSES["redis"].options, (1, 2, 9, 14, 18)):
-        verdict = any_scripted(options.script()).run()
+        storm = any_scripted(options.script())
+        assert isinstance(storm, RedisStorm)
+        verdict = storm.run()
         assert verdict.complaints == [], options.command(None)
         counts.update(verdict.counts)
     assert counts["done"] > 2 * (counts["unknown"] + counts["refused"])
