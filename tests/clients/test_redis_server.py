@@ -1,7 +1,6 @@
 """Under test: what the Redis door is held against is what a real redis-server does."""
 
 import random
-import re
 from collections.abc import Iterator
 
 import pytest
@@ -11,7 +10,6 @@ from anel.doors.resp.commands.later import LATER
 from anel.doors.resp.protocol.glob import matcher
 from tests.clients.redis_server import RedisServer
 from tests.vectors.conversations import Conversation, array, load
-from tools.resp_reference import PAGE
 
 pytestmark = pytest.mark.redis_server
 
@@ -67,8 +65,4 @@ def test_the_reference_names_all_that_is_missing(server: RedisServer) -> None:
     theirs = {line for line in answer.decode().split() if line[0] not in "*$"}
     missing = {name for name in theirs - ours if name.partition("|")[0] not in later}
     assert "set" in theirs
-    lacking = {name.partition("|")[0] for name in missing if not name.endswith("|help")}
-    named = re.findall(
-        r"`([A-Z]+)`", PAGE.read_text().split(" lack some")[0].split("cost.")[-1]
-    )
-    assert lacking == {name.lower() for name in named}
+    assert {name for name in missing if not name.endswith("|help")} == set()

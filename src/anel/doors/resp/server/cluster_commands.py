@@ -37,7 +37,6 @@ _MANAGEMENT = (  # Name, arity, and the version of Redis that brought it.
     ("failover", -2, "3.0.0"),
     ("flushslots", 2, "3.0.0"),
     ("forget", 3, "3.0.0"),
-    ("links", 2, "7.0.0"),
     ("meet", -4, "3.0.0"),
     ("replicate", 3, "3.0.0"),
     ("reset", -2, "3.0.0"),
@@ -234,6 +233,7 @@ CLUSTER = Command(
             )
             for name, since in (("replicas", "5.0.0"), ("slaves", "3.0.0"))
         ),
+        refused("cluster|links", 2, "7.0.0", _BY_OPERATORS, flags=("stale",)),
         *(
             refused(f"cluster|{name}", arity, since, _BY_OPERATORS)
             for name, arity, since in _MANAGEMENT
