@@ -533,7 +533,7 @@ def aims_lists(run: dict[str, Any]) -> str:
     """List the aims that were missed, then those that were reached."""
     lists: dict[bool, list[str]] = {
         False: [
-            "Missed (requests at durability `periodic`, IF, XX, DynamoDB and SQS at `group`):",
+            "Missed (requests at durability `periodic`, IF, XX, DynamoDB, SQS and Kafka at `group`):",
             "",
         ],
         True: ["Reached:", ""],
