@@ -25,7 +25,8 @@ STORIES = random_requests.STORIES | random_groups.STORIES
 # The reason, and a pattern for a difference as it is printed. docs/reference/kafka.md lists them.
 EXPLAINED = {
     "a request with two faults may be told of the other one": (
-        r"^\S+error_code (3 / (35|40|42)|(47|48) / (3|12)|12 / (22|25|27|82)|(25|82) / 23|21 / (3|76|87)) "
+        r"^\S+error_code ((47|48) / (3|12)|12 / (22|25|27|82)|(25|82) / 23"
+        r"|(3|17) / (40|42)|(3|75) / 35|21 / (3|76|87)|87 / 76) "
     ),
     "a refused batch is not always told the log's start": (
         r"^Produce\S+log_start_offset\s+Anel (-1 |\d+ Kafka -1 )"
@@ -37,6 +38,18 @@ EXPLAINED = {
         r"^Produce\S+log_append_time_ms\s+Anel True"
     ),
     "deleted records free their bytes without waiting for a segment": r"^\S+size_bytes",
+    "Kafka may find the greatest timestamp in a deleted record": (
+        r"^ListOffsets\S+\.(offset|timestamp) .*'wanted_timestamp': -3"
+    ),
+    "a fetch that lists no aborted transactions has an empty list or null": (
+        r"^Fetch\S+aborted_transactions Anel \[\] Kafka None"
+    ),
+    "a resource that is named twice gets its error once": (
+        r"^\S+resources Anel \[{'error_code': 42[^}]*}\] Kafka"
+    ),
+    "the lists of throttled replicas have no effect, and are not checked": (
+        r"error_code 0 / 40 .*throttled.replicas"
+    ),
     "Kafka sets min.insync.replicas for the cluster": r"^\S+min.insync.replicas.source",
     "no operations are listed for a missing topic": r"^\S+authorized_operations\s+Anel -2",
 }

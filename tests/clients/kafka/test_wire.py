@@ -73,6 +73,15 @@ def test_batches_without_acks_are_stored_although_their_client_has_left(ring, wi
     wait_until(lambda: wire.bounds(topic) == (0, 500))
 
 
+def test_the_greatest_timestamp_is_that_of_a_record_that_is_left(wire):
+    topic = wire.create()
+    for time_ms in (9_000, 2_000, 5_000, 3_000):
+        wire.append(topic, b"x", time_ms=time_ms)
+    assert wire.list_offset(topic, -3)["offset"] == 0
+    wire.delete_records(topic, 1)
+    assert wire.list_offset(topic, -3)["offset"] == 2
+
+
 def test_log_append_time_replaces_the_times_of_a_batch(wire):
     topic = wire.create(message_timestamp_type="LogAppendTime")
     appended_ms = wire.produce(topic, batch(b"a", b"b"))["log_append_time_ms"]
