@@ -25,7 +25,7 @@ STORIES = random_requests.STORIES | random_groups.STORIES
 # The reason, and a pattern for a difference as it is printed. docs/reference/kafka.md lists them.
 EXPLAINED = {
     "a request with two faults may be told of the other one": (
-        r"^\S+error_code ((47|48) / (3|12)|12 / (22|25|27|82)|(25|82) / 23"
+        r"^\S+error_code ((47|48) / (3|12)|12 / (22|25|27|48|82)|(25|82) / 23"
         r"|(3|17) / (40|42)|(3|75) / 35|21 / (3|76|87)|87 / 76) "
     ),
     "a refused batch is not always told the log's start": (
