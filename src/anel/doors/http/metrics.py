@@ -202,12 +202,14 @@ def render(measures: Iterable[tuple[str, str, float]]) -> tuple[str, bytes]:
         for name, metric in metrics.items()
         if metric.is_of_door and name not in names
     ]
-    for name, label_value, value in told:
+    # A node without functions still declares their metrics, without samples.
+    declared = [name for name, metric in metrics.items() if metric.label == "function"]
+    for name in dict.fromkeys([*(name for name, _, _ in told), *declared]):
         metric = metrics[name]
-        family = families.get(name)
-        if family is None:
-            labels = [metric.label] if metric.label else []
-            family = families[name] = forms[metric.kind](name, metric.meaning, labels=labels)
+        labels = [metric.label] if metric.label else []
+        families[name] = forms[metric.kind](name, metric.meaning, labels=labels)
+    for name, label_value, value in told:
+        metric, family = metrics[name], families[name]
         samples = (value.buckets, value) if isinstance(value, Histogram) else (value,)
         family.add_metric([label_value] if metric.label else [], *samples)
 
