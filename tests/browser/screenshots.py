@@ -20,9 +20,14 @@ from playwright.sync_api import Page, sync_playwright
 from tests.browser.conftest import ARGS, PATIENCE_MS, ROOT
 from tests.browser.sample_ring import LargeRing, SampleRing, sample_ring
 
-PUBLISHED = {"overview": "light", "faults": "dark", "request": "light", "large-chord": "light"}
+PUBLISHED = {  # The theme of each, and a height that cuts through nothing.
+    "overview": ("light", 826),
+    "faults": ("dark", 792),
+    "request": ("light", 640),
+    "large-chord": ("light", 778),
+}
 WIDTHS = (1280, 400)
-HEIGHT = 760
+HEIGHT = 830
 SETTLE_MS = 300
 TRAFFIC_S = 30
 
@@ -110,9 +115,12 @@ SCENES = {scene.__name__: scene for scene in (traffic, data, chapter, faults, la
 
 def publish(page: Page, name: str) -> None:
     """Save the top of the page among the manual's pictures, in few colours to keep it small."""
-    page.emulate_media(color_scheme=PUBLISHED[name])
+    theme, height = PUBLISHED[name]
+    page.emulate_media(color_scheme=theme)
     picture = Image.open(io.BytesIO(page.screenshot(animations="disabled"))).convert("RGB")
-    small = picture.quantize(256, Image.Quantize.FASTOCTREE, dither=Image.Dither.NONE)
+    small = picture.crop((0, 0, picture.width, height)).quantize(
+        256, Image.Quantize.MEDIANCUT, dither=Image.Dither.NONE
+    )
     small.save(ROOT / "docs" / "console" / f"{name}.png", optimize=True)
 
 
