@@ -53,7 +53,7 @@ PARTS = (
     Part("clients", 180),
     Part("ledger", 40, is_pytest=False),
     Part("shop-test", 60, is_pytest=False),
-    Part("browser", 60),
+    Part("browser", 120),
 )
 
 

@@ -30,6 +30,7 @@ from anel.runtime.admin.admin import NodeAdmin
 from anel.simulation.ring import SimulatedRing
 from anel.simulation.world import World
 from tests.kit.kafka import Wire
+from tests.kit.kafka_groups import Member as GroupMember
 from tests.process.up_process import UpProcess
 from tests.process.waiting import wait_until
 
@@ -112,14 +113,16 @@ class SampleRing:
             self.dynamodb.put_item(
                 TableName="carts", Item={"id": {"S": key}, "note": {"S": note}}
             )
-        queue = self.sqs.create_queue(QueueName="invoices")["QueueUrl"]
-        self.sqs.send_message(QueueUrl=queue, MessageBody=HOSTILE_VALUE)
+        for name in ("invoices", "mails"):
+            queue = self.sqs.create_queue(QueueName=name)["QueueUrl"]
+            self.sqs.send_message(QueueUrl=queue, MessageBody=HOSTILE_VALUE)
         self.sns.create_topic(Name="news")
 
         with Wire(("127.0.0.1", self.up.port(0, "kafka"))) as kafka:
             kafka.create("clicks")
             record = (HOSTILE_KEY.encode(), HOSTILE_VALUE.encode())
             kafka.append("clicks", record, time_ms=int(time.time() * 1000))
+            GroupMember(kafka, "analytics").commit("clicks", 0)
 
         for sibling in ("pen", HOSTILE_VALUE):
             self.http("PUT", "kv/wishes/ana", sibling)
@@ -153,8 +156,14 @@ class SampleRing:
 @contextlib.contextmanager
 def sample_ring(folder: Path) -> Iterator[SampleRing]:
     offset = str(free_offset(SystemRandom()))  # A killed node's ports must stay free.
+    (folder / "mail.py").write_text("def send(event, _): print(event['Records'][0]['body'])")
+    functions = folder / "functions.toml"
+    functions.write_text(
+        '[functions.mailer]\nhandler = "mail.send"\nsource = "sqs:mails"\ntimeout_s = 20'
+    )
+    options = ("--faults", "--port-offset", offset, "--functions", str(functions))
     with (
-        UpProcess(folder / "data", "--faults", "--port-offset", offset) as up,
+        UpProcess(folder / "data", *options) as up,
         contextlib.closing(SampleRing(up)) as ring,
     ):
         wait_until(ring.is_settled)

@@ -142,7 +142,7 @@ def test_a_traced_request_is_drawn_as_a_sequence_diagram(
     audit(console)
 
 
-def test_every_kind_of_data_is_browsed_and_stays_text(console: Page) -> None:
+def test_every_kind_of_data_is_browsed_and_stays_text(console: Page, ring: SampleRing) -> None:
     ways = (
         (("Redis keys", "db0", HOSTILE_KEY), HOSTILE_VALUE),
         (("Redis keys", "db0", "user:1"), HOSTILE_KEY),
@@ -155,16 +155,19 @@ def test_every_kind_of_data_is_browsed_and_stays_text(console: Page) -> None:
         (("SQS queues", "invoices"), HOSTILE_VALUE),
         (("SNS topics",), "news"),
         (("Kafka topics", "clicks", "partition 0"), HOSTILE_KEY),
+        (("Kafka consumer groups", "analytics"), "clicks"),
+        (("Functions", "mailer"), HOSTILE_VALUE),
         (("Buckets", "wishes/ana"), "<script>"),
         (("Files",), "docs/readme.txt"),
     )
+    wait_until(lambda: b"HYPERLINK" in ring.http("GET", "functions/logs?name=mailer"))
     follow(console, "Data")
     expect(console.locator(".tiles b")).not_to_have_count(0)
     assert set(console.locator(".tiles b").all_inner_texts()) >= {way[0] for way, _ in ways}
     audit(console)
     for (view, *links), text in ways:
         follow(console, "Data")
-        console.locator(".tiles a", has_text=view).click()
+        console.locator(".tiles").get_by_text(view, exact=True).click()
         follow(console, *links)
         expect(console.get_by_role("heading", level=1)).to_contain_text((view, *links)[-1])
         expect(console.get_by_role("cell", name=text)).to_be_visible()

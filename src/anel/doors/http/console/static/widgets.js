@@ -113,5 +113,7 @@ export function levelsCard() {
 
 function availability(part) {
   if (part >= 1) return h("span.good", "✓ works");
-  return part > 0 ? h("span.warn", `${percent(part)} of keys`) : h("span.bad", "✕ fails");
+  return part > 0
+    ? h("span.warn", `${percent(Math.floor(part * 1000) / 1000)} of keys`)
+    : h("span.bad", "✕ fails");
 }
