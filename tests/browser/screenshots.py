@@ -21,7 +21,7 @@ from tests.browser.conftest import ARGS, PATIENCE_MS, ROOT
 from tests.browser.sample_ring import LargeRing, SampleRing, sample_ring
 
 PUBLISHED = {  # The theme of each, and a height that cuts through nothing.
-    "overview": ("light", 826),
+    "overview": ("light", 606),
     "faults": ("dark", 792),
     "request": ("light", 640),
     "large-chord": ("light", 778),
