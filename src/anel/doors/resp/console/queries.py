@@ -15,6 +15,7 @@ from anel.doors.resp.commands.subcommand import find_subcommand
 from anel.doors.resp.protocol.failure import wrong_arity
 from anel.doors.resp.protocol.inline import split_words
 from anel.errors import InvalidRequest, NotAuthorised, NotReady
+from anel.flow import Signal
 from anel.limits import VIEW_REPLY_VALUES_MAX
 from anel.security.roles import Principal
 
@@ -55,7 +56,9 @@ async def execute(client: Client, *words: bytes) -> Any:
     if not command.words_min <= len(words) <= command.words_max:
         return _Decoder(wrong_arity(command.name)).value()
     if command.needs_libraries:
-        await call(lambda done: client.door.libraries.refresh(partial(done, None)))
+        refreshed: Signal[None] = Signal()
+        client.door.libraries.refresh(partial(refreshed.fire, None))
+        await refreshed
     started = command.run(client, given)
     if isinstance(started, bytes):
         return _Decoder(started).value()
