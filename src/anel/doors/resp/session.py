@@ -344,6 +344,8 @@ class RespSession(PacedSession):
             measure(client, command, words, started_ns, trace, False, reply)
         else:  # What `measure` would do, without the call: this is every GET with one copy.
             meter.record(command.name, duration_ns)
+            if command.reads_keys:
+                self._door.statistics.count_read(command.name, reply)
         return reply
 
     def _keep(self, command: Command, words: list[bytes], refusal: bytes | None) -> bytes:
