@@ -159,11 +159,11 @@ class LocalReads:
         if batch is None or batch.number != number:
             return
         if batch.traces and batch.leader is not None:
-            label = f"Read index (entry {point.index})" if point.index else "Not the leader"
+            label = f"Read index (entry {point.committed})" if point.committed else "Not the leader"
             self._trace(batch, batch.leader, HERE, label)
-        if point.index and (member.leader, member.log.term) == (batch.leader, batch.term):
-            member.commit(min(point.index, member.matched))
-        self._on_point(batch, point if point.index else None)
+        if point.committed and (member.leader, member.log.term) == (batch.leader, batch.term):
+            member.commit(min(point.committed, member.matched))
+        self._on_point(batch, point if point.committed else None)
 
     def _on_point(self, batch: _Batch, point: ReadPoint | None) -> None:
         if not batch.is_answered:
@@ -184,7 +184,7 @@ class LocalReads:
         host, services, point = self._host, self._services, batch.point
         if (
             point is None
-            or member.log.applied < point.index
+            or member.log.applied < point.committed
             or point.schema != host.schema_digest()
         ):
             # Those that came meanwhile would only wait as long again.

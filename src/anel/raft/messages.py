@@ -10,7 +10,7 @@ the type byte, where other messages have a request id, most of these have the gr
     HEARTBEAT        is_quiet(8) {group(8) term(8) committed(8) sequence(8)}
     HEARTBEAT_REPLY  0(8) {group(8) term(8) sequence(8) matched(8) applied(8)}
     READ_POINT       group(8) term(8) number(8)
-    READ_POINT_REPLY group(8) number(8) `ReadPoint`                         index 0: refused
+    READ_POINT_REPLY group(8) number(8) `ReadPoint`                         all zeros: refused
     TIMEOUT_NOW      group(8) term(8)
     SNAPSHOT         group(8) term(8) transfer(8) page(4) kind(1) body      see `snapshot`
     SNAPSHOT_REPLY   group(8) term(8) transfer(8) page(4) body
@@ -82,13 +82,13 @@ class ReadPoint(NamedTuple):
     """A leader's state at a moment when it was certain to lead.
 
     Attributes:
-        index, stamp: Of its last committed entry.
+        committed, stamp: The index and the stamp of its last committed entry.
         now_ms: Its wall clock, by which rows expire.
         has_locks: A transaction may have held one of its partitions.
         schema: The digest of its schema, which includes the truncations.
     """
 
-    index: int = 0
+    committed: int = 0
     stamp: int = 0
     now_ms: int = 0
     has_locks: bool = False

@@ -146,7 +146,7 @@ def follower_has_not_heard_of_a_truncation(read):
 
 
 def log_is_not_awaited(patch):
-    change_points(patch, index=lambda _: 1)
+    change_points(patch, committed=lambda _: 1)
 
 
 def newer_rows_are_served(patch):

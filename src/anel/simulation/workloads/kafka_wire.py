@@ -199,7 +199,8 @@ def consume(partition: Message, start: int) -> tuple[dict[int, str], int]:
     ]
     aborted.sort(reverse=True)
     aborting: set[int] = set()
-    values, end = {}, start
+    values: dict[int, str] = {}
+    end = start
     for header, batch in batches.split(partition["records"]):
         end = header.last_offset + 1
         while aborted and aborted[-1][0] < end:
