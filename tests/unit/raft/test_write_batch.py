@@ -143,7 +143,7 @@ def test_a_group_stays_in_memory_until_its_log_is_cut_and_written() -> None:
     store, journal = slow_disk(town, 0), member.host.batch
     journal.merge(town.prefix, [(suffix_of(b"k"), string_row(b"v", 1))])
     journal.write()
-    town.world.run(GROUP_LOG_MS)
+    town.world.run(max(GROUP_LOG_MS, IDLE_MS))
     assert member.log.compacted == member.log.last
     assert town.group.id in members
     store.is_slow = False

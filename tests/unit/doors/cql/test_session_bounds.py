@@ -213,7 +213,7 @@ def test_a_slice_ends_when_its_time_is_up_but_not_with_next_to_nothing(
 ) -> None:
     plan = planned(FakePlan())
     client.start(version)
-    client.node.step_ns = SLICE_NS_MAX // 10
+    client.node.step_ns = SLICE_NS_MAX // 80  # The meter reads the clock twice for a request.
     client.send(*[client.envelope(wire.QUERY, client.query(SELECT))] * 100)
     slices = [len(plan.calls)]
     while client.node.posted:

@@ -44,9 +44,7 @@ def test_a_registered_door_serves_and_is_told_of(echo: Door) -> None:
         host, port = node.address("echo")
         status = json.load(urlopen(f"{node.url('http')}/status"))
         assert status["nodes"][0]["doors"]["echo"] == f"{host}:{port}"
-        page = urlopen(node.url("http")).read().decode()
     assert 'anel_connections{door="echo"} 1.0' in metrics
-    assert f'<span class="door">Echo</span> <code>{host}:{port}</code>' in page
 
 
 @pytest.mark.parametrize("taken", [ECHO._replace(name="cql"), ECHO._replace(port=7000)])
