@@ -64,6 +64,7 @@ class TopicPartition:
         if position != self._position or len(self._unpacked) <= count:
             await self._fetch(position)
         count = min(count, len(self._unpacked), _READ_RECORDS_MAX)
+        self._position = -1  # If a record is malformed, the next read must fetch all again.
         found = [self._record(*self._unpacked.popleft()) for _ in range(count)]
         self._position = self._unpacked[0][0].offset if self._unpacked else self._following
         return Page(found, self._position, self._end)

@@ -9,7 +9,9 @@ from confluent_kafka import Producer
 from kafka import KafkaProducer
 from kafka.errors import MessageSizeTooLargeError
 
+from anel.doors.kafka.logs import batches, records
 from tests.kit import aws
+from tests.kit.http import HttpClient
 from tests.kit.kafka import Wire
 from tests.kit.queues import Queue
 from tests.process.waiting import wait_until
@@ -131,6 +133,17 @@ def test_a_producers_batch_is_split_and_filtered_and_deleted_records_are_passed(
     anel_kafka.settle()
     assert [json.loads(value)["n"] for value in handled(function)] == [2, 3, 4, 5, 6]
     assert (len(function.events), handled(late)) == (3, [b"text"])
+
+
+def test_a_record_with_damaged_headers_makes_a_function_skip_no_other(anel_kafka, wire):
+    sent = [records.Record(number, 1_000, None, b"%d" % number) for number in range(8)]
+    sent[3] = sent[3]._replace(headers=b"\2")  # It announces one header, and has none.
+    wire.create("orders", retention_ms=-1)
+    wire.produce("orders", records.pack(batches.Header(last_offset_delta=7), sent))
+    function = anel_kafka.function(ignore, "kafka:orders", batch_size=2)
+    http = HttpClient(anel_kafka.ring.nodes[0])
+    wait_until(lambda: http.get("/functions")[0]["errors"] > 1 or handled(function)[2:])
+    assert handled(function) == [b"0", b"1"]
 
 
 def test_a_function_sees_only_committed_transactions(anel_kafka):
