@@ -146,6 +146,19 @@ def test_a_record_with_damaged_headers_makes_a_function_skip_no_other(anel_kafka
     assert handled(function) == [b"0", b"1"]
 
 
+def test_records_with_one_offset_do_not_call_a_function_for_ever(anel_kafka, wire):
+    sent = [records.Record(0, 1_000, None, b"same offset")] * 3
+    wire.create("orders", retention_ms=-1)
+    wire.produce("orders", records.pack(batches.Header(last_offset_delta=2), sent))
+    function = anel_kafka.function(ignore, "kafka:orders", batch_size=2)
+    http = HttpClient(anel_kafka.ring.nodes[0])
+    wait_until(lambda: http.get("/functions")[0]["errors"] or function.events[5:])
+    assert len(function.events) == 0
+    wire.delete_records("orders", 3)
+    wire.append("orders", b"next")
+    assert wait_until(lambda: handled(function)) == [b"next"]
+
+
 def test_a_function_sees_only_committed_transactions(anel_kafka):
     anel_kafka.create_topic("orders")
     function = anel_kafka.function(ignore, "kafka:orders")

@@ -158,8 +158,6 @@ def _checked(call: Call, batch: bytes, rules: BatchRules) -> tuple[Header, bytes
     # Some clients leave the greatest timestamp for the broker to fill in.
     if rules.needs_keys or rules.past_ms_max is not None or greatest_ms < header.base_timestamp:
         found = records.unpack(batch)
-        if [record.offset for record in found] != list(range(header.record_count)):
-            raise KafkaError(Code.INVALID_RECORD, "the records' offsets are not consecutive")
         if rules.needs_keys and any(record.key is None for record in found):
             raise KafkaError(
                 Code.INVALID_RECORD, "a compacted topic takes no record without a key"

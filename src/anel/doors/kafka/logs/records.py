@@ -53,7 +53,7 @@ def unpack(batch: bytes) -> list[Record]:
         raise _too_large()
     data = _decompress(header.attributes & batches.CODEC_BITS, batch[batches.HEADER_SIZE :])
     has_append_time = header.attributes & batches.LOG_APPEND_TIME
-    records, end = [], 0
+    records, end, last_delta = [], 0, -1
     try:
         for _ in range(header.record_count):
             length, at = _read_number(data, end)
@@ -67,6 +67,9 @@ def unpack(batch: bytes) -> list[Record]:
             )
             if not (at < end and -(1 << 63) <= time < 1 << 63):
                 raise _malformed()
+            if not last_delta < offset_delta <= header.last_offset_delta:
+                raise _malformed()
+            last_delta = offset_delta
             records.append(
                 Record(header.base_offset + offset_delta, time, key, value, data[at:end])
             )
