@@ -365,6 +365,14 @@ def test_why_names_the_winner_and_the_stale_replicas_and_repairs_nothing(
     assert "was deleted" in http.get("/why", table="k.why", key="a")["cells"][-1]["reason"]
 
 
+def test_why_does_not_reveal_a_masked_column_that_was_dropped(http, cql) -> None:
+    cql.execute("CREATE TABLE k.cards (p int PRIMARY KEY, pin text MASKED WITH DEFAULT, v int)")
+    cql.execute("INSERT INTO k.cards (p, pin, v) VALUES (1, 'SECRET', 2)")
+    cql.execute("ALTER TABLE k.cards DROP pin")
+    report = http.get("/why", key="1", table="k.cards")
+    assert [each["column"] for each in report["cells"]] == ["(row)", "v"]
+
+
 def test_why_shows_a_redis_key_with_its_leader(http, cache) -> None:
     cache.set("greeting", "good day", ex=100)
     report = wait_until(

@@ -140,7 +140,8 @@ def _cells(
         slots: dict[tuple[bytes, int, bytes], dict[Entry, list[str]]] = {}
         for node, records in held.items():
             for entry in _entries(suffix, records.get(suffix, b"")):
-                slots.setdefault(entry.slot, {}).setdefault(entry, []).append(node.hex())
+                if not _is_dropped(shape, entry):
+                    slots.setdefault(entry.slot, {}).setdefault(entry, []).append(node.hex())
         winners = _entries(suffix, merged[suffix])
         is_row = suffix[0] >= mutation.FIRST_ROW_KIND
         covered_to = mutation.covered_to(suffix, tombstones) if is_row else None
@@ -164,6 +165,15 @@ def _cells(
                 reason,
                 versions,
             )
+
+
+def _is_dropped(shape: TableShape, entry: Entry) -> bool:
+    """Return whether a cell's column was dropped. Its mask is gone too, so it stays hidden."""
+    name = entry.name.decode(errors="replace")
+    dropped = shape.table.dropped.get(name)
+    return dropped is not None and (
+        name not in shape.columns or entry.timestamp <= dropped.dropped_at
+    )
 
 
 def _entries(suffix: bytes, value: bytes) -> list[Entry]:
@@ -267,7 +277,7 @@ def _value_text(shape: TableShape, entry: Entry, siblings: list[Entry]) -> str:
 
 def _cql_text(shape: TableShape, entry: Entry) -> str:
     column = shape.columns.get(entry.name.decode(errors="replace"))
-    if column is not None and entry.timestamp > (column.dropped_at or entry.timestamp - 1):
+    if column is not None:
         if not entry.path and not shape.table.is_counter:
             return cell(column.type.to_text(entry.value))
         if column.type.name.startswith(("list<", "map<")):
