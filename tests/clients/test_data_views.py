@@ -466,6 +466,33 @@ def test_a_role_browses_and_queries_only_what_it_may_read(patient_nodes) -> None
         assert b"SECRET" not in ana.send("GET", "/requests")[1]
 
 
+@pytest.fixture(scope="module")
+def fed_node(patient_nodes):
+    """A node with a table that has a topic, and a role that may read only the ports' keyspaces."""
+    with cluster(1, store="memory", roles={"root": "secret"}) as ring:
+        (node,) = ring.nodes
+        ring.create_keyspace("k")
+        with writes_allowed(node), Wire(node.address("kafka"), ("root", "secret")) as wire:
+            wire.create()
+            for text in (
+                "CREATE TABLE k.fed (p text PRIMARY KEY) WITH serial = true AND change_topic = true",
+                "INSERT INTO k.fed (p) VALUES ('SECRET')",
+                "CREATE ROLE ana WITH PASSWORD = 'pw' AND LOGIN = true",
+                "GRANT SELECT ON KEYSPACE anel_aws TO ana",
+                "GRANT SELECT ON KEYSPACE anel_kafka TO ana",
+            ):
+                query(HttpClient(node, ("root", "secret")), "cql", text)
+        yield node
+
+
+def test_why_shows_the_stored_changes_of_tables_only_to_superusers(fed_node) -> None:
+    root, ana = HttpClient(fed_node, ("root", "secret")), HttpClient(fed_node, ("ana", "pw"))
+    shards = wait_until(lambda: cells(query(ana, "cql", "SELECT shard FROM anel_aws.streams")))
+    asked = {"key": shards[0][0], "table": "anel_aws.streams"}
+    assert b"SECRET".hex().encode() in root.send("GET", "/why", **asked)[1]
+    assert ana.send("GET", "/why", **asked)[0] == 403
+
+
 def test_a_query_calls_the_current_version_of_a_function(ring, http) -> None:
     code = "#!lua name=shown\nredis.register_function{function_name='shown', flags={'no-writes'}, callback=function() return %d end}"
     with redis.Redis(*ring.nodes[0].address("resp")) as client:

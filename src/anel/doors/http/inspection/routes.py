@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from anel.coordinator.fault import fault
-from anel.data.schema.schema import REDIS, REDIS_TABLE
+from anel.data.schema.schema import AWS, REDIS, REDIS_TABLE
 from anel.doors.http.backend import InspectedHost, node_names
 from anel.doors.http.failure import failure
 from anel.doors.http.inspection.diagram import diagram
@@ -18,7 +18,7 @@ from anel.doors.kit.series import WINDOWS
 from anel.errors import InvalidRequest, NotAuthorised, NotReady, UnknownTable
 from anel.flow import Flow
 from anel.security.permissions import Permission, shown, table_path
-from anel.security.roles import Principal
+from anel.security.roles import ANYONE, Principal
 
 if TYPE_CHECKING:
     from anel.doors.http.inspection.data import Data
@@ -90,6 +90,10 @@ class Inspection:
         table = request.query.get("table", [""])[-1]
         table = f"{REDIS}.{REDIS_TABLE}" if table in ("", REDIS) else table
         keyspace, _dot, name = table.partition(".")
+        if keyspace == AWS and not (who is ANYONE or who.is_superuser):
+            raise NotAuthorised(
+                f"keyspace {AWS} holds changes of other tables, so only superusers see its copies"
+            )
         resource = table_path(keyspace, name)
         defined = self._host.backend.table(keyspace, name)
         needed = [Permission.SELECT]
