@@ -493,6 +493,15 @@ def test_why_shows_the_stored_changes_of_tables_only_to_superusers(fed_node) -> 
     assert ana.send("GET", "/why", **asked)[0] == 403
 
 
+def test_a_groups_lag_does_not_show_the_end_of_a_table_that_the_role_may_not_read(fed_node):
+    root, ana = HttpClient(fed_node, ("root", "secret")), HttpClient(fed_node, ("ana", "pw"))
+    with Wire(fed_node.address("kafka"), ("root", "secret")) as wire:
+        assert Member(wire, "readers").commit("table.k.fed", 0)["error_code"] == 0
+    assert [each[0] for each in cells(browse(root, "groups", "readers"))] == ["table.k.fed"]
+    assert cells(browse(ana, "groups", "readers")) == []
+    assert cells(browse(ana, "groups")) == [["readers", "empty", "0", "0", ""]]
+
+
 def test_a_query_calls_the_current_version_of_a_function(ring, http) -> None:
     code = "#!lua name=shown\nredis.register_function{function_name='shown', flags={'no-writes'}, callback=function() return %d end}"
     with redis.Redis(*ring.nodes[0].address("resp")) as client:

@@ -128,7 +128,7 @@ def _row_of(record: records.Record) -> Row:
 
 
 @_guarded
-async def browse_groups(_: Broker, request: Browse) -> Sheet:
+async def browse_groups(broker: Broker, request: Browse) -> Sheet:
     groups = await Groups(request.ring).listings()
     if not request.path:
         page, cursor = page_of(
@@ -136,7 +136,7 @@ async def browse_groups(_: Broker, request: Browse) -> Sheet:
         )
         rows = []
         for group in page:
-            lags = await lag_of(request.ring, group.group_id)
+            lags = await _visible_lag(broker, request, group)
             topics = cell(", ".join(dict.fromkeys(each.topic for each in lags)))
             rows.append(
                 Row([cell(group.group_id), *_summary(group, lags), topics], [group.group_id])
@@ -152,7 +152,7 @@ async def browse_groups(_: Broker, request: Browse) -> Sheet:
     found = next((each for each in groups if [each.group_id] == list(request.path)), None)
     if found is None:
         raise request.not_found()
-    lags = await lag_of(request.ring, found.group_id)
+    lags = await _visible_lag(broker, request, found)
     shown, cursor = page_of(lags, request.cursor)
     return Sheet(
         ["Topic", "Partition", "Committed offset", "Next offset", "Lag"],
@@ -168,6 +168,17 @@ async def browse_groups(_: Broker, request: Browse) -> Sheet:
         list(zip(_GROUP_FACTS, _summary(found, lags), strict=True)),
         cursor=cursor,
     )
+
+
+async def _visible_lag(broker: Broker, request: Browse, group: Listing) -> list[Lag]:
+    """Return a group's lag, without the topics of tables that the caller may not read."""
+    lags = await lag_of(request.ring, group.group_id)
+    hidden = {
+        name
+        for name, topic in broker.tables.all().items()
+        if not all(request.principal.may(*need) for need in broker.tables.needs(topic))
+    }
+    return [each for each in lags if each.topic not in hidden]
 
 
 def _summary(group: Listing, lags: Sequence[Lag]) -> tuple[str, str, str]:
