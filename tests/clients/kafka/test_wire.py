@@ -13,6 +13,7 @@ from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.logs import batches
 from anel.doors.kafka.logs.commands import Describe
 from anel.doors.kafka.opening import HANDLERS
+from anel.errors import NotReady
 from anel.flow import Flow
 from anel.limits import KAFKA_FETCH_BYTES_MAX, KAFKA_FRAME_BYTES_MAX, MIB
 from anel.testing.local_ring import LocalRing
@@ -101,6 +102,21 @@ def test_batches_behind_a_producers_refused_first_one_wait_for_it(wire):
     wire.create("late")
     assert wire.produce("late", second)["error_code"] == Code.OUT_OF_ORDER_SEQUENCE_NUMBER
     assert [wire.produce("late", each)["base_offset"] for each in (first, second)] == [0, 1]
+
+
+def test_a_first_batch_that_the_node_was_not_ready_for_is_not_overtaken(
+    ring, wire, monkeypatch
+):
+    async def not_ready():
+        raise NotReady("the node has lost its data and is being refilled; retry")
+
+    topic = wire.create()
+    first, second = (batch(b"x", producer=(3, 0, sequence)) for sequence in range(2))
+    with monkeypatch.context() as patch:
+        patch.setattr(broker_of(ring), "check_ring", not_ready)
+        assert wire.produce(topic, first)["error_code"] == Code.REQUEST_TIMED_OUT
+    assert wire.produce(topic, second)["error_code"] == Code.OUT_OF_ORDER_SEQUENCE_NUMBER
+    assert [wire.produce(topic, each)["base_offset"] for each in (first, second)] == [0, 1]
 
 
 def test_a_damaged_or_oversized_batch_is_refused_and_nothing_is_stored(wire):

@@ -133,6 +133,12 @@ class _Part:
 
 
 def _refuse(call: Call, request: Message, error: KafkaError) -> Message | None:
+    if error.code in _SENT_AGAIN:  # The refusal may have come before `produce` noted them.
+        for topic in request["topics"]:
+            for each in topic["partitions"]:
+                call.client.first_batches.note(
+                    topic["name"], each["index"], each["records"] or b""
+                )
     return _response(call, request, PRODUCE.refusal(request, error.code, error.message))
 
 
