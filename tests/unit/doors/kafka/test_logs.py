@@ -206,6 +206,16 @@ def test_a_null_value_outlives_the_older_values_by_the_delete_retention(new_log)
     assert (log.pairs(), log.due()) == ([(b"other", b"2")], {})
 
 
+def test_a_null_value_stays_behind_a_batch_that_is_too_large_to_compact(new_log, monkeypatch):
+    log = new_log(**EAGER)
+    log.append((b"a", b"old"), (b"b", b"other"))  # As from before the topic was compacted.
+    log.append((b"a", None))
+    with monkeypatch.context() as patch:
+        patch.setattr(records, "KAFKA_UNPACKED_RECORDS_MAX", 1)
+        log.pass_time(3 * HOUR_MS)
+    assert dict(log.pairs()) == {b"a": None, b"b": b"other"}
+
+
 def test_a_read_stops_in_a_long_gap_and_says_where_to_go_on(new_log, monkeypatch):
     monkeypatch.setattr(rows, "KAFKA_SKIPPED_ROWS_MAX", 10)
     log = new_log(**EAGER)

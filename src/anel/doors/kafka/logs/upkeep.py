@@ -44,6 +44,7 @@ class Cleaner:
         self._ring = ring
         self._key = key
         self._last_offsets: dict[bytes, int] = {}
+        self._has_unread_batch = False  # It may hold older values of any key.
 
     async def run(self) -> None:
         try:
@@ -124,7 +125,9 @@ class Cleaner:
         """Return what is left of a batch, and whether that has null values."""
         before = _records_of(batch)
         if before is None:
+            self._has_unread_batch = True
             return batch, False
+        is_expired = is_expired and not self._has_unread_batch
         kept = [
             record
             for record in before
