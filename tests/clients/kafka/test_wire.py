@@ -148,6 +148,25 @@ def test_a_response_is_bounded_whatever_the_client_would_take(wire):
     wire.delete(topic)
 
 
+def test_a_fetch_stops_reading_batches_that_do_not_fit(ring, wire, monkeypatch):
+    topic, logs, sizes = wire.create(), broker_of(ring).logs, []
+    wire.append(topic, bytes(MIB - 100))
+    read = logs.read
+
+    async def measured_read(key, command):
+        reply = await read(key, command)
+        sizes.append(len(reply.records))
+        return reply
+
+    monkeypatch.setattr(logs, "read", measured_read)
+    partitions = [{"index": 0, "fetch_offset": 0, "max_bytes": MIB}] * 200
+    asked = [{"name": topic, "partitions": partitions}]
+    answers = wire.ask(FETCH, max_bytes=3 * MIB // 2, topics=asked)["topics"][0]["partitions"]
+    assert [bool(each["records"]) for each in answers] == [True] + [False] * 199
+    assert {each["high_watermark"] for each in answers} == {1}
+    assert sum(sizes) <= 4 * KAFKA_FETCH_BYTES_MAX
+
+
 def test_a_long_poll_ends_when_its_topic_is_deleted(ring, wire, other_wire):
     topic = wire.create()
     other_wire.describe(topic)

@@ -101,6 +101,7 @@ class _Fetch:
         self._room_bytes = min(request["max_bytes"], KAFKA_FETCH_BYTES_MAX)
         self.may_wait = request["max_wait_ms"] > 0 and self._min_bytes > 0 and bool(partitions)
         self.size_bytes = 0
+        self._unused_bytes = 0  # Of the batches that were read, and did not fit.
 
     async def attempt(self) -> bool:
         """Read what is new; return whether the response should be sent now."""
@@ -113,6 +114,8 @@ class _Fetch:
 
     async def _read(self, partitions: list[_Partition]) -> None:
         logs, steps = self._broker.logs, []
+        if self._unused_bytes >= KAFKA_FETCH_BYTES_MAX:
+            self._room_bytes = 0  # Or every further log would be read in vain too.
         share_bytes = min(self._room_bytes // len(partitions), KAFKA_SLICE_BYTES)
         for each in partitions:
             # While there is any room, a log returns its next batch whatever the size.
@@ -147,6 +150,8 @@ class _Fetch:
             partition.room_bytes -= len(records)
             self._room_bytes -= len(records)
             self.size_bytes += len(records)
+        else:
+            self._unused_bytes += size_bytes
         partition.is_full = partition.offset < reply.visible_end(
             is_committed=self._is_committed
         )
