@@ -29,7 +29,12 @@ from anel.data.mutation import TABLE_SIZE
 from anel.env import NodeId
 from anel.errors import AnelError, InvalidRequest, Locked
 from anel.internode.messages import MessageType
-from anel.limits import GROUP_ENTRY_BYTES_MAX, GROUP_ENTRY_PROGRAMS_MAX, GROUP_QUEUE_MAX
+from anel.limits import (
+    FRAME_BYTES_MAX,
+    GROUP_ENTRY_BYTES_MAX,
+    GROUP_ENTRY_PROGRAMS_MAX,
+    GROUP_QUEUE_MAX,
+)
 from anel.programs.preparing import Preparing
 from anel.programs.program import Program, UnreadyError, UnsureError
 from anel.programs.transactions.locks import LockedError, LockQueue, releases_lock
@@ -57,6 +62,8 @@ from anel.raft.read_index import Read, ReadIndex
 from anel.raft.replication import Replicator
 
 _NS = 1_000_000
+# An entry that does not fit into a frame could never be committed, and would stop its group.
+_ITEM_BYTES_MAX = FRAME_BYTES_MAX - 2 * GROUP_ENTRY_BYTES_MAX
 _QUIET_AFTER_BEATS = 40  # Two seconds.
 _TRANSFER_PAUSE_MS = 20  # No entry is appended for this long, so the target stays up to date.
 _TRANSFER_RETRY_MS = 1_000  # Doubled after each failed leadership transfer,
@@ -246,13 +253,16 @@ class Leader:
             if quorum_read is not None:
                 write_back = WriteBack.of(quorum_read, stamp, records, rows.lacking)
             if records or is_retry:
+                item = (id_, result, prefix, records)
+                part = pack_item(item)
+                if len(part) > _ITEM_BYTES_MAX and member.others:
+                    host.fail(peer, request, _too_large())
+                    continue
                 evaluation.keep(prefix, records)
                 if prefix in lock_queue.waiting and releases_lock(records):
                     queue.extendleft(reversed(lock_queue.release(prefix)))
                 if len(records) > FEW_ROWS:
                     host.keep_alive()
-                item = (id_, result, prefix, records)
-                part = pack_item(item)
                 items.append(item)
                 parts.append(part)
                 size += len(part)
@@ -476,6 +486,13 @@ class Leader:
                 # This node's own vote would not reach the disk.
                 return max(healthy, key=self.match_index)
         return member.group.members[0]
+
+
+def _too_large() -> InvalidRequest:
+    return InvalidRequest(
+        f"a request's changes and its reply may have {_ITEM_BYTES_MAX} bytes together: "
+        "read less at once"
+    )
 
 
 def _is_valid(step: Step, ownership: RangeOwnership) -> bool:

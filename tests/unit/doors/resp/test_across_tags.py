@@ -6,6 +6,7 @@ import pytest
 
 from anel.programs.transactions import coordinator
 from anel.programs.transactions.steps import Commit, Finish, TakeLock, Use
+from anel.raft import leader
 from tests.kit.redis_doors import Doors
 
 
@@ -157,3 +158,12 @@ def test_an_element_popped_in_the_spread_database_returns_if_its_node_dies():
     assert ring.ask(0, "LRANGE q 0 -1") == ["b", "c"]
     assert all(ring.node(index).sweeper.is_idle for index in (0, 1))
     assert not any(ring.node(0).store.entries(b"", b"\xff" * 20, 10))
+
+
+def test_a_write_whose_entry_would_exceed_a_frame_is_refused(ring, monkeypatch):
+    monkeypatch.setattr(leader, "_ITEM_BYTES_MAX", 150_000)
+    ring.ask(0, "SETRANGE {t}a 100000 x")
+    ring.loses = lambda _, __, message: len(message) > 160_000  # As if it exceeded a frame.
+    reply = ring.ask(0, "MULTI", "GET {t}a", "SETRANGE {t}b 100000 x", "EXEC")
+    assert str(reply).startswith("-ERR Q3")
+    assert ring.ask(1, "SETNX {t}b 1") == "1"
