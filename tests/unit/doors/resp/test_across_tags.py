@@ -4,6 +4,7 @@ import logging
 
 import pytest
 
+from anel.doors.resp.programs import fetching
 from anel.programs.transactions import coordinator
 from anel.programs.transactions.steps import Commit, Finish, TakeLock, Use
 from anel.raft import leader
@@ -167,3 +168,11 @@ def test_a_write_whose_entry_would_exceed_a_frame_is_refused(ring, monkeypatch):
     reply = ring.ask(0, "MULTI", "GET {t}a", "SETRANGE {t}b 100000 x", "EXEC")
     assert str(reply).startswith("-ERR Q3")
     assert ring.ask(1, "SETNX {t}b 1") == "1"
+
+
+def test_a_partition_sends_no_more_than_a_transaction_may_fetch(ring, monkeypatch):
+    monkeypatch.setattr(fetching, "RESP_FETCHED_BYTES_MAX", 150_000)
+    ring.ask(0, "SETRANGE {t}a 100000 x", "SETRANGE {t}b 100000 x")
+    ring.loses = lambda _, __, message: len(message) > 160_000  # As if it exceeded a frame.
+    assert str(ring.ask(0, "BITOP OR c {t}a {t}b")).startswith("-ERR Q3")
+    assert ring.ask(1, "SET {t}a 1") == "OK"

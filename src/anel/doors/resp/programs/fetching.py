@@ -89,6 +89,7 @@ def evaluate(payload: bytes, rows: Rows, moment: Moment) -> Outcome:
 
     Raises:
         UnsureError: The clocks disagree on whether a head has expired.
+        InvalidRequest: The answer alone is more than a transaction may fetch.
     """
     fetch = msgspec.msgpack.decode(payload[len(FETCH) :], type=Fetch)
     fetched, elements, ranges = Fetched(moment.now_ms), fetch.elements, fetch.ranges
@@ -125,7 +126,16 @@ def evaluate(payload: bytes, rows: Rows, moment: Moment) -> Outcome:
         room -= _read_range(
             rows, wanted._replace(rows_max=min(wanted.rows_max, max(room, 1))), fetched
         )
-    return Outcome(msgspec.msgpack.encode(fetched))
+    answer = msgspec.msgpack.encode(fetched)
+    _check_size(len(answer))
+    return Outcome(answer)
+
+
+def _check_size(fetched_bytes: int) -> None:
+    if fetched_bytes > RESP_FETCHED_BYTES_MAX:
+        raise InvalidRequest(
+            f"a command on keys of several hash tags may read {RESP_FETCHED_BYTES_MAX} bytes"
+        )
 
 
 def _read_range(rows: Rows, wanted: Range, fetched: Fetched) -> int:
@@ -267,10 +277,7 @@ class FetchedRows(Rows):
             InvalidRequest: The transaction has fetched too much.
         """
         self._bytes += len(answer)
-        if self._bytes > RESP_FETCHED_BYTES_MAX:
-            raise InvalidRequest(
-                f"a command on keys of several hash tags may read {RESP_FETCHED_BYTES_MAX} bytes"
-            )
+        _check_size(self._bytes)
         fetched = msgspec.msgpack.decode(answer, type=Fetched)
         # New expiries count from the latest clock, so that no client's lock ends early.
         self._now_ms = max(self._now_ms, fetched.now_ms - elapsed_ms)
