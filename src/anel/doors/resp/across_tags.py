@@ -51,7 +51,8 @@ def run_across_tags(
 async def _attempt(
     backend: Backend, table: bytes, keys: Sequence[bytes], payload: bytes, locks: Locks
 ) -> Decision:
-    rows = FetchedRows(keys, backend.now())
+    # A script that names no key runs before any leader has told the time.
+    rows = FetchedRows(keys, backend.now(), 0 if keys else backend.now_ms())
     began_ns = None
     while True:
         if rows.lacks_listing:

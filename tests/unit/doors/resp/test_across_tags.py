@@ -1,6 +1,7 @@
 """Commands on keys of several hash tags, on a simulated ring of three."""
 
 import logging
+from functools import partial
 
 import pytest
 
@@ -8,6 +9,7 @@ from anel.doors.resp.programs import fetching
 from anel.programs.transactions import coordinator
 from anel.programs.transactions.steps import Commit, Finish, TakeLock, Use
 from anel.raft import leader
+from anel.simulation.workloads import redis_logs
 from tests.kit.redis_doors import Doors
 
 
@@ -176,3 +178,13 @@ def test_a_partition_sends_no_more_than_a_transaction_may_fetch(ring, monkeypatc
     ring.loses = lambda _, __, message: len(message) > 160_000  # As if it exceeded a frame.
     assert str(ring.ask(0, "BITOP OR c {t}a {t}b")).startswith("-ERR Q3")
     assert ring.ask(1, "SET {t}a 1") == "OK"
+
+
+def test_a_script_that_fetches_no_key_is_told_the_time(ring, monkeypatch):
+    def run(interpreter, script, null, call, done):
+        call([b"DBSIZE"])
+        ring.node(0).env.post(partial(done, call([b"TIME"])))
+
+    monkeypatch.setattr(redis_logs._Interpreter, "run", run)
+    seconds, _ = ring.ask(0, "EVAL script 0")
+    assert abs(int(seconds) - ring.node(0).env.wall_us() // 1_000_000) <= 1

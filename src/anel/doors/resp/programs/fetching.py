@@ -199,6 +199,7 @@ class FetchedRows(Rows):
     Args:
         keys: Those to fetch first.
         timestamp: The coordinator's clock.
+        now_ms: The time until a leader's answer tells a later one.
 
     Attributes:
         lacks_listing: A run asked for all keys of the database; see `add_listing`.
@@ -214,12 +215,13 @@ class FetchedRows(Rows):
         "lacks_listing",
     )
 
-    def __init__(self, keys: Iterable[bytes], timestamp: int) -> None:
+    def __init__(self, keys: Iterable[bytes], timestamp: int, now_ms: int) -> None:
         super().__init__({})
         self._keys: dict[bytes, _Key] = {}
         self._missing = {key: Fetch(0, [suffix_of(key)]) for key in keys}
         self._timestamp = timestamp
-        self._now_ms = self._bytes = 0
+        self._now_ms = now_ms
+        self._bytes = 0
         self._listing: dict[bytes, Head] | None = None
         self.lacks_listing = False
 
