@@ -6,6 +6,7 @@ from functools import partial
 import pytest
 
 from anel.doors.resp.programs import fetching
+from anel.limits import PARTITION_KEY_BYTES_MAX
 from anel.programs.transactions import coordinator
 from anel.programs.transactions.steps import Commit, Finish, TakeLock, Use
 from anel.raft import leader
@@ -188,3 +189,8 @@ def test_a_script_that_fetches_no_key_is_told_the_time(ring, monkeypatch):
     monkeypatch.setattr(redis_logs._Interpreter, "run", run)
     seconds, _ = ring.ask(0, "EVAL script 0")
     assert abs(int(seconds) - ring.node(0).env.wall_us() // 1_000_000) <= 1
+
+
+def test_sort_finds_nothing_under_a_name_that_is_too_long_for_a_key(ring):
+    ring.ask(0, ["RPUSH", "a", "e" * PARTITION_KEY_BYTES_MAX])
+    assert ring.ask(0, "SORT a BY weight* GET name*") == [None]

@@ -17,6 +17,7 @@ from anel.doors.resp.programs.types.strings import bounded
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX, WRONG_TYPE
 from anel.doors.resp.protocol.numbers import double_of, integer_of
 from anel.doors.resp.protocol.reply import array, bulk, error
+from anel.limits import PARTITION_KEY_BYTES_MAX
 
 _NOT_NUMBERS = error("ERR One or more scores can't be converted into double")
 _ONE_TAG = error(
@@ -156,7 +157,7 @@ def _value(view: KeyView, key: bytes, pattern: bytes, element: bytes) -> bytes |
     named = name[:star] + element + name[star + 1 :]
     if not view.takes_any_key and tag_of(named) != tag_of(key):
         raise RefusalError(_ONE_TAG)
-    head = view.find(named)
+    head = view.find(named) if len(named) <= PARTITION_KEY_BYTES_MAX else None
     if head is None or head.type != (KeyType.HASH if has_field else KeyType.STRING):
         return None
     if not has_field:
