@@ -159,7 +159,9 @@ class LocalReads:
         if batch is None or batch.number != number:
             return
         if batch.traces and batch.leader is not None:
-            label = f"Read index (entry {point.committed})" if point.committed else "Not the leader"
+            label = (
+                f"Read index (entry {point.committed})" if point.committed else "Not the leader"
+            )
             self._trace(batch, batch.leader, HERE, label)
         if point.committed and (member.leader, member.log.term) == (batch.leader, batch.term):
             member.commit(min(point.committed, member.matched))
