@@ -2,10 +2,12 @@
 
 from pathlib import Path
 
+from anel.lab.scenarios.scenario import built_in
+
 ROOT = Path(__file__).resolve().parents[2]
 
 
 def test_the_page_names_every_transcript() -> None:
     text = (ROOT / "docs/lab/lecture/conflicts.md").read_text(encoding="utf-8")
-    for path in (ROOT / "tests/scenarios").glob("*.txt"):
+    for path in built_in().values():
         assert f"[{path.name}](" in text, path.name

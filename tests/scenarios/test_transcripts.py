@@ -1,4 +1,4 @@
-"""Every transcript in this folder happens as it is written.
+"""Every built-in transcript happens as it is written.
 
 With ANEL_REWRITE=1 in the environment they are written anew; read the difference before you
 keep it.
@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from anel.errors import ConfigurationError
-from anel.lab.scenarios.scenario import Scenario, replay
+from anel.lab.scenarios.scenario import Scenario, built_in, replay
 
-TRANSCRIPTS = sorted(Path(__file__).parent.glob("*.txt"))
+TRANSCRIPTS = list(built_in().values())
 
 
 @pytest.mark.parametrize("transcript", TRANSCRIPTS, ids=lambda path: path.stem)

@@ -9,8 +9,9 @@ from click.testing import CliRunner
 
 from anel.cli.commands import cli
 from anel.errors import ConfigurationError
+from anel.lab.scenarios.scenario import built_in
 
-JOSE = Path(__file__).resolve().parents[2] / "scenarios/jose.txt"
+JOSE = built_in()["jose"]
 
 
 @pytest.fixture(autouse=True)
@@ -35,3 +36,22 @@ def test_a_step_that_is_none_is_refused() -> None:
     result = CliRunner().invoke(cli, ["scenario", "-"], input="> tea\n", standalone_mode=False)
     assert isinstance(result.exception, ConfigurationError)
     assert "no such step: tea" in str(result.exception)
+
+
+def test_a_name_plays_the_built_in_scenario_unless_a_file_has_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    assert CliRunner().invoke(cli, ["scenario", "jose"]).stdout == JOSE.read_text("utf-8")
+    Path("jose").write_text("My own story.\n")
+    assert CliRunner().invoke(cli, ["scenario", "jose"]).stdout.split() == [
+        "My",
+        "own",
+        "story.",
+    ]
+
+
+def test_an_unknown_name_is_refused_with_the_built_in_ones() -> None:
+    result = CliRunner().invoke(cli, ["scenario", "nothing"])
+    assert result.exit_code == 2
+    assert "built-in scenarios: false_suspicion, " in result.stderr

@@ -1,7 +1,7 @@
 """`anel sim`, `scenario` and `chaos`, which try what a ring promises: options and help."""
 
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import IO, Any, BinaryIO
 
 import click
 
@@ -210,13 +210,32 @@ def chaos(
     return break_ring(minutes, seed, data, contact, as_json=as_json)
 
 
+class _ScenarioFile(click.File):
+    """A file, or else the name of a built-in scenario."""
+
+    def convert(
+        self, value: Any, param: click.Parameter | None, ctx: click.Context | None
+    ) -> IO[Any]:
+        from anel.lab.scenarios.scenario import built_in
+
+        try:
+            return super().convert(value, param, ctx)
+        except click.BadParameter as error:
+            paths = built_in()
+            if value not in paths:
+                self.fail(
+                    f"{error.message}; built-in scenarios: {', '.join(paths)}", param, ctx
+                )
+            return super().convert(paths[value], param, ctx)
+
+
 @click.command()
-@click.argument("file", type=click.File("rb"))
+@click.argument("file", type=_ScenarioFile("rb"))
 def scenario(file: BinaryIO) -> None:
     """Run the steps in FILE, lines that start with >, on a simulated ring and show it.
 
-    FILE is like those of tests/scenarios; the outcomes in it are ignored. An unknown step is
-    refused with a list of the known ones.
+    FILE may be the name of a built-in scenario, such as first_copy_conflicts. The outcomes in
+    it are ignored. An unknown step is refused with a list of the known ones.
     """
     import logging
 

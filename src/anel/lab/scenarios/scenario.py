@@ -21,6 +21,7 @@ agree with the real nodes, or the scenario ends in an AssertionError.
 import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 
 from anel.data.consistency import ConsistencyLevel
 from anel.errors import AnelError, ConfigurationError, Unavailable
@@ -480,3 +481,9 @@ def replay(transcript: str) -> str:
             is_after_step = False
             lines.append(line)
     return "\n".join(lines).rstrip("\n") + "\n"
+
+
+def built_in() -> dict[str, Path]:
+    """Return the transcripts that come with Anel, by name."""
+    paths = Path(__file__).with_name("transcripts").glob("*.txt")
+    return {path.stem: path for path in sorted(paths)}
