@@ -1,24 +1,22 @@
 """Build the wheel and try it as a user would: in empty environments, outside the checkout.
 
-By pip: `anel version`, `anel up --nodes 3` until all three answer over RESP, and a test of a
-user's own that takes the fixture `anel_ring`. By `uv tool install`: `anel version`, and a ring.
-Nothing of the checkout is on the path while it is tried.
+It is installed three ways: by pip, by `uv tool install`, and by pip from the git URL of HEAD.
+Each time a client of every protocol writes to one node of `anel up` and reads from another.
+The first also runs a test of a user's own that takes the fixture `anel_ring`. Nothing of the
+checkout is on the path while it is tried.
 """
 
 import contextlib
-import json
 import os
 import shutil
-import socket
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-ANSWER_WAIT_S = 30.0
+CLIENTS = ("redis", "cassandra-driver", "boto3", "kafka-python")
 STEP_WAIT_S = 600
 USERS_TEST = '''\
 """A user's own test, with the fixtures that the wheel brings."""
@@ -92,26 +90,11 @@ def clean_environment(folder: Path) -> dict[str, str]:
     return kept | {name: str(folder / "uv" / each) for name, each in tools.items()}
 
 
-def answers(address: str, until: float) -> bool:
-    """Tell whether a Redis door answers PING before a moment."""
-    host, _, port = address.rpartition(":")
-    while time.monotonic() < until:
-        with (
-            contextlib.suppress(OSError),
-            socket.create_connection((host, int(port)), 1) as link,
-        ):
-            link.sendall(b"PING\r\n")
-            if link.recv(16) == b"+PONG\r\n":
-                return True
-        time.sleep(0.05)
-    return False
-
-
 @contextlib.contextmanager
-def ring(anel: Path, folder: Path, environment: dict[str, str]) -> Iterator[list[str]]:
-    """Run three nodes and yield where their Redis doors are."""
+def ring(anel: Path, folder: Path, environment: dict[str, str]) -> Iterator[str]:
+    """Run three nodes and yield the line of JSON that says where they listen."""
     data = folder / "data"
-    command = [anel, "up", "--nodes", "3", "--json", "--data", data]
+    command = [anel, "up", "--nodes", "3", "--json", "--data", data, "--port-offset", "17000"]
     print("$", *command, flush=True)
     child = subprocess.Popen(
         [str(word) for word in command],
@@ -122,34 +105,39 @@ def ring(anel: Path, folder: Path, environment: dict[str, str]) -> Iterator[list
     )
     try:
         assert child.stdout is not None
-        told = json.loads(next(line for line in child.stdout if line.startswith("{")))
-        yield [node["resp"] for node in told["nodes"]]
+        yield next(line for line in child.stdout if line.startswith("{")).strip()
     finally:
         child.terminate()
         child.communicate(timeout=30)
         shutil.rmtree(data, ignore_errors=True)
 
 
+def new_environment(
+    name: str, packages: Sequence[str | Path], folder: Path, environment: dict[str, str]
+) -> Path:
+    """Install packages into an empty environment, and return its folder of programs."""
+    step(sys.executable, "-m", "venv", folder / name, folder=folder, environment=environment)
+    bin_folder = folder / name / "bin"
+    install = (bin_folder / "python", "-m", "pip", "install", "--quiet")
+    step(*install, *packages, folder=folder, environment=environment)
+    return bin_folder
+
+
 def try_command(anel: Path, folder: Path, environment: dict[str, str]) -> None:
-    """Try an installed `anel`: its version, and a ring of three."""
-    version = step(anel, "version", folder=folder, environment=environment)
-    print(version.strip())
-    with ring(anel, folder, environment) as addresses:
-        until = time.monotonic() + ANSWER_WAIT_S
-        silent = [address for address in addresses if not answers(address, until)]
-        if silent or len(addresses) != 3:
-            raise SystemExit(f"of {addresses} these do not answer: {silent}")
-        print(f"three nodes answer: {', '.join(addresses)}")
+    """Try an installed `anel`: its version, a scenario, and every protocol on a ring of three."""
+    print(step(anel, "version", folder=folder, environment=environment).strip())
+    step(anel, "scenario", "jose", folder=folder, environment=environment)
+    with ring(anel, folder, environment) as ready:
+        command = (folder / "clients/bin/python", ROOT / "tools/try_protocols.py", ready)
+        print(step(*command, folder=folder, environment=environment).strip())
 
 
 def try_pip(wheel: Path, folder: Path, environment: dict[str, str]) -> None:
     """Install by pip into an empty environment; try the command and the fixture."""
-    bin_folder = folder / "venv" / "bin"
-    step(sys.executable, "-m", "venv", folder / "venv", folder=folder, environment=environment)
-    install = (bin_folder / "python", "-m", "pip", "install", "--quiet")
-    step(*install, wheel, folder=folder, environment=environment)
+    bin_folder = new_environment("venv", [wheel], folder, environment)
     try_command(bin_folder / "anel", folder, environment)
-    step(*install, "pytest", folder=folder, environment=environment)
+    install = (bin_folder / "python", "-m", "pip", "install", "--quiet", "pytest")
+    step(*install, folder=folder, environment=environment)
     test = folder / "test_users_own.py"
     test.write_text(USERS_TEST)
     command = (bin_folder / "python", "-W", "error", "-m", "pytest", "-q", test)
@@ -173,9 +161,12 @@ def main() -> int:
         environment = clean_environment(folder)
         wheel = build(folder)
         print(f"{wheel.name}: {wheel.stat().st_size / 1000:.0f} kB")
+        new_environment("clients", CLIENTS, folder, environment)
         try_pip(wheel, folder, environment)
         try_uv(wheel, folder, environment)
-    print("The wheel works, by pip and by uv.")
+        from_git = new_environment("git", [f"git+{ROOT.as_uri()}"], folder, environment)
+        try_command(from_git / "anel", folder, environment)
+    print("Anel works from the wheel, by pip and by uv, and from a git URL.")
     return 0
 
 
