@@ -13,7 +13,8 @@ from tests.process.waiting import HANG_SECONDS
 
 pytest_plugins = ["pytester"]
 
-HOWTO = Path(__file__).parents[2] / "docs" / "howto" / "test-with-pytest.md"
+README = Path(__file__).parents[2] / "README.md"
+HOWTO = README.parent / "docs" / "howto" / "test-with-pytest.md"
 
 TESTS = """
 from pathlib import Path
@@ -93,6 +94,13 @@ def test_without_the_driver_it_says_what_to_install(pytester: pytest.Pytester) -
 def test_a_ring_of_one_s_own_has_sessions_too() -> None:
     with cluster(1, store="memory") as ring, cql_session(ring, "redis") as session:
         assert session.execute("SELECT * FROM data").all() == []
+
+
+def test_the_test_in_the_readme_passes(pytester: pytest.Pytester) -> None:
+    blocks = re.findall(r"```python\n(.*?)```", README.read_text(), re.DOTALL)
+    (test,) = (block for block in blocks if "def test_" in block)
+    pytester.makepyfile(test)
+    run(pytester).assert_outcomes(passed=1)
 
 
 def test_the_examples_of_the_documentation_run(pytester: pytest.Pytester) -> None:
