@@ -42,7 +42,7 @@ demo: $(VENV)/.tools  ## Load real data through redis-py and CQL, kill a node in
 example: $(VENV)/.tools  ## Run an example on a ring of its own: NAME=cart, twissandra, single_table, pipeline or model_share
 	@exec $(BIN)/python -m examples.$(NAME) $(ARGS)
 
-test: $(VENV)/.test  ## Every quick test, in a minute or two, without root
+test: $(VENV)/.test  ## Every quick test, in some minutes, without root
 	@$(BIN)/python -c 'import sys; print("Python", sys.version.split()[0], sys.executable)'
 	@sh tools/find_python.sh | sed 's/^/found: /'
 	$(PYTEST) $(PARALLEL) -m "not sim" $(QUICK)

@@ -144,7 +144,7 @@ def cli(ca: str | None, user: str | None, password_file: str | None) -> None:
     "--redis-database-0",
     type=click.Choice(REDIS_DATABASE_0),
     help="Where a new ring has the keys of Redis's database 0: spread = by hash tag, single = in one "
-    "partition, so that transactions and scripts take any of them. Default: spread.",
+    "partition, where transactions and scripts are cheaper. Default: spread.",
 )
 @click.option(
     "--datacenters",
