@@ -100,7 +100,7 @@ def test_every_command_can_be_typed(page: Path) -> None:
         ("anel lab underlay", "anel lab overlay"),
         ("anel lab onehop", "anel lab one-hop"),
         ("anel keyspace create chapter", "anel keyspace make chapter"),
-        ("first_copy_conflicts.txt", "second_copy_conflicts.txt"),
+        ("scenario first_copy_conflicts", "scenario second_copy_conflicts"),
     ],
 )
 def test_a_command_that_cannot_is_found(true: str, planted: str) -> None:
