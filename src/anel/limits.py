@@ -375,6 +375,7 @@ DYNAMODB_COUNTED_ROWS_MAX = 1_000  # DescribeTable counts a larger table in the 
 
 # The Kafka door.
 KAFKA_CONNECTIONS_MAX = 10_000  # As the Redis door; a client opens one or two to each broker.
+KAFKA_DEAD_BROKER_LISTED_MS = 9_000  # As Kafka's broker.session.timeout.ms.
 KAFKA_FRAME_BYTES_MAX = 32 * MIB  # One request: two batches of the greatest size.
 KAFKA_GUEST_FRAME_BYTES_MAX = 16 * KIB  # Before a login; a SASL message has about 200 bytes.
 KAFKA_REQUEST_ITEMS_MAX = 100_000  # Array elements in one request: about 0.1 s of parsing.

@@ -70,6 +70,7 @@ class Endpoint:
         generation: Its latest start known here; 0 before anything was heard of it.
         incarnation: How often it has refuted since.
         standing: What is thought of it.
+        alive_until_ns: When it last stopped counting as alive here.
         version: Up to which version its states are known.
         states: What it says of itself.
         versions: The version at which each state last changed.
@@ -77,6 +78,7 @@ class Endpoint:
 
     __slots__ = (
         "address",
+        "alive_until_ns",
         "generation",
         "incarnation",
         "node",
@@ -92,6 +94,7 @@ class Endpoint:
         self.generation = generation
         self.incarnation = 0
         self.standing = Standing.ALIVE
+        self.alive_until_ns = 0
         self.version = 0
         self.states: dict[str, str | int] = {}
         self.versions: dict[str, int] = {}

@@ -113,6 +113,12 @@ class Membership:
         endpoint = self._known.get(node)
         return endpoint is not None and endpoint.standing is not _DEAD
 
+    def down_ms(self, endpoint: Endpoint) -> int:
+        """Return for how long a member has been suspect or dead; 0 for a living one."""
+        if endpoint.standing is Standing.ALIVE:
+            return 0
+        return (self._env.now_ns() - endpoint.alive_until_ns) // _MS
+
     def is_recovering(self, node: NodeId) -> bool:
         """Return whether a member says that its store is being refilled."""
         endpoint = self._known.get(node)
@@ -374,6 +380,8 @@ class Membership:
         was = endpoint.standing
         restarted = 0 < endpoint.generation < news.generation
         endpoint.adopt(news)
+        if was is Standing.ALIVE and news.standing is not Standing.ALIVE:
+            endpoint.alive_until_ns = self._env.now_ns()
         if (was is Standing.DEAD) != (endpoint.standing is Standing.DEAD):
             self._count()
         self._rumours.spread(news)

@@ -68,9 +68,7 @@ def test_every_event_is_counted_exactly_once(tmp_path):
             seen[level] += [json.loads(each.value()) for each in records if not each.error()]
             return len({each["number"] for each in seen[level]}) >= events
 
-        for node in ring.members[
-            :2
-        ]:  # A third round meets the stall in docs/reference/kafka.md.
+        for node in ring.members:
             first, end = node * EVENTS_PER_ROUND, (node + 1) * EVENTS_PER_ROUND
             for number in range(first, end):
                 producer.produce(

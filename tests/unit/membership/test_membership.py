@@ -437,3 +437,20 @@ def test_a_node_knows_which_living_members_know_of_its_start() -> None:
     ring.kill(2)
     ring.run(12 * SECOND)
     assert ring.members[0].unheard() == []
+
+
+def test_the_time_down_counts_from_the_suspicion_and_ends_with_a_restart() -> None:
+    ring = Ring(3)
+    ring.run(20 * SECOND)
+    viewer = ring.members[0]
+    endpoint = viewer.endpoint(node_id(2))
+    assert viewer.down_ms(endpoint) == 0
+    ring.kill(2)
+    while endpoint.standing is Standing.ALIVE:
+        ring.run(1)
+    ring.run(30 * SECOND)
+    assert endpoint.standing is Standing.DEAD
+    assert viewer.down_ms(endpoint) == pytest.approx(30 * SECOND, abs=1)
+    ring.start(2, generation=2)
+    ring.run(5 * SECOND)
+    assert viewer.down_ms(endpoint) == 0

@@ -2,6 +2,10 @@
 
 Every node serves every request, so a leader is only advice. It is the first living replica, which
 Raft prefers too, and a wrong guess costs one hop between nodes.
+
+A broker that dies leads nothing from then on, but Metadata lists it a little longer, as Kafka does.
+librdkafka drops a broker that is not listed, and a transactional producer that knows it as a group's
+coordinator then waits for it forever. While it is listed, a failed connection makes it ask again.
 """
 
 from base64 import urlsafe_b64encode
@@ -12,6 +16,7 @@ from anel.data.schema.schema import KAFKA
 from anel.data.token import murmur3_token
 from anel.doors.kit.backend import Backend
 from anel.env import Address, NodeId
+from anel.limits import KAFKA_DEAD_BROKER_LISTED_MS
 
 DOOR = "kafka"
 _HASHED_IDS = 1 << 29  # Ids from here on stand for nodes without a unique number.
@@ -22,6 +27,7 @@ class BrokerPlace(NamedTuple):
     host: str
     port: int
     is_up: bool
+    down_ms: int = 0
 
 
 class Cluster:
@@ -45,7 +51,9 @@ class Cluster:
             number = place.number
             if number is None or numbers[number] > 1:
                 number = _HASHED_IDS + murmur3_token(place.node) % _HASHED_IDS
-            self._by_node[place.node] = BrokerPlace(number, *place.address, place.is_up)
+            self._by_node[place.node] = BrokerPlace(
+                number, *place.address, place.is_up, place.down_ms
+            )
             if place.is_self:
                 self.own = self._by_node[place.node]
         self.brokers = sorted(each for each in self._by_node.values() if each.is_up) or [
@@ -56,6 +64,13 @@ class Cluster:
     def id(self) -> str:
         """The ring's id in the form of a cluster id."""
         return urlsafe_b64encode(self._backend.ring_id[:16]).decode().rstrip("=")
+
+    @property
+    def listed(self) -> list[BrokerPlace]:
+        """The living brokers and those that have just died, in order of id."""
+        dead = [each for each in self._by_node.values() if not each.is_up]
+        recent = [each for each in dead if each.down_ms < KAFKA_DEAD_BROKER_LISTED_MS]
+        return sorted(self.brokers + recent)
 
     @property
     def known_ids(self) -> list[int]:

@@ -38,6 +38,7 @@ class NodePlace(NamedTuple):
         is_up: The failure detector does not suspect the node.
         is_self: It is the local node.
         number: What people call the node, if its settings say so; it may not be unique.
+        down_ms: For how long `is_up` has been false.
     """
 
     node: NodeId
@@ -46,6 +47,7 @@ class NodePlace(NamedTuple):
     is_up: bool
     is_self: bool
     number: int | None = None
+    down_ms: int = 0
 
 
 class Backend(Protocol):

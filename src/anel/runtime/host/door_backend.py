@@ -122,8 +122,9 @@ class DoorBackend:
                 is_up = each == own or endpoint.standing is Standing.ALIVE
                 told = endpoint.states.get("number")
                 number = told if isinstance(told, int) else None
+                bus_port, down_ms = endpoint.address[1], node.membership.down_ms(endpoint)
                 found.append(
-                    NodePlace(each, address, endpoint.address[1], is_up, each == own, number)
+                    NodePlace(each, address, bus_port, is_up, each == own, number, down_ms)
                 )
         return found
 

@@ -214,7 +214,7 @@ async def _create(call: Call, name: str, is_wanted: bool) -> Topic:
 
 def _describe(call: Call, request: Message, cluster: Cluster) -> Message:
     response = {
-        "brokers": [broker._asdict() for broker in cluster.brokers],
+        "brokers": [broker._asdict() for broker in cluster.listed],
         "cluster_id": cluster.id,
         "controller_id": cluster.controller.id,
     }
