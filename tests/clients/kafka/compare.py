@@ -34,6 +34,9 @@ EXPLAINED = {
     "only the partitions of its transaction know that a producer was fenced": (
         r"^Produce\S+error_code 48 / 47 .*'is_former': True"
     ),
+    "Kafka remembers the sequence of a batch that it refused for want of a transaction": (
+        r"^Produce\S+error_code 0 / 45 .*'follows_refusal': True"
+    ),
     "Kafka gives a repeated batch its own timestamp as the append time": (
         r"^Produce\S+log_append_time_ms\s+Anel True"
     ),

@@ -200,6 +200,7 @@ class TransactionStory(_Story):
         super().__init__(both, seed, "transaction")
         self.producers = {f"{self.name}-{letter}": [] for letter in "ab"}
         self.sequences, self.values = {}, 0
+        self.refused = {}  # The lowest sequence refused since the last transactional batch.
         for name in self.producers:
             self.id = name
             self.init()
@@ -285,9 +286,14 @@ class TransactionStory(_Story):
             "is_former": producer != producers[-1],
             "attributes": attributes,
             "sequence": sequence,
+            "follows_refusal": self.refused.get(key, sequence) < sequence,
         }
         response = self.both.compare(PRODUCE, 9, shown, self.ask(PRODUCE, 9, request_of))
         self.sequences[key] = sequence + (not error_in(response))
+        if attributes and error_in(response):
+            self.refused.setdefault(key, sequence)
+        elif attributes:
+            self.refused.pop(key, None)
 
     def add_offsets(self):
         self.send(requests.ADD_OFFSETS_TO_TXN, group_id=self.name)
