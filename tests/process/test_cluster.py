@@ -102,7 +102,7 @@ def test_a_partition_leaves_the_majority_serving_and_heals(ring: LocalRing) -> N
     wait_until(lambda: answers(many, b"SET", b"k", b"x", reply=OK))
     assert ask(few, b"GET", b"k").startswith(b"-")
     ring.heal()
-    wait_until(lambda: answers(few, b"GET", b"k", reply=X))
+    assert answers(few, b"GET", b"k", reply=X)
 
 
 def test_a_partition_of_nodes_that_are_not_there_is_refused(ring: LocalRing) -> None:

@@ -16,6 +16,7 @@ from anel.data.schema.schema import Table
 from anel.env import Address
 from anel.errors import AnelError, NotReady, Unavailable
 from anel.limits import VNODES_PER_NODE
+from anel.membership.endpoint import Standing
 from anel.metadata.schema_changes import Done
 from anel.node.node import Node
 from anel.registry import INTERNODE, base_ports
@@ -298,11 +299,13 @@ class LocalRing:
     def heal(self) -> None:
         """End partitions, slowness, skews, full disks and rules for requests.
 
-        What had a full disk starts again.
+        A node that had a full disk starts again. The call returns once the serving nodes see
+        each other as alive, so that the next request finds its replicas.
         """
         self._thread.call(self._rules.clear)
         for node in self.nodes:
             node.recover()
+        self.until(self._see_each_other)
 
     def restore(self) -> None:
         """Heal, let paused nodes go on, start stopped ones."""
@@ -451,6 +454,17 @@ class LocalRing:
             if other is not node
         ]
         return all(one and one.states.items() >= dict(doors).items() for one, doors in known)
+
+    def _see_each_other(self) -> bool:
+        """Return whether no serving node suspects another."""
+        serving = [node.server.node for node in self.nodes if node.state == "serving"]
+        seen = (
+            node.membership.endpoint(other.settings.node)
+            for node in serving
+            for other in serving
+            if other is not node
+        )
+        return all(each is None or each.standing is Standing.ALIVE for each in seen)
 
     def _change(self, change: Callable[[Node, Done], None]) -> None:
         node = self._serving()
