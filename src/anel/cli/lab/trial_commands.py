@@ -235,7 +235,7 @@ def scenario(file: BinaryIO) -> None:
     """Run the steps in FILE, lines that start with >, on a simulated ring and show it.
 
     FILE may be the name of a built-in scenario, such as first_copy_conflicts. The outcomes in
-    it are ignored. An unknown step is refused with a list of the known ones.
+    it are ignored. An unknown name or step is refused with a list of the known ones.
     """
     import logging
 
