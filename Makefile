@@ -20,11 +20,12 @@ SMOKE := $(wildcard tests/unit tests/vectors)
 STEADY := $(patsubst %,tests/process/test_%.py,backup bad_bytes cluster cql_fixture \
 	files functions kafka_port kubernetes node_process passwords planted_bugs programs \
 	pytest_plugin start_imports sync_before_ack tcp_machines tls up up_orders upgrade)
+HOWTOS := tests/clients/test_howtos.py
 PARALLEL := -n auto --maxprocesses 4
 # Followed by names: puts those of the programs that this machine lacks into .venv/bin.
 PROGRAMS := sh tools/install_programs.sh $(VENV)
 
-.PHONY: help run tools demo example test pythons process steady promises clients ledger orders shop-up shop shop-test sim hosts files soak browser pictures check format bench docs readmes wheel ci clean
+.PHONY: help run tools demo example test pythons process steady promises clients ledger orders shop-up shop shop-test sim hosts files soak browser pictures check format bench docs readmes howtos wheel ci clean
 
 help:  ## List these targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-9s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -61,7 +62,7 @@ promises: $(VENV)/.test  ## Every kind of data through backups, faults, ring cha
 
 clients: $(VENV)/.test  ## Real clients as judges: of Redis and CQL, in Python, Go and JavaScript
 	-@$(PROGRAMS) traefik
-	PATH="$$PATH:$(CURDIR)/$(BIN)" $(PYTEST) -n 2 --dist loadfile tests/clients
+	PATH="$$PATH:$(CURDIR)/$(BIN)" $(PYTEST) -n 2 --dist loadfile tests/clients --ignore $(HOWTOS)
 
 ledger: $(VENV)/.ledger  ## The Bitcoin ledger of examples/ledger; ARGS="-m btcd" beside btcd and a wallet
 	cd examples/ledger && ../../$(BIN)/python -m pytest -q $(ARGS)
@@ -123,6 +124,10 @@ docs: $(VENV)/.test  ## Check the documentation: links, error codes, targets, se
 
 readmes: $(VENV)/.made  ## Try every command of the READMEs in fresh clones of HEAD: a quarter of an hour
 	@$(BIN)/python -m tools.try_readmes $(ARGS)
+
+howtos: $(VENV)/.test  ## Follow every how-to on real rings: some minutes
+	-@$(PROGRAMS) traefik
+	PATH="$$PATH:$(CURDIR)/$(BIN)" $(PYTEST) $(HOWTOS)
 
 wheel: $(VENV)/.wheel  ## Build the wheel and try it in an empty environment
 	@$(BIN)/python -m tools.try_wheel
