@@ -22,15 +22,15 @@ def test_all_that_the_page_says_is_measured(ring: LocalRing, pipeline: int, node
     (documented,) = re.findall(r"^redis-benchmark .+$", PAGE.read_text(), re.MULTILINE)
     host, port = ring.nodes[node].address("resp")
     # Of an option that is given twice the second counts.
-    options = f"-h {host} -p {port} -P {pipeline} -n {REQUESTS} -c {CLIENTS} -r 1000 --csv"
+    options = f"-h {host} -p {port} -P {pipeline} -n {REQUESTS} -c {CLIENTS} --csv"
     ended = subprocess.run(
         [*documented.split(), *options.split()],
         capture_output=True,
         text=True,
-        check=True,
+        check=False,
         timeout=SECONDS_MAX,
     )
-    assert ended.stderr == ""
+    assert (ended.returncode, ended.stderr) == (0, "")
     names = [line.split(",")[0].strip('"') for line in ended.stdout.splitlines()[1:]]
     assert names == ["PING_INLINE", "PING_MBULK", "SET", "GET", "INCR", "MSET (10 keys)"]
     rates = [float(line.split(",")[1].strip('"')) for line in ended.stdout.splitlines()[1:]]

@@ -74,7 +74,10 @@ class RuntimeEnv:
 
     def post(self, callback: Callback) -> None:
         """Run a callback soon, after what runs now has returned."""
-        self._loop.call_soon(self._run, callback)
+        if (
+            not self._is_closed
+        ):  # A flow that is collected after its loop's end may wake others.
+            self._loop.call_soon(self._run, callback)
 
     def post_from_thread(self, callback: Callback) -> None:
         """Run a callback on the loop, asked for by another thread."""

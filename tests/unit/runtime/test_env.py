@@ -66,3 +66,12 @@ def test_a_closed_world_runs_nothing_any_more(loop: asyncio.AbstractEventLoop) -
         assert ran == []
 
     loop.run_until_complete(story())
+
+
+def test_posting_to_a_node_that_is_gone_needs_no_loop() -> None:
+    loop, ran = asyncio.new_event_loop(), []
+    env = Peer(loop, 1).env
+    env.close()
+    loop.close()
+    env.post(lambda: ran.append(1))
+    assert ran == []
