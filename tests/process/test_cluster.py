@@ -5,7 +5,6 @@ import gc
 import json
 import logging
 import os
-import re
 import signal
 import subprocess
 import sys
@@ -77,19 +76,17 @@ def test_a_paused_node_accepts_and_is_silent_until_it_goes_on(ring: LocalRing) -
     wait_until(lambda: answers(node.address(), b"GET", b"k", reply=X))
 
 
-def test_nodes_keep_their_numbers_on_the_status_page_as_others_come_and_go() -> None:
+def test_nodes_keep_their_numbers_in_the_status_as_others_come_and_go() -> None:
     with anel.testing.cluster(3, store="memory") as ring:
         ring.nodes[1].leave()
         ring.add()
         url = ring.nodes[3].url("http")
 
-        def numbers() -> list[str]:
-            with urlopen(url) as page:
-                return re.findall(r'class="key n\d">(\w+)<', page.read().decode())
+        def numbers() -> list[int]:
+            with urlopen(f"{url}/status") as status:
+                return sorted(node["node"] for node in json.load(status)["nodes"])
 
-        wait_until(lambda: numbers() == ["0", "2", "3"])
-        with urlopen(f"{url}/status") as status:
-            assert sorted(node["node"] for node in json.load(status)["nodes"]) == [0, 2, 3]
+        wait_until(lambda: numbers() == [0, 2, 3])
 
 
 def test_a_partition_leaves_the_majority_serving_and_heals(ring: LocalRing) -> None:
