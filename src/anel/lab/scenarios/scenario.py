@@ -485,5 +485,5 @@ def replay(transcript: str) -> str:
 
 def built_in() -> dict[str, Path]:
     """Return the transcripts that come with Anel, by name."""
-    paths = Path(__file__).with_name("transcripts").glob("*.txt")
-    return {path.stem: path for path in sorted(paths)}
+    paths = sorted(Path(__file__).with_name("transcripts").glob("*.txt"))
+    return {path.stem: path for path in paths}
