@@ -35,7 +35,6 @@ def test_no_summary_is_cut_off() -> None:
 
 
 def test_bash_completes_commands_options_and_node_numbers(tmp_path: Path) -> None:
-
     script = """
         eval "$(anel completion bash)"
         try() { COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); COMPREPLY=(); _anel_completion anel; echo "${COMPREPLY[*]}"; }
@@ -43,7 +42,10 @@ def test_bash_completes_commands_options_and_node_numbers(tmp_path: Path) -> Non
     """
     (tmp_path / "data").mkdir()
     DataFolder(str(tmp_path / "data")).write({"format": 1, "nodes": [{"node": 0}, {"node": 1}]})
-    path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
+    anel = tmp_path / "anel"  # Not every environment that runs the tests has the command.
+    anel.write_text(f"#!{sys.executable}\nfrom anel.cli.main import main\nmain()\n")
+    anel.chmod(0o755)
+    path = f"{tmp_path}{os.pathsep}{os.environ['PATH']}"
     done = subprocess.run(
         ["bash", "-c", script],
         cwd=tmp_path,
