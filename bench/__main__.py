@@ -70,10 +70,15 @@ def agreed_line(result: dict[str, Any]) -> str:
     )
 
 
+def _peer_ratio(result: dict[str, Any], name: str) -> str:
+    """Return the end of a line that compares with a peer; empty if none was measured."""
+    peer = result["peer"]
+    return f", {peer['cpu_us'] / result['cpu_us']:.2f} of {name}" if peer else ""
+
+
 def index_line(result: dict[str, Any]) -> str:
     """Return one line: what one kind of request costs."""
-    peer = result["peer"]
-    ratio = f", {peer['cpu_us'] / result['cpu_us']:.2f} of Cassandra" if peer else ""
+    ratio = _peer_ratio(result, "Cassandra")
     return (
         f"{result['rows']:10,} rows, one copy  {result['what']:26}{result['ops_per_s']:9,.0f} ops/s"
         f"  {result['cpu_us']:6.1f} us CPU an operation{ratio}"
@@ -88,8 +93,7 @@ def vector_line(result: dict[str, Any]) -> str:
 
 def dynamodb_line(result: dict[str, Any]) -> str:
     """Return one line: what one of DynamoDB's operations costs."""
-    peer = result["peer"]
-    ratio = f", {peer['cpu_us'] / result['cpu_us']:.2f} of dynalite" if peer else ""
+    ratio = _peer_ratio(result, "dynalite")
     return (
         f"RF {result['copies']}, {result['items']:9,} items  {result['what']:22}"
         f"{result['ops_per_s']:9,.0f} ops/s  {result['cpu_us']:6.1f} us CPU an operation{ratio}"
@@ -98,8 +102,7 @@ def dynamodb_line(result: dict[str, Any]) -> str:
 
 def kafka_line(result: dict[str, Any]) -> str:
     """Return one line: what appending or fetching one batch costs."""
-    peer = result["peer"]
-    ratio = f", {peer['cpu_us'] / result['cpu_us']:.2f} of Kafka" if peer else ""
+    ratio = _peer_ratio(result, "Kafka")
     return (
         f"RF {result['copies']}, {result['what']:7}{result['batch_bytes']:8,} B"
         f"{result['ops_per_s']:10,.0f} batches/s  {result['cpu_us']:7.1f} us CPU a batch{ratio}"

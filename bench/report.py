@@ -185,12 +185,12 @@ def index_table(results: list[dict[str, Any]]) -> str:
     return table(head, rows)
 
 
-def dynamodb_table(results: list[dict[str, Any]]) -> str:
-    """Write what DynamoDB's operations cost."""
-    rows = [
+def _cost_rows(results: list[dict[str, Any]], size: str) -> list[list[str]]:
+    """Return each load's cells; `size` names the field that the second column shows."""
+    return [
         [
             f"{each['what']}, RF {each['copies']}",
-            thousands(each["items"]),
+            thousands(each[size]),
             thousands(each["ops_per_s"]),
             f"{each['p50_us'] / 1000:.1f}",
             f"{each['cpu_us']:.1f}",
@@ -198,25 +198,18 @@ def dynamodb_table(results: list[dict[str, Any]]) -> str:
         ]
         for each in results
     ]
+
+
+def dynamodb_table(results: list[dict[str, Any]]) -> str:
+    """Write what DynamoDB's operations cost."""
     head = ["32 connections, group", "items", "ops/s", "p50 ms", "CPU us/op", "to dynalite"]
-    return table(head, rows)
+    return table(head, _cost_rows(results, "items"))
 
 
 def kafka_table(results: list[dict[str, Any]]) -> str:
     """Write what appending and fetching Kafka's batches costs."""
-    rows = [
-        [
-            f"{each['what']}, RF {each['copies']}",
-            thousands(each["batch_bytes"]),
-            thousands(each["ops_per_s"]),
-            f"{each['p50_us'] / 1000:.1f}",
-            f"{each['cpu_us']:.1f}",
-            f"{each['peer']['cpu_us'] / each['cpu_us']:.2f}" if each["peer"] else "-",
-        ]
-        for each in results
-    ]
     head = ["one partition, group", "bytes", "batches/s", "p50 ms", "CPU us/batch", "to Kafka"]
-    return table(head, rows)
+    return table(head, _cost_rows(results, "batch_bytes"))
 
 
 def kafka_start_table(starts: list[dict[str, Any]]) -> str:
