@@ -145,7 +145,7 @@ class Dispatcher:
             roles.member.lead.on_append_reply(peer, message)
 
     def on_read_point(self, peer: NodeId, message: bytes) -> None:
-        """Tell a follower of the present term up to where it must apply the log to serve reads."""
+        """Send the read index to a follower of the current term."""
         _, group, term, number = READ_POINT.unpack(message)
         member, kind = self._member(group), MessageType.GROUP_READ_POINT_REPLY
 

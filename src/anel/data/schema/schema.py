@@ -358,7 +358,7 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
     def set_masks(
         self, keyspace: str, name: str, masks: Mapping[str, Mask | None], stamp: Stamp
     ) -> "Schema":
-        """Give columns masks; None removes a column's mask."""
+        """Set the masks of columns; None removes a column's mask."""
         _, state = self._living_table(keyspace, name)
         return self.set_options(keyspace, name, views.mask_options(state, masks), stamp)
 

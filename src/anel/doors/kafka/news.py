@@ -15,7 +15,7 @@ _UNSUBSCRIBED_NS = 10_000_000_000
 
 
 def announce(backend: Backend, key: bytes) -> None:
-    """Tell every node, for callers such as the sweeper on whose node the door may be closed."""
+    """Notify every node; for callers, such as the sweeper, whose own door may be closed."""
     broadcast(DOOR, backend.door_calls, _CHANGED, key)
 
 
@@ -36,7 +36,7 @@ class News:
         self._opened_ns = backend.now_ns()
 
     def notify(self, key: bytes) -> None:
-        """Tell the nodes that wait for a key; call it also when a write's outcome is unknown."""
+        """Notify the nodes that wait for a key, also when a write's outcome is unknown."""
         if self._backend.now_ns() - self._opened_ns < _UNSUBSCRIBED_NS:
             announce(self._backend, key)
         else:

@@ -13,7 +13,7 @@ from anel.runtime.functions.processes import Processes
 def start_functions(
     runner: Runner, config: NodeConfig, aws: Address, loop: asyncio.AbstractEventLoop
 ) -> None:
-    """Give each function its processes, whose SDKs use the node's AWS port at `aws`."""
+    """Set up each function's processes, whose SDKs use the node's AWS port at `aws`."""
     endpoint = _endpoint_variables(config, aws)
     for name, function in config.functions.items():
         runner.add(name, function, partial(Processes, loop, name, function, endpoint))

@@ -173,7 +173,7 @@ class FunctionWorkload:
         return [e for e in wanted if e not in self.handled and e not in self.discarded]
 
     def _start_functions(self) -> None:
-        """Give each node that has started its functions, and look again soon."""
+        """Attach the functions to newly started nodes, and check again soon."""
         if not self._is_running:
             return
         for machine in self._ring.machines:

@@ -315,7 +315,7 @@ class Producer(Client):
         call.outcome = f"offset {batch.offset}"
 
     async def pipeline(self, log: LogName, batches: Sequence[list[str]]) -> None:
-        """Have several batches in flight, which may overtake each other.
+        """Keep several batches in flight, which may overtake each other.
 
         The log must know the producer, or it would let any of them be the first.
         """

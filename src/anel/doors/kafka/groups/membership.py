@@ -168,7 +168,7 @@ class Membership:
         return Code.NONE
 
     def _rename(self, old_id: str, new_id: str) -> None:
-        """Give a static member's place to its new process, which fences the old one."""
+        """Replace a static member by its new process, and fence the old one."""
         head = self.head
         head.members[new_id] = head.members.pop(old_id)
         if head.leader == old_id:
