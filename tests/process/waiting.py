@@ -10,11 +10,18 @@ PATIENCE_MS = 120_000  # Far above what is needed: machines that test are slow a
 HANG_SECONDS = 600.0  # A command that takes longer hangs; a whole run of pytest may be one.
 
 
-def wait_until(condition: Callable[[], T | None], *, within_ms: int = PATIENCE_MS) -> T:
-    """Ask again and again until the answer is truthy; give it, or fail."""
+def wait_until(
+    condition: Callable[[], T | None],
+    *,
+    within_ms: int = PATIENCE_MS,
+    showing: Callable[[], object] | None = None,
+) -> T:
+    """Poll a condition and return its first true value, or fail with what `showing` returns."""
     deadline = time.monotonic() + within_ms / 1000
     while not (answer := condition()):
         if time.monotonic() > deadline:
-            raise AssertionError(f"not within {within_ms} ms: {condition}")
+            raise AssertionError(
+                f"not within {within_ms} ms: {showing() if showing else condition}"
+            )
         time.sleep(STEP_SECONDS)
     return answer

@@ -13,9 +13,12 @@ import sys
 import tempfile
 import time
 from collections import Counter
+from functools import partial
 from pathlib import Path
+from unittest.mock import patch
 
-from anel.testing.local_ring import LocalRing
+from anel.config import Kafka, NodeConfig
+from anel.testing import local_ring
 from bench.servers import kafka_broker
 from tests.clients.kafka import random_groups, random_requests
 from tests.clients.kafka.random_requests import Both, Diverged
@@ -64,10 +67,13 @@ def main():
     parser.add_argument("--seed", type=int, default=0, help="of the first story")
     parser.add_argument("--only", nargs="+", choices=STORIES, default=list(STORIES))
     options = parser.parse_args()
+    # Without the delay in either broker, no answer depends on how fast a story is played.
+    config = partial(NodeConfig, kafka=Kafka(initial_rebalance_delay_ms=0))
     with (
+        patch.object(local_ring, "NodeConfig", config),
         tempfile.TemporaryDirectory() as folder,
         kafka_broker(Path(folder)) as broker,
-        LocalRing(1, durability="none") as ring,
+        local_ring.LocalRing(1, durability="none") as ring,
     ):
         if broker is None:
             parser.error("set ANEL_KAFKA_JARS")

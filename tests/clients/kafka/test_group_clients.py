@@ -110,18 +110,19 @@ def test_three_members_share_a_topic_and_two_take_over(
         offsets = [found for found, _ in group.all_committed().values()]
         return len(offsets) == PARTITIONS and min(offsets) >= offset
 
+    def wait_for(condition):
+        wait_until(condition, showing=lambda: (group.describe(), group.all_committed()))
+
     with ExitStack() as others:
         for output in outputs[1:]:
             others.enter_context(client.consuming(output))
         with client.consuming(outputs[0]):
-            wait_until(lambda: is_shared_by(3), within_ms=1000 * PATIENCE_S)
+            wait_for(lambda: is_shared_by(3))
             client.send("produce", first)
-            wait_until(lambda: has_committed(2), within_ms=1000 * PATIENCE_S)
-        wait_until(lambda: is_shared_by(2), within_ms=1000 * PATIENCE_S)
+            wait_for(lambda: has_committed(2))
+        wait_for(lambda: is_shared_by(2))
         client.send("transact", second)
-        wait_until(
-            lambda: has_committed(wire.bounds(topic)[1] - 1), within_ms=1000 * PATIENCE_S
-        )
+        wait_for(lambda: has_committed(wire.bounds(topic)[1] - 1))
 
     read = [output.read_text().split() for output in outputs]
     assert [len(each) for each in read] == [4, 10, 10]

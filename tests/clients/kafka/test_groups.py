@@ -1,5 +1,6 @@
 """Consumer groups request by request, through different nodes of one ring."""
 
+import time
 from concurrent.futures import Future
 
 import pytest
@@ -38,6 +39,12 @@ def test_members_on_two_nodes_rebalance_in_every_version(wire, other_wire, group
     assert second_synced()["assignment"] == b"1"
     checked(first.leave(min(version, 4)))
     assert second.heartbeat() == Code.REBALANCE_IN_PROGRESS
+
+
+def test_the_first_rebalance_waits_for_more_members(wire, group):
+    started = time.monotonic()
+    Member(wire, group).join_alone()
+    assert time.monotonic() - started > 0.49  # A lower bound, which no load can upset.
 
 
 def test_a_waiting_join_ends_when_the_others_have_had_their_time(wire, other_wire, group):

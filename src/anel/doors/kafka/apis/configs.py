@@ -210,6 +210,7 @@ def _broker_settings(call: Call, name: str) -> list[Message]:
         "broker.id": (Kind.INT, name),
         "default.replication.factor": (Kind.INT, len(cluster.replicas(b""))),
         "delete.topic.enable": (Kind.BOOLEAN, "true"),
+        "group.initial.rebalance.delay.ms": (Kind.INT, config.initial_rebalance_delay_ms),
         "node.id": (Kind.INT, name),
         "num.partitions": (Kind.INT, config.partitions),
         "producer.id.expiration.ms": (Kind.INT, KAFKA_PRODUCER_EXPIRY_MS),

@@ -73,6 +73,7 @@ class Join(_Command):
     Attributes:
         new_member_id: Used if the member has no id yet.
         requires_id: A dynamic member without an id is only told its id, and must ask again.
+        initial_delay_ms: How long the rebalance waits for more members, if the group was empty.
     """
 
     who: Identity
@@ -82,6 +83,7 @@ class Join(_Command):
     subscription: Subscription
     session_ms: int
     rebalance_ms: int
+    initial_delay_ms: int = 0
 
 
 class AwaitJoin(_Command):

@@ -101,6 +101,7 @@ def _join_command(call: Call, request: Message) -> commands.Join:
         subscription=Subscription(call.client_id, f"/{call.client_host}", protocols),
         session_ms=session_ms,
         rebalance_ms=session_ms if rebalance_ms < 0 else rebalance_ms,
+        initial_delay_ms=call.broker.config.initial_rebalance_delay_ms,
     )
 
 

@@ -72,7 +72,7 @@ class Membership:
             )
         ):  # It has missed our answer. A leader rejoins to assign anew, as for added partitions.
             return self._join_result(member_id, member)
-        self.rebalancer.prepare()
+        self.rebalancer.prepare(min(command.initial_delay_ms, command.rebalance_ms))
         return self._join_result(member_id, member)
 
     def await_join(self, command: commands.AwaitJoin) -> Reply:

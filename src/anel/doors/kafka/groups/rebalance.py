@@ -9,7 +9,8 @@
 No timer exists. Each program calls `catch_up` first, and a request that waits asks again when
 `wait_ms` has passed.
 
-Source: Kafka's classic group protocol; KIP-345 for static members, KIP-394 for invited ids.
+Source: Kafka's classic group protocol; KIP-134 for the initial delay, KIP-345 for static members,
+KIP-394 for invited ids.
 """
 
 from collections import Counter
@@ -51,6 +52,8 @@ class Rebalancer:
 
     def wait_ms(self) -> int:
         """Return how long nothing can happen unless somebody sends a request."""
+        if left_ms := self._delay_left_ms():
+            return left_ms
         members = self.head.members.values()
         deadlines = [member.deadline_ms for member in members if not member.is_waiting]
         return max(1, min([self.head.deadline_ms, *deadlines]) - self.now_ms)
@@ -73,21 +76,26 @@ class Rebalancer:
             self.prepare()
         self.complete_if_ready()
 
-    def prepare(self) -> None:
+    def prepare(self, initial_delay_ms: int = 0) -> None:
         """Begin a rebalance, unless one is being prepared."""
+        if self.head.state is State.EMPTY:
+            self.head.delay_span_ms = self.now_ms, self.now_ms + initial_delay_ms
         if self.head.state is not State.PREPARING_REBALANCE:
             self.enter(State.PREPARING_REBALANCE)
 
     def complete_if_ready(self) -> None:
         """Begin the next generation if there is nobody left to wait for."""
         head = self.head
-        if head.state is not State.PREPARING_REBALANCE:
+        if head.state is not State.PREPARING_REBALANCE or (
+            head.members and self._delay_left_ms()
+        ):
             return
         joined = [member_id for member_id, member in head.members.items() if member.is_waiting]
         # Static members that are late keep their place, but one of those present must lead.
         if len(joined) < len(head.members) and (head.deadline_ms > self.now_ms or not joined):
             return
         head.generation += 1
+        head.delay_span_ms = 0, 0
         if head.leader not in joined:
             head.leader = joined[0] if joined else ""
         head.protocol = self.elect_protocol()
@@ -120,3 +128,8 @@ class Rebalancer:
             for member in self.head.members.values()
         )
         return votes.most_common(1)[0][0]
+
+    def _delay_left_ms(self) -> int:
+        """Return what is left of the initial delay; a clock that was set back ends it."""
+        start_ms, end_ms = self.head.delay_span_ms
+        return end_ms - self.now_ms if start_ms <= self.now_ms < end_ms else 0

@@ -68,6 +68,7 @@ class Head(msgspec.Struct, array_like=True):
         invited: Ids that were handed out but not used yet, and until when they are valid.
         deadline_ms: When the present phase of a rebalance ends at the latest.
         expiry_ms: When the group and its offsets go, unless it is used again.
+        delay_span_ms: From when until when the first rebalance waits for more members.
     """
 
     state: State = State.EMPTY
@@ -79,6 +80,7 @@ class Head(msgspec.Struct, array_like=True):
     invited: dict[str, int] = {}
     deadline_ms: int = 0
     expiry_ms: int = 0
+    delay_span_ms: tuple[int, int] = (0, 0)
 
 
 class Producer(msgspec.Struct, array_like=True):

@@ -23,8 +23,9 @@ NOBODY = Identity("")
 
 
 class Group(Partition):
-    def __init__(self):
+    def __init__(self, initial_delay_ms=0):
         super().__init__(evaluate)
+        self.timeouts_ms = SESSION_MS, REBALANCE_MS, initial_delay_ms
         self.tickets = {}
 
     def ask(self, command):
@@ -36,7 +37,7 @@ class Group(Partition):
         subscription = Subscription(name, "/host", protocols or {"range": name.encode()})
         who = Identity("" if new else name, instance)
         reply = self.ask(
-            commands.Join(who, name, invite, kind, subscription, SESSION_MS, REBALANCE_MS)
+            commands.Join(who, name, invite, kind, subscription, *self.timeouts_ms)
         )
         self.tickets[name] = reply.ticket
         return reply
@@ -97,6 +98,36 @@ def test_a_newcomer_waits_until_all_have_rejoined_and_only_the_leader_sees_the_m
     assert group.sync("c").wait_ms
     assert group.sync("a", a=b"0", c=b"1").assignment == b"0"
     assert [group.sync(name).assignment for name in "bc"] == [b"", b"1"]
+
+
+def test_members_that_start_together_share_the_first_rebalance_and_later_ones_do_not_wait():
+    group = Group(initial_delay_ms=500)
+    assert group.join("a", new=True).wait_ms == 500
+    group.now_ms += 499
+    assert group.join("b", new=True).wait_ms == group.await_join("a").wait_ms == 1
+    group.now_ms += 1
+    joined = group.await_join("a").group
+    assert (joined.generation, len(joined.members)) == (1, 2)
+    group.ask(commands.Leave([Identity("b")]))
+    assert group.join("a").group.generation == 2
+
+
+def test_the_initial_delay_ends_with_the_last_member_and_starts_again_with_the_next():
+    group = Group(initial_delay_ms=500)
+    group.join("a", new=True)
+    group.ask(commands.Leave([Identity("a")]))
+    assert group.view().state is State.EMPTY
+    group.now_ms += 100
+    assert group.join("b", new=True).wait_ms == 500
+
+
+@pytest.mark.parametrize("step_ms", [REBALANCE_MS, -3_600_000])
+def test_the_initial_delay_ends_at_the_rebalance_timeout_or_if_the_clock_is_set_back(step_ms):
+    group = Group(initial_delay_ms=2 * REBALANCE_MS)
+    group.now_ms += 3_600_000
+    assert group.join("a", new=True).wait_ms == REBALANCE_MS
+    group.now_ms += step_ms
+    assert group.await_join("a").group.generation == 1
 
 
 def test_an_invited_id_is_valid_for_one_session():
