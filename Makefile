@@ -14,7 +14,7 @@ PYTEST := $(BIN)/python -m pytest -q -rs $(ARGS)
 
 # The quick gate; of the simulation a small share (tests/simulation/conftest.py says which).
 QUICK := $(addprefix tests/,unit vectors conformance formats scenarios docs simulation)
-# What is tried on every other Python of this machine.
+# What is tried on other Pythons than that of .venv.
 SMOKE := $(wildcard tests/unit tests/vectors)
 # Of the tests of real processes those that no busy machine upsets: what CI runs.
 STEADY := $(patsubst %,tests/process/test_%.py,backup bad_bytes cluster cql_fixture \
@@ -48,7 +48,7 @@ test: $(VENV)/.test  ## Every quick test, in some minutes, without root
 	@sh tools/find_python.sh | sed 's/^/found: /'
 	$(PYTEST) $(PARALLEL) -m "not sim" $(QUICK)
 
-pythons: $(VENV)/.test  ## The unit tests on every other Python from 3.11 to 3.14 found here
+pythons: $(VENV)/.test  ## The unit tests on the oldest and the newest Python from 3.11 to 3.14 found here
 	@$(BIN)/python -m tools.pythons $(PARALLEL) $(ARGS) $(SMOKE)
 
 process: $(VENV)/.test  ## Real processes on loopback: kill -9, restart, damage

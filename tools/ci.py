@@ -30,30 +30,35 @@ CLOSING = re.compile(r"(\d+ (passed|failed|errors?|skipped)\b.*|no tests ran) in
 
 @dataclass(frozen=True)
 class Part:
-    """One make target and the seconds it should take on the build machine."""
+    """One make target and the seconds it should take on the build machine.
+
+    Attributes:
+        selection: Arguments of pytest that leave out what an earlier part has run.
+    """
 
     name: str
     share_s: int
     is_pytest: bool = True
+    selection: str = ""
 
     @property
     def command(self) -> list[str]:
         """The command that runs this part, as a person would type it."""
-        flags = [NO_SKIPS] if self.is_pytest else []
+        flags = [f"{NO_SKIPS} {self.selection}".rstrip()] if self.is_pytest else []
         return ["make", "--no-print-directory", self.name, *flags]
 
 
 PARTS = (
     Part("check", 90, is_pytest=False),
-    Part("test", 150),
-    Part("sim", 300),
-    Part("pythons", 150),
-    Part("steady", 300),
-    Part("promises", 180),
-    Part("clients", 180),
-    Part("ledger", 40, is_pytest=False),
-    Part("shop-test", 60, is_pytest=False),
-    Part("browser", 120),
+    Part("test", 210),
+    Part("sim", 310, selection="-m sim"),
+    Part("pythons", 210),
+    Part("steady", 190),
+    Part("promises", 200),
+    Part("clients", 420),
+    Part("ledger", 30, is_pytest=False),
+    Part("shop-test", 20, is_pytest=False),
+    Part("browser", 110),
 )
 
 
@@ -157,6 +162,8 @@ def main() -> int:
     parser = argparse.ArgumentParser(description="Run every gate in turn.")
     parser.add_argument("parts", nargs="*", metavar="PART")
     wanted = parser.parse_args().parts
+    # Without cached bytecode, each process that a test starts compiles Anel for a second.
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     ends = time.monotonic() + WHOLE_S
     outcomes = []
     for part in PARTS:

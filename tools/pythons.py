@@ -1,4 +1,4 @@
-"""Run the tests named on every other Python of this machine, each in an environment of its own.
+"""Run the tests named on the oldest and the newest Python of this machine, other than .venv's.
 
 The environment of Python 3.x is `.venv-3.x`; it holds the same pins as `.venv` and sees the
 checkout through PYTHONPATH, so it is filled once and then only read. Versions from
@@ -10,6 +10,7 @@ import os
 import subprocess
 import sys
 import time
+from collections.abc import Iterable
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -18,14 +19,19 @@ PINS = tuple(f"requirements/{name}.txt" for name in ("runtime", "tools", "lab", 
 PAUSES_S = (10, 60)  # Before an index that failed is asked again.
 
 
-def others() -> list[tuple[str, str]]:
-    """List the version and path of each Python to try, without the one of .venv."""
+def installed() -> dict[str, str]:
+    """Return the path of each supported Python on this machine, by version."""
     found = subprocess.run(
         ["sh", "tools/find_python.sh"], cwd=ROOT, check=True, capture_output=True, text=True
     ).stdout
-    own = f"{sys.version_info.major}.{sys.version_info.minor}"
     pairs = [line.split(" ", 1) for line in found.splitlines()]
-    return [(version, path) for version, path in pairs if version != own and version in TESTED]
+    return {version: path for version, path in pairs if version in TESTED}
+
+
+def to_try(versions: Iterable[str], own: str) -> list[str]:
+    """Choose the oldest and the newest version; what passes on both passes between them."""
+    ordered = sorted({*versions, own})
+    return sorted({ordered[0], ordered[-1]} - {own})
 
 
 def environment(version: str, path: str) -> Path:
@@ -42,6 +48,7 @@ def environment(version: str, path: str) -> Path:
             "pip",
             "install",
             "--quiet",
+            "--no-compile",  # The tests import only a small part of what is installed.
             "--disable-pip-version-check",
         ]
         command = [*install, "-r", str(ROOT / PINS[-1])]
@@ -58,18 +65,20 @@ def environment(version: str, path: str) -> Path:
 def main(arguments: list[str]) -> int:
     """Test on each; return 1 if any failed."""
     own = f"{sys.version_info.major}.{sys.version_info.minor}"
-    found = others()
-    missing = [v for v in TESTED if v != own and v not in dict(found)]
-    print(f"Python {own} is .venv's; others here: {', '.join(dict(found)) or 'none'};", end=" ")
+    found = installed()
+    chosen = to_try(found, own)
+    missing = [version for version in TESTED if version != own and version not in found]
+    print(f"Python {own} is .venv's; also tried: {', '.join(chosen) or 'none'};", end=" ")
     print(f"not here: {', '.join(missing) or 'none'}", flush=True)
     failed = []
-    for version, path in found:
+    for version in chosen:
+        path = found[version]
         print(f"-- Python {version}: {path}", flush=True)
         python = environment(version, path)
-        # Not written beside the sources: several versions share the checkout.
         # Not by pytest's own setting: the processes that tests start must see it too.
         sources = os.pathsep.join((str(ROOT / "src"), str(ROOT)))
-        env = {**os.environ, "PYTHONDONTWRITEBYTECODE": "1", "PYTHONPATH": sources}
+        env = {**os.environ, "PYTHONPATH": sources}
+        env.pop("PYTHONDONTWRITEBYTECODE", None)  # Each version has cache files of its own.
         command = [
             str(python),
             "-m",

@@ -22,6 +22,12 @@ def test_a_part_that_ends_well_is_ok_and_its_closing_line_is_kept() -> None:
     assert outcome.closing == "=== 3 passed in 0.10s ==="
 
 
+def test_the_simulation_leaves_out_what_the_quick_tests_have_run() -> None:
+    commands = {part.name: part.command[2:] for part in ci.PARTS}
+    assert commands["sim"] == ["sim", "ARGS=--no-skips --color=no -m sim"]
+    assert commands["test"] == ["test", "ARGS=--no-skips --color=no"]
+
+
 def test_a_part_that_fails_is_not_ok() -> None:
     outcome = ci.run(QUICK, NEVER, python("raise SystemExit(3)"))
     assert not outcome.ok
