@@ -24,6 +24,7 @@ from bench.functions import functions
 from bench.indexes import indexes, views
 from bench.kafka import kafka, kafka_starts
 from bench.nodes import by_nodes
+from bench.peers import peers, peers_line
 from bench.pipelines import pipelines, pipelines_line
 from bench.pops import pops
 from bench.sqs import sqs, sqs_idle
@@ -193,6 +194,7 @@ def start_line(start: dict[str, Any]) -> str:
 
 PARTS = {
     "starts": Part(parts.starts, start_line),
+    "peers": Part(peers, peers_line),
     "redis": Part(parts.by_redis, load_line),
     "cql": Part(parts.by_cql, cql_line),
     "conditional": Part(conditional, conditional_line),

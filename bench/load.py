@@ -39,9 +39,9 @@ class Workload:
     keys: int = 100_000
     value_bytes: int = 100
     seed: int = 1
-    protocol: Literal["resp", "cql", "collections", "pipelines", "dynamodb", "kafka", "sqs"] = (
-        "resp"
-    )
+    protocol: Literal[
+        "resp", "cql", "collections", "pipelines", "dynamodb", "kafka", "sqs", "etcd"
+    ] = "resp"
     """Of collections, too, are commands of the Redis door."""
     level: str = "ONE"
     """CQL's consistency level; with RESP it is a setting of the ring."""
@@ -139,8 +139,9 @@ class Generator:
     def send(self, connection: Connection) -> bool:
         """Send the next batch; False when there is none."""
         batch = self.batch()
-        if not batch:
-            return False
+        return bool(batch) and self.send_batch(connection, batch)
+
+    def send_batch(self, connection: Connection, batch: list[bytes]) -> bool:
         connection.wanted = len(batch)
         connection.sent_at = time.perf_counter()
         connection.socket.sendall(b"".join(batch))

@@ -14,6 +14,7 @@ from statistics import fmean
 from bench.collection_load import CollectionGenerator, PipelineGenerator
 from bench.cql_load import CqlGenerator
 from bench.dynamodb_load import DynamoDbGenerator
+from bench.etcd_load import EtcdGenerator
 from bench.kafka_load import KafkaGenerator
 from bench.load import Generator, Load, Workload
 from bench.processes import cpu_s
@@ -65,6 +66,7 @@ def main() -> None:
         "pipelines": PipelineGenerator,
         "collections": CollectionGenerator,
         "dynamodb": DynamoDbGenerator,
+        "etcd": EtcdGenerator,
         "kafka": KafkaGenerator,
         "sqs": SqsGenerator,
     }

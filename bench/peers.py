@@ -1,0 +1,107 @@
+"""SET and GET beside servers that promise the same, where those are on the PATH.
+
+Kvrocks keeps one copy in RocksDB and does not wait for fsync. Three members of etcd agree by Raft,
+wait for fsync and read linearizably, like Anel's default ring.
+"""
+
+import argparse
+import contextlib
+import shutil
+import time
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from statistics import median
+from typing import Any
+
+from bench.load import Workload
+from bench.measuring import generate, measure
+from bench.parts import OPERATIONS, fill
+from bench.servers import PING, START_WAIT_S, Server, first_answer, free_port, ring, running
+
+KEYS = 100_000
+_HEALTH = b"GET /health HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"
+
+
+@contextlib.contextmanager
+def kvrocks(folder: Path) -> Iterator[Server | None]:
+    """Run Kvrocks with its keys filled in; yields None unless it is on the PATH."""
+    program, address, data = shutil.which("kvrocks"), ("127.0.0.1", free_port()), folder / "kv"
+    if program is None:
+        yield None
+        return
+    command = [program, "--bind", address[0], "--port", str(address[1]), "--dir", str(data)]
+    started = time.perf_counter()
+    with running([*command, "--workers", "2"], folder / "kvrocks.log") as child:
+        answered = first_answer(address, PING, b"+PONG", started + START_WAIT_S)
+        server = Server("Kvrocks", [address], [child.pid], answered - started)
+        fill(server, KEYS)
+        yield server
+    shutil.rmtree(data, ignore_errors=True)
+
+
+@contextlib.contextmanager
+def etcd(folder: Path) -> Iterator[Server | None]:
+    """Run three members of etcd with their keys filled in; yields None unless it is on the PATH."""
+    program, data = shutil.which("etcd"), folder / "etcd"
+    if program is None:
+        yield None
+        return
+    addresses = [("127.0.0.1", free_port()) for _ in range(3)]
+    members = {f"n{number}": f"http://127.0.0.1:{free_port()}" for number in range(3)}
+    cluster = ",".join(f"{name}={url}" for name, url in members.items())
+    started, pids = time.perf_counter(), []
+    with contextlib.ExitStack() as stack:
+        for (name, url), (host, port) in zip(members.items(), addresses, strict=True):
+            command = [program, "--name", name, "--data-dir", str(data / name)]
+            command += ["--initial-cluster", cluster]
+            for flag in ("--listen-peer-urls", "--initial-advertise-peer-urls"):
+                command += [flag, url]
+            for flag in ("--listen-client-urls", "--advertise-client-urls"):
+                command += [flag, f"http://{host}:{port}"]
+            pids.append(stack.enter_context(running(command, folder / f"{name}.log")).pid)
+        for address in addresses:
+            answered = first_answer(address, _HEALTH, b"HTTP/1.1 200", started + START_WAIT_S)
+        generate(Workload(addresses, "FILL", connections=256, keys=KEYS, protocol="etcd"))
+        yield Server("etcd", addresses, pids, answered - started)
+    shutil.rmtree(data, ignore_errors=True)
+
+
+def peers(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
+    """Measure one copy beside Kvrocks and three beside etcd, in turns; medians count."""
+    for copies, durability, start in ((1, "periodic", kvrocks), (3, "group", etcd)):
+        with (
+            ring(folder, copies, replication=copies, durability=durability) as ours,
+            start(folder) as peer,
+        ):
+            fill(ours, KEYS)
+            for operation in OPERATIONS:
+                work = Workload([], operation, options.seconds, keys=KEYS)
+                theirs = replace(work, protocol="etcd") if start is etcd else work
+                rounds = [
+                    (measure(ours, work), measure(peer, theirs) if peer else None)
+                    for _ in range(options.rounds)
+                ]
+                compared = [(own["cpu_us"], other["cpu_us"]) for own, other in rounds if other]
+                yield {
+                    "copies": copies,
+                    "durability": durability,
+                    "operation": operation,
+                    **{name: median(own[name] for own, _ in rounds) for name in rounds[0][0]},
+                    "peer": peer
+                    and {
+                        "name": peer.name,
+                        "cpu_us": median(other for _, other in compared),
+                        "ratio": median(other / own for own, other in compared),
+                    },
+                }
+
+
+def peers_line(result: dict[str, Any]) -> str:
+    """Return one line: what an operation costs, and its ratio to the peer."""
+    peer = result["peer"]
+    ratio = f", {peer['ratio']:.2f} of {peer['name']}" if peer else ""
+    return (
+        f"RF {result['copies']}, {result['durability']:9}{result['operation']}"
+        f"{result['ops_per_s']:9,.0f} ops/s  {result['cpu_us']:6.1f} us CPU an operation{ratio}"
+    )
