@@ -20,6 +20,7 @@ from anel.errors import ConfigurationError
 from anel.function_config import FunctionConfig, check_function
 from anel.limits import (
     ANTI_ENTROPY_BYTES_PER_S,
+    CACHE_BYTES,
     CAPACITY_MAX,
     CAPACITY_MIN,
     CLIENT_BUFFER_BYTES_MAX,
@@ -91,6 +92,7 @@ class Limits(Strict, frozen=True):
     hints_bytes_per_node: int = HINTS_BYTES_MAX_PER_NODE
     anti_entropy_bytes_per_s: int = ANTI_ENTROPY_BYTES_PER_S
     client_buffer_bytes: int = CLIENT_BUFFER_BYTES_MAX
+    cache_bytes: int = CACHE_BYTES
 
 
 class Tls(Strict, frozen=True):

@@ -122,6 +122,9 @@ LOOKUPS_AT_ONCE = 64  # More requests wait their turn; most find that another fo
 # Overlays.
 OVERLAY_MESSAGE_BYTES_MAX = 64 * KIB  # Some hundred nodes told of at 50 B each; 20 are usual.
 
+# Of a node's store: half for rows, half for RocksDB's blocks. It is taken only as it fills.
+CACHE_BYTES = 128 * MIB
+
 # Clients, over all doors.
 CLIENT_BUFFER_BYTES_MAX = 128 * MIB  # Two requests or answers of the greatest size.
 CLIENT_UPLOAD_BYTES = 64 * KIB  # Read at once of a request that goes on; then others are read.

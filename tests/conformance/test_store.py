@@ -88,7 +88,10 @@ class RocksDisk(Disk[RocksStore]):
         shutil.rmtree(self.path)
 
     def _open(self) -> RocksStore:
-        store = RocksStore.open(self.folder, syncer=self, now_ns=self.now_ns, fatal=_never)
+        # The cache holds only a few rows, so that some are evicted.
+        store = RocksStore.open(
+            self.folder, syncer=self, now_ns=self.now_ns, fatal=_never, cache_bytes=3000
+        )
         self.synced_sizes = self._synced()
         return store
 

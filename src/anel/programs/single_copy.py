@@ -109,9 +109,11 @@ class SingleCopy:
             or prefix in self._locked
         ):
             return False
-        tracer = self._replica.tracer
-        on_batch = done if tracer.current is None else tracer.timed("Write and fsync", done)
-        if self._overwrites.add(_Overwrite(table, prefix, prefix + suffix, row_at, on_batch)):
+        store, tracer = self._replica.store, self._tracer
+        if store.waits and not store.has_tombstones(table.id):
+            if tracer.current is not None:
+                done = tracer.timed("Write and fsync", done)
+            self._overwrites.add(_Overwrite(table, prefix, prefix + suffix, row_at, done))
             self._begun["writes"] += 1
             return True
         stamp = clock.now()
@@ -150,15 +152,12 @@ class Overwrites:
         self._gathered: list[_Overwrite] = []
         self._epoch = 0
 
-    def add(self, write: _Overwrite) -> bool:
-        """Queue a write for the end of the tick; return False if it cannot be batched."""
-        if not self._store.waits or self._store.has_tombstones(write.table.id):
-            return False
+    def add(self, write: _Overwrite) -> None:
+        """Queue a write for the end of the tick. Its table must have no tombstones."""
         if not self._gathered:
             self._epoch = self._ring.epoch
             self._env.post(self._write)
         self._gathered.append(write)
-        return True
 
     def _write(self) -> None:
         gathered, self._gathered = self._gathered, []

@@ -100,6 +100,7 @@ class OwnStore:
             compactor=self._compactor,
             must_exist=identity.has_store or self._config.has_served,
             buffers_log=True,
+            cache_bytes=self._config.limits.cache_bytes,
         )
         self.log_buffer = store.log_buffer
         note_store(folder, identity)

@@ -40,13 +40,18 @@ class Opened(NamedTuple):
 
 
 def open_folder(
-    folder: StoreFolder, now_ns: Callable[[], int], *, must_exist: bool = False
+    folder: StoreFolder,
+    now_ns: Callable[[], int],
+    cache_bytes: int,
+    *,
+    must_exist: bool = False,
 ) -> Opened:
     """Open the store in a folder; make one when there is none or it is damaged.
 
     Args:
         folder: Where.
         now_ns: The monotonic clock.
+        cache_bytes: For RocksDB's cache of blocks.
         must_exist: There was a store here: if nothing is left of it, that is damage.
 
     Raises:
@@ -55,7 +60,9 @@ def open_folder(
     """
     folder.check_format()
     if folder.is_unfinished():
-        return _create(folder, GONE if must_exist and not folder.is_creating() else "", now_ns)
+        return _create(
+            folder, GONE if must_exist and not folder.is_creating() else "", now_ns, cache_bytes
+        )
     damage = folder.missing_part()
     mark = read_mark(folder.synced)
     if not damage and mark is None:
@@ -63,13 +70,18 @@ def open_folder(
     if not damage and mark is not None:
         damage = _manifest_damage(folder, mark)
     if not damage and mark is not None:
-        opened = _open_whole(folder, mark, now_ns)
+        opened = _open_whole(folder, mark, now_ns, cache_bytes)
         if isinstance(opened, Opened):
             return opened
         damage = opened
     aside = folder.set_aside()
     where = "nothing of it is left" if aside is None else f"set aside in {aside}"
-    return _create(folder, f"{damage}; {where}, being refilled from the other replicas", now_ns)
+    return _create(
+        folder,
+        f"{damage}; {where}, being refilled from the other replicas",
+        now_ns,
+        cache_bytes,
+    )
 
 
 def damage_in(error: BaseException) -> str:
@@ -117,12 +129,14 @@ def _manifest_damage(folder: StoreFolder, mark: Mark) -> str:
     return "" if broken is None else f"{path.name} is damaged at byte {broken}"
 
 
-def _open_whole(folder: StoreFolder, mark: Mark, now_ns: Callable[[], int]) -> Opened | str:
+def _open_whole(
+    folder: StoreFolder, mark: Mark, now_ns: Callable[[], int], cache_bytes: int
+) -> Opened | str:
     """Open what looks whole; give the damage instead if it turns out not to be."""
     database = None
     try:
         _prepare_logs(folder)
-        database = open_database(folder.database, folder.options, create=False)
+        database = open_database(folder.database, folder.options, cache_bytes, create=False)
         sequence = database.latest_sequence_number()
         if sequence < mark.sequence:
             damage = f"commit log ends at change {sequence}; {mark.sequence} had been synced"
@@ -181,16 +195,20 @@ def release(database: Rdict) -> str:
     return ""
 
 
-def _create(folder: StoreFolder, damage: str, now_ns: Callable[[], int]) -> Opened:
+def _create(
+    folder: StoreFolder, damage: str, now_ns: Callable[[], int], cache_bytes: int
+) -> Opened:
     try:
-        return _make(folder, damage, now_ns)
+        return _make(folder, damage, now_ns, cache_bytes)
     except Exception as error:  # RocksDB's have no class of their own.
         raise DiskFailed(f"no store can be made in {folder.live}: {error}") from error
 
 
-def _make(folder: StoreFolder, damage: str, now_ns: Callable[[], int]) -> Opened:
+def _make(
+    folder: StoreFolder, damage: str, now_ns: Callable[[], int], cache_bytes: int
+) -> Opened:
     damage = folder.begin_creating(damage)
-    database = open_database(folder.database, folder.options, create=True)
+    database = open_database(folder.database, folder.options, cache_bytes, create=True)
     if damage:
         states = database.get_column_family(STATES_FAMILY)
         states.put(RECOVERING, damage.encode())

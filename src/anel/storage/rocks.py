@@ -22,7 +22,7 @@ from typing import Any, cast
 from rocksdict import CompactOptions, Rdict, RdictIter, ReadOptions, WriteBatch, WriteOptions
 
 from anel.errors import AnelError, CorruptData, DiskFailed, Overloaded
-from anel.limits import LEAVES, MIB
+from anel.limits import CACHE_BYTES, LEAVES, MIB
 from anel.storage.commit import Durability, GroupCommit
 from anel.storage.folder import StoreFolder, size_of
 from anel.storage.freed_ranges import FreedRanges
@@ -32,6 +32,7 @@ from anel.storage.log_buffer import LogBuffer
 from anel.storage.opening import Opened, damage_in, open_folder, release
 from anel.storage.records import ENTRY_STATE, RecordStore
 from anel.storage.rocks_options import BLOBS_MOVE, STATES_FAMILY, TO_LAST_WHOLE, write_options
+from anel.storage.row_cache import RowCache
 from anel.storage.store import Changes, Page, Record, RowChanges
 from anel.storage.summary import DIRTY_STATE, LEAF_STATE, after, leaf_bounds
 from anel.storage.syncer import Syncer
@@ -65,6 +66,7 @@ class RocksStore(RecordStore):
         compactor: Syncer | None,
         commit: GroupCommit,
         log_buffer: LogBuffer | None,
+        row_cache_bytes: int,
     ) -> None:
         self.log_buffer = log_buffer
         self.compactor = compactor
@@ -84,9 +86,9 @@ class RocksStore(RecordStore):
         self._disk_bytes_due_ns = 0
         self._is_open = True
         super().__init__(now_ns, commit)
-        self._get = opened.database.get
-        self._put = opened.database.put  # type: ignore[method-assign]  # One call less.
-        self.is_durable = commit.is_durable  # type: ignore[method-assign]  # Likewise.
+        self._cache = RowCache(opened.database.get, row_cache_bytes)
+        self._get = self._cache.get
+        self.is_durable = commit.is_durable  # type: ignore[method-assign]  # One call less.
         self.when_durable = commit.when_durable  # type: ignore[method-assign]
         commit.begin_with(partial(syncer.run, self._ledger.sync), self._has_unsynced)
 
@@ -103,6 +105,7 @@ class RocksStore(RecordStore):
         compactor: Syncer | None = None,
         must_exist: bool = False,
         buffers_log: bool = False,
+        cache_bytes: int = CACHE_BYTES,
     ) -> "RocksStore":
         """Open the store in a folder, or make one there.
 
@@ -118,6 +121,7 @@ class RocksStore(RecordStore):
                 None: RocksDB's own must do.
             must_exist: There was a store here: if it is gone, the new one is `recovering`.
             buffers_log: The caller writes `log_buffer` out, where there is one.
+            cache_bytes: Half of it caches rows, and half RocksDB's blocks.
 
         Raises:
             ConfigurationError: Another process has it open.
@@ -133,7 +137,7 @@ class RocksStore(RecordStore):
                 write_options(
                     folder.options, TO_LAST_WHOLE, buffers_log=is_group or buffers_log
                 )
-                opened = open_folder(folder, now_ns, must_exist=must_exist)
+                opened = open_folder(folder, now_ns, cache_bytes // 2, must_exist=must_exist)
             except OSError as error:
                 folder.close()
                 raise DiskFailed(f"the store in {path} cannot be opened: {error}") from error
@@ -150,6 +154,7 @@ class RocksStore(RecordStore):
                 compactor=compactor,
                 commit=commit,
                 log_buffer=LogBuffer(opened.ledger, commit.fail) if has_buffer else None,
+                row_cache_bytes=cache_bytes // 2,
             )
 
         store = once()
@@ -198,7 +203,6 @@ class RocksStore(RecordStore):
             present.is_full = is_full
         elif is_full:
             self.database = cast("Rdict", FullDisk(self.database))
-            self._put = self.database.put  # type: ignore[method-assign]
             self._ledger.database = self.database
 
     def reclaim(self, table: bytes) -> None:
@@ -310,7 +314,7 @@ class RocksStore(RecordStore):
             self._folder.close()
 
     def _close_database(self) -> None:
-        del self._states_handle, self._get, self._put
+        del self._states_handle, self._get, self._cache
         for part in (self._states, self.database):
             damage = release(part)
             if damage:
@@ -320,14 +324,14 @@ class RocksStore(RecordStore):
     # What `RecordStore` asks for.
 
     def _read(self, key: bytes) -> bytes | None:
-        value: bytes | None = self.database.get(key)
-        return value
+        return self._cache.get(key)
 
     def _read_many(self, keys: list[bytes]) -> list[bytes | None]:
         return cast("list[bytes | None]", self.database.get(cast("list[Any]", keys)))
 
     def _put(self, key: bytes, value: bytes) -> None:
         self.database.put(key, value)
+        self._cache.put(key, value)
 
     def write(self, records: Changes, states: Changes, *, is_patient: bool = True) -> None:
         """Write to both spaces, all or nothing."""
@@ -339,6 +343,9 @@ class RocksStore(RecordStore):
                 batch.put(key, value)
         self._add_states(batch, states)
         self._write(batch, patient=is_patient and not records)
+        cache = self._cache.put
+        for key, value in records:
+            cache(key, value)
 
     def _allow_changes(self) -> None:
         try:
@@ -349,6 +356,7 @@ class RocksStore(RecordStore):
     def _drop(self, table: bytes, states: Changes) -> None:
         batch = WriteBatch(True)  # As above.
         batch.delete_range(table, after(table))
+        self._cache.clear()
         for kind in (LEAF_STATE, DIRTY_STATE, CHANGE_STATE, ENTRY_STATE):
             batch.delete_range(kind + table, after(kind + table), self._states_handle)
         self._add_states(batch, states)
@@ -357,6 +365,7 @@ class RocksStore(RecordStore):
     def _erase(self, start: bytes, end: bytes, states: Changes) -> None:
         batch = WriteBatch(True)  # As above.
         batch.delete_range(start, end)
+        self._cache.clear()
         batch.delete_range(CHANGE_STATE + start, CHANGE_STATE + end, self._states_handle)
         self._add_states(batch, states)
         self._write(batch, patient=True)

@@ -1,6 +1,6 @@
 """How RocksDB is set up, in its own options format: rocksdict has no setter for half of it.
 
-A node at rest is to stay within 50 MB, so buffers and caches are small; writes must never
+A node at rest is to stay within 50 MB, so buffers are small; writes must never
 stall the loop, so RocksDB's own brakes are far away, and a write that would wait is refused
 (`no_slowdown`).
 
@@ -12,7 +12,6 @@ from pathlib import Path
 
 from rocksdict import Cache, Options, Rdict, WriteOptions
 
-BLOCK_CACHE_BYTES = 8 << 20
 # Each full buffer is a table to compact: with 2 MiB, compactions of a million rows cost twice as
 # much CPU for each write.
 BUFFER_BYTES = 8 << 20
@@ -110,18 +109,19 @@ def _tables_open_max() -> int:
     return -1 if files_max == resource.RLIM_INFINITY else files_max // _TABLES_SHARE
 
 
-def open_database(database: Path, options: Path, *, create: bool) -> Rdict:
+def open_database(database: Path, options: Path, cache_bytes: int, *, create: bool) -> Rdict:
     """Open or create the database in a folder.
 
     Args:
         database: Its folder.
         options: Where `write_options` wrote them.
+        cache_bytes: For its cache of blocks.
         create: Make a new one; otherwise a missing file is an error.
 
     Raises:
         Exception: What RocksDB says, with no class of its own.
     """
-    loaded, families = Options.load_latest(str(options), cache=Cache(BLOCK_CACHE_BYTES))
+    loaded, families = Options.load_latest(str(options), cache=Cache(cache_bytes))
     loaded.create_if_missing(create)
     loaded.create_missing_column_families(create)
     handle = Rdict(str(database), options=loaded, column_families=families)

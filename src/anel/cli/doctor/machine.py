@@ -102,13 +102,14 @@ def _limits() -> Finding:
 
 def _memory(config: NodeConfig) -> Finding:
     limit = memory_bytes()
-    wanted = MEMORY_BYTES + config.limits.client_buffer_bytes
+    wanted = MEMORY_BYTES + config.limits.client_buffer_bytes + config.limits.cache_bytes
     if limit < wanted:
         return Finding(
             "warning",
             "memory",
             f"{bytes_text(limit)} for this process, and a busy node may need "
-            f"{bytes_text(wanted)}: raise the limit, or lower limits.client_buffer_bytes",
+            f"{bytes_text(wanted)}: raise the limit, or lower limits.client_buffer_bytes or "
+            "limits.cache_bytes",
         )
     return Finding("ok", "memory", f"{bytes_text(limit)} for this process")
 
