@@ -80,6 +80,9 @@ class Rival(threading.Thread):
         counts: INCR over Redis.
         adds: Increments over CQL.
         numbers: What INCR answered.
+        latest: The greatest value of the counter that it has been told, by INCR or GET.
+        reads: For each GET of the counter, the greatest value that any client had been told when
+            it was sent, and what it answered.
         holds: When it held the lock.
         firsts: Of each round: whether its first put won, lost, or is unknown (None).
     """
@@ -89,13 +92,17 @@ class Rival(threading.Thread):
         number: int,
         doors: Sequence[tuple[tuple[str, int], tuple[str, int]]],
         is_over: threading.Event,
+        latest_of_all: Callable[[], int],
     ) -> None:
         super().__init__(name=f"rival {number}", daemon=True)
         self.number = number
         self._doors = doors
         self._is_over = is_over
         self.counts, self.adds = Tally(), Tally()
+        self._latest_of_all = latest_of_all
         self.numbers: list[int] = []
+        self.latest = 0
+        self.reads: list[tuple[int, int]] = []
         self.holds: list[Hold] = []
         self.firsts: dict[int, bool | None] = {}
         self.error: BaseException | None = None
@@ -123,6 +130,7 @@ class Rival(threading.Thread):
             while not self._is_over.is_set():
                 self._count(redis_py)
                 self._add(pipe)
+                self._read(redis_py)
                 self._put_first(ring)
                 self._hold(redis_py)
 
@@ -136,6 +144,13 @@ class Rival(threading.Thread):
             self.counts.note(_code(error))
         else:
             self.counts.done += 1
+            self.latest = self.numbers[-1]
+
+    def _read(self, redis_py: redis.Redis) -> None:
+        known = self._latest_of_all()
+        with suppress(redis.ResponseError):  # A read that fails says nothing.
+            self.latest = int(redis_py.get(COUNTER) or 0)
+            self.reads.append((known, self.latest))
 
     def _add(self, pipe: CqlPipe) -> None:
         try:
@@ -224,7 +239,12 @@ class Rivals:
         self, count: int, doors: Sequence[tuple[tuple[str, int], tuple[str, int]]]
     ) -> None:
         self._is_over = threading.Event()
-        self.clients = [Rival(number, doors, self._is_over) for number in range(count)]
+        self.clients = [
+            Rival(number, doors, self._is_over, self._latest) for number in range(count)
+        ]
+
+    def _latest(self) -> int:
+        return max(client.latest for client in self.clients)
 
     def __enter__(self) -> Self:
         for client in self.clients:
@@ -274,6 +294,11 @@ def flaws_of_numbers(numbers: Sequence[int], value: int) -> list[str]:
     """Judge what INCR answered: no number twice, none above the end."""
     flaws = [] if len(set(numbers)) == len(numbers) else ["a number was answered twice"]
     return flaws + [f"{number} is above {value}" for number in numbers if number > value][:1]
+
+
+def flaws_of_reads(reads: Sequence[tuple[int, int]]) -> list[str]:
+    """Judge what GET answered: nothing older than what somebody had been told before."""
+    return [f"GET gave {read} after {known} was known" for known, read in reads if read < known]
 
 
 def flaws_of_holds(holds: Sequence[Hold]) -> list[str]:

@@ -33,6 +33,7 @@ from tests.process.rivals import (
     flaws_of_firsts,
     flaws_of_holds,
     flaws_of_numbers,
+    flaws_of_reads,
 )
 from tests.process.waiting import wait_until
 
@@ -70,7 +71,8 @@ def test_each_count_lock_and_first_put_happens_once_whoever_is_killed(
                 stand_still(up, (kills + 1) % NODES)
                 kills += 1
         seconds = time.monotonic() - began
-        flaws = flaws_of_holds(rivals.holds)
+        reads = [read for client in rivals.clients for read in client.reads]
+        flaws = flaws_of_holds(rivals.holds) + flaws_of_reads(reads)
         done, unknown = rivals.total(lambda client: client.counts)
         added, unsure = rivals.total(lambda client: client.adds)
         winners = rivals.winners()
@@ -93,13 +95,14 @@ def test_each_count_lock_and_first_put_happens_once_whoever_is_killed(
     tokens = sum(hold.token is not None for hold in rivals.holds)
     tell(
         f"conditional, {agreement}: {seconds:.0f} s, {kills} kills and stops, {RIVALS} clients; INCR: {done} "
-        f"acknowledged, {unknown} unknown, value {value}; CQL counter: {added} acknowledged, "
-        f"{unsure} unknown; {len(rivals.holds)} holds of the lock, {tokens} tokens; "
+        f"acknowledged, {unknown} unknown, value {value}; {len(reads)} GETs; "
+        f"CQL counter: {added} acknowledged, {unsure} unknown; {len(rivals.holds)} holds of the lock, {tokens} tokens; "
         f"{len(winners)} first puts, {sum(map(bool, winners.values()))} with a winner; "
         f"{records} records on each, {leaves} leaves and {rows} records differ"
     )
     assert (leaves, rows) == (0, 0)
     assert rivals.holds
+    assert reads
     assert any(winners.values())
 
 
@@ -109,6 +112,7 @@ def test_each_count_lock_and_first_put_happens_once_whoever_is_killed(
         (flaws_of_counter(7, 5, 2), 0),
         (flaws_of_counter(8, 5, 2), 1),
         (flaws_of_counter(4, 5, 2), 1),
+        (flaws_of_reads([(3, 3), (3, 4), (4, 3)]), 1),
         (flaws_of_numbers([1, 3, 2], 3), 0),
         (flaws_of_numbers([1, 2, 2], 3), 1),
         (flaws_of_numbers([1, 4], 3), 1),
