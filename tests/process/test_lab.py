@@ -50,4 +50,4 @@ def test_what_runs_only_in_the_imagined_world_is_refused() -> None:
         check=False,
     )
     assert run.returncode == 2
-    assert "only in the imagined world" in run.stderr
+    assert "runs only in simulation" in run.stderr

@@ -106,10 +106,10 @@ def check_names(names: Sequence[str], *, real: bool) -> tuple[str, ...]:
             )
     wanted = tuple(dict.fromkeys(known if ALL in names else names))
     if real:
-        imagined = [name for name in wanted if not catalogue.load(name).can_be_real]
-        if imagined:
+        simulated = [name for name in wanted if not catalogue.load(name).can_be_real]
+        if simulated:
             raise click.UsageError(
-                f"{', '.join(imagined)}: only in the imagined world, so without --real"
+                f"{', '.join(simulated)}: runs only in simulation; leave out --real"
             )
     return wanted
 

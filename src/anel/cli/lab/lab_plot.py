@@ -1,4 +1,4 @@
-"""Plots of the lab as PNG files, with matplotlib, which is an extra: `pip install 'anel[lab]'`.
+"""Plots of the lab as PNG files, with matplotlib, which Anel's extra `lab` installs.
 
 Curves differ by marker and dash, bars by hatch, not only by colour. Two runs draw the same
 bytes.

@@ -88,7 +88,7 @@ def test_a_wrong_name_is_answered_with_the_nearest() -> None:
 
 
 def test_real_is_refused_where_it_cannot_be() -> None:
-    with pytest.raises(click.UsageError, match="trial: only in the imagined world"):
+    with pytest.raises(click.UsageError, match="trial: runs only in simulation"):
         lab.check_names(["trial"], real=True)
 
 

@@ -1,19 +1,19 @@
 """chord-churn: nodes join and leave all the time; do look-ups still find their owners?
 
-About 1,000 Chord machines in the imagined world, r = 20 successors, messages of 50 ms on
-average, a time-out of 500 ms, a round of upkeep every 15 to 45 s with one finger looked up in
-each. Nodes join and leave, so many a second each, as Poisson processes. First all who leave
-say so (as in the paper's table III), then all die without a word. After 300 s of churn, a
-hundred look-ups a second from random members for random keys; they mend no tables, so that
-they measure and do not help. A look-up fails when the node it names is not, at the moment it
-ends, the first member at or after the key. The paper's failures are counts out of 10,000
-look-ups; its interval is that of such a count.
+About 1,000 simulated Chord nodes keep r = 20 successors each. Messages take 50 ms on average,
+and time out after 500 ms. Every 15 to 45 s a node stabilises and looks up one finger. Nodes
+join and leave at equal rates, as Poisson processes. In the first runs, nodes announce that they
+leave (as in the paper's table III), and in the others they crash. After 300 s of churn, random
+members look up a hundred random keys a second. These look-ups repair no tables, so they only
+measure. A look-up fails if, at the moment it ends, the node that it names is not the first
+member at or after the key. The paper counts failures in 10,000 look-ups, and the interval shown
+for it is that of such a count.
 
-Three things differ from the rules of the paper. A joiner brings its successor's whole list
-and is followed only after it has answered (Zave's corrections); joins and deaths are acted on
-when they are heard of, and a newcomer looks all its fingers up, not in the next rounds; and
-the look-up ends with the owner's own word, where the paper takes its predecessor's. The last
-table takes the last two away one by one.
+Three rules differ from the paper's. First, a joining node copies its successor's whole list,
+and a node becomes a successor only after it has answered (Zave's corrections). Second, joins
+and deaths are acted on as soon as they are known, and a newcomer looks up all its fingers at
+once. Third, the owner itself confirms a look-up, whereas the paper trusts its predecessor. The
+last table removes the second and third change, one at a time.
 
 Source: Stoica et al. (IEEE/ACM ToN 2003), section V.E, table III.
 """
@@ -26,10 +26,10 @@ from anel.lab.experiment import Bench, Curve, Estimate, Experiment, estimate
 from anel.lab.experiments.chord.chord_weather import ChurningRing, Tally
 
 ANSWER = """
-With the corrections hardly any look-up fails, gracefully or not: the node that is asked as
-the owner knows of a nearer predecessor before anybody else does, and whoever finds the owner
-dead asks once more for the next. What is left of churn is its price in time: a time-out for
-each dead finger met.
+With the corrections hardly any look-up fails, whether nodes leave or crash. The node that is
+asked as the owner is the first to know of a nearer predecessor, and a look-up that finds the
+owner dead asks again for the next one. Churn then costs only time: one time-out for each dead
+finger on the way.
 """
 
 PAPER = "Chord (ToN 2003), table III"

@@ -1,15 +1,16 @@
 """chord-failures: up to half of all nodes die at once; does every look-up still find its owner?
 
-1,000 nodes, each with its fingers and its next r = 20 successors. A part of them dies at
-once. Then, before any table is mended, look-ups start at random living nodes: the source asks
-node after node, and where one does not answer (a time-out) it asks the node before again. A
-look-up succeeds when it finds the key's first **living** successor. Path length: living nodes
-asked, to the key's predecessor. Time-outs are told apart: those on the way, and those of dead
-owners that the predecessor named first; the paper does not say whether it counts the latter.
+Each of 1,000 nodes knows its fingers and its next r = 20 successors. A fraction of them dies at
+once. Then, before any table is repaired, look-ups start at random living nodes. The source asks
+node after node, and if one times out, it asks the previous node again. A look-up succeeds if it
+finds the key's first **living** successor. Its path length is the number of living nodes asked
+on the way to the key's predecessor. Time-outs on the way are counted separately from those of
+dead owners that the predecessor named first, because the paper does not say whether it counts
+the latter.
 
-Then the chapter's "encaminhe": machines in the imagined world hand the request on instead,
-with and without each hop waiting for the next one's word, on tables that nobody mends. The
-source waits two seconds, four time-outs.
+The second part follows the chapter's "encaminhe": simulated nodes forward the request instead,
+with and without an acknowledgement at each hop, and again no table is repaired. The source
+waits two seconds, which is four time-outs.
 
 Source: Stoica et al. (IEEE/ACM ToN 2003), section V.D, table II.
 """
@@ -20,16 +21,16 @@ from anel.lab.experiments.chord.chord_forwarding import WAYS, cost_of
 from anel.lab.experiments.chord.chord_survivors import Survivors
 
 ANSWER = """
-Yes: to lose a look-up, twenty nodes in a row must die, which at one half happens to one node
-in a million. The paths grow little, since a dead finger is replaced by the next shorter one;
-what grows is the time-outs, about p / (1 - p) for each node asked. So dead nodes cost time,
-not correctness.
+Yes. A look-up fails only if twenty nodes in a row are dead, and even if half of all nodes die,
+that happens at one node in a million. Paths grow little, since the next shorter finger stands
+in for a dead one. Time-outs do grow, to about p / (1 - p) for each node asked. So dead nodes
+cost time, not correctness.
 
-Asking takes two messages a hop and two delays; forwarding takes one of each and one answer,
-so it is nearly twice as quick. But a request that is handed to a dead hop is lost, and the
-source learns it by silence alone; asking, the source sees who is silent and goes around it.
-With a word from each hop to the one before, forwarding survives too, at as many messages as
-asking.
+An iterative look-up takes two messages and two delays for each hop. Forwarding takes one of
+each, plus the answer, so it is nearly twice as fast. But a request that is forwarded to a dead
+node is lost, and its source can only time out, whereas an iterative look-up sees which node is
+silent and avoids it. Forwarding also survives if each hop is acknowledged, but then it takes as
+many messages as an iterative look-up.
 """
 
 PAPER = "Chord (ToN 2003), table II"

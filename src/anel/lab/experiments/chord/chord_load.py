@@ -17,11 +17,11 @@ from anel.lab.experiment import Bench, Curve, Estimate, Experiment, estimate
 from anel.lab.experiments.chord.chord_arrays import percentile
 
 ANSWER = """
-Uniform on average, not uniform: with one identifier a node the ranges differ like exponential
-variables, so that some nodes hold nearly nothing and one in a hundred holds almost five times
-the mean. With log2 N virtual nodes each (the paper's advice) the loads draw together, at the
-price of log2 N times as many fingers to keep. Anel's own nodes have 16 vnodes, and do not
-draw their tokens but allocate them: see load-division.
+The load is uniform only on average. With one identifier for each node, the sizes of the ranges
+are distributed exponentially: some nodes hold nearly nothing, and one in a hundred holds almost
+five times the mean. With log2 N virtual nodes each, as the paper advises, the loads are much
+closer, but a node keeps log2 N times as many fingers. Anel's nodes have 16 vnodes, whose tokens
+are allocated rather than random ([load-division](load-division.md)).
 """
 
 PAPER = "Chord (SIGCOMM 2001), section 6.1"

@@ -1,12 +1,12 @@
 """chord-path-length: how many hops a look-up takes, for 8 to 131,072 nodes.
 
-The chapter says that fingers halve what is left of the way with each hop, hence O(log n). How
-many hops is that? For each size twenty rings are drawn, with identifiers of 160 bits. On
-each, look-ups start at a random node for a random key and follow the paper's rule. Counted
-are the hops from the source **to the key's predecessor**, also when the source owns the key
-itself (then the way leads all around). No successor list shortens the way. The owner found is
-compared with `suc(k)` for every look-up, and a part of the look-ups is walked a second time
-with real finger tables, entry by entry: same owner, same hops.
+The chapter says that each hop along a finger halves the remaining distance, hence O(log n). How
+many hops is that? For each size, twenty rings with identifiers of 160 bits are drawn. On each,
+look-ups for random keys start at random nodes and follow the paper's rule. The hops are counted
+from the source **to the key's predecessor**, even if the source owns the key, in which case the
+path leads all around the ring. No successor list shortens it. The owner that a look-up finds is
+compared with `suc(k)`. Some look-ups are repeated with real finger tables, entry by entry, and
+must find the same owner in the same number of hops.
 
 Source: Stoica et al. (SIGCOMM 2001), section 6.2 and figure 10; the chapter, "Roteamento".
 """
@@ -25,9 +25,10 @@ from anel.lab.experiments.chord.chord_arrays import (
 )
 
 ANSWER = """
-Half of log2 N: to go a distance d one needs a hop for each 1 in the binary writing of d, and
-half of the bits of a random distance are ones. The chapter's "at least half of what is left"
-is the worst case (log2 N), not the mean. Twice as many nodes cost half a hop.
+A look-up takes half of log2 N hops. Covering a distance d takes one hop for each 1 in the
+binary form of d, and half of the bits of a random distance are ones. The chapter's "at least
+half of what is left" describes the worst case (log2 N), not the mean. Doubling the number of
+nodes adds half a hop.
 """
 
 QUICK_SIZES = (3, 5, 7, 9, 11, 13)

@@ -1,16 +1,16 @@
 """`anel lab cap`: one partition, three levels: who answers, what is stale, what is lost.
 
-Five of Anel's nodes, three copies of each key. All keys are written; then the network is split,
-three nodes here and two there, and all have noticed. For every key a client on the side of
-three writes, then one on the side of two; then both sides read through another node of theirs.
-A read is stale if a later write was acknowledged, to anybody. Then the network heals, and once
-copies agree every key is read once more. An acknowledged write is *lost* if nobody can read it
-then.
+Five Anel nodes keep three copies of each key. All keys are written, the network is partitioned
+into three nodes and two, and the experiment waits until all nodes have noticed. Each key is
+written by a client on the side of three, and then by one on the side of two. Each side then
+reads it through another of its nodes. A read is stale if a later write was acknowledged on
+either side. Then the network heals, and once the copies agree, every key is read again. An
+acknowledged write is *lost* if it cannot be read then.
 
-The same at ONE, at QUORUM (R + W > r) and at SERIAL (conditional writes, decided by Paxos).
-Where a key's three copies are differs from key to key: two or three of them are on one side.
+This is done at ONE, at QUORUM (R + W > r) and at SERIAL (conditional writes). Each key has its
+own three replicas, of which two or three are on the same side.
 
-`--real` does it with five nodes over TCP on this machine.
+With `--real`, five nodes do the same over TCP on this machine.
 """
 
 from collections.abc import Callable
@@ -240,13 +240,13 @@ EXPERIMENT = Experiment(
     can_be_real=True,
     about=__doc__,
     answer="""
-At ONE every side that has a copy answers: always available, and wrong for the other side; of a
-key that both sides wrote one write is lost when they meet, by "the last write wins". At QUORUM
-and SERIAL each key is served on exactly one side, that of most of its copies, never stale,
-never lost; clients of the other side are told so. That is the choice the theorem leaves, and
-Anel leaves it to each request.
+At ONE, every side that has a copy answers, but without the other side's writes. If both sides
+wrote a key, one write is lost when the network heals, because the last write wins. At QUORUM
+and SERIAL, each key is served only on the side that has most of its copies. No read is stale
+and no write is lost, and clients on the other side get an error. That is the choice which the
+theorem leaves, and Anel leaves it to each request.
 
-What SERIAL adds is not seen here, where clients take turns: of two at the same time, at most
-one "first put" wins.
+Clients take turns here, so the experiment does not show what SERIAL adds: of two concurrent
+"first puts", at most one succeeds.
 """,
 )

@@ -1,14 +1,15 @@
 """`anel lab dynamo-strategies`: Dynamo's ways to cut and place partitions, at equal cost.
 
-Thirty nodes, three copies, as in figure 8. *Efficiency* is the mean load of a node by that of
-the most loaded: 1 is perfect. Strategies are compared where each node must keep equally many
-*entries of metadata*: under strategy 1 the S times T tokens, under strategy 2 the tokens and
-the Q partitions (four to a token), under strategy 3 the Q partitions.
+There are thirty nodes and three copies, as in the paper's figure 8. *Efficiency* is the mean
+load of a node divided by that of the most loaded node, so 1 is perfect. Strategies are compared
+at equal numbers of *entries of metadata* on each node. Strategy 1 keeps S times T tokens,
+strategy 2 keeps the tokens and Q partitions (four for each token), and strategy 3 keeps Q
+partitions.
 
-*Even demand* counts key space (exactly, from the ranges); *some keys wanted more* draws 4,096
-keys, some of which are asked for tens of times as often as most. The paper gives its axis in
-"abstract units" and its curves without numbers, so the promise is its finding: strategy 3 is
-best, strategy 2 worst.
+*Even demand* measures key space, computed exactly from the ranges. *Some keys wanted more*
+draws 4,096 keys, a few of which are requested tens of times as often as the rest. The paper's
+axis has "abstract units" and its curves have no numbers, so the experiment checks only its
+finding: strategy 3 is best, and strategy 2 is worst.
 """
 
 from collections.abc import Callable, Sequence
@@ -210,16 +211,17 @@ EXPERIMENT = Experiment(
     run,
     about=__doc__,
     answer="""
-Strategy 3: under even demand at every size, for its partitions are equal and each node has
-equally many, so that what unevenness is left is that of the second and third copies. Strategy 1
-with ten times the entries is not yet as even; strategy 2 is strategy 1 with the places of
-its cuts rounded, and pays for its partitions besides. Where some keys are wanted much more than
-others, few entries tell the strategies apart in the same order; with many it is the keys that
-limit all three alike, which no placement of partitions can mend.
+Under even demand, strategy 3 is best at every size. Its partitions are equal and each node has
+the same number of them, so only the second and third copies are uneven. Strategy 1 is less even
+with ten times as many entries. Strategy 2 is strategy 1 with its range boundaries rounded, and
+it must store the partitions as well. If some keys are much more popular than others, the order
+is the same with few entries. With many entries the popular keys limit all three strategies
+alike, and no placement of partitions can help.
 
-A join tells the other half: under strategies 2 and 3 partitions move as whole files with their
-summaries, under strategy 1 the donors scan. (The paper's joins under strategy 1 took almost a
-day.) Anel takes the middle: few tokens a node, placed by calculation instead of chance, and
-summaries over a fixed cut of token space that no join moves.
+The strategies also differ when a node joins. Under strategies 2 and 3, partitions move as whole
+files with their summaries, whereas under strategy 1 the donors must scan their data. (In the
+paper such a join took almost a day.) Anel takes a middle way: each node has few tokens, which
+are calculated rather than random, and its summaries cover fixed segments of the token space
+that no join changes.
 """,
 )

@@ -1,7 +1,7 @@
 """`anel lab identification`: what to use as a key, and what is wrong with the obvious ones.
 
 The chapter begins with ranges of names (A to C on host 1, CA to E on host 2 ...) and names
-three problems; each is measured on an imagined population, whose names follow Zipf's law and
+three problems; each is measured on a synthetic population, whose names follow Zipf's law and
 whose CPFs were given out low numbers first:
 
 1. names are not unique, CPFs are;
@@ -286,19 +286,20 @@ EXPERIMENT = Experiment(
     run,
     about=__doc__,
     answer="""
-A hash of whatever the application calls the object. It needs no uniqueness of form, no
-knowledge of the distribution, and no directory: whoever knows *i* knows *k*.
+The key should be a hash of whatever the application calls the object. Identifiers then need no
+particular form, their distribution need not be known, and there is no directory: a client that
+knows *i* can compute *k*.
 
-"So *k* is uniform": under MD5, SHA-1 and Murmur3 alike. For balance a cryptographic hash is not
-needed. It is needed against people: each step of Murmur3 can be undone, so anybody can make any
-number of different keys *with the same token*, which no number of nodes can part. Against SHA-1
-one can still guess keys of one host, about as many tries as there are hosts, but their tokens
-differ, and a further vnode in between parts them. (Anel's nodes use Murmur3 unless told
-otherwise, for CQL drivers route by it; so does Cassandra.)
+The chapter's "so *k* is uniform" holds for MD5, SHA-1 and Murmur3 alike, so balance does not
+require a cryptographic hash. Defence against an adversary does. Each step of Murmur3 can be
+inverted, so anybody can make any number of different keys *with the same token*, which no
+number of nodes can separate. With SHA-1 one can still find keys of one host, in about as many
+tries as there are hosts, but their tokens differ, so another vnode between them separates them.
+Like Cassandra, Anel uses Murmur3 by default, because CQL drivers route by it.
 
 "The probability that two nodes have the same identifier is negligible" holds for m above a
-hundred and not for a small m: the measured chance follows the birthday bound, and is about one
-half once 1.2 times the square root of 2^m identifiers have been drawn. With m = 160 and a
-thousand million nodes it is below 10^-30.
+hundred, but not for a small m. The measured probability follows the birthday bound, and is
+about one half once 1.2 times the square root of 2^m identifiers have been drawn. With m = 160
+and a thousand million nodes it is below 10^-30.
 """,
 )

@@ -1,17 +1,19 @@
 """`anel lab lifeguard`: members that cannot send or receive for a while blame the others.
 
-The chapter warns that a suspicion may be undue. In production it mostly comes from members that
-are slow themselves: they do not see the answers that lie unread before them, and blame the
-others. 128 members run Anel's membership with the paper's settings (a period of 1 s, suspicion
-for 5 log10 n periods, up to six times as long while nobody confirms it). Up to 32 of them are
-*held* again and again: what they send and what is sent to them waits, while their timers run,
-as behind a blocked disk or an exhausted CPU share; then everything arrives at once.
+The chapter warns that a suspicion may be wrong. In production, wrong suspicions mostly come
+from members that are slow themselves: they have not yet read the answers that they received,
+and blame the senders. Here 128 members run Anel's membership protocol with the paper's
+settings. A period is 1 s, and a suspicion lasts 5 log10 n periods, or up to six times as long
+while no other member confirms it. Up to 32 members are *held* again and again, as by a blocked
+disk or an exhausted CPU quota: their timers run, but the messages from and to them wait, and
+then all arrive at once.
 
-*SWIM* is the same machine without Lifeguard's three parts: no doubt of oneself, one fixed wait
-for a suspect, and nobody told what is held against it. A *false death* (F) is a member calling
-another dead that was never held; F- counts those heard by members that were never held
-themselves. Each setting is played on five rings. The paper ran 128 agents in one virtual
-machine through more combinations, so that the counts differ; the ratios are what is compared.
+*SWIM* is the same protocol without Lifeguard's three parts: a member does not track its own
+health, a suspicion lasts a fixed time, and a probe does not tell its target that it is
+suspected. A *false death* (F) occurs when a member declares one dead that was never held. F-
+counts only those seen by members that were never held themselves. Each setting is run on five
+rings. The paper ran 128 agents in one virtual machine through more combinations, so its counts
+differ, and only the ratios are compared.
 """
 
 from dataclasses import dataclass, field
@@ -301,8 +303,8 @@ EXPERIMENT = Experiment(
     run,
     about=__doc__,
     answer="""
-With the doubt turned inwards the false deaths all but vanish, and real deaths are still told as
-soon as before. This is how Anel's nodes watch each other (with shorter waits;
-`membership/timing.py`).
+When members take their own slowness into account, false deaths all but vanish, and real deaths
+are detected as soon as before. Anel's nodes watch each other in this way, with the shorter
+timeouts of `membership/timing.py`.
 """,
 )

@@ -1,17 +1,18 @@
 """`anel lab load-division`: ways to divide keys among hosts, and what a change moves.
 
-The chapter's three divisions (buckets k % b, b segments, the last bits of the key), each also
-with b much larger than the number of hosts, beside consistent hashing with 1, 16 and 256
-positions a host (Dynamo's strategy 1), tokens beside partitions (2), equal partitions (3), and
-the tokens that Anel's own nodes take. Keys are SHA-1 of distinct identifiers. Then one host
-joins, and, from the same beginning, one leaves.
+The chapter has three ways to divide keys: into buckets by k % b, into b segments, and by the
+last bits of the key. Each is also tried with b much larger than the number of hosts. They are
+compared with consistent hashing at 1, 16 and 256 positions a host (Dynamo's strategy 1), with
+tokens and fixed partitions (strategy 2), with equal partitions (strategy 3), and with the
+tokens that Anel allocates. Keys are the SHA-1 hashes of distinct identifiers. Then one host
+joins, and in a second run from the same start, one leaves.
 
-*Needlessly* moved is a key that goes from one host that stays to another that stays. *Donors*
-are the hosts that give a newcomer its keys, *takers* those that get a leaver's; the worst one's
-part is what a single host bears.
+A key moves *needlessly* if it goes from one remaining host to another. *Donors* are the hosts
+that give a newcomer its keys, and *takers* are those that receive the keys of a host that
+leaves. The worst one's part is the largest share of this work that falls to a single host.
 
-Reading chosen: with 2^n hosts the suffix is 0 <= x <= 2^n - 1 (as printed, the first and the
-last host get nothing).
+With 2^n hosts, the suffix is read as 0 <= x <= 2^n - 1. As the chapter prints it, the first and
+the last host get nothing.
 """
 
 from collections.abc import Callable, Sequence
@@ -235,17 +236,20 @@ EXPERIMENT = Experiment(
     run,
     about=__doc__,
     answer="""
-All are balanced while nobody comes or goes, save consistent hashing with one position a host,
-whose largest range is several times the mean. What tells them apart is change:
+While no host joins or leaves, all schemes are balanced except consistent hashing with one
+position a host, whose largest range is several times the mean. They differ when membership
+changes:
 
-- with as many buckets or ranges as hosts, nearly everything or half of everything moves,
-  between hosts that have nothing to do with the change;
-- suffix bits cannot take one host more, only as many again;
-- many buckets or equal partitions move 1/(n+1), from all hosts alike; somebody must keep the
-  table of whose each is;
-- consistent hashing moves 1/(n+1) too and needs no table but the positions. With one position a
-  newcomer "bothers" a single host; with 16 or 256 it bothers many, "but more softly".
+- With as many buckets or ranges as hosts, nearly all keys or half of them move, between hosts
+  that have nothing to do with the change.
+- Suffix bits cannot add one host. They can only double the number of hosts.
+- Many buckets, or equal partitions, move 1/(n+1) of the keys, evenly from all hosts. They need
+  a table that says which host owns each.
+- Consistent hashing also moves 1/(n+1), and needs no table other than the positions. With one
+  position a newcomer "bothers" a single host; with 16 or 256 it bothers many, "but more
+  softly".
 
-Anel's nodes take 16 tokens each, cut where copies end up most even instead of at random.
+Anel's nodes take 16 tokens each. They are not random, but placed so that the copies are spread
+as evenly as possible.
 """,
 )

@@ -1,16 +1,16 @@
 """`anel lab onehop`: what a node must know and hear for one hop, for a few, or for many.
 
-Three routing tables for the same ring: two neighbours (O(1) state, O(n) hops), Chord's fingers
-and successor list (O(log n) of both), and the whole ring (O(n) state, one hop), which is what
-Anel's nodes keep, Dynamo's and Cassandra's too. Look-ups and fingers are computed on arrays
-with the Chord machine's own rules; an entry is an identifier, a node id and an address.
+Three routing tables are compared on the same ring: two neighbours (O(1) state, O(n) hops),
+Chord's fingers and successor list (O(log n) of both), and the whole ring (O(n) state, one hop).
+Anel, Dynamo and Cassandra keep the last. Look-ups and fingers are computed on arrays by the
+rules of the lab's Chord nodes. An entry consists of an identifier, a node id and an address.
 
-*Upkeep* is what a node sends while nodes stay for 2.9 hours on average, the sessions of the
-one-hop paper. Neighbours and Chord: the Chord machine's own messages, each 30 s one
-stabilisation, and for Chord one finger looked up. One hop: every change must reach every node;
-news ride on a probe and its answer each second, chosen by the same `Rumours` as in a node,
-among up to 10,000 nodes. *Right at once* is the part of one-hop look-ups for which the asking
-node knew of every change by then.
+*Upkeep* is what a node sends if nodes stay for 2.9 hours on average, as in the one-hop paper.
+For the first two tables it is one stabilisation every 30 s, and for Chord also the look-up of
+one finger. With one hop, every change must reach every node. Changes are piggybacked on one
+probe and its answer each second, chosen by the same `Rumours` as in a real node, in rings of up
+to 10,000 nodes. *Right at once* is the share of one-hop look-ups whose source already knew of
+every change.
 """
 
 from bisect import bisect_left
@@ -238,15 +238,15 @@ EXPERIMENT = Experiment(
     run,
     about=__doc__,
     answer="""
-Memory is no reason against one hop: ten thousand entries are some hundred kilobytes. Upkeep is
-what grows, with the number of changes in the whole ring; Chord's stays nearly where it is. For
-the hundreds of long-lived nodes of a data center one hop costs next to nothing and saves
-"crossing the planet" several times; for millions of short visits the fingers win.
+Memory is no argument against one hop, since ten thousand entries take some hundred kilobytes.
+Its upkeep grows with the number of changes in the whole ring, while Chord's hardly grows. For
+the hundreds of long-lived nodes in a datacenter, one hop costs next to nothing and saves
+"crossing the planet" several times. For millions of short-lived nodes, fingers are better.
 
-A message of the rumours carries eight pieces of news at most. At the largest size these are
-always full: there more changes would not cost more bytes, but take longer to reach everybody.
+A message carries at most eight changes. At the largest size every message is full, so more
+changes would not cost more bytes, but would take longer to reach all nodes.
 
-The chapter asks for tables "with one or two entries" first: that is the first column, and its
-hops are why Chord exists.
+The chapter first considers tables "with one or two entries". That is the first column, and its
+number of hops is why Chord exists.
 """,
 )

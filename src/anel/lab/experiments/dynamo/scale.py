@@ -1,17 +1,17 @@
 """`anel lab scale`: what one operation costs, and what each node bears, as the ring grows.
 
 The chapter wants a DHT that "adds up the capacities of several hosts" and scales linearly. Two
-things could prevent it: that an operation costs more on a larger ring, or that some node bears
-more than its share. Rings of 3 to 100 whole nodes in the imagined world, three copies; clients
-write and read at QUORUM through nodes chosen by chance, and all messages between nodes are
-counted.
+things could prevent that: an operation could cost more on a larger ring, or one node could
+carry more than its share. The experiment simulates rings of 3 to 100 complete nodes with three
+copies. Clients write and read at QUORUM through random nodes, and all messages between nodes
+are counted.
 
-A coordinator that writes asks all r copies, one that reads asks R of them (one more if one is
-slow), without a message where it has a copy itself: r + R - 2 r/n messages are expected on
-average. The shares of the keys are exact, from the tokens of `anel up`; the requests of the
-busiest node also hold the chance of a few hundred keys. What nodes say at rest is counted for
-ten seconds, once they have settled. Time is not measured here: the world is imagined. (`make
-bench` measures real nodes.)
+A coordinator sends a write to all r replicas, and a read to R of them, or to one more if one is
+slow. It needs no message for a copy of its own, so r + R - 2 r/n messages are expected on
+average. The shares of the keys are computed exactly from the tokens that `anel up` allocates.
+The requests of the busiest node also vary by chance, since there are only a few hundred keys.
+The messages of an idle ring are counted for ten seconds, once it has settled. Time is simulated
+and therefore not measured; `make bench` measures real nodes.
 """
 
 from anel.data.consistency import ConsistencyLevel
@@ -177,8 +177,9 @@ EXPERIMENT = Experiment(
     run,
     about=__doc__,
     answer="""
-Yes, up to the sizes tried: an operation costs at most r + R messages whatever n is, and no node
-holds noticeably more than 1/n of the keys. What grows is what a node *knows* (experiment
-`onehop`), not what it does for a request; at rest it sends the same few messages a second.
+Yes, up to the sizes tried. An operation costs at most r + R messages for any n, and no node
+holds noticeably more than 1/n of the keys. What a node must *know* grows with the ring
+([onehop](onehop.md)), but its work for a request does not. An idle node sends the same few
+messages a second at any size.
 """,
 )

@@ -1,13 +1,13 @@
 """`anel lab siblings`: how many of a shop's reads see more than one version of a cart.
 
-Five of Anel's nodes keep a thousand carts in a bucket. Fifty times a second somebody reads a
-cart, thinks for a tenth of a second, and writes it with the context of that read, each time
-through any node. Now and then a robot does so two to four times at once with one cart. The share
-of visits that are a robot's grows from none to one in a hundred.
+Five Anel nodes keep a thousand carts in a bucket. Fifty times a second, a customer reads a
+cart, thinks for a tenth of a second, and writes it with the context of that read. Each request
+goes to a random node. Now and then a robot does this two to four times at once on one cart. The
+robots' share of the visits grows from none to one in a hundred.
 
-Dynamo's authors counted the versions of carts in a day of Amazon's shop, and found that
-conflicts came of concurrent writers, mostly robots, and not of failures. How many robots there
-were they do not tell, so theirs stands beside ours for comparison only.
+Dynamo's authors counted the versions of carts during one day of Amazon's shop. They found that
+conflicts were caused by concurrent writers, mostly robots, and not by failures. They do not say
+how many robots there were, so their figures are shown only for comparison.
 """
 
 from collections import Counter
@@ -157,8 +157,8 @@ EXPERIMENT = Experiment(
     run,
     about=__doc__,
     answer="""
-Who waits for the answer before the next click sees one version. Conflicts grow with the share
-of writers that do not, and the next visit that writes unites them; so even a shop with robots
-reads one version nearly always, as Dynamo's did.
+A customer who waits for each answer before the next click sees one version. Conflicts grow with
+the share of writers that do not wait, and the next write to a cart merges its versions. So even
+a shop with robots nearly always reads one version, as Dynamo's did.
 """,
 )

@@ -1,19 +1,20 @@
 """`anel lab swim`: how soon a silent member is suspected, and what watching costs each node.
 
-The membership that Anel's nodes run (`anel.membership`), and nothing else of them, in the
-imagined world: 10 to 1,000 members in steady state. From an instant chosen by chance on a
-member answers no probe; the sample is the period, counted from 1, in which another first probes
-it. (One in ten is silent at a time; they go on probing, so that each is watched as if it were
-the only one.) That is how the paper counts: in each period each member probes one, so that the
-silent one is missed by all with chance 1/e, and the first to notice takes e/(e-1) periods on
-average, whatever the size. (For few members the expectation is a little lower, and the
-round-robin order of section 4.3 lowers it once more; the promise is for 100 members and more.)
-To this comes the wait for the answer, 0.9 s with Anel's settings; where the process died
-instead, its connections break and the others probe it at once.
+Anel's membership protocol (`anel.membership`) runs alone on a simulated network, with 10 to
+1,000 members in a steady state. At a random instant, a member stops answering probes. Each
+sample is the period, counted from 1, in which another member first probes it. One member in ten
+is silent at a time. Silent members go on probing, so each is watched as if it were the only
+one.
 
-*Messages a period and node* are probes and their answers. Anel gossips besides, once a period,
-with digests of at most 64 members, so that bytes grow up to that size and are flat from there
-on.
+The paper counts in the same way. In each period every member probes one other, so all miss the
+silent one with probability 1/e, and the first detection takes e/(e-1) periods on average at any
+size. With few members it takes a little less, and the round-robin order of section 4.3 shortens
+it further, so the figure is checked only for 100 members or more. The wait for the answer adds
+0.9 s with Anel's settings. If a process dies instead, its connections break and the others
+probe it at once.
+
+*Messages a period and node* are probes and their answers. Anel also gossips once a period, with
+digests of at most 64 members, so the bytes grow up to that size and are constant beyond it.
 """
 
 from bisect import insort
@@ -307,12 +308,13 @@ EXPERIMENT = Experiment(
     run,
     about=__doc__,
     answer="""
-"Each node must watch those that stand in its table": with SWIM it need not watch them all. The
-time to the first suspicion and the load of a node do not depend on the size of the ring; only
-the time until *all* know grows, with its logarithm.
+The chapter says that "each node must watch those that stand in its table". With SWIM it need
+not watch them all. Neither the time to the first suspicion nor the load of a node depends on
+the size of the ring. Only the time until *all* nodes know grows, with the logarithm of the
+size.
 
-What the chapter warns of, "should the suspicion be undue", is the second table: with a tenth of
-all messages lost, members that are alive are called dead unless they are suspected first, may
-refute, and others are asked to try.
+The second table shows what the chapter warns of, "should the suspicion be undue". If a tenth of
+all messages is lost, living members are declared dead, unless they are first suspected, may
+refute the suspicion, and are also probed through other members.
 """,
 )

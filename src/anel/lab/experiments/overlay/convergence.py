@@ -181,7 +181,7 @@ def machines_beside_player(
         ("cycles", f"{played.exact} of {seeds}", *_means(played.cycles, delivered)),
         ("machines and messages", f"{exact} of {seeds}", *_means(periods, messages)),
     )
-    title = f"The machines in the imagined world, and the player of cycles: {shape.name}, "
+    title = f"Simulated messages compared with computed cycles: {shape.name}, "
     bench.report.table(f"{title}{round(100 * loss)} % lost", columns, rows)
 
 

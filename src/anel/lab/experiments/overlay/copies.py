@@ -1,8 +1,9 @@
 """copies: do copies nearby survive as well as copies far apart?
 
-An object is kept by the first node with room, and copied to the nodes around it, as in the
-chapter's figure, or to nodes a random walk away. Then hosts fail: any, or all within some hops
-of one of them, as when a part of the network is cut off.
+An object is stored by the first node that has room. It is copied either to the nodes around
+that one, as in the chapter's figure, or to nodes that a random walk reaches. Then hosts fail:
+either random ones, or all those within some hops of one host, as when a part of the network is
+cut off.
 """
 
 from collections.abc import Iterator
@@ -112,9 +113,9 @@ EXPERIMENT = Experiment(
     source="chapter: unstructured networks, the yellow and the red object",
     run=run,
     about=__doc__,
-    answer=(
-        "Against hosts that fail independently both are as good as the arithmetic says. When a "
-        "region fails, copies nearby go together. That is why the product spreads the copies "
-        "of a key over racks."
-    ),
+    answer="""
+If hosts fail independently, both placements are as safe as probability predicts. When a region
+fails, copies that are near each other are lost together. That is why Anel spreads the copies of
+a key over racks.
+""",
 )

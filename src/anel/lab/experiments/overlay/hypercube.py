@@ -1,9 +1,9 @@
 """hypercube: from a random graph to the cube, and routes in the order of dimensions.
 
-The same machine as for the [torus](torus.md), with the number of differing bits as distance. A
-direction is a bit; the nearest in a direction is, in the end, the one that differs in that bit
-alone. On the finished cube a message is routed by flipping the bits that differ, the lowest
-first: the order of dimensions.
+The state machine is that of the [torus](torus.md), and the distance is the number of bits in
+which two identifiers differ. Each bit is a direction, and the nearest node in a direction is
+the one that differs in that bit alone. On the finished cube, a message is routed by flipping
+the bits that differ, the lowest first (dimension-order routing).
 """
 
 from anel.lab.experiment import Bench, Estimate, Experiment
@@ -64,11 +64,10 @@ EXPERIMENT = Experiment(
     run=run,
     can_be_real=True,
     about=__doc__,
-    answer=(
-        "It does, and soonest of all shapes: a node of a cube of n dimensions hears from n "
-        "neighbours about n others each, so that a handful of cycles is enough for thousands "
-        "of nodes. The price is messages: each cycle costs a node 2n of them. Routes have n "
-        "/ 2 hops on average, n at most. Whether a message could always travel exactly n: "
-        "[hypercube-exact](hypercube-exact.md)."
-    ),
+    answer="""
+Yes, and in fewer cycles than any other shape. In a cube of n dimensions, each of a node's n
+neighbours reports n nodes, so a handful of cycles is enough for thousands of nodes. In return,
+each cycle costs a node 2n messages. Routes have n / 2 hops on average, and n at most.
+[hypercube-exact](hypercube-exact.md) asks whether a message could always take exactly n.
+""",
 )

@@ -146,14 +146,16 @@ EXPERIMENT = Experiment(
     source="chapter: footnote on routing in hypercubes",
     run=run,
     about=__doc__,
-    answer=(
-        "On the plain cube, to half of all nodes and no more: each hop changes one bit, so n "
-        "hops change the parity of the word n times, and a destination of the other parity is "
-        "out of reach, however one walks. Those of the right parity are reached: the shortest "
-        "way, and the rest to and fro.\n\n"
-        "One chord more for each node, which changes the two lowest bits at once, is enough "
-        "for all: in round i along dimension i or i + 1, in the last along the last "
-        "dimension or the chord. Each of the 2^n ways to choose leads to another node. "
-        "Counting a stay as a hop, or naming nodes as de Bruijn does, serves all pairs as well."
-    ),
+    answer="""
+On the plain cube, only half of all nodes can be reached in exactly n hops. Each hop flips one
+bit and so changes the parity of the identifier, which puts a destination of the other parity
+out of reach on any path. To reach one of the right parity, take the shortest path and spend the
+remaining hops going back and forth.
+
+One more link for each node, a chord that flips the two lowest bits at once, is enough to reach
+all nodes. In round i the message moves along dimension i or i + 1, and in the last round along
+the last dimension or the chord. Each of the 2^n sequences of choices leads to a different node.
+All pairs are also served if staying in place counts as a hop, or if nodes are linked as in a de
+Bruijn graph.
+""",
 )

@@ -1,9 +1,10 @@
 """joining: whom a newcomer without structure is linked to, and what graph that gives.
 
-Every newcomer enters at a random node. As printed it is linked to the neighbours of that node
-and to nobody else; or it asks neighbours for their neighbours until it knows enough of them,
-and picks 4; or it knows its entry alone, and all trade the 4 links that each holds with one
-another, two messages a node in every period (Cyclon). A link counts at both of its ends.
+Every newcomer enters at a random node, and finds its neighbours in one of three ways. In the
+chapter's protocol, it is linked to the neighbours of that node and to no others. With
+discovery, it asks neighbours for their neighbours until it knows enough nodes, and picks 4.
+With Cyclon, it knows only its entry node, and all nodes keep exchanging the 4 links that each
+holds, which costs each node two messages a period. A link counts at both of its ends.
 """
 
 from collections import Counter
@@ -134,13 +135,12 @@ EXPERIMENT = Experiment(
     source="chapter: unstructured networks",
     run=run,
     about=__doc__,
-    answer=(
-        "As printed nothing bounds the links. A newcomer copies all the neighbours of its "
-        "entry, so two camps grow, and each node is linked to everybody in the other one and "
-        "to nobody in its own: a network has two degrees. Any two are close, at the price of a "
-        "table that no large network could keep. Discovery gives every newcomer a few links, "
-        "whatever the size, and joins for fewer messages; those that came first still gather "
-        "many. Only links that never stop moving spread evenly, at the price of messages that "
-        "never stop either."
-    ),
+    answer="""
+The chapter's protocol does not bound the number of links. A newcomer copies all the neighbours
+of its entry node, so the graph becomes complete bipartite: each node is linked to every node of
+the other half and to none of its own. Any two nodes are close, but no large network could keep
+such tables. Discovery gives every newcomer a few links at any size, and a join takes fewer
+messages, although the oldest nodes still gather many links. Only Cyclon spreads the links
+evenly, and it never stops sending messages to do so.
+""",
 )

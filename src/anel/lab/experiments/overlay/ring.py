@@ -1,10 +1,11 @@
 """ring: the shape with the fewest neighbours, by asking and by T-Man; Cyclon's in-degrees.
 
-With two neighbours a cycle of asking brings news of two others, and of those whom the random
-view brings. T-Man keeps more than neighbours, here the ten nearest on either side, and swaps
-with one of the nearest in each cycle what suits each best: two messages, long ones, instead of
-four short ones. Both stand on Cyclon, whose views are looked at by themselves too: started from
-a ring, in how many views is each node?
+A node with two neighbours learns of only two other nodes in a cycle of asking, apart from its
+random peers. T-Man keeps a larger view, here the ten nearest nodes on either side. In each
+cycle a node and one of its nearest peers exchange the entries that suit the other best, in two
+long messages instead of four short ones. Both protocols get their random peers from Cyclon. The
+experiment also examines Cyclon alone: if it starts from a ring, in how many views does each
+node appear?
 """
 
 from statistics import pstdev
@@ -127,14 +128,16 @@ EXPERIMENT = Experiment(
     run=run,
     can_be_real=True,
     about=__doc__,
-    answer=(
-        "It does, but by asking alone more slowly than any other shape: here it is the random "
-        "peers that carry news across, and with one of them a cycle it takes some sixty. "
-        "Cyclon's shuffles bring a dozen and more, and T-Man's swaps ten cycles or so in all. "
-        "The fewer neighbours, the more is gained by keeping others in mind. Where one message "
-        "in five is lost, a run in twenty takes hundreds of cycles of asking: nearly all is "
-        "right soon, and then a last node waits until chance names it to its neighbour.\n\n"
-        "Cyclon's in-degrees lie closer together than those of a random graph, from whatever "
-        "graph it began: a shuffle turns one link round and moves the others."
-    ),
+    answer="""
+Yes, but asking alone is slower here than for any other shape. It is the random peers that carry
+news across the ring, and with one of them in each cycle, convergence takes some sixty cycles.
+Cyclon's shuffles bring a dozen peers or more, and with T-Man's exchanges the ring is complete
+in about ten cycles. The fewer neighbours a shape has, the more it helps to remember other
+nodes. If one message in five is lost, one run in twenty takes hundreds of cycles of asking:
+nearly all links are soon right, and one last node waits until its neighbour hears of it by
+chance.
+
+Cyclon's in-degrees vary less than those of a random graph, whichever graph it starts from,
+because a shuffle reverses one link and only moves the others.
+""",
 )

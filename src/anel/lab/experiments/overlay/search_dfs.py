@@ -1,10 +1,11 @@
 """search-dfs: one neighbour after the other, back when there is none left.
 
-A dive asks one neighbour, who asks one of its own, and turns back where all have been asked.
-Only one message is ever under way; steps back count as hops, and nobody carries a list of who
-has been asked: nodes know that themselves.
+A depth-first search asks one neighbour, which asks one of its own, and backtracks from a node
+whose neighbours have all been asked. Only one message is in flight at any time, and steps back
+count as hops. The message carries no list of visited nodes, since each node remembers that it
+was asked.
 
-`--real` lets twelve machines over TCP search for what each of them has.
+With `--real`, twelve machines search for each other's objects over TCP.
 """
 
 from anel.lab.experiment import Bench, Curve, Estimate, Experiment
@@ -64,10 +65,9 @@ EXPERIMENT = Experiment(
     run=run,
     can_be_real=True,
     about=__doc__,
-    answer=(
-        "It always finds what can be reached, and for a rare object visits half of the "
-        "network, one hop after the other: few messages beside a flood, and by far the "
-        "longest wait. "
-        "Where one node in a hundred has the object, some hundreds of hops do."
-    ),
+    answer="""
+It finds every object that can be reached. For a rare object it visits half of the network, one
+hop after the other, so it sends fewer messages than a flood but takes by far the longest. If
+one node in a hundred has the object, some hundreds of hops are enough.
+""",
 )

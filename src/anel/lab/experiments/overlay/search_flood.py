@@ -1,10 +1,11 @@
 """search-flood: asking everyone within some hops, and within rings that grow.
 
-Nodes join one by one and discover four neighbours each. Objects lie on one random node, or on
-one in a hundred. A flood asks all neighbours, who ask all of theirs, down to a number of hops;
-rings that grow begin with one hop and go further while nothing is found.
+Nodes join one by one and discover four neighbours each. An object is stored on one random node,
+or on one node in a hundred. A flood asks all neighbours, which ask all of theirs, up to a limit
+of hops. An expanding ring search begins with a limit of one hop, and raises it while nothing is
+found.
 
-`--real` lets twelve machines over TCP search for what each of them has, by rings that grow.
+With `--real`, twelve machines search for each other's objects over TCP, by expanding rings.
 """
 
 from functools import partial
@@ -79,10 +80,10 @@ EXPERIMENT = Experiment(
     run=run,
     can_be_real=True,
     about=__doc__,
-    answer=(
-        "To be sure of a rare object costs several messages for each node there is; a hop less "
-        "saves up to half of them, and misses some of what it looks for. Common objects are "
-        "found within a few hops, and growing rings spend only what each needs. That is why "
-        "searching without structure is the slow cell of the chapter's table."
-    ),
+    answer="""
+Finding a rare object for certain costs several messages for each node of the network. One hop
+less saves up to half of them, and misses some objects. Common objects are found within a few
+hops, and an expanding ring spends only what each search needs. That is why the chapter's table
+calls search without structure slow.
+""",
 )

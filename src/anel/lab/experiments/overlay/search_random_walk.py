@@ -1,10 +1,10 @@
 """search-random-walk: a probabilistic answer, and its probability against steps and copies.
 
-Each walker goes to a random neighbour, but not back; every fourth step its node asks the
-searcher whether to go on, and those messages are counted too. Beside what was found stands what
-as many fair draws of a node would find.
+Each walker moves to a random neighbour other than the one it came from. At every fourth step it
+asks the searcher whether to go on, and those messages are counted too. The results are compared
+with what the same number of uniformly drawn nodes would find.
 
-`--real` lets twelve machines over TCP search for what each of them has, with four walkers.
+With `--real`, twelve machines search for each other's objects over TCP, with four walkers.
 """
 
 from functools import partial
@@ -77,9 +77,9 @@ EXPERIMENT = Experiment(
     run=run,
     can_be_real=True,
     about=__doc__,
-    answer=(
-        "A walk is a little worse than fair draws, for it comes by the same nodes again. With "
-        "enough copies walkers cost a small part of a flood's messages; sixteen of them find "
-        "no more than one with as many steps in all, and are there sixteen times sooner."
-    ),
+    answer="""
+A walk finds a little less than uniform draws do, because it visits some nodes twice. With
+enough copies, walkers send a small fraction of a flood's messages. Sixteen walkers find no more
+than one walker that takes as many steps in all, but they finish sixteen times sooner.
+""",
 )

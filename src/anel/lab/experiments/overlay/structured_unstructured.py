@@ -1,10 +1,10 @@
 """structured-unstructured: the chapter's table, its six cells in one currency: messages.
 
-Structured is a Chord ring with full finger tables: data and searches are routed to the owner, a
-newcomer finds its place, tells its neighbours and looks its fingers up. Unstructured nodes
-discover four neighbours, keep data where it is first offered, and search with rings that grow;
-each object lies on one node. Not counted: the rounds of upkeep in which other nodes' fingers
-come to name a newcomer.
+The structured network is a Chord ring with full finger tables. Data and searches are routed to
+the key's owner, and a newcomer finds its place, tells its neighbours and looks up its fingers.
+In the unstructured network, nodes discover four neighbours, keep data where it is first
+offered, and search by expanding rings. Each object is stored on one node. The periodic
+maintenance that brings a newcomer into other nodes' finger tables is not counted.
 """
 
 from collections.abc import Callable
@@ -164,9 +164,9 @@ EXPERIMENT = Experiment(
     source="chapter: from unstructured to structured",
     run=run,
     about=__doc__,
-    answer=(
-        "All six cells stand. What the structure costs when something is added grows with the "
-        "logarithm of the network; what its absence costs when something is searched grows "
-        "with the network itself."
-    ),
+    answer="""
+All six cells are true. With structure, the cost of adding data or a node grows with the
+logarithm of the network's size. Without structure, the cost of a search grows with the size
+itself.
+""",
 )

@@ -1,21 +1,22 @@
 """torus: from a random graph to the chapter's N x N grid without edges.
 
-Each node of an N x N grid without edges knows four random others. In each cycle it asks its
-neighbours who theirs are and keeps the nearest, d = dx + dy. First the protocol to the letter,
-in two readings (a link is one way, or either end may close it); then one repair after the
-other; then the mended protocol on many seeds, with perfect peer sampling (one random node a
-cycle, out of nowhere) and with Cyclon, whose shuffles are counted among the messages, without
-and with one message in five lost. *Exact* means: every node's neighbours are those at its right
-and left, above and below, and nobody else.
+Each node has a position in an N x N grid that wraps around, and starts with four random
+neighbours. In each cycle it asks its neighbours for theirs and keeps the nearest, by d = dx +
+dy. The experiment first follows the chapter's protocol to the letter, in two readings: a link
+is one-way, or either end may close it. It then adds one repair after the other. Finally it runs
+the repaired protocol on many seeds, with and without the loss of one message in five. Random
+peers come either from perfect sampling, which supplies one in each cycle at no cost, or from
+Cyclon, whose shuffles count as messages. A result is *exact* if every node has just the four
+nodes to its right and left, above and below it as neighbours.
 
-Large networks are played cycle by cycle, a question and its answer at once; the machines
-themselves, with their timers and real messages, run in the imagined world beside it, and alone
-where grids have holes or nodes come and go. There *right* means what the rule would choose from
-everybody alive: the four nearest, and the nearest in each direction.
+Large networks are computed cycle by cycle, with each question answered at once. For comparison,
+the real state machines run on a simulated network, with their timers and messages. Only they
+are used where a grid has holes or where nodes come and go. There a link is *right* if the rule
+would choose it from all living nodes: the four nearest, and the nearest in each direction.
 
-Could one have the best of both worlds? A key's owner is the node at its position; the table
-follows the cost of reaching it, from the random graph to the finished torus, beside that of a
-network which stores anywhere and searches by walking at random.
+Could one have the best of both worlds? A key's owner is the node at the key's position. The
+table follows the cost of reaching that node, from the random graph to the finished torus, and
+compares it with a network that stores data anywhere and searches by random walks.
 """
 
 from anel.lab.experiment import Bench, Experiment
@@ -83,19 +84,22 @@ EXPERIMENT = Experiment(
     run=run,
     can_be_real=True,
     about=__doc__,
-    answer=(
-        "As printed it stalls, in every run and for ever: who asks stays unknown to those it "
-        "asks, the nearest crowd on one side, and a ring may be wound twice. Three repairs "
-        "make it arrive always: who asks is heard of, each direction has a neighbour of its "
-        "own, and a random peer turns up now and then. The last is what makes it certain: a "
-        "rule that keeps the best it was ever offered never gets worse, and every node is "
-        "offered to every other sooner or later. That it takes some ten cycles and not "
-        "thousands is the merit of the asking.\n\n"
-        "The best of both worlds, then, in this sense: a node is in after one message and of "
-        "use at once, for routes arrive from the first cycle, by walking where they must; "
-        "and after a logarithmic number of cycles nobody walks any more. What remains of the "
-        "chapter's table is the insert: it costs as much as the search, where a network "
-        "without structure inserts for nothing and pays at each search.\n\n"
-        "On a side of two, right and left are the same node: the torus is a hypercube."
-    ),
+    answer="""
+The chapter's protocol stalls for good in every run. A node that asks remains unknown to the
+nodes that it asks, the nearest neighbours crowd on one side, and a row may wind around the
+torus twice. With three repairs it always converges: a node learns of those that ask it, it
+keeps one neighbour for each direction, and it meets a random peer now and then. The last repair
+makes convergence certain, because a node keeps the best neighbours it was ever offered, and
+every node is offered to every other sooner or later. Asking neighbours is what makes it take
+some ten cycles instead of thousands.
+
+So one can have the best of both worlds, in this sense. A node has joined after one message and
+is useful at once, because requests arrive from the first cycle on, by a random walk where they
+must. After a logarithmic number of cycles, no request needs a walk. The chapter's table still
+holds for inserts: one costs as much as a search, whereas an unstructured network inserts for
+free and pays at each search.
+
+If each side has length two, the right and left neighbours are the same node, and the torus is a
+hypercube.
+""",
 )

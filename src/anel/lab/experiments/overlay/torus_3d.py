@@ -1,7 +1,7 @@
 """torus-3d: the same in three dimensions, as the wires of a supercomputer.
 
-Six neighbours instead of four, and d = dx + dy + dz; nothing else differs from the
-[torus](torus.md): the same machine, the same rule, another shape.
+Each node has six neighbours instead of four, and d = dx + dy + dz. The state machine and its
+rule are those of the [torus](torus.md).
 """
 
 from anel.lab.experiment import Bench, Experiment
@@ -45,10 +45,9 @@ EXPERIMENT = Experiment(
     run=run,
     can_be_real=True,
     about=__doc__,
-    answer=(
-        "It does, and sooner: with six neighbours to ask, whose six are told each, news spread "
-        "faster, and nobody is far from anybody. A route takes three quarters of a side on "
-        "average (a quarter for each axis), where the flat torus of as many nodes has longer "
-        "sides."
-    ),
+    answer="""
+Yes, and in fewer cycles. Each of six neighbours reports six nodes, so news spreads faster, and
+no two nodes are far apart. On average a route is three quarters of a side long (a quarter for
+each axis), and the sides are shorter than those of a flat torus with as many nodes.
+""",
 )

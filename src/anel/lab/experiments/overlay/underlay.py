@@ -1,9 +1,9 @@
 """underlay: the logical network beside the physical one, and what choosing neighbours gives.
 
-Processes run on hosts, hosts hang on routers, and routers on a map are linked to their nearest.
-The overlay knows nothing of it: six neighbours each by chance. Then every node keeps two of
-them and exchanges the rest for nearer ones, which it finds by asking neighbours for theirs and
-measuring.
+Processes run on hosts, each host is attached to a router, and each router is linked to the
+nearest routers on a map. The overlay knows nothing of this: each node starts with six random
+neighbours. Then every node keeps two of them and exchanges the rest for nearer ones. It finds
+those by asking its neighbours for theirs and measuring the delay to each.
 """
 
 from functools import partial
@@ -194,9 +194,10 @@ EXPERIMENT = Experiment(
     source="chapter: overlay networks",
     run=run,
     about=__doc__,
-    answer=(
-        "The best logical route is often not the fastest: one hop over the whole map takes "
-        "longer than two short ones. Choosing by delay makes each hop short and adds hops, and "
-        "still shortens routes; it costs connections, most of them dropped again."
-    ),
+    answer="""
+The best logical route is often not the fastest, because one hop across the whole map takes
+longer than two short ones. If neighbours are chosen by their delay, routes have more hops but
+take less time. The price is the connections that are opened to measure, most of which are
+dropped again.
+""",
 )

@@ -1,13 +1,13 @@
 """zones: routing by areas that touch, on the chapter's figure and on networks that grow.
 
-The figure's six areas are routed through by two readings of *nearest neighbour*: the distance
-from the point to the neighbour's rectangle, and to its node. Then networks grow from one node
-by joins through random entries, each splitting the zone of a random point, and values are
-written and read from random nodes. At last half of the nodes leave, one soon after the other:
-each hands its zone to the partner of its last split, which merges both, or to a node that is
-free to move there. All values are read again.
+Requests are routed through the figure's six zones under two readings of *nearest neighbour*:
+the distance from the point to the neighbour's rectangle, and the distance to its node. Then
+networks grow from one node. Each newcomer enters at a random node and splits the zone of a
+random point, and values are written and read through random nodes. Finally half of the nodes
+leave in quick succession. Each hands its zone to the partner of its last split, which merges
+the two zones, or to a node that is free to move there. All values are then read again.
 
-`--real` does the same with twelve machines over TCP.
+With `--real`, twelve machines do the same over TCP.
 """
 
 from collections.abc import Callable, Sequence
@@ -253,14 +253,15 @@ EXPERIMENT = Experiment(
     run=run,
     can_be_real=True,
     about=__doc__,
-    answer=(
-        "Necessarily, says the chapter: true when nearness is measured to the area (the proof "
-        "is in `anel.lab.overlay.zone`), and false when it is measured to the node that stands in "
-        "the middle of it: two neighbours can each think the other nearer. Paths grow with the "
-        "square root of the number of nodes, and each node knows a handful of neighbours "
-        "whatever their number. Without wrap-around routes are longer than the paper's torus."
-        "\n\n"
-        "Who leaves takes nothing with it: zones that merge tile the square as those that were "
-        "split did, every value is found, and the ways are those of a network of that size."
-    ),
+    answer="""
+The chapter says that a request must arrive. That is true if distance is measured to the zone
+(the proof is in `anel.lab.overlay.zone`). It is false if distance is measured to the node in
+the middle of the zone, because each of two neighbours can then take the other to be nearer.
+Paths grow with the square root of the number of nodes, and each node knows a handful of
+neighbours at any size. The space does not wrap around, so routes are longer than on the paper's
+torus.
+
+Nothing is lost when nodes leave. The merged zones still tile the square, every value is found,
+and routes are as long as in any network of that size.
+""",
 )
