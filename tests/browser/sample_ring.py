@@ -20,6 +20,7 @@ from cassandra import ConsistencyLevel
 from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile
 from cassandra.policies import RoundRobinPolicy
 from playwright.sync_api import Page, Route
+from redis.maint_notifications import MaintNotificationsConfig
 
 from anel.cli.chaos.broken_ring import free_offset
 from anel.doors.http.backend import NodeReport
@@ -45,7 +46,11 @@ class SampleRing:
     def __init__(self, up: UpProcess) -> None:
         self.up = up
         self.url = f"http://127.0.0.1:{up.port(0, 'http')}/"
-        self.redis = redis.Redis("127.0.0.1", up.port(0, "resp"))
+        # The client's probe for this feature of Redis Enterprise would be charted as an error.
+        quiet = MaintNotificationsConfig(enabled=False)
+        self.redis = redis.Redis(
+            "127.0.0.1", up.port(0, "resp"), maint_notifications_config=quiet
+        )
         profile = ExecutionProfile(
             RoundRobinPolicy(), consistency_level=ConsistencyLevel.QUORUM, request_timeout=60
         )

@@ -3,7 +3,8 @@
 python -m tests.browser.screenshots             the pictures of the README and the manual
 python -m tests.browser.screenshots --all DIR   every page at both widths and in both themes
 
-Name `traffic`, `data`, `chapter`, `faults` or `large` to take only those.
+Name `traffic`, `data`, `chapter`, `faults` or `large` to take only those. The published pictures
+use the font Inter (Debian's fonts-inter).
 """
 
 import argparse

@@ -133,7 +133,7 @@ function chordWay(chord, identifier, trace, shown, showHop) {
     { title: "Node", cell: (visit) => nodeLabel(nodeById(visit.id)) },
     { title: "Vnode", class: "number", cell: (visit) => visit.identifier },
     { title: "By finger", class: "number optional", cell: (visit) => visit.finger || "–" },
-    { title: "Answer", class: "number", cell: (visit) => microseconds(visit.microseconds || null) },
+    { title: "Round trip", class: "number", cell: (visit) => microseconds(visit.microseconds || null) },
   ];
   const fingerColumns = [
     { title: "Finger", cell: ({ entry, last }) => (entry === last ? entry : `${entry}–${last}`) },
