@@ -66,7 +66,7 @@ RULES = {
     r"\S+/ledger --peer .*": Rule(r"\g<0> --http 127.0.0.1:3002", "wallets: ", stays=True),
     # Placeholders.
     r"pip install git\+URL": Rule(
-        'python -m venv own && own/bin/pip install "git+file://$PWD"'
+        'python3 -m venv own && own/bin/pip install "git+file://$PWD"'
     ),
     "anel up": Rule(
         "own/bin/anel up --data own/data --port-offset $(({offset} + 100))", "Ctrl-C here"

@@ -207,13 +207,13 @@ def backup_and_restore(reader: Reader) -> None:
     reader.run("rsync", named | {"rsync": "cp", "elsewhere:": ""})
     reader.run("anel backup --data", {"FOLDER": "data/node0"})
     reader.run("anel restore", named)  # With --check.
+    copies = reader.folder / "backups"
     for _ in ("without roles", "with roles"):
-        source = reader.folder / "backups"
         reader.up("anel up --nodes 1")
-        shutil.copytree(source, reader.folder / "backups")
+        shutil.copytree(copies, reader.ring.data / "backups")
         reader.run("anel restore", named)
         assert reader.shell("redis-cli GET lamp") == "1250\n"
-    reader.shell(f"anel restore backups/{backup.name} --merge --roles")
+    reader.shell(f"anel restore data/backups/{backup.name} --merge --roles")
 
 
 @story

@@ -101,7 +101,8 @@ def test_in_one_process_nodes_are_killed_and_started_likewise(data: Path) -> Non
     with UpProcess(data, "--nodes", "3", "--in-process") as up:
         assert {up.pid(node) for node in range(3)} == {up.process.pid}
         assert ask(address(up, 0), b"SET", b"a", b"x") == OK
-        assert anel("kill", "2", *where).returncode == 0
+        killed = anel("kill", "2", *where)
+        assert (killed.returncode, "no process dies" in killed.stdout) == (0, True)
         assert not answers(address(up, 2), b"PING", reply=b"+PONG\r\n")
         assert anel("start", "2", *where).returncode == 0
         wait_until(lambda: answers(address(up, 2), b"GET", b"a", reply=X))

@@ -23,7 +23,7 @@ from anel.derived.index_search import Lookup
 from anel.derived.text_search import is_sasi
 
 SIMILARITIES = ("euclidean", "dot_product", "cosine")
-NEEDS_EXTRA = "vector search needs numpy on every node: pip install 'anel[vectors]'"
+NEEDS_EXTRA = "vector search needs numpy on every node: install Anel with the extra 'vectors'"
 NORM_MAX = 1e17  # Squares of longer vectors would overflow 32-bit floats.
 
 

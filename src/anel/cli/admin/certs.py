@@ -4,7 +4,7 @@
     ca.key    signs; needed only where certificates are made, never on a node
     NAME.crt  NAME.key  of a node or a client
 
-They are made with the library cryptography, an extra: `pip install 'anel[certs]'`.
+They are made with the library cryptography, which Anel's extra `certs` installs.
 """
 
 import os

@@ -19,7 +19,7 @@ _folder_option = click.option(
 def certs() -> None:
     """Create certificates for nodes and clients, and show when they expire.
 
-    Needs `pip install 'anel[certs]'`.
+    Needs the library cryptography, which Anel's extra 'certs' installs.
     """
 
 

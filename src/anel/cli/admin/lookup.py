@@ -120,7 +120,7 @@ def _hops(hops: list[dict[str, Any]], names: dict[str, str]) -> str:
     rows.append((count, f"{sum(hop['microseconds'] for hop in hops)} us"))
     return (
         "path of a first request, by Chord; later requests use the cached result\n\n"
-        + table_text(("asked", "answered after"), rows, right=(1,))
+        + table_text(("asked", "round trip"), rows, right=(1,))
     )
 
 
@@ -148,7 +148,7 @@ def _route(route: dict[str, Any], names: dict[str, str]) -> str:
         )
     )
     way = " -> ".join(visit["identifier"] for visit in visits)
-    head = ("identifier", "node", "found by", "answered after")
+    head = ("identifier", "node", "found by", "round trip")
     return (
         f"the way of {printable(route['key'])} by fingers, identifiers of {route['bits']} bits\n{way}\n\n"
         f"{table_text(head, rows, right=(0, 3))}"

@@ -45,7 +45,8 @@ def fetch(
         libtorrent: Any = import_module("libtorrent")  # Not everybody has it.
     except ImportError as error:
         raise CommandFailed(
-            "this command needs libtorrent: pip install 'anel[torrent]' (Python 3.11 to 3.13); "
+            "this command needs libtorrent: install Anel with the extra 'torrent' "
+            "(Python 3.11 to 3.13); "
             f"or fetch the file with aria2c, then `anel files put {torrent.name}`"
         ) from error
     with tempfile.TemporaryDirectory(dir=folder, prefix="anel-fetch-") as place:

@@ -129,7 +129,7 @@ def fetch_torrent(
 ) -> None:
     """Download the file of a .torrent and store it as PATH.
 
-    Needs libtorrent: pip install 'anel[torrent]'.
+    Needs libtorrent, which Anel's extra 'torrent' installs.
     """
     from anel.cli.files.fetch import fetch
     from anel.cli.files.ring_files import RingFiles

@@ -6,6 +6,7 @@ stopped --start--> starting --PONG--> serving <--pause/resume--> paused
    |__ it ended, however that came __ stopping, or any of the others
 """
 
+import os
 from typing import Any, Protocol
 
 from anel.cli.local.control import Answer
@@ -127,7 +128,11 @@ class Member:
             answer(False, f"{self.name} is stopped; {self._command('start')} starts it")
             return ""
         if what == "kill":
-            self.asked_to_end = f"(process {self.engine.pid}) was killed with -9 by `anel kill`"
+            self.asked_to_end = (
+                "was ended by `anel kill` without a flush; with --in-process, no process dies"
+                if self.engine.pid == os.getpid()
+                else f"(process {self.engine.pid}) was killed with -9 by `anel kill`"
+            )
             self._waiting.append(("end", answer))
             self.engine.kill()
             return ""
