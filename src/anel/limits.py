@@ -230,7 +230,7 @@ RESP_CURSORS_MAX = 256  # Whose places a node remembers: 50 MiB with the longest
 
 # The schema. All of it goes in one message to every node at each change.
 KEYSPACES_MAX = 1_000
-TABLES_MAX = 2_000  # Each keeps a summary of LEAVES leaves in memory once it holds data.
+TABLES_MAX = 2_000  # Each keeps a summary in memory: 40 kB with few rows, 1 MB with many.
 DROPPED_TABLES_REMEMBERED = (
     64  # Tables created after so many drops leave no trace when dropped.
 )

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from anel.data.mutation import prefix_of_key
 from anel.data.token import leaf_end, leaf_of, leaf_start, token_of_key
+from anel.limits import LEAVES
 from anel.storage.store import Store
 from anel.storage.summary import after
 
@@ -40,7 +41,7 @@ def size_of(store: Store, table: bytes) -> TableSize:
         start = after(prefix)
     if not partitions:
         return TableSize(())
-    counts = store.summary(table).records
+    counts = store.summary(table).records_between(0, LEAVES)
     passed: float = sum(counts)
     if page:
         token = token_of_key(page[0][0])

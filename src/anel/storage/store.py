@@ -48,9 +48,8 @@ class Summary(Protocol):
     def span(self, first: int, last: int) -> int:
         """Return the XOR of leaves first..last, both included."""
 
-    @property
-    def records(self) -> Sequence[int]:
-        """How many records each leaf holds."""
+    def records_between(self, start: int, end: int) -> list[int]:
+        """Return the number of records in each leaf from `start` up to `end`."""
 
     @property
     def rows(self) -> int:

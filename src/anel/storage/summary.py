@@ -55,7 +55,9 @@ GROUP_LEAVES = 8  # Under one dirty mark: so 2,048 writes a minute carry one, no
 BLOCK_SHIFT = 5  # 32 leaves: about the root of a vnode's range, so a span costs least.
 SPANS_KEPT_MAX = 4_096  # Sums that are known until the next write: the ranges of a large ring.
 CHUNK_LEAVES = 64  # Leaves kept under one name: 16,384 small values would slow each start.
+SPARSE_LEAVES_MAX = 256  # A table that uses more leaves keeps them in lists.
 
+_ALL_CLEAN = bytes(LEAVES)
 _LEAF = Struct(">16sI")
 _U16 = Struct(">H")
 _hash128 = mmh3.hash128
@@ -95,6 +97,25 @@ def mark_name(table: bytes, leaf: int) -> bytes:
 def chunk_name(table: bytes, chunk: int) -> bytes:
     """Name the state that keeps the checkpoint of a chunk of leaves."""
     return LEAF_STATE + table + bytes((chunk,))
+
+
+class _Sparse(dict[int, int]):
+    """A number for each leaf of a small table; two lists of all leaves would take 256 KiB."""
+
+    __slots__ = ()
+
+    def __missing__(self, _: int) -> int:
+        return 0
+
+
+def _between(values: list[int] | _Sparse, start: int, end: int) -> list[int]:
+    if isinstance(values, list):
+        return values[start:end]
+    found = [0] * (end - start)
+    for leaf in values if len(values) < len(found) else range(start, end):
+        if start <= leaf < end:
+            found[leaf - start] = values.get(leaf, 0)
+    return found
 
 
 class TableSummary:
@@ -142,9 +163,9 @@ class TableSummary:
     def __init__(self, table: bytes, *, has_tombstones: bool = False) -> None:
         self.table = table
         self.has_tombstones = has_tombstones
-        self.leaves = [0] * LEAVES
+        self.leaves: list[int] | _Sparse = _Sparse()
         self.blocks = [0] * (LEAVES >> BLOCK_SHIFT)
-        self.records = [0] * LEAVES
+        self.records: list[int] | _Sparse = _Sparse()
         self.states = bytearray(LEAVES)
         self.direct: bytes | bytearray = self.states
         self.purgeable = bytearray(LEAVES)
@@ -160,7 +181,7 @@ class TableSummary:
 
     def derive(self, *, is_on: bool) -> None:
         """Have rows written with what follows from them, or alone again."""
-        self.direct = bytes(LEAVES) if is_on else self.states
+        self.direct = _ALL_CLEAN if is_on else self.states
 
     @property
     def is_complete(self) -> bool:
@@ -171,11 +192,17 @@ class TableSummary:
         """Return one leaf's XOR."""
         return self.leaves[index] ^ self.waiting.get(index, 0)
 
+    def records_between(self, start: int, end: int) -> list[int]:
+        """Return the number of records in each leaf from `start` up to `end`."""
+        return _between(self.records, start, end)
+
     def span(self, first: int, last: int) -> int:
         """Return the XOR of leaves first..last, both included.
 
         Peers ask for the same spans for ever, and mostly nothing was written in between.
         """
+        if not (self.leaves or self.waiting):
+            return 0
         sums = self.sums
         found = sums.get((first, last))
         if found is None:
@@ -197,10 +224,10 @@ class TableSummary:
         first_block = -(-first >> BLOCK_SHIFT)
         end_block = end >> BLOCK_SHIFT
         if first_block >= end_block:
-            return reduce(xor, self.leaves[first:end], 0)
+            return reduce(xor, _between(self.leaves, first, end), 0)
         found = reduce(xor, self.blocks[first_block:end_block])
-        found = reduce(xor, self.leaves[first : first_block << BLOCK_SHIFT], found)
-        return reduce(xor, self.leaves[end_block << BLOCK_SHIFT : end], found)
+        found = reduce(xor, _between(self.leaves, first, first_block << BLOCK_SHIFT), found)
+        return reduce(xor, _between(self.leaves, end_block << BLOCK_SHIFT, end), found)
 
     def note(self, leaf: int, key: bytes, old: bytes, new: bytes) -> None:
         """Take in one record's change, whatever the leaf's state.
@@ -275,16 +302,25 @@ class TableSummary:
         """Note that all records of a leaf were removed, whatever its state."""
         if self.states[leaf] >= SCANNING:
             self._scan_xor = self._scan_records = 0
-        self.blocks[leaf >> BLOCK_SHIFT] ^= self.leaves[leaf]
-        self.rows -= self.records[leaf]
-        self.leaves[leaf] = self.records[leaf] = 0
+        if self.leaves[leaf] or self.records[leaf]:
+            self.blocks[leaf >> BLOCK_SHIFT] ^= self.leaves[leaf]
+            self.rows -= self.records[leaf]
+            self.leaves[leaf] = self.records[leaf] = 0
         self.sums.clear()
         self.mark(leaf)
 
     def _sum_block(self, block: int) -> None:
         self.sums.clear()
         first = block << BLOCK_SHIFT
-        self.blocks[block] = reduce(xor, self.leaves[first : first + (1 << BLOCK_SHIFT)])
+        self.blocks[block] = reduce(
+            xor, _between(self.leaves, first, first + (1 << BLOCK_SHIFT))
+        )
+        self._grow()
+
+    def _grow(self) -> None:
+        if isinstance(self.leaves, _Sparse) and len(self.leaves) > SPARSE_LEAVES_MAX:
+            self.leaves = _between(self.leaves, 0, LEAVES)
+            self.records = _between(self.records, 0, LEAVES)
 
     def load_chunk(self, chunk: int, checkpoint: bytes) -> None:
         """Take in a chunk of leaves as its last checkpoint left it."""
@@ -303,10 +339,10 @@ class TableSummary:
     def checkpoint_of(self, chunk: int) -> bytes | None:
         """Write a chunk of leaves for the disk; None when all are empty."""
         first = chunk * CHUNK_LEAVES
-        counts = self.records[first : first + CHUNK_LEAVES]
+        counts = _between(self.records, first, first + CHUNK_LEAVES)
         if not any(counts):
             return None
-        digests = self.leaves[first : first + CHUNK_LEAVES]
+        digests = _between(self.leaves, first, first + CHUNK_LEAVES)
         return b"".join(
             _LEAF.pack(digest.to_bytes(16, "big"), records)
             for digest, records in zip(digests, counts, strict=True)
@@ -321,6 +357,7 @@ class TableSummary:
 
     def mark(self, leaf: int) -> None:
         """Note that a leaf's group has its dirty mark on disk."""
+        self._grow()
         first = leaf - leaf % GROUP_LEAVES
         for other in range(first, first + GROUP_LEAVES):
             if self.states[other] == CLEAN:
@@ -345,6 +382,15 @@ class TableSummary:
     def next_in(self, state: int, leaf: int) -> int:
         """Find the first leaf from `leaf` on that is in a state; -1 when none is."""
         return self.states.find(state, leaf)
+
+    def matches(self, start: int, end: int, records: Iterable[tuple[bytes, bytes]]) -> bool:
+        """Return whether these are exactly the records of the leaves from `start` up to `end`."""
+        digests, counts = _between(self.leaves, start, end), _between(self.records, start, end)
+        for key, value in records:
+            at = leaf_of(key) - start
+            digests[at] ^= record_hash(key, value)
+            counts[at] -= 1
+        return not (any(digests) or any(counts))
 
     def begin_scan(self, leaf: int) -> bytes:
         """Start reading a leaf; give the key to begin at."""
@@ -376,8 +422,9 @@ class TableSummary:
         state = self.states[leaf]
         found = (self._scan_xor, self._scan_records)
         equal = found == (self.leaves[leaf], self.records[leaf])
-        self.rows += self._scan_records - self.records[leaf]
-        self.leaves[leaf], self.records[leaf] = found
+        if not equal:
+            self.rows += self._scan_records - self.records[leaf]
+            self.leaves[leaf], self.records[leaf] = found
         self._sum_block(leaf >> BLOCK_SHIFT)
         if state == SCANNING:
             self.pending -= 1

@@ -11,8 +11,10 @@ In this order of urgency; each step is short (about 0.1 ms), so that `work` can 
 Source: CORRECTNESS 7 and 23.
 """
 
+from bisect import bisect_right
 from collections.abc import Sequence
 from enum import Enum, auto
+from itertools import accumulate
 from typing import Protocol, TypeAlias
 
 from anel.limits import LEAVES
@@ -33,7 +35,8 @@ CHECKPOINT_PERIOD_NS = 60_000_000_000  # A crash then re-reads what one minute t
 SCAN_RECORDS = 100  # Records in one step: about 0.1 ms.
 SCAN_BYTES = 256 * 1024
 SCRUB_RECORDS_PER_S = 2_000  # 10**7 records in 83 minutes, at 0.3 % of a core.
-SCRUB_LEAF_RECORDS = 4  # What beginning a leaf costs, in records: 20 us.
+SCRUB_LEAF_RECORDS = 4  # What beginning a leaf costs at most, in records: 20 us.
+SCRUB_RUN_LEAVES = 256  # Neighbouring leaves that hold few records are read with one seek.
 SCRUB_RECORD_BYTES = 1_024  # So many bytes cost as much as one more record: 2 MB a second.
 SCRUB_PERIOD_S_MAX = 86_400  # More than 1.7 * 10**8 records are read faster, to end in a day.
 SCRUB_BURST_NS = 200_000_000  # What was not used may be caught up with, this much at once.
@@ -83,12 +86,15 @@ class Upkeep:
         self._scanned: TableSummary | None = None
         self._scanned_leaf = 0
         self._cursor = b""
+        self._unread: list[bytes] | None = None  # Tables that had pending leaves at the start.
         self._checkpoints: list[TableSummary] = []
         self._checkpoint_leaf = 0
         self._checkpoint_due_ns = store.now_ns() + CHECKPOINT_PERIOD_NS
         self._scrub_due_ns = 0
         self._scrub_table = b""
         self._scrub_leaf = 0
+        self._singly_until = 0  # The leaves before this one are not read in runs.
+        self._has_large_records = False  # Then only the table's empty leaves are read in runs.
         self._scrub_state = b""  # From which on states are read; empty: it is a table's turn.
         self._states_read = 0
         self._states = 0  # How many there were in the last round.
@@ -160,10 +166,14 @@ class Upkeep:
         return Step.URGENT
 
     def _first_pending(self) -> TableSummary | None:
-        for table in self._store.tables():
-            summary = self._store.summary(table)
+        if self._unread is None:
+            summaries = map(self._store.summary, reversed(self._store.tables()))
+            self._unread = [summary.table for summary in summaries if summary.pending]
+        while self._unread:
+            summary = self._store.summary(self._unread[-1])
             if summary.pending:
                 return summary
+            self._unread.pop()
         return None
 
     def _begin_scan(self, summary: TableSummary, leaf: int) -> None:
@@ -212,25 +222,58 @@ class Upkeep:
     def _begin_scrub(self) -> bool:
         """Begin the next leaf's scrub if its time has come; tell whether it has."""
         now = self._store.now_ns()
-        tables = self._store.tables()
-        if now < self._scrub_due_ns or not tables:
+        if now < self._scrub_due_ns:
             return False
         if self._scrub_state:
             self._scrub_states(now)
             return True
-        if self._scrub_leaf >= LEAVES or self._scrub_table not in tables:
-            self._scrub_leaf = 0
-            self.scrub_record_ns = self.record_ns()
-            later = [table for table in tables if table > self._scrub_table]
-            self._scrub_table = later[0] if later else tables[0]
-            if not later:
-                self._scrub_state = _FIRST_STATE
-                self._bytes, self._bytes_read = self._bytes_read, 0
+        is_known = self._store.summary(self._scrub_table).table == self._scrub_table
+        if (self._scrub_leaf >= LEAVES or not is_known) and not self._next_table():
+            return False
         summary = self._store.summary(self._scrub_table)
-        leaf = self._scrub_leaf
-        self._scrub_leaf = leaf + 1
-        self._scrubbed(SCRUB_LEAF_RECORDS + summary.records[leaf], now)
-        self._begin_scan(summary, leaf)
+        if not self._scrub_run(summary, now):
+            leaf = self._scrub_leaf
+            self._scrub_leaf = leaf + 1
+            self._scrubbed(SCRUB_LEAF_RECORDS + summary.records[leaf], now)
+            self._begin_scan(summary, leaf)
+        return True
+
+    def _next_table(self) -> bool:
+        """Turn the scrub to the next table; return False if there is none at all."""
+        tables = self._store.tables()
+        if not tables:
+            return False
+        self._scrub_leaf = self._singly_until = 0
+        self._has_large_records = False
+        self.scrub_record_ns = self.record_ns()
+        later = [table for table in tables if table > self._scrub_table]
+        self._scrub_table = later[0] if later else tables[0]
+        if not later:
+            self._scrub_state = _FIRST_STATE
+            self._bytes, self._bytes_read = self._bytes_read, 0
+        return True
+
+    def _scrub_run(self, summary: TableSummary, now: int) -> bool:
+        """Verify a run of small leaves in one step; return False if the next must be read alone."""
+        start = self._scrub_leaf
+        if start < self._singly_until:
+            return False
+        counts = summary.records_between(start, min(start + SCRUB_RUN_LEAVES, LEAVES))
+        records_max = 0 if self._has_large_records else SCAN_RECORDS - 1
+        end = start + bisect_right(list(accumulate(counts)), records_max)
+        if end - start < 2:
+            return False
+        bounds = leaf_bounds(summary.table, start)[0], leaf_bounds(summary.table, end - 1)[1]
+        page = self._store.scan(*bounds, SCAN_RECORDS, SCAN_BYTES)
+        if page.more or not summary.matches(start, end, page.records):
+            self._has_large_records |= page.more
+            self._singly_until = end
+            return False
+        size_bytes = sum(len(value) for _, value in page.records)
+        self._bytes_read += size_bytes
+        self._scrub_leaf = end
+        cost = SCRUB_LEAF_RECORDS * (end - start) + len(page.records)
+        self._scrubbed(cost + size_bytes // SCRUB_RECORD_BYTES, now)
         return True
 
     def _scrub_states(self, now: int) -> None:

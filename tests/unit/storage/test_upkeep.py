@@ -8,8 +8,22 @@ import pytest
 
 from anel.limits import LEAVES
 from anel.storage.memory import MemoryStore
-from anel.storage.summary import CLEAN, DIRTY, GROUP_LEAVES, PENDING, leaf_of, record_hash
-from anel.storage.upkeep import CHECKPOINT_PERIOD_NS, SCRUB_LEAF_RECORDS, SCRUB_RECORD_BYTES
+from anel.storage.summary import (
+    CLEAN,
+    DIRTY,
+    GROUP_LEAVES,
+    PENDING,
+    SPARSE_LEAVES_MAX,
+    leaf_of,
+    record_hash,
+)
+from anel.storage.upkeep import (
+    CHECKPOINT_PERIOD_NS,
+    SCAN_BYTES,
+    SCRUB_LEAF_RECORDS,
+    SCRUB_RECORD_BYTES,
+    SCRUB_RUN_LEAVES,
+)
 from tests.unit.storage.rows import END, TABLE, put
 
 S = 1_000_000_000
@@ -168,22 +182,47 @@ def test_writes_during_a_scrub_are_not_taken_for_errors(
     assert is_exact(store)
 
 
-def test_the_scrub_keeps_to_its_rate(store: MemoryStore, clock: Clock) -> None:
-    store.apply(put(1))
-    scanned = 0
+def test_the_scrub_keeps_to_its_rate_and_reads_small_leaves_in_runs(
+    store: MemoryStore, clock: Clock
+) -> None:
+    for number in range(300):
+        store.apply(put(number))
+    starts = []
     scan = store.scan
-
-    def counted(*arguments: int) -> object:
-        nonlocal scanned
-        scanned += 1
-        return scan(*arguments)  # type: ignore[arg-type]
-
-    store.scan = counted  # type: ignore[method-assign, assignment]
-    for _ in range(100):
-        clock.ns += S // 10
+    store.scan = lambda start, *rest: starts.append(leaf_of(start)) or scan(start, *rest)
+    seconds = 1_000
+    for _ in range(seconds):
+        clock.ns += S
         store.work(clock.ns + 1_000_000)
-    read = scanned * SCRUB_LEAF_RECORDS
-    assert 8 <= read / store.SCRUB_RECORDS_PER_S <= 11  # Ten seconds.
+    assert 0.8 <= starts[-1] * SCRUB_LEAF_RECORDS / (seconds * store.SCRUB_RECORDS_PER_S) <= 1
+    assert starts == list(range(0, starts[-1] + 1, SCRUB_RUN_LEAVES))
+
+
+@pytest.mark.parametrize("value_bytes", [1, SCAN_BYTES])
+def test_the_scrub_finds_a_record_in_a_leaf_that_is_said_to_be_empty(
+    store: MemoryStore, clock: Clock, value_bytes: int
+) -> None:
+    for number in range(20):
+        store.apply(put(number, bytes(value_bytes)))
+    store.summary(TABLE).clear(leaf_of(store.page(TABLE, END, 9, 1 << 30).records[-1][0]))
+    scrub(store, clock)
+    assert store.scrub_corrections == 1
+    assert is_exact(store)
+
+
+def test_a_summary_takes_room_for_all_leaves_only_once_it_uses_many(
+    store: MemoryStore, clock: Clock
+) -> None:
+    store.apply(put(0))
+    scrub(store, clock)
+    assert len(store.summary(TABLE).leaves) == 1
+    for number in range(1, 2 * SPARSE_LEAVES_MAX):
+        store.apply(put(number))
+    assert len(store.summary(TABLE).leaves) == LEAVES
+    assert is_exact(store)
+    store = store.reopen()
+    assert len(store.summary(TABLE).leaves) == LEAVES
+    assert is_exact(store)
 
 
 def test_the_scrub_rests_after_a_leaf_of_large_records(
