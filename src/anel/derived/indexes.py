@@ -15,9 +15,10 @@ Source: CORRECTNESS 5 and 23; decision 0035.
 
 import logging
 from collections.abc import Sequence
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import Protocol, TypeAlias
 
 from anel.data.mutation import TABLE_SIZE
+from anel.data.schema.comparing import changed_tables
 from anel.data.schema.keyspace import Index, Keyspace, Table
 from anel.data.schema.schema_view import INDEX_ID_SIZE
 from anel.data.schema.table_shape import TableShape, shape_of
@@ -52,11 +53,6 @@ _log = logging.getLogger("anel.indexes")
 Entries: TypeAlias = IndexEntries | SortedIndex
 
 
-class _Followed(NamedTuple):
-    table: Table
-    indexes: dict[bytes, Entries]
-
-
 class SchemaPort(Protocol):
     """The node's present schema."""
 
@@ -88,7 +84,8 @@ class Indexes:
         self._env = env
         self._store = store
         self._schema = schema
-        self._followed: dict[bytes, _Followed] = {}
+        self._keyspaces: dict[str, Keyspace] = {}  # As last followed.
+        self._followed: dict[bytes, dict[bytes, Entries]] = {}  # By table, as in `_known`.
         self._known: dict[bytes, Entries] = {}
         self.unbuilt: dict[bytes, Entries] = {}
         self.due: list[DueIndex] = []
@@ -139,43 +136,51 @@ class Indexes:
 
     def follow_schema(self) -> None:
         """Take up new indexes and forget those that are gone."""
-        self._follow(list(self._known))
+        self._follow([])
 
-    def _follow(self, known: list[bytes]) -> None:
-        """Follow the schema; `known` are the indexes that the store has entries of."""
-        followed: dict[bytes, _Followed] = {}
-        for keyspace in self._schema.keyspaces():
-            for table in keyspace.tables:
-                before = self._followed.get(table.id)
-                if before is not None and before.table is table:
-                    followed[table.id] = before
-                elif (
-                    table.indexes
-                    or table.views
-                    or due_handler(keyspace.name, table.name, table.options)
-                ):
-                    followed[table.id] = _Followed(table, self._derive(keyspace, table))
-        for id_ in [id_ for id_ in self._followed if id_ not in followed]:
-            self._store.derive(id_, None)
-        self._followed = followed
-        for table_id, index_id in list(self._vectors):
-            indexes = followed[table_id].table.indexes if table_id in followed else ()
-            if all(index.id != index_id for index in indexes):
-                self._vectors.pop((table_id, index_id)).stop()
-        present = {name: of for each in followed.values() for name, of in each.indexes.items()}
-        stored = dict.fromkeys(known)
+    def _follow(self, loaded: list[bytes]) -> None:
+        """Follow the changed tables; `loaded` are the indexes that an earlier process stored."""
+        before, keyspaces = (
+            self._keyspaces,
+            {each.name: each for each in self._schema.keyspaces()},
+        )
+        self._keyspaces = keyspaces
+        removed, added = changed_tables(before.values(), keyspaces.values())
+        stored = dict.fromkeys(loaded)
+        present: dict[bytes, Entries] = {}
+        for table in removed:
+            if table.id in self._followed:
+                stored |= dict.fromkeys(self._followed.pop(table.id))
+                self._store.derive(table.id, None)
+        for table in added:
+            keyspace = keyspaces[table.keyspace]
+            if (
+                table.indexes
+                or table.views
+                or due_handler(keyspace.name, table.name, table.options)
+            ):
+                self._followed[table.id] = self._derive(keyspace, table)
+                present |= self._followed[table.id]
+        if not (stored or present):
+            return
+        living = {(table.id, index.id) for table in added for index in table.indexes}
+        for table in removed:
+            for key in [(table.id, index.id) for index in table.indexes]:
+                if key in self._vectors and key not in living:
+                    self._vectors.pop(key).stop()
         for name in stored:
             if name not in present:
                 self._store.drop_entries(name[len(STATE) :], [(name, None)])
                 self.unbuilt.pop(name, None)
+                self._known.pop(name, None)
         for name, entries in present.items():
             if name not in stored:
                 self._begin(name)
             is_new = name not in self._known
             if name in self.unbuilt or (is_new and self._store.get_meta(name) != _WHOLE):
                 self.unbuilt[name] = entries
-        self._known = present
-        self.due = [each for each in present.values() if isinstance(each, DueIndex)]
+        self._known |= present
+        self.due = [each for each in self._known.values() if isinstance(each, DueIndex)]
         self.on_due()
         if self.unbuilt and (self._flow is None or self._flow.done):
             self._flow = Flow(self._env, self._build)

@@ -28,6 +28,7 @@ from anel.data.schema.schema import (
     RANK_CHOSEN,
     Schema,
     Stamp,
+    Table,
     decode,
     difference,
     digest_of,
@@ -35,6 +36,7 @@ from anel.data.schema.schema import (
     redis_schema,
     with_own_tables,
 )
+from anel.data.schema.schema_bytes import StatesEncoder
 from anel.data.schema.schema_state import TableDefinition
 from anel.env import Callback, Env, NodeId, short
 from anel.errors import (
@@ -148,6 +150,7 @@ class SchemaBook(SchemaChanges):
         self._agreed: dict[NodeId, str] = {}
         self.past: dict[str, bool] = {}  # Digests this node has had, the oldest first.
         self._chosen_redis: int | None = None
+        self._encoder = StatesEncoder()
         self._encoded = encode(self.schema)
         self.digest = digest_of(self._encoded).hex()
         self._log: SchemaLog
@@ -244,14 +247,15 @@ class SchemaBook(SchemaChanges):
             changed = change(self.schema, stamp)
             if changed == self.schema:
                 return None
-            changed = self._ordering_creations(changed, stamp)
-            size = len(encode(changed))
-            if SCHEMA_BYTES_MAX < size > len(self._encoded):
-                raise InvalidRequest(
-                    f"the schema would have {size} bytes, including dropped names, and at "
-                    f"most {SCHEMA_BYTES_MAX} are allowed: drop unused tables"
+            delta = difference(self.schema, changed)
+            if self._begins_order(changed, delta):
+                changed, delta = (
+                    Schema(changed.states, stamp.at),
+                    Schema(delta.states, stamp.at),
                 )
-            return what, encode(difference(self.schema, changed))
+            body = encode(delta)
+            self._check_size(changed, len(body))
+            return what, body
 
         def decided(outcome: RequestRefused | RequestFailed | None) -> None:
             if outcome is None:
@@ -261,14 +265,33 @@ class SchemaBook(SchemaChanges):
 
         self._log.propose(EntryKind.SCHEMA, make, decided)
 
-    def _ordering_creations(self, schema: Schema, stamp: Stamp) -> Schema:
-        """Start to order creations once many drops are remembered: later ones then cost nothing.
+    def _begins_order(self, schema: Schema, delta: Schema) -> bool:
+        """Return whether to order creations from this change on, so that drops leave no trace.
 
-        It waits until then because earlier releases cannot read such a schema (CORRECTNESS 13).
+        That waits until many drops are remembered, because earlier releases cannot read such a
+        schema (CORRECTNESS 13).
         """
-        if schema.created_until or len(schema.dropped_tables()) < DROPPED_TABLES_REMEMBERED:
-            return schema
-        return schema if self._lacking_order() else Schema(schema.states, stamp.at)
+        has_drops = any(
+            state.drops or any(table.drops for table in state.tables.values())
+            for state in delta.states.values()
+        )
+        return (
+            has_drops
+            and not schema.created_until
+            and len(schema.dropped_tables()) >= DROPPED_TABLES_REMEMBERED
+            and not self._lacking_order()
+        )
+
+    def _check_size(self, schema: Schema, delta_bytes: int) -> None:
+        """Refuse a schema that grows beyond its limit; only a large one is encoded for that."""
+        if len(self._encoded) + delta_bytes < SCHEMA_BYTES_MAX // 2:
+            return
+        size = len(encode(schema))
+        if SCHEMA_BYTES_MAX < size > len(self._encoded):
+            raise InvalidRequest(
+                f"the schema would have {size} bytes, including dropped names, and at "
+                f"most {SCHEMA_BYTES_MAX} are allowed: drop unused tables"
+            )
 
     def _spread(self, done: Done) -> None:
         """Sync the schema here and push it to all live nodes in parallel; then call `done`."""
@@ -439,27 +462,26 @@ class SchemaBook(SchemaChanges):
     def _take(self, schema: Schema) -> None:
         if schema == self.schema:
             return
-        before = dict(self._tables)
-        self._index(schema)
+        dropped = self._index(schema)
         self._store.put_meta(META, self._encoded)
-        for key, table in before.items():
-            if key not in self._tables:
-                _log.info("table %s.%s was dropped", table.keyspace, table.name)
-                self._store.drop(key)
+        for table in dropped:
+            _log.info("table %s.%s was dropped", table.keyspace, table.name)
+            self._store.drop(table.id)
         self._tell()
 
     def _tell(self) -> None:
         for listener in list(self.listeners):
             listener()
 
-    def _index(self, schema: Schema) -> None:
-        self._encoded = encode(schema)
+    def _index(self, schema: Schema) -> list[Table]:
+        """Make `schema` the current one in memory, and return the dropped tables."""
+        self._encoded = self._encoder.encode(schema.states, schema.created_until)
         self.digest = digest_of(self._encoded).hex()
         self.past.pop(self.digest, None)
         self.past[self.digest] = True
         while len(self.past) > PAST_MAX:
             del self.past[next(iter(self.past))]
-        self._show(schema)
+        return self._show(schema)
 
 
 def _known_schema(reply: bytes) -> Schema | None:

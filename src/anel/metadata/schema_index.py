@@ -4,15 +4,11 @@ A table that a change does not touch remains the same object, so callers can val
 plan by identity. A keyspace is returned with its effective replication from the ring view.
 """
 
-from typing import TypeVar
-
 import msgspec
 
 from anel.data.replication import Replication
+from anel.data.schema.comparing import changed_tables
 from anel.data.schema.schema import Keyspace, Schema, Table
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 class SchemaIndex:
@@ -56,38 +52,27 @@ class SchemaIndex:
         """Return a keyspace's effective replication. The subclass consults the ring view."""
         return keyspace.replication
 
-    def _show(self, schema: Schema) -> None:
-        """Make `schema` the current one, and rebuild the lookup tables."""
-        found = [self._keyspace_in(schema, name) for name in sorted(schema.states)]
-        keyspaces = [keyspace for keyspace in found if keyspace is not None]
-        tables = [table for keyspace in keyspaces for table in keyspace.tables]
-        self.schema = schema
-        self._defined = {keyspace.name: keyspace for keyspace in keyspaces}
+    def _show(self, schema: Schema) -> list[Table]:
+        """Make `schema` the current one, update the lookups, and return the dropped tables."""
+        keyspaces = schema.keyspaces_since(self.schema, self._defined)
+        removed, added = changed_tables(self._defined.values(), keyspaces.values())
+        self.schema, self._defined = schema, keyspaces
         self._place()
-        _refill(self._tables, {table.id: table for table in tables})
-        _refill(self._named, {(table.keyspace, table.name): table for table in tables})
+        for table in removed:
+            del self._tables[table.id], self._named[table.keyspace, table.name]
+        for table in added:
+            self._tables[table.id] = self._named[table.keyspace, table.name] = table
         self._was_dropped = schema.dropped_check()
+        return [table for table in removed if table.id not in self._tables]
 
     def _place(self) -> None:
         """Refresh the effective replication of all keyspaces."""
         placed = {name: self._placed(each) for name, each in self._defined.items()}
-        _refill(self._keyspaces, placed)
+        self._keyspaces.clear()  # In place, because callers hold its bound `get` method.
+        self._keyspaces.update(placed)
 
     def _placed(self, keyspace: Keyspace) -> Keyspace:
         replication = self.placement_of(keyspace)
         if replication == keyspace.replication:
             return keyspace
         return msgspec.structs.replace(keyspace, replication=replication)
-
-    def _keyspace_in(self, schema: Schema, name: str) -> Keyspace | None:
-        """Return a keyspace of the new schema, reusing the current object if it is unchanged."""
-        before = self._defined.get(name)
-        if before is not None and schema.states[name] == self.schema.states[name]:
-            return before
-        return schema.keyspace(name, before)
-
-
-def _refill(index: dict[K, V], content: dict[K, V]) -> None:
-    """Replace a dictionary's content in place, because callers hold its bound `get` method."""
-    index.clear()
-    index.update(content)

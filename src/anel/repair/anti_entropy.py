@@ -17,6 +17,8 @@ Source: Dynamo (SOSP 2007), section 4.7; CORRECTNESS 7, 12 and 23.
 """
 
 import logging
+from collections import deque
+from collections.abc import Container
 from typing import NamedTuple
 
 from anel.env import NodeId, short
@@ -64,6 +66,26 @@ class Turn(NamedTuple):
         return (self.table.id, self.peer)
 
 
+class _Agenda(NamedTuple):
+    """All turns, and those that may still be owed since the start and to a sweep.
+
+    Attributes:
+        basis: What the turns were worked out from.
+    """
+
+    basis: object
+    turns: list[Turn]
+    uncompared: deque[Turn]
+    unswept: deque[Turn]
+
+
+def _skip_done(turns: deque[Turn], done: Container[tuple[bytes, NodeId]]) -> deque[Turn]:
+    """Remove finished turns from the front, so that the first one is owed or none is left."""
+    while turns and turns[0].key in done:
+        turns.popleft()
+    return turns
+
+
 class AntiEntropy:
     """Compares this node with its fellow replicas, and answers when they compare.
 
@@ -87,6 +109,7 @@ class AntiEntropy:
         self._partner: NodeId | None = None
         self._compared: dict[tuple[bytes, NodeId], bool] = {}
         self._swept: dict[tuple[bytes, NodeId], bool] | None = None
+        self._listed = _Agenda(None, [], deque(), deque())
         self._at = 0
         self._beyond: dict[tuple[bytes, NodeId], dict[int, int]] = {}
         # By turn and leaf: until when a leaf that keeps changing is not exchanged again.
@@ -158,6 +181,7 @@ class AntiEntropy:
     def begin_sweep(self) -> None:
         """Compare every own range with each of its replicas anew, from now on."""
         self._swept = {}
+        self._listed = self._listed._replace(unswept=deque(self._listed.turns))
 
     def unswept(self) -> list[NodeId]:
         """List the replicas that some own range was not compared with since; none: it is over.
@@ -307,10 +331,11 @@ class AntiEntropy:
 
     def _rest(self, turn: Turn, read_bytes: dict[int, int]) -> None:
         now_ns = self._env.now_ns()
-        records = self._services.store.summary(turn.table.id).records
+        counts = self._services.store.summary(turn.table.id).records_between
         until = self._resting.get(turn.key, {}) | {
             leaf: now_ns
-            + max(records[leaf] // BUSY_RECORDS_PER_S, size // BUSY_BYTES_PER_S) * _NS
+            + max(counts(leaf, leaf + 1)[0] // BUSY_RECORDS_PER_S, size // BUSY_BYTES_PER_S)
+            * _NS
             for leaf, size in read_bytes.items()
         }
         self._resting[turn.key] = {leaf: ns for leaf, ns in until.items() if ns > now_ns}
@@ -334,50 +359,69 @@ class AntiEntropy:
 
     # Whose turn it is, and whether all had theirs.
 
-    def _turns(self) -> list[Turn]:
+    def _agenda(self) -> _Agenda:
+        """Return the turns that are possible now; they are listed anew only after a change."""
         services = self._services
-        if self.only_sweeps and self._swept is None:
-            return []
-        if services.store.recovering or services.bounds.is_dropping:
-            return []  # Refill comes first; and what goes elsewhere would come back.
-        return [
-            Turn(table, peer)
-            for table in services.tables.all()
-            for peer in sorted(self._spans_with(table.replication))
-            if services.membership.is_alive(peer)
-            and not services.membership.is_recovering(peer)
+        is_off = self.only_sweeps and self._swept is None
+        # Refill comes first; and what goes elsewhere would come back.
+        is_off = is_off or services.store.recovering or services.bounds.is_dropping
+        membership = services.membership
+        peers = [
+            peer
+            for peer in ([] if is_off else sorted(services.ring.members))
+            if peer != services.node
+            and membership.is_alive(peer)
+            and not membership.is_recovering(peer)
         ]
+        basis = (services.ring.epoch, services.ring.token_map, services.tables.digest(), peers)
+        if basis != self._listed.basis:
+            turns = [
+                Turn(table, peer)
+                for table in services.tables.all()
+                for peer in peers
+                if peer in self._spans_with(table.replication)
+            ]
+            self._listed = _Agenda(basis, turns, deque(turns), deque(turns))
+        return self._listed
 
-    def _new_turns(self) -> list[Turn]:
-        return [turn for turn in self._turns() if turn.key not in self._compared]
+    def _new_turns(self) -> deque[Turn]:
+        return _skip_done(self._agenda().uncompared, self._compared)
 
     def _next_turn(self) -> Turn | None:
-        turns = self._turns()
-        if not turns:
+        agenda = self._agenda()
+        if not agenda.turns:
             return None
-        done = self._compared if self._swept is None else self._swept
-        new = [turn for turn in turns if turn.key not in done]
+        owed = (
+            self._new_turns()
+            if self._swept is None
+            else _skip_done(agenda.unswept, self._swept)
+        )
         self._at += 1
-        # Failing ones must not keep the others from their turn, so these go round too.
-        chosen = new or turns
-        return chosen[self._at % len(chosen)]
+        if not owed:
+            return agenda.turns[self._at % len(agenda.turns)]
+        owed.rotate(-1)  # Failing ones must not keep the others from their turn.
+        return owed[-1]
 
     def _judge_sync(self) -> None:
-        if self.is_in_sync or self._services.store.recovering:
+        if self.is_in_sync or self._services.store.recovering or self._new_turns():
             return
-        if all(turn.key in self._compared for turn in self._turns()) and all(
-            self._was_compared(table.id, table.replication)
+        nodes = self._services.ring.members
+        # Tables of one replication that were compared with the same peers need one look.
+        kinds = dict.fromkeys(
+            (table.replication, tuple(n for n in nodes if (table.id, n) in self._compared))
             for table in self._services.tables.all()
-        ):
+        )
+        if all(self._was_compared(*kind) for kind in kinds):
             self.is_in_sync = True
             self._services.membership.update(in_sync=1)
 
-    def _was_compared(self, table: bytes, replication: Placement) -> bool:
-        """Whether each own range that has other replicas was compared with one of them."""
-        node = self._services.node
+    def _was_compared(self, replication: Placement, peers: tuple[NodeId, ...]) -> bool:
+        """Whether each own range that has other replicas has one of these peers among them."""
         return all(
-            any((table, peer) in self._compared for peer in part.replicas if peer != node)
-            for part in self._services.ring.token_map.ranges_of(node, replication)
+            any(peer in peers for peer in part.replicas)
+            for part in self._services.ring.token_map.ranges_of(
+                self._services.node, replication
+            )
             if len(part.replicas) > 1 and part.sides is None
         )
 

@@ -5,7 +5,8 @@ from dataclasses import dataclass, field
 from typing import Generic, NamedTuple, TypeAlias, TypeVar
 
 from anel.data.row_expiry import RowExpiry
-from anel.data.schema.schema import Keyspace, Schema
+from anel.data.schema.schema import Keyspace, Schema, digest_of
+from anel.data.schema.schema_bytes import StatesEncoder
 from anel.data.timestamp import HybridClock
 from anel.env import Env, NodeId
 from anel.flow import Signal
@@ -56,7 +57,9 @@ class Tables:
     __slots__ = (
         "_by_id",
         "_digest",
+        "_encoder",
         "_epoch",
+        "_keyspaces",
         "_schema",
         "_services",
         "_source",
@@ -67,7 +70,9 @@ class Tables:
         self._source = source
         self._services = services
         self._epoch = -1
-        self._schema: Schema | None = None
+        self._schema = Schema()
+        self._encoder = StatesEncoder()
+        self._keyspaces: dict[str, Keyspace] = {}
         self._by_id: dict[bytes, RepairTable] = {}
         self._was_dropped = Schema().dropped_check()
         self._digest = b""
@@ -87,26 +92,30 @@ class Tables:
     def digest(self) -> bytes:
         """Return the schema's digest."""
         self._present()
+        if not self._digest:
+            encoded = self._encoder.encode(self._schema.states, self._schema.created_until)
+            self._digest = digest_of(encoded)
         return self._digest
 
     def _present(self) -> dict[bytes, RepairTable]:
         schema = self._source()
         epoch = self._services.ring.epoch
         if schema is not self._schema or epoch != self._epoch:
-            place = self._services.place
+            self._keyspaces = schema.keyspaces_since(self._schema, self._keyspaces)
             self._schema, self._epoch = schema, epoch
-            self._digest = schema.digest()
+            self._digest = b""
             self._was_dropped = schema.dropped_check()
             self._by_id = {
                 table.id: RepairTable(
                     table.id,
                     keyspace.name,
-                    place(keyspace),
+                    placement,
                     table.truncated_at,
                     table.is_serial,
                     table.row_expiry,
                 )
-                for keyspace in schema.keyspaces()
+                for keyspace in self._keyspaces.values()
+                for placement in [self._services.place(keyspace)]
                 for table in keyspace.tables
             }
         return self._by_id

@@ -7,6 +7,7 @@ import pytest
 from anel.data import row
 from anel.data.mutation import one_row, prefix_of
 from anel.data.replication import Replication, simple
+from anel.data.schema import schema_view
 from anel.data.schema.schema import (
     RANK_CHOSEN,
     REDIS_TABLE_ID,
@@ -16,6 +17,7 @@ from anel.data.schema.schema import (
     TableDefinition,
     encode,
 )
+from anel.data.schema.schema_bytes import StatesEncoder
 from anel.env import NodeId, short
 from anel.errors import (
     AlreadyExists,
@@ -505,3 +507,26 @@ def test_digests_of_the_past_are_bounded(monkeypatch: pytest.MonkeyPatch, town: 
         town.ask(town.create(0, name))
     assert len(town.nodes[1].book.past) == 3
     assert town.nodes[1].book.digest in town.nodes[1].book.past
+
+
+def test_a_change_builds_and_encodes_only_its_own_table(monkeypatch) -> None:
+    town = Town(2)
+    book = town.nodes[0].book
+
+    def create(name: str) -> None:
+        def change(schema, stamp):
+            return schema.create_table("app", name, TABLE, stamp)
+
+        assert town.ask(lambda done: book.change("create", change, done)) == [None]
+
+    calls = []
+    for owner in (schema_view, StatesEncoder):
+        work = owner._table
+        monkeypatch.setattr(owner, "_table", lambda *a, work=work: calls.append(a) or work(*a))
+    town.ask(town.create(0, "app"))
+    for number in range(40):
+        create(f"t{number}")
+    calls.clear()
+    create("last")
+    assert 0 < len(calls) <= 5  # The entry; and at each node, the table and its bytes.
+    assert len(town.digests()) == 1

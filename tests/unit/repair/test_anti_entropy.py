@@ -18,7 +18,8 @@ from anel.data.timestamp import HybridClock
 from anel.env import NodeId
 from anel.internode.messages import MUTATE, REPLY, MessageType, pack_control
 from anel.limits import LEAVES, MIB
-from anel.repair.anti_entropy import BUSY_BYTES_PER_S, BUSY_RECORDS_PER_S
+from anel.repair import anti_entropy
+from anel.repair.anti_entropy import BUSY_BYTES_PER_S, BUSY_RECORDS_PER_S, Turn
 from anel.repair.leaves import Leaves, Verdict, shared_spans, verdict_on_purge
 from anel.repair.purge_bounds import PurgeBounds
 from anel.simulation.world import Weather
@@ -488,3 +489,20 @@ def test_who_has_removed_and_who_is_about_to_are_not_compared() -> None:
     assert verdict_on_purge(bounds, (0, 5, 5, 0)) is Verdict.COMPARED
     assert verdict_on_purge(bounds, (0, 5, 0, 5)) is Verdict.BUSY
     assert verdict_on_purge(bounds, (0, 4, 4, 0)) is Verdict.BUSY  # A disk of the past.
+
+
+def test_many_tables_are_listed_once_and_compared_once_until_in_sync(monkeypatch) -> None:
+    ring = RepairRing(3)
+    one = ring.nodes[0]
+    stamp = Stamp(1, bytes(16))
+    schema = one.book.schema.create_keyspace("app", KeyspaceDefinition(simple(3)), stamp)
+    for number in range(49):
+        schema = schema.create_table("app", f"t{number}", TableDefinition(()), stamp)
+    for node in ring.nodes:
+        node.book.schema = schema
+    listed = []
+    monkeypatch.setattr(anti_entropy, "Turn", lambda *turn: listed.append(turn) or Turn(*turn))
+    one.anti_entropy.start()
+    assert ring.run(60 * SECOND, one.is_in_sync)
+    assert len(listed) == 2 * 50
+    assert 2 * 50 <= one.anti_entropy.comparisons <= 2 * 50 + 1

@@ -19,7 +19,12 @@ _NOT_IN_NAMES = re.compile(r"\W", re.ASCII)
 def default_name(keyspace: Keyspace, table: str, column: str) -> str:
     """Return the name of an index that was given none: `people_city_idx`, `..._1`."""
     taken = {index.name for each in keyspace.tables for index in each.indexes}
-    return free_name(_NOT_IN_NAMES.sub("", f"{table}_{column}_idx"), taken)
+    return free_name(first_name(table, column), taken)
+
+
+def first_name(table: str, column: str) -> str:
+    """Return the default name of an index, unless another index has it."""
+    return _NOT_IN_NAMES.sub("", f"{table}_{column}_idx")
 
 
 def free_name(wanted: str, taken: Container[str]) -> str:
@@ -32,29 +37,14 @@ def free_name(wanted: str, taken: Container[str]) -> str:
 
 
 def with_index(
-    keyspace: Keyspace,
-    table: Table,
-    state: TableState,
-    named: tuple[str, IndexDefinition],
-    stamp: Stamp,
+    table: Table, state: TableState, name: str, definition: IndexDefinition, stamp: Stamp
 ) -> TableState:
-    """Add an index.
-
-    Args:
-        keyspace: The table's.
-        table: As it is now.
-        state: What is known of it.
-        named: The index, with its name; empty: the default one.
-        stamp: Of the change.
+    """Add an index under a name that is free.
 
     Raises:
-        AlreadyExists: There is one of that name, or the same under another.
+        AlreadyExists: There is the same index under another name.
         InvalidRequest: Its column is gone, or there are too many.
     """
-    name, definition = named
-    name = name or default_name(keyspace, table.name, definition.column)
-    if any(index.name == name for each in keyspace.tables for index in each.indexes):
-        raise AlreadyExists(f"Index '{name}' already exists")
     if table.column(definition.column) is None:
         raise InvalidRequest(f"Column '{definition.column}' doesn't exist")
     for index in table.indexes:

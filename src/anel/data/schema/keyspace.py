@@ -5,6 +5,8 @@ that was altered is another `Table` with the same id.
 """
 
 import re
+from itertools import chain
+from operator import attrgetter
 from typing import ClassVar, NamedTuple
 
 import msgspec
@@ -188,7 +190,8 @@ class Keyspace(msgspec.Struct, frozen=True):
 
     def view(self, name: str) -> View | None:
         """Find a materialized view of this keyspace by name."""
-        return next((view for view in self.views if view.table.name == name), None)
+        views = chain.from_iterable(map(attrgetter("views"), self.tables))
+        return next((view for view in views if view.table.name == name), None)
 
 
 class Users(NamedTuple):

@@ -7,12 +7,15 @@ is refused. What the rest of the node reads are the winning definitions: `anel.d
 
 import re
 from collections.abc import Callable, Mapping, Sequence
+from functools import cache
 from hashlib import blake2b
+from operator import attrgetter
 
 import msgspec
 
 from anel.data.replication import Replication, simple
 from anel.data.schema import index_changes, table_changes, type_changes, views
+from anel.data.schema.comparing import changed_names, keyspace_difference
 from anel.data.schema.keyspace import (
     Keyspace,
     Mask,
@@ -22,7 +25,7 @@ from anel.data.schema.keyspace import (
     quoted,
     users_of,
 )
-from anel.data.schema.schema_bytes import FORMAT, decode_states, encode_states
+from anel.data.schema.schema_bytes import FORMAT, StatesEncoder, decode_states
 from anel.data.schema.schema_state import (
     Column,
     DroppedColumn,
@@ -42,7 +45,7 @@ from anel.data.schema.schema_state import (
     without_dropped,
     without_table,
 )
-from anel.data.schema.schema_view import keyspace_of
+from anel.data.schema.schema_view import keyspace_of, table_of
 from anel.errors import AlreadyExists, InvalidRequest, UnknownTable
 from anel.limits import (
     KEYSPACE_NAME_MAX,
@@ -112,6 +115,9 @@ RANK_CHOSEN = 1 << 40  # Above every epoch, below every clock: see `redis_schema
 _NAME = re.compile(rf"[A-Za-z0-9_]{{1,{KEYSPACE_NAME_MAX}}}", re.ASCII)
 _KEPT = ("system", "anel_views")  # Keyspaces of this beginning are the node's own.
 _UNKNOWN, _NO_TABLE = KeyspaceState(), TableState()
+# For loops over all names, which each change runs.
+_CREATION, _INDEXES = attrgetter("creation"), attrgetter("indexes")
+_NAMED_PARTS = attrgetter("tables"), attrgetter("dropped"), attrgetter("types")
 
 
 class Schema(msgspec.Struct, frozen=True, array_like=True):
@@ -144,35 +150,51 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
 
     def apply(self, delta: "Schema") -> "Schema":
         """Take in a `difference`, after all earlier ones. Unlike a whole schema, it names its drops."""
-        merged = self.merge(Schema(delta.states))
+        states = dict(self.states)
         for keyspace, changed in delta.states.items():
+            state = states.get(keyspace, _UNKNOWN)
+            state = merge_keyspaces(
+                keyspace, state, without_dropped(changed, state, self.created_until)
+            )
             for name, table in changed.tables.items():
-                state = merged.states[keyspace]
                 is_drop = table.created_at and table.creation is None
                 if is_drop and state.tables.get(name, _NO_TABLE).created_at == table.created_at:
-                    merged = merged._with(keyspace, without_table(state, name))
-        return Schema(merged.states, max(self.created_until, delta.created_until))
+                    state = without_table(state, name)
+            states[keyspace] = state
+        return Schema(states, max(self.created_until, delta.created_until))
 
     def digest(self) -> bytes:
         """Return 16 bytes that are equal exactly when two nodes know the same."""
         return digest_of(encode(self))
 
-    def keyspace(self, name: str, before: Keyspace | None = None) -> Keyspace | None:
-        """Return a keyspace as it is now; None where there is none of that name.
+    def keyspace(self, name: str) -> Keyspace | None:
+        """Build a keyspace with all its tables; None where there is none of that name."""
+        state = self.states.get(name, _UNKNOWN)
+        return None if state.creation is None else keyspace_of(name, state)
 
-        Args:
-            name: Its name.
-            before: As it was: tables that did not change stay the same objects.
-        """
-        state = self.states.get(name)
-        if state is None or state.creation is None:
-            return None
-        return keyspace_of(name, state, state.creation[1], before)
+    def table(self, keyspace: str, name: str) -> Table | None:
+        """Build one table; None where there is none of that name."""
+        state = self.states.get(keyspace, _UNKNOWN)
+        return None if state.creation is None else table_of(keyspace, state, name)
 
     def keyspaces(self) -> list[Keyspace]:
-        """List the keyspaces in order of name."""
-        found = (self.keyspace(name) for name in sorted(self.states))
-        return [keyspace for keyspace in found if keyspace is not None]
+        """Build all keyspaces, in order of name."""
+        return list(self.keyspaces_since(Schema(), {}).values())
+
+    def keyspaces_since(
+        self, earlier: "Schema", known: Mapping[str, Keyspace]
+    ) -> dict[str, Keyspace]:
+        """Return the keyspaces in order of name, given those of an earlier schema.
+
+        Only what has changed is built; all other keyspaces and tables remain the same objects.
+        """
+        keyspaces = dict(known)
+        for name in changed_names(earlier.states, self.states):
+            state, before = self.states.get(name, _UNKNOWN), keyspaces.pop(name, None)
+            if state.creation is not None:
+                was = None if before is None else (earlier.states[name], before)
+                keyspaces[name] = keyspace_of(name, state, was)
+        return dict(sorted(keyspaces.items()))
 
     def dropped_tables(self) -> list[bytes]:
         """List the ids of tables that are remembered as dropped."""
@@ -190,8 +212,8 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
 
         Mutations for a dropped table are discarded; an unknown one may be about to arrive.
         """
-        remembered = dict.fromkeys(self.dropped_tables())
-        return lambda id_: id_ in remembered or 0 < created_at_in(id_) <= self.created_until
+        remembered = cache(lambda: frozenset(self.dropped_tables()))  # Rarely needed.
+        return lambda id_: 0 < created_at_in(id_) <= self.created_until or id_ in remembered()
 
     # ------------------------------------------------------------------ keyspaces
 
@@ -212,9 +234,9 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
                 f"keyspace names starting with system or anel_views, and {BUCKETS}, are "
                 f"reserved: {name}"
             )
-        if self.keyspace(name) is not None:
+        if self.states.get(name, _UNKNOWN).creation is not None:
             raise AlreadyExists(f"keyspace {name} already exists", name)
-        if len(self.keyspaces()) >= KEYSPACES_MAX:
+        if len(self._existing()) >= KEYSPACES_MAX:
             raise InvalidRequest(
                 f"a ring can have at most {KEYSPACES_MAX} keyspaces: drop one first"
             )
@@ -280,11 +302,11 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
         self._check_types(keyspace, [column.type for column in definition.columns])
         if known.creation is not None:
             raise AlreadyExists(f"table {keyspace}.{name} already exists", keyspace, name)
-        if any(views.has_view(each, name) for each in self.states[keyspace].tables.values()):
+        if self._has_view(keyspace, name):
             raise AlreadyExists(
                 f"materialized view {keyspace}.{name} already exists", keyspace, name
             )
-        if self._tables() >= TABLES_MAX:
+        if self._has_most_tables():
             raise InvalidRequest(f"a ring has at most {TABLES_MAX} tables: drop one first")
         self._check_room(known.drops > 0 or self.created_until > 0)
         return self.with_new_table(
@@ -411,9 +433,12 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
             InvalidRequest: Its column is gone, or there are too many.
         """
         known, state = self._living_table(keyspace, table)
-        view = self.keyspace(keyspace)
-        assert view is not None
-        changed = index_changes.with_index(view, known, state, (name, definition), stamp)
+        wanted = name or index_changes.first_name(table, definition.column)
+        taken = self._indexes_from(keyspace, wanted)
+        name = name or index_changes.free_name(wanted, taken)
+        if name in taken:
+            raise AlreadyExists(f"Index '{name}' already exists")
+        changed = index_changes.with_index(known, state, name, definition, stamp)
         return self._with_table(keyspace, table, changed)
 
     def drop_index(self, keyspace: str, name: str) -> "Schema":
@@ -422,13 +447,24 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
         Raises:
             UnknownTable: There is no such index.
         """
-        view = self.keyspace(keyspace)
-        for table in () if view is None else view.tables:
-            if any(index.name == name for index in table.indexes):
-                _, state = self._living_table(keyspace, table.name)
-                changed = index_changes.without_index(state, name)
-                return self._with_table(keyspace, table.name, changed)
-        raise UnknownTable(f"Index '{keyspace}.{name}' doesn't exist")
+        table = self._indexes_from(keyspace, name).get(name)
+        if table is None:
+            raise UnknownTable(f"Index '{keyspace}.{name}' doesn't exist")
+        _, state = self._living_table(keyspace, table)
+        return self._with_table(keyspace, table, index_changes.without_index(state, name))
+
+    def _indexes_from(self, keyspace: str, prefix: str) -> dict[str, str]:
+        """Map at least the indexes whose names start with `prefix` to their tables' names."""
+        names = {
+            table
+            for table, state in self.states.get(keyspace, _UNKNOWN).tables.items()
+            for index in state.indexes
+            if index.startswith(prefix)
+        }
+        tables = filter(
+            None, (self.table(keyspace, name) for name in sorted(names, reverse=True))
+        )
+        return {index.name: table.name for table in tables for index in table.indexes}
 
     # ------------------------------------------------------------------ views
 
@@ -454,7 +490,7 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
             raise InvalidRequest(
                 f"Cannot create materialized view '{name}' - a table with the same name already exists"
             )
-        if any(views.has_view(each, name) for each in tables.values()):
+        if self._has_view(keyspace, name):
             raise AlreadyExists(
                 f"materialized view {keyspace}.{name} already exists", keyspace, name
             )
@@ -477,6 +513,10 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
         return self._with_table(
             keyspace, table, index_changes.without_index(state, views.VIEW + name)
         )
+
+    def _has_view(self, keyspace: str, name: str) -> bool:
+        indexed = filter(_INDEXES, self.states[keyspace].tables.values())
+        return any(views.has_view(each, name) for each in indexed)
 
     def _base_of(self, keyspace: str, view: str) -> tuple[str, TableState]:
         for name, state in self._living(keyspace).tables.items():
@@ -567,19 +607,19 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
                 f"table {keyspace}.{name} belongs to {OWNERS[keyspace]} and cannot be changed"
             )
         state = self._living(keyspace).tables.get(name, TableState())
-        view = self.keyspace(keyspace)
-        table = None if view is None else view.table(name)
+        table = self.table(keyspace, name)
         if table is None:
             raise UnknownTable(f"there is no table {keyspace}.{name}")
         return table, state
 
-    def _tables(self) -> int:
-        """Count the tables there are."""
-        return sum(
-            table.creation is not None
-            for state in self.states.values()
-            if state.creation is not None
-            for table in state.tables.values()
+    def _existing(self) -> list[KeyspaceState]:
+        return list(filter(_CREATION, self.states.values()))
+
+    def _has_most_tables(self) -> bool:
+        names = [state.tables for state in self._existing()]
+        return sum(map(len, names)) >= TABLES_MAX and (
+            sum(table.creation is not None for each in names for table in each.values())
+            >= TABLES_MAX
         )
 
     def _living_type(self, keyspace: str, name: str) -> tuple[Keyspace, TypeState]:
@@ -596,18 +636,17 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
             for name, state in self.states[keyspace].types.items()
             if state.creation is None
         }
-        view = self.keyspace(keyspace) if dropped else None
         for mentioned in [name for type_ in types for name in names_in(type_)]:
             name = dropped.get(mentioned)
-            if name is not None and view is not None and view.type(name) is None:
+            if name and keyspace_of(keyspace, self.states[keyspace]).type(name) is None:
                 raise InvalidRequest(f"Unknown type {keyspace}.{name}")
 
     def _check_room(self, is_known: bool) -> None:
-        names = len(self.states) + sum(
-            len(state.tables) + len(state.dropped) + len(state.types)
-            for state in self.states.values()
-        )
-        if not is_known and names >= SCHEMA_NAMES_MAX:
+        if is_known:
+            return
+        states = self.states.values()
+        names = len(states) + sum(sum(map(len, map(part, states))) for part in _NAMED_PARTS)
+        if names >= SCHEMA_NAMES_MAX:
             raise InvalidRequest(
                 f"the schema has reached its limit of {names} names, including dropped ones: "
                 "reuse an old name"
@@ -684,7 +723,7 @@ def digest_of(encoded: bytes) -> bytes:
 
 def encode(schema: Schema) -> bytes:
     """Write a schema as canonical bytes, the format number first."""
-    return encode_states(schema.states, schema.created_until)
+    return StatesEncoder().encode(schema.states, schema.created_until)
 
 
 def decode(data: bytes) -> Schema:
@@ -736,39 +775,8 @@ def difference(before: Schema, after: Schema) -> Schema:
     A log entry carries this delta, so its size is that of the change. A node may apply it
     repeatedly, or after newer states (CORRECTNESS 13).
     """
-    changed = {}
-    for name, state in after.states.items():
-        known = before.states.get(name, KeyspaceState())
-        if state is not known and state != known:
-            changed[name] = keyspace_difference(known, state)
+    changed = {
+        name: keyspace_difference(before.states.get(name, _UNKNOWN), after.states[name])
+        for name in changed_names(before.states, after.states)
+    }
     return Schema(changed, after.created_until)
-
-
-def keyspace_difference(before: KeyspaceState, after: KeyspaceState) -> KeyspaceState:
-    if before.drops != after.drops:
-        # Ids of tables dropped before are known to whoever merges it, and follow for the rest.
-        return msgspec.structs.replace(after, dropped=())
-    return KeyspaceState(
-        drops=after.drops,
-        creation=None if before.creation == after.creation else after.creation,
-        replication=None if before.replication == after.replication else after.replication,
-        first_copy=None if before.first_copy == after.first_copy else after.first_copy,
-        tables={
-            name: table
-            for name, table in after.tables.items()
-            if before.tables.get(name) != table
-        }
-        | {
-            name: TableState(table.drops, created_at=table.created_at)
-            for name, table in before.tables.items()
-            if table.created_at and not after.tables.get(name, _NO_TABLE).created_at
-        },
-        durable_writes=(
-            None if before.durable_writes == after.durable_writes else after.durable_writes
-        ),
-        types={
-            name: type_
-            for name, type_ in after.types.items()
-            if before.types.get(name) != type_
-        },
-    )

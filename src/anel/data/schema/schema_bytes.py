@@ -11,11 +11,16 @@ The oldest of the formats 2 to 4 that can hold a schema is written, so that earl
 The bytes are canonical: equal schemas have equal bytes, whatever order things arrived in.
 """
 
-from typing import cast
+from bisect import bisect_left
+from collections.abc import Callable, Mapping
+from itertools import chain
+from operator import attrgetter
+from typing import Generic, TypeVar
 
 import msgspec
 
 from anel.data.replication import simple
+from anel.data.schema.comparing import changed_names
 from anel.data.schema.schema_state import (
     KeyspaceDefinition,
     KeyspaceState,
@@ -23,6 +28,8 @@ from anel.data.schema.schema_state import (
     TableState,
 )
 from anel.errors import CorruptData, UnknownFormat
+
+V = TypeVar("V")
 
 FORMAT = 4  # On disk and between nodes: never renumber.
 _TABLE_FIELDS = {2: 6, 3: 7}  # How many fields of a `TableState` the older formats have.
@@ -51,20 +58,81 @@ _decoder = msgspec.msgpack.Decoder(_Body)
 _decoder1 = msgspec.msgpack.Decoder(_Body1)
 
 
-def encode_states(states: dict[str, KeyspaceState], created_until: int) -> bytes:
-    """Write what a node knows, by keyspace, as canonical bytes."""
-    if created_until:
-        return bytes((FORMAT,)) + _encoder.encode(_Body(states, created_until))
-    has_indexes = any(
-        table.indexes for each in states.values() for table in each.tables.values()
-    )
-    written = 3 if has_indexes else 2
-    older = {name: _cut(state, _TABLE_FIELDS[written]) for name, state in states.items()}
-    return bytes((written,)) + _encoder.encode((older,))
+class _MapEncoder(Generic[V]):
+    """Encodes the successive versions of one map, and keeps the bytes of unchanged entries."""
+
+    def __init__(self, encodable: Callable[[str, V], object]) -> None:
+        self._encodable = encodable
+        self._known: Mapping[str, V] = {}
+        self._names: list[str] = []  # Sorted.
+        self._entries: list[bytes] = []
+
+    def encode(self, values: Mapping[str, V]) -> msgspec.Raw:
+        names, entries = self._names, self._entries
+        for name in changed_names(self._known, values):
+            at = bisect_left(names, name)
+            if name in self._known:
+                del names[at], entries[at]
+            if name in values:
+                names.insert(at, name)
+                value = self._encodable(name, values[name])
+                entries.insert(at, _encoder.encode(name) + _encoder.encode(value))
+        self._known = values
+        return msgspec.Raw(b"".join([_map_header(len(entries)), *entries]))
+
+
+def _map_header(size: int) -> bytes:
+    """Return msgpack's shortest header for a map."""
+    if size < 16:
+        return bytes((0x80 | size,))
+    return b"\xde" + size.to_bytes(2) if size < 1 << 16 else b"\xdf" + size.to_bytes(4)
+
+
+class StatesEncoder:
+    """Encodes the successive schemas of a node; each costs only its change and a copy."""
+
+    def __init__(self) -> None:
+        self._begin(FORMAT)
+
+    def _begin(self, written: int) -> None:
+        self._format = written
+        self._has_cut_indexes = False
+        self._keyspaces = _MapEncoder(self._keyspace)
+        self._tables: dict[str, _MapEncoder[TableState]] = {}
+
+    def encode(self, states: Mapping[str, KeyspaceState], created_until: int) -> bytes:
+        """Return what a node knows, by keyspace, as canonical bytes."""
+        # In format 2 only a changed table can have an index, and `_table` notices that.
+        has_indexes = not created_until and self._format != 2 and _has_indexes(states)
+        written = FORMAT if created_until else 3 if has_indexes else 2
+        if written != self._format:
+            self._begin(written)
+        encoded = self._keyspaces.encode(states)
+        if self._has_cut_indexes:
+            self._begin(3)
+            return self.encode(states, created_until)
+        body = (encoded, created_until) if created_until else (encoded,)
+        return bytes((written,)) + _encoder.encode(body)
+
+    def _keyspace(self, name: str, state: KeyspaceState) -> KeyspaceState:
+        encoder = self._tables.pop(name, None) or _MapEncoder(self._table)
+        if state.tables:
+            self._tables[name] = encoder
+        return msgspec.structs.replace(state, tables=encoder.encode(state.tables))
+
+    def _table(self, _: str, state: TableState) -> object:
+        if state.indexes and self._format == 2:
+            self._has_cut_indexes = True
+        return msgspec.structs.astuple(state)[: _TABLE_FIELDS.get(self._format)]
+
+
+def _has_indexes(states: Mapping[str, KeyspaceState]) -> bool:
+    tables = chain.from_iterable(each.tables.values() for each in states.values())
+    return any(map(attrgetter("indexes"), tables))
 
 
 def decode_states(data: bytes) -> tuple[dict[str, KeyspaceState], int]:
-    """Read what `encode_states` wrote, in this format or an earlier one.
+    """Read what a `StatesEncoder` wrote, in this format or an earlier one.
 
     Raises:
         UnknownFormat: A newer release wrote it.
@@ -84,14 +152,6 @@ def decode_states(data: bytes) -> tuple[dict[str, KeyspaceState], int]:
         f"schema format {written or 'none'} is unknown; this release reads formats up to "
         f"{FORMAT}: start the release that wrote it"
     )
-
-
-def _cut(state: KeyspaceState, fields: int) -> KeyspaceState:
-    """Return a keyspace with only the first fields of each table, for an older format."""
-    tables = {
-        name: msgspec.structs.astuple(each)[:fields] for name, each in state.tables.items()
-    }
-    return msgspec.structs.replace(state, tables=cast("dict[str, TableState]", tables))
 
 
 def _of_format_1(state: _KeyspaceState1) -> KeyspaceState:

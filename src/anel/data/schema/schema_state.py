@@ -239,7 +239,7 @@ def without_dropped(
     state: KeyspaceState, other: KeyspaceState, seen_until: int
 ) -> KeyspaceState:
     """Remove the tables that `other` has dropped: it has seen their creation, and lacks them."""
-    for name, table in state.tables.items():
+    for name, table in state.tables.items() if seen_until else ():
         if 0 < table.created_at <= seen_until:
             theirs = other.tables.get(name)
             if theirs is None or theirs.created_at != table.created_at:
@@ -363,8 +363,9 @@ def _later(one: tuple[Stamp, T], other: tuple[Stamp, T]) -> tuple[Stamp, T]:
 
 
 def _each(one: dict[str, S], other: dict[str, S], merge: Callable[[S, S], S]) -> dict[str, S]:
-    """Merge two dictionaries, entry by entry."""
+    """Merge two dictionaries, entry by entry; equal entries remain the objects of `one`."""
     merged = {**one, **other}
     for name in sorted(one.keys() & other.keys()):
-        merged[name] = merge(one[name], other[name])
-    return {name: merged[name] for name in sorted(merged)}
+        ours, theirs = one[name], other[name]
+        merged[name] = ours if ours == theirs else merge(ours, theirs)
+    return merged

@@ -9,17 +9,20 @@ them, and nothing raises. Changes that were refused on one node can meet by a me
     a type dropped while used    it stays as it was
 """
 
+from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
+from copy import copy
 from hashlib import blake2b
+from operator import attrgetter
 
 from anel.data.redis_rows import KEY_EXPIRY
+from anel.data.schema.comparing import changed_names
 from anel.data.schema.keyspace import Index, Keyspace, Table, UserType, names_in, quoted
 from anel.data.schema.schema_state import (
     KEY_KINDS,
     Column,
     DroppedColumn,
     Fields,
-    KeyspaceDefinition,
     KeyspaceState,
     Stamp,
     TableDefinition,
@@ -35,17 +38,17 @@ _ALWAYS = Stamp(-1, b"")  # Before every stamp.
 
 
 def keyspace_of(
-    name: str, state: KeyspaceState, definition: KeyspaceDefinition, before: Keyspace | None
+    name: str, state: KeyspaceState, before: tuple[KeyspaceState, Keyspace] | None = None
 ) -> Keyspace:
-    """Return a keyspace as it is now.
+    """Return a keyspace that exists, as it is now.
 
     Args:
-        name: Its name.
-        state: What is known of it.
-        definition: Of its creation.
-        before: As it was: tables that did not change stay the same objects, so that what was
-            made from them (plans, shapes) can be kept. Changed types make new tables.
+        before: An earlier state and its keyspace. Tables that did not change stay the same
+            objects, so that what was made from them (plans, shapes) can be kept. Changed types
+            make new tables.
     """
+    assert state.creation is not None
+    definition = state.creation[1]
     replication, first_copy = definition.replication, definition.first_copy
     durable_writes = definition.durable_writes
     if state.replication is not None:
@@ -54,19 +57,29 @@ def keyspace_of(
         first_copy = state.first_copy[1]
     if state.durable_writes is not None:
         durable_writes = state.durable_writes[1]
-    tables = [
-        _table(name, table, known, id_of(name, state.drops, table, known))
-        for table, known in sorted(state.tables.items())
-        if known.creation is not None
-    ]
+    if before is None or before[0].drops != state.drops:
+        before = KeyspaceState(), Keyspace(name, replication)
+    was, known = before
+    tables = list(known.tables)
+    for changed in changed_names(was.tables, state.tables):
+        at = bisect_left(tables, changed, key=attrgetter("name"))
+        old = [table for table in tables[at : at + 1] if table.name == changed]
+        table = table_of(name, state, changed)
+        new = [] if table is None else [table]
+        if new != old:
+            tables[at : at + len(old)] = new
     types = _types(name, state.types, tables)
-    if before is not None and before.types == types:
-        tables = [_kept(before.table(table.name), table) for table in tables]
+    if types != known.types:
+        tables = [copy(table) for table in tables]
     return Keyspace(name, replication, first_copy, tuple(tables), types, durable_writes)
 
 
-def _kept(before: Table | None, now: Table) -> Table:
-    return before if before == now and before is not None else now
+def table_of(keyspace: str, state: KeyspaceState, name: str) -> Table | None:
+    """Return one table of a keyspace as it is now, or None if there is none of that name."""
+    known = state.tables.get(name)
+    if known is None or known.creation is None:
+        return None
+    return _table(keyspace, name, known, id_of(keyspace, state.drops, name, known))
 
 
 def _table(keyspace: str, name: str, state: TableState, id_: bytes) -> Table:
@@ -176,6 +189,8 @@ def _types(
         for name, state in sorted(states.items())
         if state.creation is None and state.former
     }
+    if not dropped:
+        return tuple(living.values())
     mentions = [column.type for table in tables for column in table.columns]
     mentions += [type_ for known in living.values() for _, type_ in known.fields]
     while dropped and mentions:

@@ -139,7 +139,10 @@ class Catalog:
     def view(self, keyspace: str, name: str) -> View | None:
         """Return the materialized view of a name, if there is one."""
         known = self.backend.schema.keyspace(keyspace)
-        return None if known is None else known.view(name)
+        # A table's name is no view's, and is found without a search.
+        if known is None or self.backend.schema.table(keyspace, name) is not None:
+            return None
+        return known.view(name)
 
     def source(self, shape: TableShape, level: ConsistencyLevel | None = None) -> RowSource:
         """Return what serves reads of a table: the ring, or a system table.

@@ -11,6 +11,7 @@ from typing import Final, Protocol
 
 import msgspec
 
+from anel.data.schema.comparing import changed_tables
 from anel.data.schema.schema import Keyspace, Table
 from anel.doors.cql.backend import CqlBackend, NodeFacts
 from anel.doors.cql.call import SchemaChange
@@ -106,7 +107,7 @@ def _is_altered(before: Keyspace, after: Keyspace) -> bool:
 
 
 def _within(before: Keyspace, after: Keyspace) -> Iterator[SchemaChange]:
-    old_tables, new_tables = _tables_and_views(before), _tables_and_views(after)
+    old_tables, new_tables = map(_tables_and_views, changed_tables([before], [after]))
     keyspace = after.name
     for name, table in list(old_tables.items()):
         if name not in new_tables or table.id != new_tables[name].id:
@@ -133,9 +134,9 @@ def _types(before: Keyspace, after: Keyspace) -> Iterator[SchemaChange]:
             yield SchemaChange("UPDATED", "TYPE", after.name, name)
 
 
-def _tables_and_views(keyspace: Keyspace) -> dict[str, Table]:
+def _tables_and_views(tables: Sequence[Table]) -> dict[str, Table]:
     """Return what clients know of each, by name: not when it was emptied."""
-    tables = (*keyspace.tables, *(view.table for view in keyspace.views))
+    tables = (*tables, *(view.table for table in tables for view in table.views))
     return {
         each.name: msgspec.structs.replace(each, truncated_at=0, views=()) for each in tables
     }

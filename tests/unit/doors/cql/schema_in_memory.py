@@ -84,16 +84,13 @@ class SchemaInMemory:
 
     def change(self, what: str, change: Change, done: Done) -> None:
         self._clock += 1
+        before = self.schema
         try:
             self.schema = change(self.schema, Stamp(self._clock, b"me"))
         except RequestRefused as refusal:
             done(refusal)
             return
-        found = [
-            self.schema.keyspace(name, self.known.get(name))
-            for name in sorted(self.schema.states)
-        ]
-        self.known = {x.name: x for x in found if x is not None}
+        self.known = self.schema.keyspaces_since(before, self.known)
         for listener in self.listeners:
             listener()
         done(None)

@@ -102,9 +102,7 @@ class Catalog:
         """Commit a change of the schema that is computed from a table's latest state."""
 
         def attempt(schema: Schema, stamp: Stamp) -> Schema:
-            keyspace = schema.keyspace(KEYSPACE, self._schema.keyspace(KEYSPACE))
-            stored = None if keyspace is None else keyspace.table(stored_name(name))
-            table = self._match(name, stored)
+            table = self._match(name, schema.table(KEYSPACE, stored_name(name)))
             if table is None:
                 raise not_found(name)
             return change(schema, stamp, table)

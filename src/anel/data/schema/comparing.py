@@ -1,0 +1,90 @@
+"""Finds what one change of a schema has touched, so that its cost is that of the change.
+
+A new schema shares every unchanged object with the one before. These functions therefore compare by
+identity first, in loops that run in C.
+"""
+
+from collections.abc import Iterable, Mapping
+from itertools import chain, compress
+from operator import indexOf, is_not
+
+import msgspec
+
+from anel.data.schema.keyspace import Keyspace, Table
+from anel.data.schema.schema_state import KeyspaceState, TableState
+
+
+def changed_names(before: Mapping[str, object], after: Mapping[str, object]) -> list[str]:
+    """List the names that were added, removed, or given another value."""
+    if before is after:
+        return []
+    replaced = compress(after, map(is_not, after.values(), map(before.get, after)))
+    names = [name for name in replaced if before.get(name) != after[name]]
+    if len(before) + sum(name not in before for name in names) > len(after):
+        names += sorted(before.keys() - after.keys())
+    return names
+
+
+def changed_tables(
+    before: Iterable[Keyspace], after: Iterable[Keyspace]
+) -> tuple[list[Table], list[Table]]:
+    """Return the tables that only `before` has, and those that only `after` has.
+
+    An altered table is in both lists, with its old and its new definition.
+    """
+    known = {keyspace.name: keyspace.tables for keyspace in before}
+    removed: list[Table] = []
+    added: list[Table] = []
+    for keyspace in after:
+        old, new = known.pop(keyspace.name, ()), keyspace.tables
+        if old is not new:
+            start = _shared(old, new)
+            old, new = old[start:], new[start:]
+            end = _shared(reversed(old), reversed(new))
+            old, new = old[: len(old) - end], new[: len(new) - end]
+            removed += _without(old, new)
+            added += _without(new, old)
+    return removed + [table for tables in known.values() for table in tables], added
+
+
+def _shared(one: Iterable[Table], other: Iterable[Table]) -> int:
+    """Count the tables at the start of both sequences that are the same objects."""
+    return indexOf(chain(map(is_not, one, other), [True]), True)
+
+
+def _without(tables: Iterable[Table], others: Iterable[Table]) -> list[Table]:
+    by_name = {table.name: table for table in others}
+    return [table for table in tables if by_name.get(table.name) is not table]
+
+
+def keyspace_difference(before: KeyspaceState, after: KeyspaceState) -> KeyspaceState:
+    """Return the part of `anel.data.schema.schema.difference` for one keyspace."""
+    if before.drops != after.drops:
+        # Ids of tables dropped before are known to whoever merges it, and follow for the rest.
+        return msgspec.structs.replace(after, dropped=())
+    return KeyspaceState(
+        drops=after.drops,
+        creation=None if before.creation == after.creation else after.creation,
+        replication=None if before.replication == after.replication else after.replication,
+        first_copy=None if before.first_copy == after.first_copy else after.first_copy,
+        tables={
+            name: _table_difference(
+                before.tables.get(name), after.tables.get(name, TableState())
+            )
+            for name in changed_names(before.tables, after.tables)
+        },
+        durable_writes=(
+            None if before.durable_writes == after.durable_writes else after.durable_writes
+        ),
+        types={
+            name: type_
+            for name, type_ in after.types.items()
+            if before.types.get(name) != type_
+        },
+    )
+
+
+def _table_difference(before: TableState | None, after: TableState) -> TableState:
+    if before is not None and before.created_at and not after.created_at:
+        return TableState(before.drops, created_at=before.created_at)  # Names the drop.
+    return after
