@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from bench import parts, report, sizes
+from bench import footprint, parts, report, sizes
 from bench.conditional import conditional
 from bench.dynamodb import dynamodb, dynamodb_sizes
 from bench.functions import functions
@@ -215,6 +215,9 @@ PARTS = {
     "sqs": Part(sqs, sqs_line),
     "sqs-idle": Part(sqs_idle, idle_line),
     "functions": Part(functions, functions_line),
+    "tables": Part(footprint.tables, footprint.tables_line),
+    "rest": Part(footprint.rest, footprint.rest_line),
+    "files": Part(footprint.files, footprint.files_line),
     "nodes": Part(by_nodes, nodes_line),
 }
 

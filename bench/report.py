@@ -40,6 +40,9 @@ GROWTH_MAX = 1.5  # Their CPU in a large table, to that with a thousand items.
 # SQS's requests per CPU second, one copy, to the peers' and to those in a short queue.
 FUNCTION_CALL_MS = 50
 SQS_RATIOS = {"ElasticMQ": 1.0, "moto": 5.0, "short queue": 1 / GROWTH_MAX}
+TABLES_GROWTH_MAX, TABLES_MB_MAX = 12, 150
+REST_PERCENT_MAX = 2  # Of one core.
+FILE_RATIO_MAX = 1 / 3  # To release 0.2.
 BEGIN, END = "<!-- made by `make bench`: begin -->", "<!-- made by `make bench`: end -->"
 
 
@@ -248,6 +251,53 @@ def idle_table(results: list[dict[str, Any]]) -> str:
     return table(["long polls", "CPU ms a second, three nodes"], rows)
 
 
+def tables_table(results: list[dict[str, Any]]) -> str:
+    rows = [
+        [
+            f"{each['protocol']}, RF {each['nodes']}",
+            f"{each['few_cpu_s']:.2f}",
+            f"{each['many_cpu_s']:.2f}",
+            f"{each['resident_mb']:.0f}",
+        ]
+        for each in results
+    ]
+    return table(["ring", "CPU s for 100", "CPU s for 1,000", "MB a node, a row in each"], rows)
+
+
+def rest_table(results: list[dict[str, Any]]) -> str:
+    rows = [[str(each["nodes"]), f"{each['core_percent']:.1f}"] for each in results]
+    return table(["nodes", "% of a core, all nodes"], rows)
+
+
+def files_table(results: list[dict[str, Any]]) -> str:
+    rows = [
+        [f"RF {each['nodes']}{release}", f"{of['cpu_us']:.0f}", f"{of['resident_mb']:.0f}"]
+        for each in results
+        for release, of in (("", each), (", earlier release", each["peer"]))
+        if of
+    ]
+    return table(["ring", "GET, CPU us a MiB", "MB a node after the upload"], rows)
+
+
+def footprint_aims(run: dict[str, Any]) -> Iterator["Aim"]:
+    """Yield the aims for many tables, a ring at rest and large files."""
+
+    def at_most(what: str, found: float, bound: float, unit: str = "") -> "Aim":
+        return what, f"<= {bound:.3g}{unit}", f"{found:.3g}{unit}", found <= bound
+
+    for each in run.get("tables", []):
+        what = f"1,000 tables, {each['protocol']}, RF {each['nodes']}"
+        growth = each["many_cpu_s"] / each["few_cpu_s"]
+        yield at_most(f"{what}: CPU to that of 100", growth, TABLES_GROWTH_MAX)
+        yield at_most(f"{what}: memory", each["resident_mb"], TABLES_MB_MAX, " MB")
+    for each in run.get("rest", []):
+        yield at_most("three nodes at rest", each["core_percent"], REST_PERCENT_MAX, " %")
+    for each in run.get("files", []):
+        if each["peer"]:
+            what = f"GET of a file, RF {each['nodes']}: CPU to the earlier release's"
+            yield at_most(what, each["cpu_us"] / each["peer"]["cpu_us"], FILE_RATIO_MAX)
+
+
 def functions_table(results: list[dict[str, Any]]) -> str:
     rows = [
         [
@@ -381,6 +431,7 @@ def aims(run: dict[str, Any]) -> Iterator[Aim]:
     """Yield the aims of all parts that were measured."""
     yield from redis_aims(run.get("redis", []))
     yield from cql_aims(run.get("cql", []))
+    yield from footprint_aims(run)
     for part, least in (("views", VIEW_RATIO), ("vectors", VECTOR_RATIO)):
         for each in run.get(part, []):
             if "recall" in each:
@@ -560,6 +611,9 @@ TABLES: dict[str, tuple[str, Callable[[list[dict[str, Any]]], str]]] = {
     "sqs": ("SQS: send, receive and delete", sqs_table),
     "sqs-idle": ("SQS: idle long polls", idle_table),
     "functions": ("From sending a write to the call of a warm function", functions_table),
+    "tables": ("Creating tables", tables_table),
+    "rest": ("A ring at rest", rest_table),
+    "files": ("A file of 100 MiB over HTTP", files_table),
     "nodes": ("From three nodes on, simulated", nodes_table),
     "starts": ("Start and memory", start_table),
 }

@@ -39,6 +39,7 @@ class Server:
     """Its CQL doors."""
     aws: list[tuple[str, int]] = field(default_factory=list)
     kafka: list[tuple[str, int]] = field(default_factory=list)
+    http: list[tuple[str, int]] = field(default_factory=list)
 
 
 def anel() -> str:
@@ -124,14 +125,21 @@ def ring(
     durability: Durability = "group",
     agreement: str = "groups",
     options: Sequence[str] = (),
+    checkout: Path | None = None,
 ) -> Iterator[Server]:
-    """Run a fresh ring; its first QUORUM write has been answered when this yields."""
+    """Run a fresh ring; its first QUORUM write has been answered when this yields.
+
+    Args:
+        checkout: Run the release in this folder instead, with this environment's packages.
+    """
     offset = free_offset(nodes)
     data = folder / f"ring-{nodes}-{replication}-{durability}-{agreement}"
     shutil.rmtree(data, ignore_errors=True)
     command = [anel(), "up", "--json", "--nodes", str(nodes), "--replication", str(replication)]
     command += ["--agreement", agreement, *options]
     command += ["--durability", durability, "--data", str(data), "--port-offset", str(offset)]
+    if checkout is not None:
+        command = ["env", f"PYTHONPATH={checkout / 'src'}", *command]
     started = time.perf_counter()
     with running(command, folder / f"{data.name}.log") as child:
         address = ("127.0.0.1", 6379 + offset)
@@ -149,13 +157,14 @@ def ring(
             doors(told, "cql"),
             doors(told, "aws"),
             doors(told, "kafka"),
+            doors(told, "http"),
         )
     shutil.rmtree(data, ignore_errors=True)
 
 
 def doors(told: dict[str, Any], kind: str) -> list[tuple[str, int]]:
     """List the doors of one kind from what `anel up --json` told."""
-    where = [node[kind].rpartition(":") for node in told["nodes"]]
+    where = [node[kind].rpartition(":") for node in told["nodes"] if kind in node]
     return [(host, int(port)) for host, _, port in where]
 
 
