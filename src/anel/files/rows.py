@@ -4,6 +4,7 @@
 
     names   path                    serial   size, etag, type, modified, version, info_hash
     lists   (version, number)                part: SHA-256 of the bytes from number * 1 MiB
+                                             crc: their CRC-32C; release 0.2 wrote none
     parts   SHA-256                          data: up to 1 MiB, kept once however often it occurs
     peers   (info_hash, address)             left: bytes that a client lacks; expires
 
@@ -82,6 +83,26 @@ class File(NamedTuple):
     info_hash: bytes = b""
 
 
+class Part(NamedTuple):
+    """An entry of a list.
+
+    Attributes:
+        digest: The SHA-256 of the part's bytes, which is its key.
+        crc: Their `crc_of`, or b"". It is cheap enough to verify at each download.
+    """
+
+    digest: bytes
+    crc: bytes = b""
+
+
+def crc_of(data: bytes) -> bytes:
+    """Return the CRC-32C of a part."""
+    import google_crc32c  # Not at the start of a node.
+
+    crc: int = google_crc32c.value(data)
+    return crc.to_bytes(4, "big")
+
+
 def file_cells(file: File) -> dict[bytes, bytes]:
     """Return the columns of a file's name."""
     return {
@@ -147,12 +168,13 @@ def list_range(prefix: bytes, start: int) -> tuple[bytes, bytes]:
 
 def read_list(
     prefix: bytes, rows: Iterable[tuple[bytes, bytes]], now_ms: int
-) -> dict[int, bytes]:
-    """Read rows of a list: hashes of parts by number."""
+) -> dict[int, Part]:
+    """Read rows of a list: its parts by number."""
     found = {}
     for key, raw in rows:
-        part = cells_of(raw, now_ms).get(b"part")
-        if part is not None:
+        cells = cells_of(raw, now_ms)
+        if b"part" in cells:
             number, _ = INT.from_sort_key(key, len(prefix) + len(ROW))
+            part = Part(cells[b"part"], cells.get(b"crc", b""))
             found[int.from_bytes(number, "big", signed=True)] = part
     return found

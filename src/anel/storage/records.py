@@ -299,6 +299,10 @@ class RecordStore(ABC):
             raise self.fault(error) from error
         return self.large.whole(key, value or b"") if key in self.large.waiting else value
 
+    def get_unverified(self, key: bytes) -> bytes | None:
+        """Read a large record that the caller verifies; see the port."""
+        return self._as_written(key)
+
     def get_many(self, keys: list[bytes]) -> list[bytes | None]:
         """Read some records."""
         if self.large.waiting:

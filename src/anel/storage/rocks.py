@@ -321,6 +321,20 @@ class RocksStore(RecordStore):
                 self._note(damage)
         del self._states, self.database
 
+    def get_unverified(self, key: bytes) -> bytes | None:
+        """Skip RocksDB's checksum, which rocksdict computes in software: 1 ms for each MiB."""
+        options = ReadOptions()
+        options.set_verify_checksums(False)
+        options.fill_cache(False)  # Others must never find unverified bytes there.
+        # Seek up to the key first. That verifies and caches the blocks that lead to the value,
+        # which RocksDB could not parse safely otherwise.
+        self.scan(key[:-1], key, 1, 1)
+        try:
+            value: bytes | None = self.database.get(key, None, options)
+        except Exception as error:
+            raise self.fault(error) from error
+        return value
+
     # What `RecordStore` asks for.
 
     def _read(self, key: bytes) -> bytes | None:

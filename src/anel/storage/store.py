@@ -164,6 +164,15 @@ class Store(Protocol):
             CorruptData: The stored bytes fail their checksum.
         """
 
+    def get_unverified(self, key: bytes) -> bytes | None:
+        """Read a large record, for a caller that has a checksum of its own to verify it by.
+
+        The bytes may be damaged, and None does not prove absence: in doubt, use `get`.
+
+        Raises:
+            CorruptData: Damage was noticed all the same.
+        """
+
     def get_many(self, keys: list[bytes]) -> list[bytes | None]:
         """Read several records as `get` does, for less."""
 

@@ -201,7 +201,14 @@ def write_each(store: RocksStore) -> None:
         store.apply(put(number, b"new", 2))
 
 
-@pytest.mark.parametrize("touch", [read_all, read_backwards, read_each, write_each])
+def read_each_unverified(store: RocksStore) -> None:
+    for number in range(ROWS):
+        assert store.get_unverified(key_of(number)) is not None
+
+
+@pytest.mark.parametrize(
+    "touch", [read_all, read_backwards, read_each, read_each_unverified, write_each]
+)
 def test_a_rotten_block_is_never_served_and_noted_for_the_next_open(
     path: Path, touch: Callable[[RocksStore], None]
 ) -> None:
@@ -251,6 +258,19 @@ def test_a_rotten_large_value_is_never_served(path: Path) -> None:
     with pytest.raises(CorruptData):
         store.get(key_of(0))
     assert store.found_corrupt
+    store.close()
+
+
+def test_an_unverified_read_skips_only_the_checksum_of_the_large_value(path: Path) -> None:
+    store = open_store(path)
+    whole = store.get(key_of(0))
+    assert store.get_unverified(key_of(0)) == whole
+    store.close()
+    flip(only(path, "*.blob"), 0.5)
+    store = open_store(path)
+    assert store.get_unverified(key_of(0)) not in (None, whole)
+    with pytest.raises(CorruptData):  # No cache has kept the damaged bytes.
+        store.get(key_of(0))
     store.close()
 
 

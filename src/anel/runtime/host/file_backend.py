@@ -15,6 +15,7 @@ class FileNode(BucketNode):
         super().__init__(node)
         self._node = node
         self.read_row: Callable[..., None] = node.coordinator.read_row
+        self.get_unverified: Callable[[bytes], bytes | None] = node.store.get_unverified
         self.set_timer = node.env.set_timer
         self.programs: ProgramRunnerPort = node.programs
 

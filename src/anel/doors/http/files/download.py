@@ -6,7 +6,7 @@ from anel.coordinator.fault import guarded
 from anel.doors.http.files.store import FileStore
 from anel.doors.kit.body import TakePiece
 from anel.errors import AnelError, RequestFailed
-from anel.files.rows import PART_BYTES, File
+from anel.files.rows import PART_BYTES, File, Part
 from anel.limits import FILE_PIECE_BYTES
 
 
@@ -24,7 +24,7 @@ class Download:
         self._version = file.version
         self._at = start
         self._stop = stop
-        self._parts: dict[int, bytes] = {}  # Hashes known, by number.
+        self._parts: dict[int, Part] = {}  # Those listed last, by number.
         self.size = stop - start
 
     def read(self, take: TakePiece) -> None:
@@ -35,13 +35,13 @@ class Download:
         if self._at == self._stop:
             take(None)
             return
-        digest = self._parts.get(self._at // PART_BYTES)
-        if digest is not None:
-            self._store.part(digest, guarded(partial(self._give, take), take))
+        part = self._parts.get(self._at // PART_BYTES)
+        if part is not None:
+            self._store.part(part, guarded(partial(self._give, take), take))
             return
         number = self._at // PART_BYTES
 
-        def listed(parts: dict[int, bytes] | AnelError) -> None:
+        def listed(parts: dict[int, Part] | AnelError) -> None:
             if isinstance(parts, AnelError):
                 take(parts)
             elif number not in parts:

@@ -36,7 +36,7 @@ from anel.doors.kit.http import Request, Respond, Response
 from anel.doors.kit.origin import refusal_of_origin
 from anel.errors import AnelError, InvalidRequest
 from anel.files.paths import TORRENT, check_path
-from anel.files.rows import TORRENT_NUMBER, File, file_cells
+from anel.files.rows import TORRENT_NUMBER, File, Part, file_cells
 from anel.files.torrent import make_torrent
 from anel.limits import FILE_BYTES_MAX
 from anel.security.signatures import content_refusal
@@ -160,7 +160,7 @@ class FileEndpoint:
             torrent = make_torrent(info, [door + ANNOUNCE for door in doors], seeds)
             respond(Response(torrent, "application/x-bittorrent", headers=(_SANDBOX,)))
 
-        def listed(parts: dict[int, bytes] | AnelError) -> None:
+        def listed(parts: dict[int, Part] | AnelError) -> None:
             if isinstance(parts, AnelError):
                 take(parts)
             else:

@@ -1,7 +1,8 @@
 """Files over a node: names by programs, lists and parts as plain rows.
 
 Parts never change, so any replica's copy does: one is asked, and a quorum only where that one
-has none or cannot read it. What was read last is kept for a moment, since the whole ring may be
+has none or cannot read it. This node's own copy needs nobody's word if it has the checksum that
+the list gives. What was read last is kept for a moment, since the whole ring may be
 fetching the same file, and so that a client that reads slowly holds no memory of its own.
 """
 
@@ -35,7 +36,9 @@ from anel.files.rows import (
     PARTS,
     TABLES,
     File,
+    Part,
     cells_of,
+    crc_of,
     list_range,
     list_suffix,
     prefix_of,
@@ -58,6 +61,7 @@ class FileBackend(BucketBackend, Protocol):
     """A node, as files see it: what buckets ask of one, and more."""
 
     read_row: Callable[..., None]
+    get_unverified: Callable[[bytes], bytes | None]
     programs: ProgramRunnerPort
 
     def set_timer(self, delay_ms: int, callback: Callback) -> object:
@@ -181,7 +185,7 @@ class FileStore:
             else:
                 self.write(PARTS, digest, ONLY_ROW, partial(written, {b"data": data}), done)
 
-        row_at = partial(written, {b"part": digest})
+        row_at = partial(written, {b"part": digest, b"crc": crc_of(data)})
         self.write(LISTS, version, list_suffix(number), row_at, listed)
 
     def write(
@@ -199,31 +203,38 @@ class FileStore:
         table = self.table(name)
         if table is None:
             done(NotReady("the tables of files are gone"))
-            return
-        tries = 0
+        else:
+            self._write(table, prefix_of(table, key), suffix, row_at, done, tries=1)
 
-        def write() -> None:
-            nonlocal tries
-            tries += 1
-            now = self.backend.now()
-            change = mutation.one_row(now, prefix_of(table, key), suffix, row_at(now))
-            level, take = ConsistencyLevel.QUORUM, guarded(answered, done)
-            self.backend.write(table, change, level, take, server_stamped=True)
-
+    def _write(
+        self,
+        table: Table,
+        prefix: bytes,
+        suffix: bytes,
+        row_at: Callable[[int], bytes],
+        done: Done,
+        *,
+        tries: int,
+    ) -> None:
+        # Closures that refer to each other would keep the part until the next garbage collection.
         def answered(error: AnelError | None) -> None:
             if isinstance(error, _RETRIED) and tries < FILE_WRITE_TRIES_MAX:
-                self.backend.set_timer(
-                    _PAUSE_MS, guarded(write, done)
-                )  # The disks may be busy: see `limits`.
+                again = partial(
+                    self._write, table, prefix, suffix, row_at, done, tries=tries + 1
+                )
+                self.backend.set_timer(_PAUSE_MS, guarded(again, done))
             else:
                 done(error)
 
-        write()
+        now = self.backend.now()
+        change = mutation.one_row(now, prefix, suffix, row_at(now))
+        level, take = ConsistencyLevel.QUORUM, guarded(answered, done)
+        self.backend.write(table, change, level, take, server_stamped=True)
 
     def list_parts(
-        self, version: bytes, start: int, done: Callable[[dict[int, bytes] | AnelError], None]
+        self, version: bytes, start: int, done: Callable[[dict[int, Part] | AnelError], None]
     ) -> None:
-        """Return hashes of a version's parts by number: some hundred from `start` on."""
+        """Return a version's parts by number: some hundred from `start` on."""
         table = self.table(LISTS)
         if table is None:
             done({})
@@ -240,8 +251,9 @@ class FileStore:
         level = ConsistencyLevel.QUORUM
         self.backend.read_page(table, *bounds, level, guarded(take, done), records_max=0)
 
-    def part(self, digest: bytes, done: TakePart) -> None:
+    def part(self, part: Part, done: TakePart) -> None:
         """Read a part."""
+        digest = part.digest
         data = self._recent.get(digest)
         if data is not None:
             self._recent.move_to_end(digest)
@@ -249,8 +261,24 @@ class FileStore:
         elif digest in self._awaited:
             self._awaited[digest].append(done)
         else:
+            data = self._own_copy(part)
             self._awaited[digest] = [done]
-            self._read_part(digest, ConsistencyLevel.ONE)
+            if data is None:
+                self._read_part(digest, ConsistencyLevel.ONE)
+            else:
+                self._deliver(digest, data)
+
+    def _own_copy(self, part: Part) -> bytes | None:
+        """Return the part if this node has it intact. If not, an ordinary read reports why."""
+        table = self.table(PARTS)
+        if table is None or not part.crc:
+            return None
+        try:
+            raw = self.backend.get_unverified(prefix_of(table, part.digest) + ONLY_ROW)
+            data = cells_of(raw or b"", self.backend.now_ms()).get(b"data")
+        except AnelError:
+            return None
+        return data if data is not None and crc_of(data) == part.crc else None
 
     def _read_part(self, digest: bytes, level: ConsistencyLevel) -> None:
         table = self.table(PARTS)

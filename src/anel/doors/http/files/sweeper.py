@@ -28,6 +28,7 @@ from anel.files.rows import (
     PARTS,
     PEERS,
     TORRENT_NUMBER,
+    Part,
     prefix_of,
     read_file,
     read_list,
@@ -114,7 +115,8 @@ class _Round:
             nonlocal count
             prefix = prefix_of_key(key)
             version = prefix[PREFIX_HEAD_SIZE:]
-            parts = read_list(prefix, [(key, raw)], self._now_ms)
+            listed = read_list(prefix, [(key, raw)], self._now_ms)
+            parts = {number: part.digest for number, part in listed.items()}
             if version in self._named or not parts:
                 return
             self._seen.add(version)
@@ -147,7 +149,7 @@ class _Round:
             prefix = prefix_of_key(key)
             if prefix[PREFIX_HEAD_SIZE:] not in self._swept:
                 for part in read_list(prefix, [(key, raw)], self._now_ms).values():
-                    self._parts.pop(part, None)
+                    self._parts.pop(part.digest, None)
 
         self._store.scan(LISTS, take, self._then(self._delete_next))
 
@@ -157,7 +159,7 @@ class _Round:
             part, _ = self._parts.popitem()
             delete = partial(self._delete, PARTS, part, self._then(self._delete_next))
             if part in self._torrents:
-                self._store.part(part, lambda info: self._forget_swarm(info, delete))
+                self._store.part(Part(part), lambda info: self._forget_swarm(info, delete))
             else:
                 delete()
         elif self._swept:

@@ -1,5 +1,6 @@
 """Files over HTTP, at nodes of a simulated ring: whole, in ranges, under conditions."""
 
+import gc
 import json
 from collections.abc import Mapping
 from hashlib import sha256
@@ -196,7 +197,7 @@ def test_a_bad_path_is_refused(library: Library, path: str) -> None:
     ],
 )
 def test_what_is_not_done_is_told(method: str, headers: dict[str, str], status: int) -> None:
-    browser = Library(1).browsers[0]
+    browser = Library().browsers[0]
     named = {name.replace("_", "-"): value for name, value in headers.items()}
     assert status_of(browser.ask(method, f"{ROOT}a", b"", **named)) == status
 
@@ -211,3 +212,33 @@ def test_a_missing_part_ends_the_answer_early(library: Library) -> None:
     browser.received = browser.ask("GET", f"{ROOT}lost")
     assert library.world.run(WAIT_MS, lambda: bool(ended))
     assert b"lost" not in body_of(browser.received)
+
+
+@pytest.mark.parametrize("is_damaged", [False, True])
+def test_a_nodes_own_copy_is_served_only_if_its_checksum_is_right(is_damaged: bool) -> None:
+    library = Library()
+    library.ask("PUT", "a", CONTENT)
+    backend = library.browsers[0].node.files.backend
+    get, read_row, ordinary = backend.get_unverified, backend.read_row, []
+    backend.read_row = lambda *read: ordinary.append(read) or read_row(*read)
+    if is_damaged:
+        backend.get_unverified = lambda key: get(key)[:-1] + bytes((get(key)[-1] ^ 1,))
+    assert library.ask("GET", "a")[2] == CONTENT
+    assert len(ordinary) == (2 if is_damaged else 0)
+
+
+def test_an_upload_leaves_no_part_to_the_garbage_collector() -> None:
+    library = Library()
+    gc.collect()
+    gc.set_debug(gc.DEBUG_SAVEALL)
+    try:
+        assert library.ask("PUT", "a", CONTENT)[0] == 201
+        gc.collect()
+        held = gc.get_referents(*gc.garbage)
+        held += gc.get_referents(*(each for each in held if isinstance(each, dict | tuple)))
+    finally:
+        gc.set_debug(0)
+        gc.garbage.clear()
+    assert not [
+        len(each) for each in held if isinstance(each, bytes) and len(each) >= PART_BYTES
+    ]
