@@ -1,6 +1,6 @@
 """Run the measurements, print each as it comes, and keep them.
 
-    python -m bench                      all of them, some twenty minutes
+    python -m bench                      all of them, some forty minutes
     python -m bench --only redis cql     these; the page keeps the others as they were
     python -m bench --only cql --dry     keeps nothing
 
@@ -131,15 +131,6 @@ def idle_line(result: dict[str, Any]) -> str:
     return f"{result['polls']:4} long polls  {result['cpu_ms_per_s']:.1f} ms CPU a second"
 
 
-def judged_line(load: dict[str, Any]) -> str:
-    """Tell one comparison by redis-benchmark in a line."""
-    return (
-        f"by redis-benchmark     {load['operation']} P{load['pipeline']:<3}"
-        f"{load['cpu_us']:6.1f} us CPU an operation, "
-        f"{load['peer_cpu_us'] / load['cpu_us']:.2f} of redis-server"
-    )
-
-
 def collection_line(load: dict[str, Any]) -> str:
     """Return one line: what one command on a collection costs."""
     peer = load["peer"]
@@ -202,7 +193,6 @@ PARTS = {
     "indexes": Part(indexes, index_line),
     "views": Part(views, index_line),
     "vectors": Part(vectors, vector_line),
-    "judged": Part(parts.judged, judged_line),
     "collections": Part(sizes.by_collections, collection_line),
     "pipelines": Part(pipelines, pipelines_line),
     "pops": Part(pops, pops_line),

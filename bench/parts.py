@@ -8,8 +8,6 @@ on all of them.
 import argparse
 import contextlib
 import itertools
-import shutil
-import subprocess
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -19,7 +17,7 @@ from bench import report
 from bench.cql_load import create
 from bench.load import Operation, Workload
 from bench.measuring import generate, least, measure
-from bench.processes import cpu_s, resident_mb
+from bench.processes import resident_mb
 from bench.servers import Durability, Server, cassandra, redis_server, ring
 
 COPIES = (1, 3)
@@ -27,7 +25,6 @@ DURABILITIES: tuple[Durability, ...] = ("periodic", "group")
 OPERATIONS: tuple[Operation, ...] = ("SET", "GET")
 SHAPES = ((64, 1), (16, 16))  # Connections, and commands in a pipeline of each.
 KEYS = 20_000
-JUDGE_OPERATIONS = 30_000
 CQL_SHAPES = ((64, 1), (8, 8))  # Both 64 in flight; drivers have few connections to a node.
 
 
@@ -125,34 +122,6 @@ def agreed(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]
             for way, figures in zip(ways, found, strict=True):
                 ratio = figures["cpu_us"] / found[0]["cpu_us"]
                 yield {"what": f"{operation}, {way}", **figures, "ratio": ratio}
-
-
-def judged(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
-    """Measure one node and redis-server with redis-benchmark, so that two generators agree."""
-    program = shutil.which("redis-benchmark")
-    with (
-        ring(folder, 1, replication=1, durability="periodic") as ours,
-        redis_server(folder) as peer,
-    ):
-        if program is None or peer is None:
-            return
-        for (connections, pipeline), operation in itertools.product(SHAPES, OPERATIONS):
-            count = JUDGE_OPERATIONS * (1 if pipeline == 1 else 4)
-            words = ["-n", str(count), "-c", str(connections), "-P", str(pipeline), "-d", "100"]
-            words += ["-r", str(KEYS), "-q", "-t", operation.lower()]
-            used: list[list[float]] = [[], []]
-            for _ in range(options.rounds):
-                for server, kept in zip((ours, peer), used, strict=True):
-                    before = cpu_s(server.pids)
-                    command = [program, "-p", str(server.addresses[0][1]), *words]
-                    subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
-                    kept.append((cpu_s(server.pids) - before) / count * 1e6)
-            yield {
-                "operation": operation,
-                "pipeline": pipeline,
-                "cpu_us": min(used[0]),
-                "peer_cpu_us": min(used[1]),
-            }
 
 
 def starts(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:

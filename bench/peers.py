@@ -16,7 +16,7 @@ from typing import Any
 
 from bench.load import Workload
 from bench.measuring import generate, measure
-from bench.parts import OPERATIONS, fill
+from bench.parts import COPIES, DURABILITIES, OPERATIONS, fill
 from bench.servers import PING, START_WAIT_S, Server, first_answer, free_port, ring, running
 
 KEYS = 100_000
@@ -61,15 +61,16 @@ def etcd(folder: Path) -> Iterator[Server | None]:
                 command += [flag, f"http://{host}:{port}"]
             pids.append(stack.enter_context(running(command, folder / f"{name}.log")).pid)
         for address in addresses:
-            answered = first_answer(address, _HEALTH, b"HTTP/1.1 200", started + START_WAIT_S)
+            first_answer(address, _HEALTH, b"HTTP/1.1 200", started + START_WAIT_S)
+        server = Server("etcd", addresses, pids, time.perf_counter() - started)
         generate(Workload(addresses, "FILL", connections=256, keys=KEYS, protocol="etcd"))
-        yield Server("etcd", addresses, pids, answered - started)
+        yield server
     shutil.rmtree(data, ignore_errors=True)
 
 
 def peers(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
     """Measure one copy beside Kvrocks and three beside etcd, in turns; medians count."""
-    for copies, durability, start in ((1, "periodic", kvrocks), (3, "group", etcd)):
+    for copies, durability, start in zip(COPIES, DURABILITIES, (kvrocks, etcd), strict=True):
         with (
             ring(folder, copies, replication=copies, durability=durability) as ours,
             start(folder) as peer,

@@ -43,6 +43,8 @@ SQS_RATIOS = {"ElasticMQ": 1.0, "moto": 5.0, "short queue": 1 / GROWTH_MAX}
 TABLES_GROWTH_MAX, TABLES_MB_MAX = 12, 150
 REST_PERCENT_MAX = 2  # Of one core.
 FILE_RATIO_MAX = 1 / 3  # To release 0.2.
+PEER_RATIOS = {(3, "SET"): 1.5, (3, "GET"): 2.5, (1, "SET"): 1.0, (1, "GET"): 1.0}  # By copies.
+SUMMARY_BEGIN, SUMMARY_END = "<!-- summary: begin -->", "<!-- summary: end -->"
 BEGIN, END = "<!-- made by `make bench`: begin -->", "<!-- made by `make bench`: end -->"
 
 
@@ -65,7 +67,7 @@ def setting(cpus: int | None) -> dict[str, Any]:
     """Describe where and on what a run was made."""
     return {
         "commit": git("rev-parse", "--short=12", "HEAD"),
-        "changed": bool(git("status", "--porcelain", "--untracked-files=no")),
+        "changed": bool(git("status", "--porcelain", "--untracked-files=no", "--", "src")),
         "at": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
         "python": platform.python_version(),
         "system": f"{platform.system()} {platform.machine()}",
@@ -88,7 +90,7 @@ def latest(parts: Iterable[str]) -> dict[str, Any]:
             for part in parts:
                 if part in run:
                     found[part] = run[part]
-                    found["made"][part] = run["setting"] | {"load": run["load_average"]}
+                    found["made"][part] = run["setting"]
     return found
 
 
@@ -106,6 +108,22 @@ def thousands(number: float) -> str:
 def ring_name(load: dict[str, Any]) -> str:
     """Name the ring of one comparison."""
     return f"RF {load['copies']}, {load['durability']}"
+
+
+def summary_table(results: list[dict[str, Any]]) -> str:
+    """Write what SET and GET cost beside the peers that promise the same; three copies first."""
+    rows = [
+        [
+            f"{each['operation']}, {ring_name(each)}",
+            thousands(each["ops_per_s"]),
+            f"{each['p50_us'] / 1000:.1f}",
+            f"{each['cpu_us']:.0f}",
+            f"{peer['name']}: {peer['cpu_us']:.0f}" if (peer := each["peer"]) else "-",
+            f"{peer['ratio']:.2f}" if peer else "-",
+        ]
+        for each in sorted(results, key=lambda each: -each["copies"])
+    ]
+    return table(["100,000 keys", "ops/s", "p50 ms", "CPU us/op", "the peer's", "to it"], rows)
 
 
 def load_table(
@@ -310,20 +328,6 @@ def functions_table(results: list[dict[str, Any]]) -> str:
     return table(["one write at a time, group", "p50 ms", "p99 ms"], rows)
 
 
-def judged_table(loads: list[dict[str, Any]]) -> str:
-    """Write what redis-benchmark found of one node and of redis-server."""
-    rows = [
-        [
-            f"{load['operation']} P{load['pipeline']}",
-            f"{load['cpu_us']:.1f}",
-            f"{load['peer_cpu_us']:.1f}",
-            f"{load['peer_cpu_us'] / load['cpu_us']:.2f}",
-        ]
-        for load in loads
-    ]
-    return table(["operation", "CPU us/op", "redis-server", "ratio"], rows)
-
-
 def collection_table(loads: list[dict[str, Any]]) -> str:
     """Write what commands on collections cost beside redis-server, as the collections grow."""
     rows = [
@@ -429,6 +433,11 @@ Aim: TypeAlias = tuple[str, str, str, bool]
 
 def aims(run: dict[str, Any]) -> Iterator[Aim]:
     """Yield the aims of all parts that were measured."""
+    for each in run.get("peers", []):
+        if peer := each["peer"]:
+            least, ratio = PEER_RATIOS[each["copies"], each["operation"]], peer["ratio"]
+            what = f"{each['operation']}, RF {each['copies']}: to {peer['name']}"
+            yield what, f">= {least:.2f}", f"{ratio:.2f}", ratio >= least
     yield from redis_aims(run.get("redis", []))
     yield from cql_aims(run.get("cql", []))
     yield from footprint_aims(run)
@@ -588,17 +597,16 @@ def aims_lists(run: dict[str, Any]) -> str:
 
 
 TABLES: dict[str, tuple[str, Callable[[list[dict[str, Any]]], str]]] = {
-    "redis": ("What an operation costs", load_table),
+    "redis": ("SET and GET by durability and pipelining, on 20,000 keys", load_table),
     "cql": (
-        "What an operation of CQL costs",
+        "CQL",
         lambda loads: load_table(loads, "Cassandra", CQL_WORDS),
     ),
-    "conditional": ("What a conditional write costs", conditional_table),
+    "conditional": ("Conditional writes", conditional_table),
     "agreement": ("Rounds and groups", agreed_table),
     "indexes": ("Indexes", index_table),
     "views": ("Materialized views", index_table),
     "vectors": ("Vector search", index_table),
-    "judged": ("SET and GET by redis-benchmark: one node, periodic", judged_table),
     "collections": ("Lists, hashes, sorted sets and streams", collection_table),
     "pipelines": ("Pipelines in MULTI on several hash tags", pipelines_table),
     "pops": ("Pushes and pops while a node is dead", pops_table),
@@ -624,15 +632,14 @@ def made(where: dict[str, Any]) -> str:
     """Tell on what a part was measured, and where."""
     commit = where["commit"] + (" with changes" if where["changed"] else "")
     return (
-        f"Commit {commit}, {where['at']}, CPython {where['python']}, {where['cpus']} CPUs of "
-        f"{where['processor']}; load of {where['load']:.1f} before."
+        f"Measured on commit {commit}, {where['at'][:10]}, with CPython {where['python']} on "
+        f"{where['cpus']} CPUs of {where['processor']}."
     )
 
 
-def tables(run: dict[str, Any]) -> str:
-    """Write the tables of all parts."""
+def tables(run: dict[str, Any], said: str = "") -> str:
+    """Write the tables of all parts; each names its setting if that differs from the last said."""
     found: list[str] = []
-    said = ""  # Tables that were made together say so once.
     for part, (title, write) in TABLES.items():
         if part in run:
             found.append(f"### {title}")
@@ -643,8 +650,15 @@ def tables(run: dict[str, Any]) -> str:
 
 
 def write_page(run: dict[str, Any]) -> None:
-    """Put the tables of a run into the page, between its two marks."""
-    page = PAGE.read_text()
-    before, rest = page.split(BEGIN, 1)
-    after = rest.split(END, 1)[1]
-    PAGE.write_text(f"{before}{BEGIN}\n\n{tables(run)}\n\n{END}{after}")
+    """Put the summary and the tables of a run into the page, each between its two marks."""
+    page, setting = PAGE.read_text(), ""
+    if "peers" in run:
+        setting = made(run["made"]["peers"])
+        summary = f"{summary_table(run['peers'])}\n\n{setting}"
+        page = _with_part(page, SUMMARY_BEGIN, summary, SUMMARY_END)
+    PAGE.write_text(_with_part(page, BEGIN, tables(run, setting), END))
+
+
+def _with_part(page: str, begin: str, part: str, end: str) -> str:
+    before, rest = page.split(begin, 1)
+    return f"{before}{begin}\n\n{part}\n\n{end}{rest.split(end, 1)[1]}"

@@ -55,7 +55,6 @@ def run() -> dict[str, Any]:
             load(3, "group", "CAS", 60.0)
             | {"what": "SET XX", "ratio": 1.5, "alone_us": 4_000.0}
         ],
-        "judged": [{"operation": "SET", "pipeline": 1, "cpu_us": 20.0, "peer_cpu_us": 8.0}],
         "starts": [
             *(start(report.ONE_NODE, seconds) for seconds in (0.3, 0.2, 0.4)),
             start(report.FIVE_NODES, 1.0),
@@ -172,3 +171,16 @@ def test_a_run_without_redis_server_still_makes_its_tables(run: dict[str, Any]) 
     for each in run["redis"]:
         each["peer"] = None
     assert "| - |" in report.tables(kept(run))
+
+
+def test_the_summary_comes_first_and_names_the_setting_once(run, page):
+    page.write_text(f"{report.SUMMARY_BEGIN}{report.SUMMARY_END}\n{page.read_text()}")
+    peer = {"name": "etcd", "cpu_us": 450.0, "ratio": 1.49}
+    run["peers"] = [load(3, "group", "SET", 300.0) | {"peer": peer}]
+    report.keep(run)
+    report.write_page(report.latest(["peers", *report.TABLES]))
+    summary, rest = page.read_text().split(report.SUMMARY_END)
+    assert "| SET, RF 3, group | 10,000 | 0.5 | 300 | etcd: 450 | 1.49 |" in summary
+    assert "c0ffee" in summary
+    assert "c0ffee" not in rest
+    assert missed(run) == ["SET, RF 3: to etcd"]
