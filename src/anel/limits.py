@@ -48,6 +48,10 @@ PROGRAM_CHANGE_BYTES_MAX = 17 * MIB  # Of one program: a row of the greatest siz
 PAXOS_VALUE_BYTES_MAX = 18 * MIB  # Two of them and the rows read fit one frame.
 PROGRAM_ROWS_BYTES_MAX = 24 * MIB  # Read by one program; see above.
 PROGRAM_ROWS_MAX = 4_096  # Rows that one program reads: about 10 ms of the loop.
+PROGRAM_STEPS_MAX = (
+    12_000  # Elements handled in one go, about 70 ms; a longer program is sliced.
+)
+PROGRAM_SLICE_STEPS = 1_000  # Elements in each of its slices, or rows applied: about 7 ms.
 PAXOS_BATCH_MAX = 63  # Programs in one round: one microsecond each, below the next step.
 PAXOS_BATCH_BYTES_MAX = 1 * MIB  # Of their payloads, but for the first.
 PAXOS_QUEUE_MAX = 1_024  # Programs waiting for one partition; past it Overloaded.
@@ -78,6 +82,7 @@ GROUP_ENTRY_BYTES_MAX = 1 * MIB  # Past it an entry takes no further program.
 GROUP_ENTRY_PROGRAMS_MAX = 256  # Of one entry: about 3 ms of the leader's loop.
 GROUP_RUNNING_MAX = 256  # Programs asked of one node and under way; more wait for a place.
 GROUP_QUEUE_MAX = 8_192  # Programs waiting for one group; past it Overloaded.
+GROUP_BUSY_MS_MAX = 30_000  # A request may wait so long for a leader that runs long programs.
 GROUP_PAGE_BYTES = 64 * KIB  # Of a snapshot: about 1 ms at each side.
 GROUP_RUN_BYTES = 512 * KIB  # That a snapshot compares by one hash; reading them takes as long.
 

@@ -5,9 +5,12 @@
 
 from collections import Counter
 
+import pytest
+
 from anel.simulation.storms.conditional_storm import any_scripted
 from anel.simulation.storms.redis_storm import RedisStorm
 from tests.kit.redis_doors import Doors
+from tests.kit.slicing import slice_finely
 from tools.soak_courses import COURSES
 
 
@@ -22,6 +25,15 @@ def test_storms_keep_every_promise_while_transactions_conflict():
     assert counts["done"] > 2 * (counts["unknown"] + counts["refused"])
     assert counts["committed"] > 50
     assert counts["wounds"] > 0
+
+
+@pytest.mark.parametrize(
+    ("course", "seed"), [("redis", 4), ("redis", 9), ("groups", 8), ("groups", 9)]
+)
+def test_storms_keep_every_promise_while_commands_run_in_slices(course, seed, monkeypatch):
+    slice_finely(monkeypatch, steps=1)
+    options = COURSES[course].options(seed)
+    assert any_scripted(options.script()).run().complaints == []
 
 
 def test_a_crowd_whose_pipelines_share_one_counter_gets_no_error():

@@ -51,6 +51,7 @@ from anel.limits import (
     FRAME_TARGET_BYTES,
     RANGE_BYTES_MAX,
     RANGE_RECORDS_MAX,
+    READ_TIMEOUT_MS,
     SLICE_NS_MAX,
     TOMBSTONES_SCANNED_MAX,
 )
@@ -127,6 +128,7 @@ class Replica:
 
     Attributes:
         has_tombstones: Returns whether a table may have partition or range tombstones here.
+        half_applied: The partitions that have only a part of a long Raft entry so far.
         scans: Takes turns among the reads of pages.
         fences: Pauses a table's requests during a truncation.
         bounds: The time before which writes are refused, because tombstones have been purged.
@@ -153,6 +155,7 @@ class Replica:
         self._table_by_id = schema.table_by_id
         self._indexes = indexes
         self.locked = indexes.locked.prefixes
+        self.half_applied: dict[bytes, None] = {}
         self.scans = ScanTurns(env)
         self.tracer = Tracer(env.wall_us)
         self.mutations = 0
@@ -393,7 +396,9 @@ class Replica:
             done = self.tracer.timed("Read a page", self.tracer.bind(done))
         self.scans.run(partial(self._read_page, page, done, lookup))
 
-    def _read_page(self, page: PageRequest, done: PageRead, lookup: Lookup | None) -> None:
+    def _read_page(
+        self, page: PageRequest, done: PageRead, lookup: Lookup | None, tries: int = 0
+    ) -> None:
         store = self.store
         table = page.start[KEY_TABLE]
         if (
@@ -422,12 +427,24 @@ class Replica:
         if len(records) > TOMBSTONES_SCANNED_MAX:
             done(Status.TOO_MANY_TOMBSTONES, False, [])
             return
+        if self.half_applied and self._is_torn(records):
+            if tries * _ROOM_MS < READ_TIMEOUT_MS:
+                again = partial(self._read_page, page, done, lookup, tries + 1)
+                self._env.set_timer(_ROOM_MS, partial(self.scans.run, again))
+            else:
+                done(Status.OVERLOADED, False, [])
+            return
         is_durable = store.is_durable
         if not store.waits or all(is_durable(record[0]) for record in records):
             done(_OK, more, records)
         else:
             self.waited_for_sync += 1
             store.when_durable(lambda: done(_OK, more, records))
+
+    def _is_torn(self, records: list[Record]) -> bool:
+        """Return whether a page has rows of a partition from two moments (CORRECTNESS 11)."""
+        prefixes = tuple(self.half_applied)
+        return any(key.startswith(prefixes) for key, _ in records)
 
     def _read_index(self, page: PageRequest, done: PageRead, lookup: Lookup) -> None:
         store = self.store

@@ -5,7 +5,8 @@ from itertools import filterfalse
 from math import inf
 
 from anel.data import row
-from anel.limits import PROGRAM_ROWS_BYTES_MAX
+from anel.env import Callback
+from anel.limits import PROGRAM_ROWS_BYTES_MAX, PROGRAM_SLICE_STEPS, PROGRAM_STEPS_MAX
 from anel.programs.partition_rows import too_large
 from anel.storage.store import Page, Record
 
@@ -23,6 +24,19 @@ class ManyDeletedError(Exception):
         self.suffix = suffix
 
 
+class TooLongError(Exception):
+    """A program would hold the event loop for too long; it must be evaluated again, in slices."""
+
+
+def too_long() -> None:
+    """The `Rows.pause` of a first attempt, which cannot be suspended."""
+    raise TooLongError
+
+
+def no_pause() -> None:
+    """The `Rows.pause` of work that must run in one go."""
+
+
 class Rows(dict[bytes, bytes]):
     """Raw rows of one partition by suffix, initially those that the program named.
 
@@ -31,12 +45,15 @@ class Rows(dict[bytes, bytes]):
 
     Attributes:
         newest: The greatest timestamp in any row read so far.
+        pause: Called between the slices of a long evaluation; see `step`.
     """
 
-    __slots__ = ("_size", "newest")
+    __slots__ = ("_size", "_steps_left", "newest", "pause")
 
-    def __init__(self, named: Mapping[bytes, bytes]) -> None:
+    def __init__(self, named: Mapping[bytes, bytes], pause: Callback = no_pause) -> None:
         self.update(named)
+        self.pause = pause
+        self._steps_left = PROGRAM_STEPS_MAX if pause is too_long else PROGRAM_SLICE_STEPS
         self.newest = self._size = 0
         for raw in named.values():
             if raw and (stamp := row.stamp_of(raw)) > self.newest:
@@ -46,6 +63,31 @@ class Rows(dict[bytes, bytes]):
     def truncated_at(self) -> int:
         """The timestamp of the table's last truncation; 0 if there was none."""
         return 0
+
+    def step(self, count: int = 1) -> None:
+        """Count elements that the evaluator has handled, and pause if a slice is used up.
+
+        An evaluator whose work has a small bound need not call this, and is never sliced.
+
+        Raises:
+            TooLongError: This attempt cannot pause.
+        """
+        self._steps_left -= count
+        if self._steps_left < 0:
+            self._steps_left = PROGRAM_SLICE_STEPS
+            self.pause()
+
+    def expect(self, count: int, row_bytes_min: int) -> None:
+        """Announce rows that will certainly be read, so that no work on them is wasted.
+
+        Raises:
+            InvalidRequest: They would exceed PROGRAM_ROWS_BYTES_MAX.
+            TooLongError: As `step` would later.
+        """
+        if count * row_bytes_min > PROGRAM_ROWS_BYTES_MAX:
+            raise too_large()
+        if count > self._steps_left:
+            self.step(count)
 
     def read(self, suffix: bytes) -> bytes:
         """Return a raw row, or b"" if it does not exist.
@@ -90,16 +132,20 @@ class Rows(dict[bytes, bytes]):
         backward: bool = False,
         deleted_max: float = inf,
         bytes_max: int = 0,
+        counts_steps: bool = False,
     ) -> Iterator[Record]:
         """Yield the rows with start <= suffix < end in order, skipping deleted ones.
 
         A caller that stops after about `bytes_max` should say so: no more is then read ahead.
+        With `counts_steps` each row is a `step`, even a deleted one.
 
         Raises:
             InvalidRequest: The program has exceeded PROGRAM_ROWS_BYTES_MAX.
             ManyDeletedError: More than `deleted_max` deleted rows were skipped.
         """
         for suffix, raw in self._scan(start, end, backward, bytes_max):
+            if counts_steps:
+                self.step()
             if raw and not row.is_deleted(raw):
                 self._count(raw)
                 yield suffix, raw

@@ -6,6 +6,7 @@
                         since ranges can be elsewhere during a ring change
     no reply in time    resend under the same id. The write may have been applied, so from now on
                         only a logged result is trusted
+    BUSY                the leader is running a long program: start both timeouts anew
     deadline            report an unknown outcome if the write may have been applied, and
                         otherwise that nothing was done
 
@@ -20,7 +21,7 @@ from anel.data.mutation import TABLE_SIZE, token_of_key
 from anel.data.schema.keyspace import Keyspace
 from anel.env import Callback, NodeId
 from anel.errors import AnelError, Locked, OutcomeUnknown, Overloaded, ReadTimeout, Unavailable
-from anel.limits import GROUP_RUNNING_MAX
+from anel.limits import GROUP_BUSY_MS_MAX, GROUP_ENTRY_BYTES_MAX, GROUP_RUNNING_MAX
 from anel.programs.errors import unpack_failure
 from anel.programs.port import ProgramRequest
 from anel.raft.election import ELECTION_TIMEOUT_MS
@@ -196,6 +197,8 @@ class RaftClient:
                 others = self._ring.members if pending.tries_any_node else pending.nodes
                 node = next((other for other in others if other not in excluded), None)
         pending.has_leader_hint = False
+        if len(program.payload) > GROUP_ENTRY_BYTES_MAX:
+            host.expect_long_work()
         if node is not None and host.env.send(node, pack_request(attempt)):
             host.counters.forwarded += 1
             pending.node = node
@@ -258,6 +261,8 @@ class RaftClient:
             if pending.nodes:
                 self._leaders[pending.nodes] = peer
             self._finish(pending, body)
+        elif reply == Reply.BUSY:
+            self._keep_waiting(pending, peer)
         elif attempt != pending.attempt & 0xFF or pending.node != peer:
             return  # A refusal of an earlier attempt says nothing about the present one.
         elif reply == Reply.NOT_LEADER:
@@ -293,6 +298,17 @@ class RaftClient:
             self._finish(pending, failure)
         else:  # UNKNOWN, or an unlogged reply to a retry: another attempt may still be applied.
             self._resend(pending)
+
+    def _keep_waiting(self, pending: _Pending, leader: NodeId) -> None:
+        services, now_ns = self._services, self._host.env.now_ns()
+        writes = pending.request.program.writes
+        timeout_ms = services.write_timeout_ms if writes else services.read_timeout_ms
+        latest_ns = pending.place.since_ns + GROUP_BUSY_MS_MAX * _NS
+        pending.deadline_ns = max(
+            pending.deadline_ns, min(now_ns + timeout_ms * _NS, latest_ns)
+        )
+        if pending.node == leader:
+            pending.sent_ns = now_ns
 
     def _resend(self, pending: _Pending) -> None:
         """Retry a request whose present attempt may have been executed."""
@@ -351,5 +367,7 @@ class RaftClient:
 
 
 def _attempt_timeout_ns(pending: _Pending) -> int:
-    doublings = min(pending.timeouts, _DOUBLINGS_MAX)
+    # A large request takes a while to arrive and to be logged, and is expensive to send again.
+    is_large = len(pending.request.program.payload) > GROUP_ENTRY_BYTES_MAX
+    doublings = min(pending.timeouts + 2 * is_large, _DOUBLINGS_MAX)
     return (ELECTION_TIMEOUT_MS << doublings) * _NS

@@ -6,7 +6,7 @@ from functools import partial
 from anel.env import NodeId
 from anel.internode.messages import MessageType, body_of, pack_control, request_of
 from anel.raft.backlog import Backlog
-from anel.raft.election import Election
+from anel.raft.election import PAUSE_NS_MAX, Election
 from anel.raft.follower import Follower
 from anel.raft.leader import Leader
 from anel.raft.local_reads import LocalReads
@@ -20,6 +20,7 @@ from anel.raft.messages import (
     SNAPSHOT,
     TIMEOUT_NOW,
     GroupInfo,
+    Pace,
     ReadPoint,
 )
 from anel.raft.ranges.handover import OpenReply, OpenRequest
@@ -77,15 +78,17 @@ class Dispatcher:
     def on_heartbeat(self, peer: NodeId, message: bytes) -> None:
         """Answer the heartbeats of all groups that `peer` leads, in one message."""
         parts = [HEARTBEAT.pack(MessageType.GROUP_HEARTBEAT_REPLY, 0)]
-        is_quiet = bool(request_of(message))
+        pace = request_of(message)
         for group, term, committed, sequence in HEARTBEAT_PART.iter_unpack(
             message[HEARTBEAT.size :]
         ):
             roles = self._roles_in(peer, group)
             if roles is not None:
                 reply = roles.follower.on_heartbeat(
-                    peer, term, committed, sequence, is_quiet=is_quiet
+                    peer, term, committed, sequence, is_quiet=pace == Pace.QUIET
                 )
+                if pace == Pace.BUSY and roles.member.leader == peer:
+                    roles.member.pause_ns = max(roles.member.pause_ns, PAUSE_NS_MAX)
                 parts.append(HEARTBEAT_REPLY_PART.pack(*reply))
         self._host.env.send(peer, b"".join(parts))
 

@@ -28,6 +28,7 @@ RANK_MS = 40  # Added to the timeout for each position in the group, to avoid sp
 _DOUBLINGS_MAX = 2
 _IDLE_TERMS_MAX = 3
 _NS = 1_000_000
+PAUSE_NS_MAX = ELECTION_TIMEOUT_MS_MAX // 2 * _NS  # See `Member.pause_ns`.
 
 
 class _Votes:
@@ -75,7 +76,7 @@ class Election:
     def on_timer(self, now_ns: int) -> None:
         """Start a pre-vote if the election timeout has expired or the leader's link is down."""
         member = self._member
-        pause_ns = min(member.pause_ns, ELECTION_TIMEOUT_MS_MAX // 2 * _NS)
+        pause_ns = min(member.pause_ns, PAUSE_NS_MAX)
         member.pause_ns = pause_ns - (pause_ns >> 6)  # Decays by half in two seconds.
         # Only a leader resets the backoff. A vote must not, or a split vote would repeat in step.
         if (

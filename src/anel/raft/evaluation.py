@@ -8,6 +8,7 @@ from typing import Any
 from anel.data import row
 from anel.data.covers import Covers
 from anel.data.mutation import FIRST_ROW_KIND, STATIC, TABLE_SIZE, decode_deletion, merge_record
+from anel.env import Callback
 from anel.errors import InvalidRequest
 from anel.limits import (
     CLOCK_DRIFT_MS_MAX,
@@ -16,8 +17,8 @@ from anel.limits import (
     TOMBSTONES_SCANNED_MAX,
 )
 from anel.programs.partition_rows import too_large
-from anel.programs.program import Language, Moment, Outcome, Program
-from anel.programs.rows import Rows, overlaid, pages
+from anel.programs.program import Language, Moment, Outcome, Program, UnreadyError
+from anel.programs.rows import Rows, no_pause, overlaid, pages, too_long
 from anel.programs.transactions.locks import require_unlocked, takes_lock
 from anel.raft.member import GroupHost
 from anel.storage.store import Page, Record
@@ -53,6 +54,7 @@ class AppliedRows(Rows):
         host: GroupHost,
         program: Program,
         written: Mapping[bytes, bytes],
+        pause: Callback = no_pause,
     ) -> None:
         self._host = host
         self._prefix = program.prefix
@@ -71,7 +73,7 @@ class AppliedRows(Rows):
                 (decode_deletion(value).timestamp for _, value in tombstones), default=0
             )
             self._covers = Covers(tombstones) if tombstones else None
-        Rows.__init__(self, {suffix: self._read(suffix) for suffix in program.suffixes})
+        Rows.__init__(self, {suffix: self._read(suffix) for suffix in program.suffixes}, pause)
         self.lacking: list[Record] = []
         if program.quorum_read is not None:
             self._merge(program.quorum_read.rows)
@@ -179,9 +181,17 @@ class Evaluation:
         own_since: Rows stamped from here on got their expiry times from this leader's clock. For
             older rows, a write must allow for clock skew before it treats them as expired.
         now_ms: The leader's wall clock, if this node is not the leader.
+        pause: As in `Rows`.
     """
 
-    def __init__(self, host: GroupHost, own_since: int, now_ms: int | None = None) -> None:
+    def __init__(
+        self,
+        host: GroupHost,
+        own_since: int,
+        now_ms: int | None = None,
+        pause: Callback = too_long,
+    ) -> None:
+        self._pause = pause
         self._host = host
         self._own_since = own_since
         self._read_us = host.env.wall_us()
@@ -197,6 +207,7 @@ class Evaluation:
             UnsureError: A row's expiry is so close that the nodes' clocks may disagree.
             InvalidRequest: The program reads or writes too much.
             LockedError: A transaction holds the partition.
+            TooLongError: The leader must evaluate it in slices (`anel.raft.long_program`).
         """
         language, prefix, _, payload, writes, quorum_read = program
         host = self._host
@@ -204,7 +215,7 @@ class Evaluation:
         if (prefix in host.locked or host.batch.has_row(prefix + STATIC)) and not is_step:
             bare = Program(language, prefix, (), b"", writes)
             require_unlocked(AppliedRows(host, bare, self._written))
-        rows = AppliedRows(host, program, self._written)
+        rows = AppliedRows(host, program, self._written, self._pause)
         # Any node writes to a plain table.
         own_since = self._own_since if quorum_read is None else _NEVER
         skew_ms = 0
@@ -219,7 +230,11 @@ class Evaluation:
             # A row may be stamped in the future, by a restore or by a client's own timestamp.
             if rows.newest >= stamp:
                 stamp = rows.newest + 1
-            outcome = evaluator(payload, rows, Moment(stamp, self._now_ms, skew_ms))
+            try:
+                outcome = evaluator(payload, rows, Moment(stamp, self._now_ms, skew_ms))
+            except UnreadyError:  # A script goes on with these rows, and cannot be suspended.
+                rows.pause = host.keep_alive
+                raise
             if rows.newest < stamp or not outcome.records:
                 break
         if outcome.records:

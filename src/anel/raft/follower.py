@@ -11,6 +11,7 @@ from functools import partial
 
 from anel.env import NodeId
 from anel.internode.messages import MessageType
+from anel.limits import GROUP_ENTRY_BYTES_MAX
 from anel.raft.election import ELECTION_TIMEOUT_MS_MAX
 from anel.raft.member import Member
 from anel.raft.messages import APPEND, APPEND_REPLY, ENTRY, LACKS_ROWS, items_in, step_in
@@ -84,7 +85,9 @@ class Follower:
         log = self.member.log
         if index <= log.last and log.term_at(index) == ENTRY.unpack_from(entry)[0]:
             return True
-        items = items_in(entry)  # Raises for a malformed entry before it is logged.
+        if len(entry) > 2 * GROUP_ENTRY_BYTES_MAX:
+            self.member.host.expect_long_work()
+        items = items_in(entry, self.member.host.keep_alive)  # Raises if it is malformed.
         if index <= log.last:
             log.truncate_from(index)
         step = step_in(entry)

@@ -582,7 +582,10 @@ class Groups(GroupHost):
 
         A follower may yet apply such an entry, so tombstones up to then must not be purged.
         """
-        return any(member.log.oldest <= instant for member in self.members.values())
+        return any(
+            member.log.oldest <= instant or (member.lead and member.lead.busy_since <= instant)
+            for member in self.members.values()
+        )
 
     def holds_nothing(self) -> bool:
         """Return whether no group needs this node, so that it may leave the ring."""
@@ -734,6 +737,9 @@ class Groups(GroupHost):
 
     def hurry(self) -> None:
         self._pulse.hurry()
+
+    def expect_long_work(self) -> None:
+        self._pulse.expect_long_work()
 
     def keep_alive(self) -> None:
         self._pulse.keep_alive()

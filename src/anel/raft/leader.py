@@ -11,7 +11,8 @@ in flight at a time, which lets every program see all earlier writes in the appl
 same reason a new leader evaluates nothing until the empty first entry of its term is applied.
 
 A step that changes which ranges the group owns (`anel.raft.ranges.ownership`) is an entry of its
-own. Requests for ranges that have been handed over are routed again.
+own. Requests for ranges that have been handed over are routed again. A program that is too long for
+one tick also gets its own entry (`anel.raft.long_program`).
 
 A write that changes nothing is answered like a read, unless it is a retry. A retry is always
 logged, so that an earlier attempt which arrives late finds its result and is not evaluated.
@@ -37,10 +38,12 @@ from anel.limits import (
 )
 from anel.programs.preparing import Preparing
 from anel.programs.program import Program, UnreadyError, UnsureError
+from anel.programs.rows import TooLongError
 from anel.programs.transactions.locks import LockedError, LockQueue, releases_lock
 from anel.raft.election import ELECTION_TIMEOUT_MS, ELECTION_TIMEOUT_MS_MAX, QUIET_HEARTBEAT_MS
 from anel.raft.evaluation import FEW_ROWS, AppliedRows, Evaluation
 from anel.raft.heartbeat import Heartbeats
+from anel.raft.long_program import LongProgram
 from anel.raft.member import Member
 from anel.raft.messages import (
     APPEND_REPLY,
@@ -90,6 +93,8 @@ class Leader:
         self._queue: deque[tuple[NodeId, ClientRequest]] = deque()
         self._responses: list[_Response] = []
         self._steps: list[Step] = []
+        self._long: LongProgram | None = None  # Until its entry is applied.
+        self._long_failure: tuple[ProgramId, AnelError] | None = None  # The latest.
         self._spans = member.log.ownership.spans
         self._paused_until_ns = 0
         self.preparing = Preparing(host.env)
@@ -118,7 +123,12 @@ class Leader:
             len(self.member.group.members) == 1
             and log.applied == log.last >= self.replicator.first_index
             and not self._steps
+            and self._long is None
         )
+
+    @property
+    def busy_since(self) -> int:
+        return 1 << 63 if self._long is None else self._long.stamp
 
     def _next_stamp(self) -> int:
         return max(self._host.clock.now(), self.member.log.last_stamp + 1)
@@ -130,7 +140,9 @@ class Leader:
             responses, self._responses = self._responses, []
             for response in responses:
                 self._host.complete(*response)
-            if self._host.env.now_ns() >= self._paused_until_ns:
+            if self._long is not None:
+                self._advance_long(self._long)
+            if self._long is None and self._host.env.now_ns() >= self._paused_until_ns:
                 if self._steps:
                     self._append_step()
                 if self._queue and not self._has_entry_in_flight:
@@ -151,6 +163,7 @@ class Leader:
     def stop(self) -> None:
         respond = self._host.respond
         self.reads.refuse_unconfirmed()
+        self._abandon_long()
         self.preparing.end()
         self._queue += self.lock_queue.drain()
         for response in self._responses:  # The next leader may still commit their entry.
@@ -167,6 +180,8 @@ class Leader:
     def submit(self, peer: NodeId, request: ClientRequest) -> None:
         host, program = self._host, request.program
         self.member.stir()
+        if len(program.payload) > GROUP_ENTRY_BYTES_MAX:
+            host.expect_long_work()
         if max(len(self._queue), len(self.reads.queued)) >= GROUP_QUEUE_MAX:
             host.respond(peer, request, Reply.NOT_LEADER, b"")
         elif program.quorum_read is None and host.plain.applies_to(program):
@@ -234,20 +249,14 @@ class Leader:
             stamp = max(stamp, id_[0]) + 1
             try:
                 (result, records), rows = evaluation.run(program, stamp)
-            except UnsureError as unsure:
-                host.route_at(unsure.until_ms, peer, request)
-                continue
-            except UnreadyError as unready:
-                self.preparing.begin(prefix, unready, partial(self._on_prepared, peer, request))
-                continue
-            except LockedError as locked:
-                lock_queue.add(prefix, (peer, request), locked, host.env.now_ns())
-                continue
-            except Exception as error:
-                if host.store.found_corrupt:
+            except TooLongError:
+                if items:
                     queue.appendleft((peer, request))
-                    raise
-                host.fail(peer, request, fault(error))
+                else:
+                    self._begin_long(peer, request, stamp)
+                break
+            except Exception as error:  # noqa: BLE001 - It concerns only this request.
+                self._on_error(peer, request, error)
                 continue
             write_back = None
             if quorum_read is not None:
@@ -285,6 +294,21 @@ class Leader:
         elif queue and not items:
             member.wake()
 
+    def _on_error(self, peer: NodeId, request: ClientRequest, error: Exception) -> None:
+        """Postpone or fail a request whose evaluation has raised."""
+        host, prefix = self._host, request.program.prefix
+        if isinstance(error, UnsureError):
+            host.route_at(error.until_ms, peer, request)
+        elif isinstance(error, UnreadyError):
+            self.preparing.begin(prefix, error, partial(self._on_prepared, peer, request))
+        elif isinstance(error, LockedError):
+            self.lock_queue.add(prefix, (peer, request), error, host.env.now_ns())
+        elif host.store.found_corrupt:
+            self._queue.appendleft((peer, request))
+            raise error
+        else:
+            host.fail(peer, request, fault(error))
+
     def _repeat_result(self, peer: NodeId, request: ClientRequest, result: bytes) -> None:
         """Answer a retry of a program that is already in the log.
 
@@ -320,6 +344,67 @@ class Leader:
         self._queue.append((peer, request))
         self.member.wake()
 
+    # ------------------------------------------------------------------ long programs
+
+    def _begin_long(self, peer: NodeId, request: ClientRequest, stamp: int) -> None:
+        # A client that has retried a write trusts no failure, and asks again until its deadline.
+        if self._long_failure is not None and self._long_failure[0] == request.id:
+            self._host.fail(peer, request, self._long_failure[1])
+            return
+        self._host.expect_long_work()
+        self._long = LongProgram(self.member, peer, request, stamp, self.own_since)
+        if request.program.writes:
+            self.reads.changing = request.program.prefix
+
+    def _advance_long(self, long: LongProgram) -> None:
+        """Log or answer a long program once it is evaluated. No entry is in flight."""
+        peer, request, evaluated = long.peer, long.request, long.result
+        if evaluated is None:
+            return
+        if long.is_appended or long.is_outdated:
+            self._abandon_long()
+            return
+        if isinstance(evaluated, Exception):
+            self._long = self.reads.changing = None
+            if isinstance(evaluated, InvalidRequest):
+                self._long_failure = request.id, InvalidRequest(*evaluated.args)
+            self._on_error(peer, request, evaluated)
+            return
+        _, result, prefix, records = evaluated.item
+        if not (records or (request.is_retry and request.program.writes)):
+            self._long = self.reads.changing = None
+            self.reads.queued.append(Read(peer, request, result))
+        elif len(evaluated.packed) > _ITEM_BYTES_MAX and self.member.others:
+            self._long = self.reads.changing = None
+            self._long_failure = request.id, _too_large()
+            self._host.fail(peer, request, _too_large())
+        else:
+            long.is_appended = True
+            if prefix in self.lock_queue.waiting and releases_lock(records):
+                self._queue.extendleft(reversed(self.lock_queue.release(prefix)))
+            self._host.counters.logged += 1
+            self._responses.append(_Response(peer, request, Reply.LOGGED, result, None))
+            entry = ENTRY.pack(self._term, long.stamp) + evaluated.packed
+            self.replicator.append(entry, [evaluated.item])
+
+    def _abandon_long(self) -> None:
+        """Forget the long program, and queue its request again unless it is in the log."""
+        long, self._long, self.reads.changing = self._long, None, None
+        if long is not None and not long.is_appended:
+            long.cancel()
+            self._queue.appendleft((long.peer, long.request))
+
+    def _report_busy(self) -> None:
+        """Keep the requests that wait for long work from being retried or timing out."""
+        self._host.expect_long_work()
+        waiting = [*self._queue, *((each.peer, each.request) for each in self._responses)]
+        if self._long is not None and not self._long.is_appended:
+            waiting.append((self._long.peer, self._long.request))
+        for peer, request in waiting:
+            # Release 0.2 would take this response as a reason to retry.
+            if self._host.has_quiet_groups or peer == self._host.self_id:
+                self._host.respond(peer, request, Reply.BUSY, b"")
+
     # ------------------------------------------------------------------ range ownership
 
     def propose(self, step: Step) -> None:
@@ -350,6 +435,7 @@ class Leader:
         ownership = self.member.log.ownership
         # The rows of newly opened ranges were written by other leaders, with other clocks.
         self.own_since = max([self.own_since, *(since for _, _, since in ownership.owned)])
+        self._abandon_long()
         self.preparing.end()
         self._queue += self.lock_queue.drain()
         writes, self._queue = self._queue, deque()
@@ -408,6 +494,8 @@ class Leader:
             return
         self.replicator.on_timer(now_ns)
         self.reads.poll_durable()
+        if self._long is not None or self.member.log.is_half_applied:
+            self._report_busy()
         for peer, request in self.lock_queue.expire(now_ns):
             self._host.fail(peer, request, Locked("a transaction holds the partition: retry"))
         if self.is_ready:
@@ -429,6 +517,7 @@ class Leader:
             host.has_quiet_groups
             and member.group.members[0] == host.self_id
             and member.log.applied == last
+            and self._long is None
             and not (self._queue or self.lock_queue.waiting or self.preparing.waiting)
             and member.log.ownership.leaving is None
             and host.misplaced(member) is None
@@ -462,6 +551,7 @@ class Leader:
         if (
             progress is not None
             and not self._has_entry_in_flight
+            and self._long is None
             and progress.match_index == member.log.last
             and now_ns - progress.last_ack_ns < ELECTION_TIMEOUT_MS * _NS
             and now_ns >= member.next_transfer_ns

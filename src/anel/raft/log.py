@@ -10,21 +10,28 @@ It is kept in the store's metadata, under "group", the group's id, and one of th
 The state machine is the store's rows. `applied` is written atomically with them, so compaction
 needs no separate snapshot and simply deletes applied entries. Stamps increase along the log, and
 each row carries the stamp of the program that wrote it, so merging rows in any order, or twice,
-gives the same result as applying the log.
+gives the same result as applying the log. For the same reason a long entry can be applied in
+slices: `applied` moves with the last one, and after a crash the whole entry is applied again.
 
 Source: Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014),
 sections 5.3 and 7; CORRECTNESS 1 and 5.
 """
 
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from struct import Struct
 
 import msgspec
 
 from anel.data.mutation import TABLE_SIZE, stamp_of_record, suffix_in
 from anel.env import NodeId
-from anel.limits import GROUP_LOG_BYTES_MAX, GROUP_LOG_MS, MIB
+from anel.limits import (
+    GROUP_LOG_BYTES_MAX,
+    GROUP_LOG_MS,
+    MIB,
+    PROGRAM_ROWS_MAX,
+    PROGRAM_SLICE_STEPS,
+)
 from anel.raft.messages import ENTRY, Item, ProgramId, items_in, step_in
 from anel.raft.ranges.ownership import Open, RangeOwnership, Span, Step
 from anel.raft.result_cache import ResultCache
@@ -37,6 +44,9 @@ _STATE = Struct(">QQQQ")
 _U64 = Struct(">Q")
 _NOBODY = NodeId(bytes(16))
 _NS = 1_000_000
+_SHORT_BYTES = (
+    16 * PROGRAM_ROWS_MAX
+)  # A shorter entry cannot be long: its rows need no counting.
 
 
 class GroupLog:
@@ -69,6 +79,8 @@ class GroupLog:
         self._items: dict[int, Sequence[Item]] = {}  # Parsed forms of unapplied entries.
         self._ages: deque[tuple[int, int, int, int, int]] = deque()
         # For each entry: index, when it was appended, size, term, stamp.
+        self._slices: deque[tuple[bytes, Sequence[Record]]] = deque()  # Left of a long entry.
+        self._sliced: list[bytes] = []  # The partitions of that entry.
         self._bytes = 0
         self.applied_writes = self.applied_bytes = 0
         self._pinned = 1 << 63
@@ -188,8 +200,7 @@ class GroupLog:
         """Return the term and stamp of the entry at `index`, from `compacted` on."""
         if index == self.compacted:
             return self.compacted_term, self.compacted_stamp
-        term, stamp = ENTRY.unpack_from(self.entry(index))
-        return term, stamp
+        return self._ages[index - self.last - 1][3:]  # The entry itself may have megabytes.
 
     def _name_of(self, index: int) -> bytes:
         return self._name + b"e" + _U64.pack(index)
@@ -203,6 +214,8 @@ class GroupLog:
         is_early: Callable[[bytes, int], bool],
     ) -> None:
         """Apply the entries up to `committed`, or up to the first that has to wait.
+
+        Of a long entry, each call applies one slice.
 
         Args:
             truncated_at: Returns the stamp up to which a table's rows are void.
@@ -228,9 +241,12 @@ class GroupLog:
                 if any(is_early(table, stamp) for table in tables):
                     break
                 void = [table for table in tables if stamp <= truncated_at(table)]
-                for _, _, prefix, records in items:
-                    if prefix[:TABLE_SIZE] not in void:
-                        self._batch.merge(prefix, records)
+                if len(entry) < _SHORT_BYTES or not _is_long(items):
+                    for _, _, prefix, records in items:
+                        if prefix[:TABLE_SIZE] not in void:
+                            self._batch.merge(prefix, records)
+                elif not self._apply_slice(index, items, void):
+                    break
                 self.results.add(index, items)
                 self.applied_writes += len(items)
                 self.applied_bytes += len(entry)
@@ -240,6 +256,33 @@ class GroupLog:
         if self._bytes > GROUP_LOG_BYTES_MAX:  # Otherwise the periodic `compact` is enough.
             self._drop_old_entries()
         self._save_state()
+
+    def _apply_slice(self, index: int, items: Sequence[Item], void: list[bytes]) -> bool:
+        """Apply the next rows of a long entry; return whether they were the last."""
+        if not self._slices:
+            self._items[index] = items
+            self._slices.extend(_slices_of(items))
+            self._sliced = [prefix for _, _, prefix, _ in items]
+            self._batch.half_applied.update(dict.fromkeys(self._sliced))
+        room = 0 if self._batch.is_held_up else PROGRAM_SLICE_STEPS
+        while self._slices and room > 0:
+            prefix, records = self._slices.popleft()
+            room -= len(records)
+            if prefix[:TABLE_SIZE] not in void:
+                self._batch.merge(prefix, records)
+        if not self._slices:
+            self._end_slices()
+        return not self._slices
+
+    def _end_slices(self) -> None:
+        self._slices.clear()
+        while self._sliced:
+            self._batch.half_applied.pop(self._sliced.pop(), None)
+
+    @property
+    def is_half_applied(self) -> bool:
+        """Whether the rows have a part of the entry after `applied`."""
+        return bool(self._slices)
 
     def _apply_step(self, step: Step, stamp: int) -> None:
         self.set_ownership(self.ownership.after(step, stamp))
@@ -306,6 +349,7 @@ class GroupLog:
         self._unapplied.clear()
         self._items.clear()
         self._steps.clear()
+        self._end_slices()
         self._ages.clear()
         self._bytes = 0
         self.results.compact(self.last, max(stamp, self.last_stamp))
@@ -313,6 +357,16 @@ class GroupLog:
         self.compacted_term = self.last_term = term
         self.compacted_stamp = self.last_stamp = stamp
         self._save_state()
+
+
+def _is_long(items: Sequence[Item]) -> bool:
+    return any(len(records) > PROGRAM_ROWS_MAX for _, _, _, records in items)
+
+
+def _slices_of(items: Sequence[Item]) -> Iterator[tuple[bytes, Sequence[Record]]]:
+    for _, _, prefix, records in items:
+        for first in range(0, len(records), PROGRAM_SLICE_STEPS):
+            yield prefix, records[first : first + PROGRAM_SLICE_STEPS]
 
 
 def state_in(stored: bytes | None) -> tuple[int, int, int, int]:

@@ -68,7 +68,8 @@ class GroupHost(ABC):
         due: The members that have work to do at the end of this tick, as an ordered set.
         unlinked: The peers whose connection is broken, and since when. A killed process is noticed
             this way long before the election timeout.
-        has_quiet_groups: Every member of the ring knows quiet heartbeats and reads at replicas.
+        has_quiet_groups: Every member of the ring knows what release 0.3 added to Raft: quiet and
+            busy heartbeats, `Reply.BUSY`, and reads at replicas.
         is_slow: All groups are quiet, and the timer runs at their pace.
     """
 
@@ -89,7 +90,9 @@ class GroupHost(ABC):
         self.locked = services.replica.locked
         self.store = store
         self.evaluators = evaluators
-        self.batch = WriteBatch(self.env, store, self.on_tick_end, self.truncated_at)
+        self.batch = WriteBatch(
+            self.env, store, self.on_tick_end, self.truncated_at, services.replica.half_applied
+        )
         self.plain = PlainTables(services)
         self.counters = GroupCounters()
         self.has_quiet_groups = self.is_slow = False
@@ -212,6 +215,10 @@ class GroupHost(ABC):
         """Return the timer to its short period, if all groups were quiet."""
 
     @abstractmethod
+    def expect_long_work(self) -> None:
+        """Ask the followers of all groups that this node leads to be patient for a while."""
+
+    @abstractmethod
     def keep_alive(self) -> None:
         """Send overdue heartbeats from the middle of long work.
 
@@ -243,6 +250,10 @@ class LeaderPort(Protocol):
     @property
     def can_bypass_log(self) -> bool:
         """Whether the group has one member, and nothing is waiting to be logged or applied."""
+
+    @property
+    def busy_since(self) -> int:
+        """The stamp of the long program under way; greater than any stamp if there is none."""
 
     def submit(self, peer: NodeId, request: ClientRequest) -> None:
         """Queue a client request, or refuse it if the queue is full."""
@@ -381,23 +392,26 @@ class Member:
         self.host.due[self] = None
         self.host.batch.wake()
 
-    def wake_later(self) -> None:
+    def wake_later(self, delay_ms: int = _FENCED_MS) -> None:
         """Wake in a few milliseconds, to retry work blocked by a truncation or a slow disk."""
         if not self._has_wake_timer:
             self._has_wake_timer = True
-            self.host.env.set_timer(_FENCED_MS, self._on_wake_timer)
+            self.host.env.set_timer(delay_ms, self._on_wake_timer)
 
     def _on_wake_timer(self) -> None:
         self._has_wake_timer = False
         self.wake()
 
     def apply(self) -> None:
-        """Apply committed entries; one that must wait for a table's truncation is retried."""
+        """Apply committed entries; come back to one that is long, or waits for a truncation."""
         log, host = self.log, self.host
         if self.committed > log.applied:
             before = log.ownership
             log.apply(self.committed, host.truncated_at, host.fences.is_after)
-            if self.committed > log.applied:
+            if self.committed > log.applied and log.is_half_applied:
+                host.expect_long_work()
+                self.wake_later(1)
+            elif self.committed > log.applied:
                 self.wake_later()
             if log.ownership is not before:
                 host.on_ownership_changed(self)

@@ -7,7 +7,7 @@ the type byte, where other messages have a request id, most of these have the gr
     VOTE_REPLY       group(8) term(8) pre_vote(1) is_granted(1) voter_term(8)
     APPEND           group(8) term(8) prev_index(8) prev_term(8) committed(8) entry?
     APPEND_REPLY     group(8) term(8) index(8) status(1) applied(8)
-    HEARTBEAT        is_quiet(8) {group(8) term(8) committed(8) sequence(8)}
+    HEARTBEAT        `Pace`(8) {group(8) term(8) committed(8) sequence(8)}
     HEARTBEAT_REPLY  0(8) {group(8) term(8) sequence(8) matched(8) applied(8)}
     READ_POINT       group(8) term(8) number(8)
     READ_POINT_REPLY group(8) number(8) `ReadPoint`                         all zeros: refused
@@ -37,9 +37,11 @@ from typing import NamedTuple, TypeAlias
 import msgspec
 
 from anel.data.consistency import ConsistencyLevel
+from anel.env import Callback
 from anel.errors import CorruptData
 from anel.internode.messages import MessageType
 from anel.programs.program import Language, Program
+from anel.programs.rows import no_pause
 from anel.raft.ranges.ownership import Group, Step
 from anel.storage.store import Record
 
@@ -66,6 +68,16 @@ _SIZE = Struct(">I")
 ProgramId: TypeAlias = tuple[int, int]
 """The stamp at which a client began the request, and the random id of that client's process."""
 
+_ROWS_AT_ONCE = 16_384  # Packed or parsed in about 10 ms.
+
+
+class Pace(IntEnum):
+    """What followers may expect of a node's heartbeats. The numbers are on the wire."""
+
+    USUAL = 0
+    QUIET = 1  # Nobody uses these groups, so the next heartbeat comes much later.
+    BUSY = 2  # The node is working on a long program or a large entry, and may be late.
+
 
 class Reply(IntEnum):
     """The status of a RESPONSE. The numbers are on the wire and must never change."""
@@ -76,6 +88,7 @@ class Reply(IntEnum):
     UNKNOWN = 3  # The write may still be committed; retry it.
     TOO_OLD = 4  # This attempt did nothing, and the results of its time are forgotten.
     FAILED = 5  # Nothing was done. The error follows.
+    BUSY = 6  # The request waits for a long program, or is one. Another response will follow.
 
 
 class ReadPoint(NamedTuple):
@@ -161,17 +174,20 @@ Item: TypeAlias = tuple[ProgramId, bytes, bytes, Sequence[Record]]
 """One program in an entry: its id, its result, its partition's prefix, and the changed rows."""
 
 
-def pack_item(item: Item) -> bytes:
+def pack_item(item: Item, pause: Callback = no_pause) -> bytes:
+    """Encode an item, calling `pause` now and then if it is long."""
     (stamp, client_id), result, prefix, records = item
     head = ITEM.pack(stamp, client_id, len(result), len(prefix), len(records))
     parts = [head, result, prefix]
-    for suffix, value in records:
+    for number, (suffix, value) in enumerate(records, 1):
+        if not number % _ROWS_AT_ONCE:
+            pause()
         parts += (ROW.pack(len(suffix), len(value)), suffix, value)
     return b"".join(parts)
 
 
-def items_in(entry: bytes) -> list[Item]:
-    """Parse an entry into its items.
+def items_in(entry: bytes, pause: Callback = no_pause) -> list[Item]:
+    """Parse an entry into its items, calling `pause` now and then if one is long.
 
     Raises:
         CorruptData: The sizes in the entry do not match its length.
@@ -185,7 +201,9 @@ def items_in(entry: bytes) -> list[Item]:
         at = prefix_at + prefix_size
         prefix = entry[prefix_at:at]
         records = []
-        for _ in range(count):
+        for number in range(1, count + 1):
+            if not number % _ROWS_AT_ONCE:
+                pause()
             suffix_size, size = ROW.unpack_from(entry, at)
             value_at = at + 8 + suffix_size
             suffix = entry[at + 8 : value_at]

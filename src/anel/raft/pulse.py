@@ -3,9 +3,12 @@
 A group that nobody has used for two seconds goes *quiet*. Its leader then sends heartbeats ten times
 less often and marks them, and the followers wait that much longer before they campaign. A request,
 a vote or a broken connection ends the quiet at once, on whichever member it reaches. While all
-groups are quiet, the timer slows down too. No rule of safety depends on any of these times.
+groups are quiet, the timer slows down too.
 
-Source: decision 0064.
+A node that works on a long program or a large entry marks its heartbeats as *busy*, and its followers
+use their longest election timeout. No rule of safety depends on any of these times.
+
+Source: decisions 0064 and 0066.
 """
 
 from collections.abc import Callable, Mapping
@@ -16,9 +19,10 @@ from anel.raft.client import RaftClient
 from anel.raft.dispatch import Roles
 from anel.raft.election import HEARTBEAT_MS, QUIET_HEARTBEAT_MS
 from anel.raft.member import GroupHost
-from anel.raft.messages import HEARTBEAT
+from anel.raft.messages import HEARTBEAT, Pace
 
 _MS = 1_000_000
+_BUSY_MS = 1_000  # After the last sign of long work.
 
 
 class Pulse:
@@ -44,7 +48,7 @@ class Pulse:
         self._before = before
         self._is_reachable = is_reachable
         self._timer: Timer | None = None
-        self._due_ns = self._sent_ns = self._quiet_sent_ns = 0
+        self._due_ns = self._sent_ns = self._quiet_sent_ns = self._busy_until_ns = 0
         self._checks_timeouts = True
 
     def start(self) -> None:
@@ -110,8 +114,17 @@ class Pulse:
             self._send(now_ns, includes_quiet=self._is_quiet_due(now_ns))
             self._env.flush()
 
+    def expect_long_work(self) -> None:
+        """Do `GroupHost.expect_long_work`."""
+        now_ns = self._env.now_ns()
+        was_busy = now_ns < self._busy_until_ns
+        self._busy_until_ns = now_ns + _BUSY_MS * _MS
+        if not was_busy:
+            self._send(now_ns, includes_quiet=False)
+            self._env.flush()
+
     def _send(self, now_ns: int, *, includes_quiet: bool) -> None:
-        """Send each peer one message for the busy groups, and one for the quiet groups."""
+        """Send each peer one message for the groups in use, and one for the quiet groups."""
         self._sent_ns = now_ns
         if includes_quiet:
             self._quiet_sent_ns = now_ns
@@ -123,7 +136,9 @@ class Pulse:
                     parts.setdefault((node, member.is_quiet), []).append(
                         member.lead.pack_heartbeat()
                     )
+        is_busy = now_ns < self._busy_until_ns and self._host.has_quiet_groups
         for (node, is_quiet), some in parts.items():
+            pace = Pace.QUIET if is_quiet else Pace.BUSY if is_busy else Pace.USUAL
             self._env.send(
-                node, HEARTBEAT.pack(MessageType.GROUP_HEARTBEAT, is_quiet) + b"".join(some)
+                node, HEARTBEAT.pack(MessageType.GROUP_HEARTBEAT, pace) + b"".join(some)
             )

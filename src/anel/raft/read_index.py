@@ -24,6 +24,7 @@ from anel.coordinator.fault import fault
 from anel.env import NodeId
 from anel.limits import GROUP_QUEUE_MAX
 from anel.programs.program import Language, UnsureError
+from anel.programs.rows import TooLongError
 from anel.programs.transactions.locks import LockedError
 from anel.raft.evaluation import Evaluation
 from anel.raft.heartbeat import Heartbeats
@@ -59,6 +60,8 @@ class ReadIndex:
     Attributes:
         queued: Reads for which no heartbeat has been sent yet.
         in_flight: Reads that wait for a majority to acknowledge their heartbeat.
+        changing: The partition that a long program is changing. Its reads wait: one of them might
+            call a key expired that the program, by its earlier clock, keeps alive.
     """
 
     def __init__(
@@ -71,6 +74,7 @@ class ReadIndex:
         self._heartbeats = heartbeats
         self._own_since = own_since
         self._sequence = 0  # Of the heartbeat that `in_flight` waits for.
+        self.changing: bytes | None = None
         self.queued: list[Read] = []
         self.in_flight: list[Read] = []
         self._barriers: list[tuple[int, Read]] = []  # With the index that must become durable.
@@ -78,7 +82,9 @@ class ReadIndex:
 
     def confirm(self, voter: NodeId, done: Callable[[ReadPoint | None], None]) -> None:
         """Do `LeaderPort.confirm`. In a group of three, a follower and the leader are a majority."""
-        if voter in self._member.others and self._member.majority <= 2:
+        if self.changing is not None:  # The reads come here instead.
+            done(None)
+        elif voter in self._member.others and self._member.majority <= 2:
             done(self._point())
         else:
             self._confirming.append((self._heartbeats.send_to_quorum(), done))
@@ -109,11 +115,12 @@ class ReadIndex:
         sequence, member = self._heartbeats.confirmed(), self._member
         while self._confirming and self._confirming[0][0] <= sequence:
             self._confirming.popleft()[1](self._point())
-        # A follower may already have served a read from an entry that is committed.
+        # A follower may already have served a read from an entry that is committed. The
+        # partitions of a half-applied entry are left out in `_answer`.
         if (
             self.in_flight
             and sequence >= self._sequence
-            and member.log.applied >= member.committed
+            and member.log.applied + member.log.is_half_applied >= member.committed
         ):
             confirmed, self.in_flight = self.in_flight, []
             self._answer(confirmed)
@@ -139,11 +146,16 @@ class ReadIndex:
                 continue
             if program.language is Language.NOTHING:
                 if len(self._barriers) < GROUP_QUEUE_MAX:
-                    self._barriers.append((member.log.applied, read))
+                    self._barriers.append(
+                        (member.log.applied + member.log.is_half_applied, read)
+                    )
                 else:  # The disks are stalled. The client retries until its deadline.
                     host.respond(peer, request, Reply.NOT_LEADER, b"")
                 continue
             if result is None:
+                if program.prefix == self.changing or program.prefix in host.batch.half_applied:
+                    self._requeue(read)
+                    continue
                 quorum_read = program.quorum_read
                 if quorum_read is not None and host.plain.is_stale(program):
                     host.route(peer, request)
@@ -153,9 +165,8 @@ class ReadIndex:
                 except UnsureError as unsure:
                     host.route_at(unsure.until_ms, peer, request)
                     continue
-                except LockedError:  # The entry in flight may be about to release the lock.
-                    assert member.lead is not None
-                    member.lead.requeue(peer, request)
+                except (LockedError, TooLongError):  # The entry in flight may release the lock.
+                    self._requeue(read)
                     continue
                 except Exception as error:  # noqa: BLE001 - Only this request fails.
                     if host.store.found_corrupt:  # Another member will take over.
@@ -174,6 +185,10 @@ class ReadIndex:
         if len(self._barriers) > barriers_before:
             self._answer_barriers()
             self.poll_durable()
+
+    def _requeue(self, read: Read) -> None:
+        assert self._member.lead is not None
+        self._member.lead.requeue(read.peer, read.request)
 
     # ------------------------------------------------------------------ barriers
 

@@ -6,7 +6,7 @@
 
 There is no follower to replicate to, and a local client never retries, so neither a log entry nor
 a cached result is needed. Snapshots and handovers copy the rows, so they include these writes.
-Anything unusual, such as a truncation, a script or a slow disk, falls back to the log.
+Anything unusual, such as a truncation, a script, a long program or a slow disk, falls back to the log.
 
 Source: CORRECTNESS 5 and 16.
 """

@@ -41,6 +41,7 @@ class WriteBatch:
         truncated_at: Returns the stamp up to which a table's rows are void.
 
     Attributes:
+        half_applied: The partitions of the entries that are being applied in slices.
         is_broken: The store is corrupt, so nothing more is written or acknowledged.
         is_held_up: The store refused the last write as overloaded. Until a retry succeeds, some
             applied rows are visible only through this batch.
@@ -53,7 +54,9 @@ class WriteBatch:
         store: Store,
         end_tick: Callback,
         truncated_at: Callable[[bytes], int] = lambda _: 0,
+        half_applied: dict[bytes, None] | None = None,
     ) -> None:
+        self.half_applied = {} if half_applied is None else half_applied
         self.env = env
         self._store = store
         self._end_tick = end_tick

@@ -66,3 +66,15 @@ def test_no_group_is_quiet_beside_an_earlier_release(monkeypatch):
     town = GroupRing()
     town.world.run(6_000)
     assert not town.member(0).is_quiet
+
+
+def test_followers_wait_longer_for_a_leader_that_has_announced_long_work():
+    town = GroupRing()
+    town.add(0)
+    before = elections(town)
+    town.groups(0).expect_long_work()
+    town.world.run(10)
+    town.cut_off(0)
+    town.world.run(700)
+    assert elections(town) == before
+    assert town.world.run(1_000, lambda: town.leaders() in ([1], [2]))

@@ -18,6 +18,8 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from anel.data.clustering import encode_bytes
+from anel.data.mutation import ROW
 from anel.data.redis_rows import tag_of
 from anel.doors.kit.backend import Backend
 from anel.doors.kit.ring import Ring
@@ -26,10 +28,13 @@ from anel.doors.resp.layout import Head, head_of, prefix_of_tag
 from anel.doors.resp.programs.fetching import FetchedRows, key_in
 from anel.doors.resp.programs.payload import Flag, with_flag
 from anel.doors.resp.programs.whole_database import too_many_to_list
+from anel.env import Callback
 from anel.errors import AnelError
 from anel.flow import Signal
 from anel.limits import RANGE_RECORDS_MAX, RESP_SCRIPT_KEYS_MAX
 from anel.programs.program import Language, Outcome, Program, UnreadyError
+from anel.programs.rows import TooLongError, no_pause, too_long
+from anel.programs.slices import Slices
 from anel.programs.transactions.coordinator import Decision, Locks
 from anel.storage.store import Record
 
@@ -57,17 +62,18 @@ async def _attempt(
     while True:
         if rows.lacks_listing:
             rows.add_listing(await _list_keys(backend, table))
-        programs = [
-            Program(
-                Language.RESP,
-                prefix_of_tag(table, tag),
-                tuple(fetch.heads),
-                fetch.payload,
-                True,
-            )
-            for tag, fetch in rows.restart().items()
-        ]
-        if programs:
+        fetches = rows.restart()
+        while fetches:
+            programs = [
+                Program(
+                    Language.RESP,
+                    prefix_of_tag(table, tag),
+                    tuple(fetch.heads),
+                    fetch.payload,
+                    True,
+                )
+                for tag, fetch in fetches.items()
+            ]
             asked_ns = backend.now_ns()
             answers = await locks.run(programs)
             elapsed_ms = (
@@ -76,6 +82,7 @@ async def _attempt(
             began_ns = began_ns or asked_ns
             for answer in answers:
                 rows.add(answer, elapsed_ms)
+            fetches = rows.next_pages()
         result = await _evaluate(backend, payload, rows)
         if not rows.is_complete:
             continue
@@ -84,12 +91,22 @@ async def _attempt(
         if isinstance(result, bytes):
             payload = result
             continue
-        writes: dict[bytes, list[Record]] = {}
-        for record in result.records:
-            writes.setdefault(prefix_of_tag(table, tag_of(key_in(record[0]))), []).append(
-                record
-            )
+        writes = _by_partition(table, result.records)
         return Decision([result.answer], bool(writes), writes)
+
+
+def _by_partition(table: bytes, records: Sequence[Record]) -> dict[bytes, list[Record]]:
+    writes: dict[bytes, list[Record]] = {}
+    key_start = b""
+    own: list[Record] = []
+    for record in records:
+        # The elements of a key follow each other, and need its partition only once.
+        if not key_start or not record[0].startswith(key_start):
+            key = key_in(record[0])
+            key_start = ROW + encode_bytes(key)
+            own = writes.setdefault(prefix_of_tag(table, tag_of(key)), [])
+        own.append(record)
+    return writes
 
 
 async def _list_keys(backend: Backend, table_id: bytes) -> dict[bytes, Head]:
@@ -118,13 +135,25 @@ async def _evaluate(
     backend: Backend, payload: bytes, rows: FetchedRows
 ) -> Outcome | bytes | Exception:
     """Evaluate a payload once. If it has a script, run that and return the payload to replay."""
+
+    def evaluate(pause: Callback) -> Outcome:
+        rows.rewind(pause)
+        try:
+            return backend.programs.evaluator(Language.RESP)(payload, rows, rows.moment)
+        finally:  # A script goes on with these rows, and cannot be suspended.
+            rows.pause = no_pause
+
+    result: Outcome | Exception
     try:
-        return backend.programs.evaluator(Language.RESP)(payload, rows, rows.moment)
-    except UnreadyError as unready:
-        if not rows.is_complete:
-            return unready
-        prepared: Signal[bytes | AnelError] = Signal()
-        unready.begin(prepared.fire)
-        return await prepared
+        result = evaluate(too_long)
+    except TooLongError:
+        evaluated: Signal[Outcome | Exception] = Signal()
+        Slices(backend, evaluate, evaluated.fire)
+        result = await evaluated
     except Exception as error:  # noqa: BLE001 - A missing row may have caused it.
-        return error
+        result = error
+    if isinstance(result, UnreadyError) and rows.is_complete:
+        prepared: Signal[bytes | AnelError] = Signal()
+        result.begin(prepared.fire)
+        return await prepared
+    return result

@@ -49,6 +49,7 @@ _SHAPES = {
 }
 _ONE_HEAD = row.simple_row(_SHAPES[1], 0, (b"",))[10:-4]
 _ONE_AT = 10 + len(_ONE_HEAD) + 4
+ROW_BYTES_MIN = _ONE_AT  # Of an element with an empty value.
 _TWO_HEAD = row.simple_row(_SHAPES[2], 0, (bytes(8), b""))[10:-12]
 _PLACE_AT = 10 + len(_TWO_HEAD)
 _TWO_AT = _PLACE_AT + 12

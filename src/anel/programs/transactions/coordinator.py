@@ -32,6 +32,7 @@ from anel.programs.runner import ProgramRunner, check_load, check_size
 from anel.programs.transactions.locks import Attempt, lock_in
 from anel.programs.transactions.steps import (
     LEASE_MS,
+    NO_WRITES,
     Abort,
     Call,
     Close,
@@ -46,8 +47,10 @@ from anel.programs.transactions.steps import (
     Step,
     TakeLock,
     Use,
+    Writes,
     decode_result,
     decode_status,
+    encode_writes,
     program_of,
     status_in,
 )
@@ -298,7 +301,7 @@ class Transactions:
             await self._finish_all(attempt, locks.held)
             return decision
         # An attempt that writes nothing must commit too, because a wound may have taken a lock.
-        writes = {prefix: list(records) for prefix, records in decision.writes.items()}
+        writes = {prefix: encode_writes(records) for prefix, records in decision.writes.items()}
         commit = (
             Commit(attempt, locks.held, writes) if decision.commits else Commit(attempt, {})
         )
@@ -415,7 +418,7 @@ class Transactions:
         self,
         attempt: Attempt,
         locks: dict[bytes, int],
-        writes: dict[bytes, list[Record]] | None = None,
+        writes: dict[bytes, Writes] | None = None,
     ) -> bool:
         """Finish an attempt on its partitions; return whether all are known to be finished.
 
@@ -428,7 +431,7 @@ class Transactions:
                 self._step(
                     Finish(attempt, None)
                     if writes is None
-                    else Finish(attempt, locks[prefix], writes.get(prefix, [])),
+                    else Finish(attempt, locks[prefix], writes.get(prefix, NO_WRITES)),
                     prefix,
                 )
                 for prefix in wave
@@ -456,7 +459,9 @@ class Transactions:
         """Abort a lock's holder unless it has committed, and finish it here as its record says."""
         status = await self._on_record(Abort(holder, if_lapsed))
         if isinstance(status, Status) and status.state is not State.OPEN:
-            finish = Finish(holder, status.locks.get(prefix), status.writes.get(prefix, []))
+            finish = Finish(
+                holder, status.locks.get(prefix), status.writes.get(prefix, NO_WRITES)
+            )
             await self._step(finish, prefix)
 
     async def _complete(self, attempt: Attempt) -> None:

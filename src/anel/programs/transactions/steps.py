@@ -6,11 +6,12 @@ committed ones expire, and a truncation removes them. An attempt may therefore c
 record of its abort would still be there.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from enum import IntEnum
 from typing import TypeAlias
 
 import msgspec
+from msgspec.structs import replace
 
 from anel.data import row
 from anel.data.mutation import STATIC, restamp_record, stamp_of_record
@@ -33,6 +34,13 @@ RECORD = b"\0record"  # On disk: never change.
 LEASE_MS = 1_000  # An attempt that was not renewed for this long may be aborted by the sweeper.
 COMMIT_WITHIN_MS = 30_000
 _RECORD_LASTS_MS = 2 * COMMIT_WITHIN_MS  # The other half allows for clocks that differ.
+
+_FINISHED_BYTES_PER_MS = 1_000  # A slow pace, by which the sweeper leaves a large commit alone.
+_ROW_BYTES = 64  # Of a small row with its suffix.
+
+Writes: TypeAlias = msgspec.Raw
+"""The rows for one partition, encoded. They can be megabytes, and only FINISH looks inside."""
+NO_WRITES = Writes(b"\x90")  # The empty list.
 
 Call: TypeAlias = tuple[int, bytes]
 """The language and payload of a door's program."""
@@ -61,7 +69,7 @@ class Status(msgspec.Struct, frozen=True, array_like=True):
     state: State
     locks: dict[bytes, int] = {}
     lease_ms: int = 0
-    writes: dict[bytes, list[Record]] = {}
+    writes: dict[bytes, Writes] = {}
 
 
 class Result(msgspec.Struct, frozen=True, array_like=True):
@@ -115,7 +123,7 @@ class Finish(_Step, frozen=True, tag=2):
 
     attempt: Attempt
     committed_stamp: int | None
-    writes: list[Record] = []
+    writes: Writes = NO_WRITES
 
 
 class Renew(_Step, frozen=True, tag=3):
@@ -129,7 +137,7 @@ class Commit(_Step, frozen=True, tag=4):
 
     attempt: Attempt
     locks: dict[bytes, int]
-    writes: dict[bytes, list[Record]] = {}
+    writes: dict[bytes, Writes] = {}
 
 
 class Abort(_Step, frozen=True, tag=5):
@@ -150,8 +158,14 @@ Step: TypeAlias = Read | TakeLock | Use | Finish | RecordStep
 
 _encode = msgspec.msgpack.encode
 _decode_step = msgspec.msgpack.Decoder(Step).decode
+_decode_writes = msgspec.msgpack.Decoder(list[Record]).decode
 decode_status = msgspec.msgpack.Decoder(Status).decode
 decode_result = msgspec.msgpack.Decoder(Result).decode
+
+
+def encode_writes(records: Sequence[Record]) -> Writes:
+    """Encode the rows that a coordinator has computed for one partition."""
+    return Writes(_encode(records))
 
 
 def program_of(step: Step, prefix: bytes, suffixes: tuple[bytes, ...] = ()) -> Program:
@@ -232,17 +246,23 @@ def _finish(step: Finish, rows: Rows, moment: Moment) -> Outcome:
     if held is None or held.attempt != step.attempt:
         return Outcome(b"")
     now, planned = moment.timestamp, held.stamp
-    intent = (step.writes or held.intent) if held.stamp == step.committed_stamp else []
-    if step.writes:
+    rows.step(len(step.writes) // _ROW_BYTES)
+    writes = _decode_writes(step.writes)
+    intent = (writes or held.intent) if held.stamp == step.committed_stamp else []
+    if writes:
         # The coordinator's stamp is above all rows that it read, and so must this one be.
-        planned = max(stamp_of_record(*record) for record in step.writes)
+        planned = 0
+        for record in writes:
+            rows.step()
+            planned = max(planned, stamp_of_record(*record))
         rows.newest = max(rows.newest, planned)
     # A purge may have passed the time of the LOCK, so the rows are stamped as written now.
     shift = now - planned
-    records = [
-        (suffix, restamp_record(suffix, value, stamp_of_record(suffix, value) + shift, now))
-        for suffix, value in intent
-    ]
+    records = []
+    for suffix, value in intent:
+        rows.step()
+        stamp = stamp_of_record(suffix, value) + shift
+        records.append((suffix, restamp_record(suffix, value, stamp, now)))
     return Outcome(b"", (*records, unlocked(now)))
 
 
@@ -250,9 +270,11 @@ def _update_record(step: RecordStep, rows: Rows, moment: Moment) -> Outcome:
     attempt = step.attempt
     before = status_in(rows.read(STATIC)) or Status(attempt, State.OPEN)
     after = next_status(step, before, moment.now_ms, rows.truncated_at)
+    # Only a recovery, which asks with `Abort`, needs to be sent the writes.
+    answer = _encode(after if isinstance(step, Abort) else replace(after, writes={}))
     if after == before or after.state is State.FORGOTTEN:
-        return Outcome(_encode(after))
-    return Outcome(_encode(after), ((STATIC, _record_row(after, moment)),))
+        return Outcome(answer)
+    return Outcome(answer, ((STATIC, _record_row(after, moment)),))
 
 
 def next_status(step: RecordStep, status: Status, now_ms: int, truncated_at: int = 0) -> Status:
@@ -280,8 +302,7 @@ def next_status(step: RecordStep, status: Status, now_ms: int, truncated_at: int
 def _record_row(status: Status, moment: Moment) -> bytes:
     now, value = moment.timestamp, _encode(status)
     if status.state is State.COMMITTED:
-        return row.encode(
-            [row.cell(RECORD, value, now), due_cell(moment.now_ms + LEASE_MS, now)]
-        )
+        due_ms = moment.now_ms + max(LEASE_MS, len(value) // _FINISHED_BYTES_PER_MS)
+        return row.encode([row.cell(RECORD, value, now), due_cell(due_ms, now)])
     expiry_ms = max(moment.now_ms, status.attempt.began_ms) + _RECORD_LASTS_MS
     return row.encode([row.expiring_cell(RECORD, value, now, expiry_ms), due_cell(None, now)])

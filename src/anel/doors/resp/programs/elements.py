@@ -7,13 +7,21 @@ from math import inf
 
 from anel.data.clustering import decode_bytes
 from anel.data.row import stamp_of
-from anel.doors.resp.element_rows import Element, element_of, element_row, escaped, life_start
+from anel.doors.resp.element_rows import (
+    ROW_BYTES_MIN,
+    Element,
+    element_of,
+    element_row,
+    escaped,
+    life_start,
+)
 from anel.doors.resp.layout import deletion_row
 from anel.programs.rows import Rows, overlaid
 
 _END = b"\0\0"
 _PAST_KINDS = b"\xff"
 _FEW = 32
+_AT_ONCE = 256
 
 
 class Elements:
@@ -42,10 +50,15 @@ class Elements:
 
     def get(self, kind: bytes, name: bytes) -> Element | None:
         """Read an element, None where there is none."""
+        self._rows.step()
         suffix = self._suffix(kind, name)
         if suffix in self._changes:
             return self._changes[suffix]
         return element_of(self._rows.read(suffix))
+
+    def expect(self, count: int) -> None:
+        """Announce how many elements a command is about to read; see `Rows.expect`."""
+        self._rows.expect(count - len(self._changes), ROW_BYTES_MIN)
 
     def is_written_at(self, kind: bytes, name: bytes, timestamp: int) -> bool:
         """Return whether an element that exists has a timestamp, or was written by this program."""
@@ -54,10 +67,12 @@ class Elements:
 
     def put(self, kind: bytes, name: bytes, value: bytes, place: bytes | None = None) -> None:
         """Write an element, whatever is there."""
+        self._rows.step()
         self._changes[self._suffix(kind, name)] = Element(value, place)
 
     def delete(self, kind: bytes, name: bytes) -> None:
         """Delete an element."""
+        self._rows.step()
         self._changes[self._suffix(kind, name)] = None
 
     def _changed(self, start: bytes, end: bytes) -> list[bytes]:
@@ -100,7 +115,9 @@ class Elements:
         else:
             end = self._start + (bytes((kind[0] + 1,)) if kind else _PAST_KINDS)
         changed = self._changed(start, end) if self._changes else []
-        found = self._rows.scan(start, end, backward=backward, deleted_max=deleted_max)
+        found = self._rows.scan(
+            start, end, backward=backward, deleted_max=deleted_max, counts_steps=True
+        )
         if changed:
             if backward:
                 changed.reverse()
@@ -120,6 +137,7 @@ class Elements:
     ) -> Iterator[tuple[bytes, Element]]:
         above = ((suffix, b"") for suffix in changed)
         for suffix, raw in overlaid(found, above, backward=backward):
+            self._rows.step(not raw)  # The stored rows have been counted.
             element = self._changes[suffix] if suffix in self._changes else element_of(raw)
             if element is not None:
                 yield decode_bytes(suffix, at)[0], element
@@ -131,11 +149,14 @@ class Elements:
 
     def records(self, timestamp: int) -> Iterator[tuple[bytes, bytes]]:
         """Return the rows to write."""
-        rows = self._rows
-        rows.overwrite(self._changes)
+        rows, changes = self._rows, self._changes
         deletion = b""
-        for suffix, element in self._changes.items():
-            if element is not None:
-                yield suffix, element_row(element, timestamp)
-            elif rows.may_be_live(suffix):  # Else it came and went here.
-                yield suffix, (deletion := deletion or deletion_row(timestamp))
+        suffixes = iter(changes)
+        while some := list(islice(suffixes, _AT_ONCE)):
+            rows.step(len(some))
+            rows.overwrite(some)
+            for suffix in some:
+                if (element := changes[suffix]) is not None:
+                    yield suffix, element_row(element, timestamp)
+                elif rows.may_be_live(suffix):  # Else it came and went here.
+                    yield suffix, (deletion := deletion or deletion_row(timestamp))

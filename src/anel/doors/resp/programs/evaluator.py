@@ -103,7 +103,8 @@ def _run(
     answer = replies[0] if kind is Kind.COMMAND else framed(replies)
     if tells:
         answer = told(answer, changed)
-    return Outcome(answer, () if is_read else view.records())
+    is_discarded = isinstance(rows, fetching.FetchedRows) and not rows.is_complete
+    return Outcome(answer, () if is_read or is_discarded else view.records())
 
 
 def _plain(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome | None:

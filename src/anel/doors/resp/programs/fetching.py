@@ -8,7 +8,8 @@
     discard that run, and run again              <--
 
 A head comes with a few elements, so most commands need only one round. Pages grow with each round
-that a key needs, so the rounds grow with the logarithm of what is read.
+that a key needs, so the runs grow with the logarithm of what is read. A command that announces how
+much it will read gets all of that before its next run.
 
 Source: decision 0055.
 """
@@ -28,10 +29,11 @@ from anel.data.redis_rows import tag_of
 from anel.doors.resp.element_rows import POSITION, RANK, State, escaped, life_start, position
 from anel.doors.resp.layout import NO_ELEMENT, Head, KeyType, lasting_head_of, suffix_of
 from anel.doors.resp.programs.payload import FORMAT, Kind
+from anel.env import Callback
 from anel.errors import InvalidRequest
 from anel.limits import MIB, RESP_FETCHED_BYTES_MAX
 from anel.programs.program import Moment, Outcome, UnsureError
-from anel.programs.rows import ManyDeletedError, Rows
+from anel.programs.rows import ManyDeletedError, Rows, no_pause
 from anel.storage.store import Record
 
 FETCH = bytes((FORMAT, Kind.FETCH))  # How the payload begins.
@@ -207,11 +209,13 @@ class FetchedRows(Rows):
 
     __slots__ = (
         "_bytes",
+        "_expected",
         "_keys",
         "_listing",
         "_missing",
         "_now_ms",
         "_timestamp",
+        "_unfinished",
         "lacks_listing",
     )
 
@@ -221,7 +225,8 @@ class FetchedRows(Rows):
         self._missing = {key: Fetch(0, [suffix_of(key)]) for key in keys}
         self._timestamp = timestamp
         self._now_ms = now_ms
-        self._bytes = 0
+        self._bytes = self._expected = 0
+        self._unfinished: list[Range] = []  # Those that need more than one page.
         self._listing: dict[bytes, Head] | None = None
         self.lacks_listing = False
 
@@ -244,25 +249,58 @@ class FetchedRows(Rows):
         """Take the keys of the database, which were read without locks."""
         self._listing, self.lacks_listing = heads, False
 
+    def rewind(self, pause: Callback = no_pause) -> None:
+        """Forget what a run has read, so that the next one has its limits to itself."""
+        Rows.__init__(self, {}, pause)
+        self.clear()
+
     def restart(self) -> dict[bytes, Fetch]:
         """Prepare for another run; return what the last one lacked, by hash tag."""
-        Rows.__init__(self, {})
-        self.clear()
+        self.rewind()
         fetches: dict[bytes, Fetch] = {}
         for key, missing in self._missing.items():
             fetch = fetches.setdefault(tag_of(key), Fetch(self._now_ms))
             fetch.heads += missing.heads
             fetch.elements += missing.elements[: _PAGE_MAX - len(fetch.elements)]
             if missing.elements or missing.ranges:
-                fetch.ranges += self._pages(key, missing)
-        self._missing = {}
+                fetch.ranges += map(self._first_page, self._pages(key, missing))
+        self._missing, self._expected = {}, 0
         return fetches
+
+    def expect(self, count: int, row_bytes_min: int) -> None:
+        self._expected = max(self._expected, count)
+        super().expect(count, row_bytes_min)
+
+    def next_pages(self) -> dict[bytes, Fetch]:
+        """Return what is left to fetch of the long ranges that the last run lacked."""
+        fetches: dict[bytes, Fetch] = {}
+        unfinished, self._unfinished = self._unfinished, []
+        for start, end, backward, rows_max, is_guess in unfinished:
+            key = key_in(start)
+            low, high = self._keys[key].known_around(end if backward else start)
+            bounds = (start, low) if backward else (high, end)
+            if bounds[0] < bounds[1]:
+                rest = self._first_page(Range(*bounds, backward, rows_max, is_guess))
+                fetches.setdefault(tag_of(key), Fetch(self._now_ms)).ranges.append(rest)
+        return fetches
+
+    def _first_page(self, wanted: Range) -> Range:
+        if wanted.rows_max <= _PAGE_MAX:
+            return wanted
+        self._unfinished.append(wanted._replace(rows_max=wanted.rows_max - _PAGE_MAX))
+        return wanted._replace(rows_max=_PAGE_MAX)
 
     def _pages(self, key: bytes, missing: Fetch) -> list[Range]:
         known = self._keys[key]
-        count = min(_PAGE_FIRST * _PAGE_GROWTH**known.rounds, _PAGE_MAX)
+        count = min(_PAGE_FIRST * _PAGE_GROWTH**known.rounds, max(_PAGE_MAX, len(known.rows)))
         known.rounds += 1
-        pages = [each._replace(rows_max=count) for each in dict.fromkeys(missing.ranges)]
+        expected = (
+            self._expected + 1 if self._expected > _PAGE_MAX else 0
+        )  # One more finds its end.
+        pages = [
+            each._replace(rows_max=max(count, expected))
+            for each in dict.fromkeys(missing.ranges)
+        ]
         head = lasting_head_of(known.rows[suffix_of(key)])
         if missing.elements and known.rounds > 1 and head is not None:
             # A script may be walking from one element to the next.

@@ -225,7 +225,9 @@ class KeyView:
             is_over = True
             rest = range(bisect_left(changed, start), len(changed))
             above = ((changed[at], b"") for at in rest)
-            for suffix, raw in overlaid(self._rows.scan(start, _PAST_ROWS), above):
+            for suffix, raw in overlaid(
+                self._rows.scan(start, _PAST_ROWS, counts_steps=True), above
+            ):
                 stored, end = decode_bytes(suffix, 1)
                 if suffix[end:] != NO_ELEMENT:  # Its elements follow: go on after them.
                     start, is_over = suffix[: end - 1] + b"\1", False

@@ -19,6 +19,7 @@ _FENCE_TOO_EARLY = error(
     "ANEL.FENCE after EXEC"
 )
 _NO_TYPE = b"+none\r\n"
+_ROWS_PER_ELEMENT: dict[int, int] = {KeyType.SET: 2, KeyType.HASH: 2, KeyType.SORTED_SET: 3}
 
 
 def delete(view: KeyView, words: list[bytes]) -> bytes:
@@ -82,8 +83,12 @@ def _copy(view: KeyView, source: bytes, head: Head, destination: bytes) -> None:
     value = head.value
     if head.type != KeyType.STRING:
         state = State.unpack(value)
-        elements = view.elements(destination, view.new_life)
-        for kind, name, element in view.elements(source, state.life).everything():
+        old, elements = (
+            view.elements(source, state.life),
+            view.elements(destination, view.new_life),
+        )
+        old.expect(state.length * _ROWS_PER_ELEMENT.get(head.type, 1))
+        for kind, name, element in old.everything():
             elements.put(kind, name, element.value, element.place)
         value = State(view.new_life, state.length, state.first, state.rest).pack()
     view.put(destination, value, head.expire_at_ms, KeyType(head.type))

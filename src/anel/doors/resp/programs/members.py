@@ -94,8 +94,14 @@ class Members(Collection):
             element.value for _, element in self.elements.scan(POSITION, position(first), end)
         )
 
+    def all_members(self) -> list[bytes]:
+        """Return all members, by place."""
+        self.elements.expect(self.length)
+        return list(self.members())
+
     def items(self) -> Iterator[tuple[bytes, bytes]]:
         """Return all members with their values."""
+        self.elements.expect(2 * self.length)
         for member in self.members():
             value = self.get(member)
             assert value is not None
@@ -112,7 +118,8 @@ class Members(Collection):
         if count < 0:
             return self._repeated(-count, chance)
         if count >= self.length:
-            return list(self.members())
+            return self.all_members()
+        self.elements.expect(count)
         return [self.at(place) for place in chance.sample(range(self.length), count)]
 
     def _repeated(self, count: int, chance: Random) -> list[bytes]:

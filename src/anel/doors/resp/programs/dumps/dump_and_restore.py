@@ -92,7 +92,7 @@ def _packed(view: KeyView, key: bytes, head: Head) -> Iterator[bytes]:
         case KeyType.SET:
             set_ = Set.open(view, key)
             yield bytes((_SET,)) + pack_length(set_.length)
-            yield from map(pack_string, set_.members())
+            yield from map(pack_string, set_.all_members())
         case KeyType.HASH:
             hash_ = Hash.open(view, key)
             yield bytes((_HASH,)) + pack_length(hash_.length)

@@ -3,6 +3,7 @@
 Source: redis-server 7.0.15's answers.
 """
 
+from collections.abc import Iterable
 from itertools import islice
 from typing import NamedTuple
 
@@ -124,7 +125,9 @@ def _range(
         return bulks(())
     if count is not None and count <= 0:
         return view.null_array
-    return entries_reply(list(islice(found.between(first, last, backward=backward), count)))
+    if first <= found.begin and found.last <= last:
+        found.elements.expect(min(count or found.length, found.length))
+    return entries_reply(islice(found.between(first, last, backward=backward), count))
 
 
 def interval_of(start: bytes, end: bytes) -> tuple[Id, Id]:
@@ -151,7 +154,7 @@ def _bound(word: bytes, number: int) -> Id:
     return id_of(word.removeprefix(b"("), number)
 
 
-def entries_reply(entries: list[Entry]) -> bytes:
+def entries_reply(entries: Iterable[Entry]) -> bytes:
     """Write entries."""
     return array(list(map(entry_reply, entries)))
 

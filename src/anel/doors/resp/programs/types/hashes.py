@@ -83,7 +83,7 @@ def hgetall(view: KeyView, words: list[bytes]) -> bytes:
 def hkeys(view: KeyView, words: list[bytes]) -> bytes:
     """HKEYS key."""
     found = Hash.find(view, words[1])
-    return bulks(()) if found is None else bulks(found.members())
+    return bulks(()) if found is None else bulks(found.all_members())
 
 
 def hvals(view: KeyView, words: list[bytes]) -> bytes:

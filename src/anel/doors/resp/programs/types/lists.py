@@ -70,9 +70,10 @@ class List(Collection):
         self.length -= stop - start
 
     def values(self, start: int, stop: int) -> Iterator[bytes]:
-        """Read elements from an index up to another."""
+        """Read all elements from an index up to another."""
         if stop - start <= _SHORT:
             return map(self.at, range(start, stop))
+        self.elements.expect(stop - start)
         first, last = position(self.first + start), position(self.first + stop)
         return (element.value for _, element in self.elements.scan(POSITION, first, last))
 
@@ -360,10 +361,7 @@ def linsert(view: KeyView, words: list[bytes]) -> bytes:
     found = List.find(view, words[1])
     if found is None:
         return ZERO
-    pivot = next(
-        (at for at, value in enumerate(found.values(0, found.length)) if value == words[3]),
-        None,
-    )
+    pivot = next(found.indexes_of(words[3], found.length, backward=False), None)
     if pivot is None:
         return b":-1\r\n"
     at = pivot + (side == b"AFTER")

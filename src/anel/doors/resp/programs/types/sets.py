@@ -66,7 +66,7 @@ def smismember(view: KeyView, words: list[bytes]) -> bytes:
 def smembers(view: KeyView, words: list[bytes]) -> bytes:
     """SMEMBERS key."""
     found = Set.find(view, words[1])
-    return set_of([] if found is None else list(found.members()), view.protocol)
+    return set_of([] if found is None else found.all_members(), view.protocol)
 
 
 def srandmember(view: KeyView, words: list[bytes]) -> bytes:
@@ -191,7 +191,7 @@ def _inter(view: KeyView, keys: list[bytes]) -> Iterable[bytes]:
 
 def _union(view: KeyView, keys: list[bytes]) -> dict[bytes, None]:
     found = [Set.find(view, key) for key in keys]
-    return dict.fromkeys(member for each in found if each for member in each.members())
+    return dict.fromkeys(member for each in found if each for member in each.all_members())
 
 
 def _diff(view: KeyView, keys: list[bytes]) -> list[bytes]:
@@ -200,7 +200,9 @@ def _diff(view: KeyView, keys: list[bytes]) -> list[bytes]:
         return []
     some = [other for other in others if other is not None]
     return [
-        member for member in first.members() if all(other.get(member) is None for other in some)
+        member
+        for member in first.all_members()
+        if all(other.get(member) is None for other in some)
     ]
 
 

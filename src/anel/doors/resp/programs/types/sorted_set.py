@@ -21,6 +21,7 @@ _BOUND_SIZE = 40  # Of a name kept in the head; a longer one is cut.
 _LOW_SIZE = 1
 _FEW_DELETED = 16
 _INDEXED_FROM = 512  # Members; the index is kept until half as many are left.
+_COUNTED_FROM = 2_048  # A range with so many members is counted, in case it is too large.
 _SORTED_MAX = 4_096  # Members that one walk may read and sort: some 40 ms.
 _SORTED_BYTES_MAX = 2 << 20
 
@@ -223,6 +224,7 @@ class SortedSet(Members):
 
     def ranked(self, start: int, stop: int, *, backward: bool) -> list[Scored]:
         """Return the members from one rank up to another."""
+        self.elements.expect(stop - start)
         if min(start, self.length - stop) > BUCKET and self._ranks is not None:
             rank = self.length - stop if backward else start
             first, before = self._ranks.bucket_at(rank)
@@ -250,7 +252,11 @@ class SortedSet(Members):
         stop = offset + (self.length if limit < 0 else min(limit, self.length))
         names = self._names_of(wanted)
         if names is None or offset <= BUCKET or self._ranks is None:
-            return list(islice(self.within(wanted, backward=backward), offset, stop))
+            members = islice(self.within(wanted, backward=backward), offset, stop)
+            found = list(islice(members, _COUNTED_FROM))
+            if len(found) == _COUNTED_FROM and names is not None and self._ranks is not None:
+                self.elements.expect(min(self.count(wanted), stop) - offset)
+            return [*found, *members]
         low, high = map(self._count_before, names)
         if backward:
             low, high = self.length - high, self.length - low

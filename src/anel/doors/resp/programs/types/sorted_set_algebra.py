@@ -56,8 +56,11 @@ class _Input:
     def scores(self) -> Scores:
         """Read all members."""
         if isinstance(self._found, SortedSet):
+            self._found.elements.expect(self.length)
             return {member: float(score) * self.weight for member, score in self._found.walk()}
-        return {} if self._found is None else dict.fromkeys(self._found.members(), self.weight)
+        return (
+            {} if self._found is None else dict.fromkeys(self._found.all_members(), self.weight)
+        )
 
     def among(self, wanted: Scores) -> Scores:
         """Read at least the members that are wanted: one by one, where they are few."""

@@ -107,7 +107,7 @@ def _elements(view: KeyView, key: bytes, options: _Options) -> list[bytes]:
             members = Set.find(view, key)
             if not options.has_order and options.destination is not None:
                 options.by, options.is_alpha = None, True  # What is stored has an order.
-            return [] if members is None else list(members.members())
+            return [] if members is None else members.all_members()
         case KeyType.SORTED_SET:
             scored = SortedSet.find(view, key)
             return (

@@ -1,0 +1,76 @@
+"""A program that is too long for one tick, while its leader evaluates it in slices.
+
+::
+
+    a first attempt raises `TooLongError`      at a replica, on a fast path, or at the leader
+    the leader evaluates it again, in slices   and appends nothing else meanwhile
+    its changes become an entry of their own   which every member applies in slices (`GroupLog`)
+
+To the log this is one evaluation that took a while: no entry comes between its stamp and its own
+entry, so it sees the rows of one moment. The node meanwhile serves everything else, including
+reads of the group's other partitions.
+
+Source: CORRECTNESS 16 and 23; decision 0066.
+"""
+
+from typing import NamedTuple
+
+from anel.data.mutation import TABLE_SIZE
+from anel.env import Callback, NodeId
+from anel.programs.slices import Slices
+from anel.raft.evaluation import Evaluation
+from anel.raft.member import Member
+from anel.raft.messages import ClientRequest, Item, pack_item
+
+
+class Evaluated(NamedTuple):
+    """A program's result and changes, and their form in a log entry."""
+
+    item: Item
+    packed: bytes
+
+
+class LongProgram:
+    """Starts the evaluation, and wakes `member` when it has ended.
+
+    Attributes:
+        result: None until the evaluation has ended.
+        is_appended: Its entry is in the log.
+    """
+
+    def __init__(
+        self, member: Member, peer: NodeId, request: ClientRequest, stamp: int, own_since: int
+    ) -> None:
+        self._member = member
+        self._host = host = member.host
+        self._own_since = own_since
+        self._table = request.program.prefix[:TABLE_SIZE]
+        self._truncated_at = host.truncated_at(self._table)
+        self.peer = peer
+        self.request = request
+        self.stamp = stamp
+        self.result: Evaluated | Exception | None = None
+        self.is_appended = False
+        host.clock.advance_to(stamp)  # The node's later timestamps must exceed its entry's.
+        self._slices = Slices(host.env, self._evaluate, self._on_result)
+
+    def _evaluate(self, pause: Callback) -> Evaluated:
+        program = self.request.program
+        evaluation = Evaluation(self._host, self._own_since, pause=pause)
+        result, records = evaluation.run(program, self.stamp)[0]
+        pause()
+        item = (self.request.id, result, program.prefix, records)
+        return Evaluated(item, pack_item(item, pause))
+
+    def _on_result(self, result: Evaluated | Exception) -> None:
+        self.result = result
+        self._member.wake()
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether its table was or is being truncated, which the log does not order."""
+        host, table = self._host, self._table
+        return table in host.fences.standing or host.truncated_at(table) != self._truncated_at
+
+    def cancel(self) -> None:
+        self._slices.cancel()

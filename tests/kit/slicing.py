@@ -1,0 +1,14 @@
+"""Makes short commands long, so that tests reach the slices with a few elements."""
+
+from anel.programs import rows, slices
+from anel.raft import log
+
+
+def slice_finely(monkeypatch, steps=4, pause_ms=1):
+    """Evaluate and apply in slices whatever handles more than `steps` elements."""
+    monkeypatch.setattr(rows, "PROGRAM_STEPS_MAX", steps)
+    monkeypatch.setattr(rows, "PROGRAM_SLICE_STEPS", steps)
+    monkeypatch.setattr(log, "PROGRAM_ROWS_MAX", steps)
+    monkeypatch.setattr(log, "PROGRAM_SLICE_STEPS", steps)
+    monkeypatch.setattr(log, "_SHORT_BYTES", 0)
+    monkeypatch.setattr(slices, "_PAUSE_MS", pause_ms)
