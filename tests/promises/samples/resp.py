@@ -179,6 +179,20 @@ class SortedSet(Key):
         )
 
 
+class Leaderboard(SortedSet):
+    """A sorted set that is large enough to have an index of ranks."""
+
+    is_in_95f00597 = False
+
+    def fill(self, door):
+        door.zadd(self.key, {f"player {number}": number % 50 for number in range(600)})
+        super().fill(door)
+
+    def content(self, door):
+        by_rank = door.zrange(self.key, 300, 309)
+        return *super().content(door), by_rank, door.zcount(self.key, 10, 30)
+
+
 class Geo(Key):
     def fill(self, door):
         door.geoadd(self.key, (-9.14, 38.72, SECRET, -8.61, 41.15, "Porto"))
@@ -325,6 +339,7 @@ _TYPES = (
     Hash,
     Set,
     SortedSet,
+    Leaderboard,
     Geo,
     Stream,
 )
