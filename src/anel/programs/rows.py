@@ -5,6 +5,7 @@ from itertools import filterfalse
 from math import inf
 
 from anel.data import row
+from anel.derived.tally import Keys
 from anel.env import Callback
 from anel.limits import PROGRAM_ROWS_BYTES_MAX, PROGRAM_SLICE_STEPS, PROGRAM_STEPS_MAX
 from anel.programs.partition_rows import too_large
@@ -154,6 +155,10 @@ class Rows(dict[bytes, bytes]):
                 self.newest = stamp
             if (deleted_max := deleted_max - 1) < 0:
                 raise ManyDeletedError(suffix)
+
+    def count_keys(self, keys: Keys, now_ms: int) -> int | None:
+        """Return how many keys the partition has, or None if only a scan could tell."""
+        return None
 
     def _count(self, raw: bytes) -> None:
         stamp = row.stamp_of(raw)

@@ -8,6 +8,7 @@ from typing import Any
 from anel.data import row
 from anel.data.covers import Covers
 from anel.data.mutation import FIRST_ROW_KIND, STATIC, TABLE_SIZE, decode_deletion, merge_record
+from anel.derived.tally import Keys, Tally
 from anel.env import Callback
 from anel.errors import InvalidRequest
 from anel.limits import (
@@ -162,6 +163,20 @@ class AppliedRows(Rows):
         below = pages(page, first, last, backward, bytes_max)
         for key, value in overlaid(below, above, backward=backward):
             yield key[size:], value
+
+    def count_keys(self, keys: Keys, now_ms: int) -> int | None:
+        host, prefix = self._host, self._prefix
+        if self._covers is not None:
+            return None
+        self._has_scanned = True
+        count = Tally.of(host.env, host.store, prefix, keys).count(now_ms, self.step)
+        if count is None:
+            return None
+        for key in self._changed(prefix + keys.start, prefix + keys.end):
+            suffix = key[len(prefix) :]
+            count -= (keys.expiry_of(suffix, host.store.get(key) or b"") or 0) > now_ms
+            count += (keys.expiry_of(suffix, self._merged(suffix)) or 0) > now_ms
+        return count
 
     def _changed(self, first: bytes, last: bytes) -> list[bytes]:
         """List the keys from `first` up to `last` with changes that are not yet in the store."""

@@ -29,6 +29,7 @@ from anel.data.mutation import (
     TABLE_SIZE,
     decode,
     merge_record,
+    prefix_of_key,
     read_prefix,
     read_record,
     read_value,
@@ -42,7 +43,7 @@ from anel.storage.commit import GroupCommit
 from anel.storage.large_rows import CHANGE_STATE, LargeRows, is_large
 from anel.storage.purge import Purge
 from anel.storage.record_forms import check, look_at
-from anel.storage.store import Changes, Derive, Page, Record, RowChanges, Search
+from anel.storage.store import Changes, Derive, Observer, Page, Record, RowChanges, Search
 from anel.storage.summary import (
     BLOCK_SHIFT,
     CLEAN,
@@ -105,6 +106,7 @@ class RecordStore(ABC):
         self._tables: dict[bytes, TableSummary] = {}
         self._derives: dict[bytes, Derive] = {}
         self._static_only: dict[bytes, bool] = {}
+        self.observers: dict[bytes, Observer] = {}
         self.large = LargeRows(self)
         self.upkeep = Upkeep(self, self.SCRUB_RECORDS_PER_S, self.SCRUB_PERIOD_S_MAX)
         self._get: Callable[[bytes], bytes | None] = self._read
@@ -275,6 +277,8 @@ class RecordStore(ABC):
             self._put(key, new)
         except Exception as error:
             raise self._write_fault(error) from error
+        if self.observers:
+            self._report({key: (old or b"", new)})
         if new.find(EXPIRY, HEADER_SIZE, FIRST_CELLS_END) >= 0:  # As `may_end`.
             summary.purgeable[leaf] = 1
         seed = HASH_SEED + len(key)
@@ -377,6 +381,7 @@ class RecordStore(ABC):
 
     def _clear(self, table: bytes, flags: bytes | None) -> None:
         self._drop(table, ((TABLE_STATE + table, flags),))
+        self._drop_observers(table, after(table))
         self.commit.drop(table)
         self.large.forget_between(table, after(table))
         self.upkeep.forget(self._tables[table])
@@ -394,6 +399,7 @@ class RecordStore(ABC):
         start, end = leaf_bounds(table, first)[0], leaf_bounds(table, last)[1]
         # Marked dirty: the leaves of the last checkpoint are not what is there now.
         self._erase(start, end, [(mark, b"") for mark in marks])
+        self._drop_observers(start, end)
         self.large.forget_between(start, end)
         for leaf in range(first, last + 1):
             summary.clear(leaf)
@@ -468,6 +474,16 @@ class RecordStore(ABC):
             parts += [change for _, change in waiting.changes]
         return _as_states(derive(key, parts, new))
 
+    def _report(self, rows: RowChanges) -> None:
+        for prefix, observer in list(self.observers.items()):
+            for key, (old, new) in rows.items():
+                if key.startswith(prefix):
+                    observer.on_change(key[len(prefix) :], old, new)
+
+    def _drop_observers(self, start: bytes, end: bytes) -> None:
+        for prefix in [prefix for prefix in self.observers if start <= prefix < end]:
+            del self.observers[prefix]
+
     def _new_summary(self, table: bytes) -> TableSummary:
         summary = TableSummary(table)
         if table in self._derives:
@@ -522,6 +538,7 @@ class RecordStore(ABC):
         if not rows:
             self.write((), states)
             return
+        as_read = rows
         if self.large.waiting:
             rows = {
                 key: (self._take_waiting(key, old, states), new)
@@ -542,6 +559,8 @@ class RecordStore(ABC):
                         states += self._derived(key, old, new)
             to_note.append((summary, unmarked, own))
         self.write([(key, new) for key, (_, new) in rows.items()], states)
+        if self.observers:
+            self._report(as_read)
         for summary, unmarked, own in to_note:
             self._tables[summary.table] = summary
             for leaf in unmarked:
@@ -660,6 +679,7 @@ class RecordStore(ABC):
         if derive is not None:  # Entries of what it hides go when the row is written whole.
             states += _as_states(derive(key, (), new))
         self.write((), states, is_patient=False)
+        self.observers.pop(prefix_of_key(key), None)
         self.large.took(name, new, old)
         if look_at(((key, b"", new),))[1]:
             self._tables[key[:TABLE_SIZE]].purgeable[leaf_of(key)] = 1
@@ -703,7 +723,7 @@ class RecordStore(ABC):
         table = changes[0][0][:TABLE_SIZE]
         known = self._tables.get(table)
         summary = known or self._new_summary(table)
-        states = list(with_states)
+        states, as_read = list(with_states), changes
         if self.large.waiting:
             changes = [
                 (key, self._take_waiting(key, old, states), new) for key, old, new in changes
@@ -722,6 +742,8 @@ class RecordStore(ABC):
                 if takes_all or key[-1] == _STATIC_KIND:
                     states += self._derived(key, old, new)
         self.write([(key, new or None) for key, _, new in changes], states)
+        if self.observers:
+            self._report({key: (old, new) for key, old, new in as_read})
         self._tables[table] = summary
         summary.has_tombstones = has_tombstones
         if is_purgeable:

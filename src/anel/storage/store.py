@@ -96,14 +96,24 @@ class Purge(Protocol):
         """
 
 
+class Observer(Protocol):
+    """Follows the records of one partition, in memory."""
+
+    def on_change(self, suffix: bytes, old: bytes, new: bytes) -> None:
+        """Take a change that has just been written; b"" stands for no record."""
+
+
 class Store(Protocol):
     """One node's store.
 
     Attributes:
         found_corrupt: Damage was met: the node starts again at once, and sets the store aside.
+        observers: By partition prefix. The store removes an observer when its partition changes in
+            a way that it cannot report record by record, as in a truncation.
     """
 
     found_corrupt: bool
+    observers: dict[bytes, Observer]
 
     @property
     def recovering(self) -> bool:

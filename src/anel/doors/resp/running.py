@@ -397,6 +397,21 @@ def _widen_if_needed(widen: Callable[[], None], done: Done, answer: bytes | Anel
         done(answer)
 
 
+def ask_key_count(client: Client, done: Callable[[int | None], None]) -> None:
+    """Ask a replica how many keys the client's database has; None: it must be scanned."""
+    tag = client.database.tag
+    if tag is None or client.read_level in _WEAK or not client.backend.uses_raft:
+        done(None)
+        return
+
+    def answered(answer: bytes | AnelError) -> None:
+        # A node of release 0.2 answers with an error. Other errors will show in the scan.
+        done(int(answer[1:]) if isinstance(answer, bytes) and answer[:1] == b":" else None)
+
+    payload = one_command([b"anel.dbsize"], protocol=client.protocol, is_read=True)
+    run_program(client, tag, (), payload, answered, writes=False)
+
+
 class TagProgram(NamedTuple):
     """One hash tag's share of a transaction."""
 

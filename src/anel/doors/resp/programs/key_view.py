@@ -12,6 +12,7 @@ from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from enum import Enum
 from itertools import chain, islice
+from math import inf
 from struct import Struct
 
 from msgspec.structs import replace
@@ -22,6 +23,7 @@ from anel.data.mutation import ROW, STATIC
 from anel.data.redis_rows import tag_of
 from anel.data.row_expiry import EXPIRY, LATER_EXPIRY
 from anel.derived.due_index import DOOR_DUE, due_cell
+from anel.derived.tally import Keys
 from anel.doors.resp.element_rows import escaped
 from anel.doors.resp.layout import (
     KEY_HASH_SIZE,
@@ -33,6 +35,7 @@ from anel.doors.resp.layout import (
     lasting_head_of,
     later_expiry_row,
     ordered_key,
+    plain_value,
     string_row,
     suffix_of,
 )
@@ -50,6 +53,7 @@ from anel.programs.rows import Rows, overlaid
 _VERSION = Struct(">Q?")
 _ABSENT_STAMP = 0
 _AT_ONCE = 16
+_HEAD_END = b"\0\0" + NO_ELEMENT
 _PAST_ROWS = ROW + b"\xff" * (KEY_HASH_SIZE + 1)
 
 
@@ -201,6 +205,11 @@ class KeyView:
         """Return the keys from a place on, each with its place, in the order of their hashes."""
         return self._stored_keys(cursor) if self.is_ordered else self._listed_keys(cursor)
 
+    def count_stored_keys(self) -> int | None:
+        """Return how many keys a database of one partition had before this program, if known."""
+        rows = self._rows
+        return rows.count_keys(_HEADS, self.now_ms) if isinstance(rows, Rows) else None
+
     def _listed_keys(self, cursor: int) -> Iterator[tuple[int, bytes, Head]]:
         """List a spread database, with this program's changes; values may be left out."""
         if not isinstance(self._rows, FetchedRows):
@@ -230,7 +239,7 @@ class KeyView:
             ):
                 stored, end = decode_bytes(suffix, 1)
                 if suffix[end:] != NO_ELEMENT:  # Its elements follow: go on after them.
-                    start, is_over = suffix[: end - 1] + b"\1", False
+                    start, is_over = _past_key(suffix), False
                     break
                 key = stored[KEY_HASH_SIZE:]
                 if key not in self._keys:
@@ -411,6 +420,23 @@ def _tag_in(rows: Mapping[bytes, bytes]) -> bytes:
     """Return the hash tag of a program's partition; one that names no key has the empty tag."""
     first = next(iter(rows), b"")
     return tag_of(decode_bytes(first, 1)[0]) if first.startswith(ROW) else b""
+
+
+def _expiry_of(suffix: bytes, raw: bytes) -> float | None:
+    if not raw or not suffix.endswith(_HEAD_END):
+        return None
+    if plain_value(raw) is not None:  # Nearly every SET.
+        return inf
+    head = lasting_head_of(raw)
+    return None if head is None else inf if head.expire_at_ms is None else head.expire_at_ms
+
+
+def _past_key(suffix: bytes) -> bytes:
+    """Return the least suffix after all rows of a row's key."""
+    return suffix[: decode_bytes(suffix, 1)[1] - 1] + b"\1"
+
+
+_HEADS = Keys(ROW, _PAST_ROWS, _expiry_of, _past_key)
 
 
 def _itself(key: bytes) -> bytes:

@@ -97,6 +97,7 @@ _READS: dict[bytes, Run] = {
     b"georadiusbymember_ro": geo.georadiusbymember,
     b"sort_ro": sorting.sort,
     **_named(whole_database, "scan keys dbsize randomkey"),
+    b"anel.dbsize": whole_database.known_size,
 }
 _WRITES: dict[bytes, Run] = {
     b"set": strings.set_,

@@ -67,6 +67,12 @@ def dbsize(view: KeyView, words: list[bytes]) -> bytes:
     return failure(too_many_to_list()) if count > RESP_SCRIPT_KEYS_MAX else b":%d\r\n" % count
 
 
+def known_size(view: KeyView, words: list[bytes]) -> bytes:
+    """ANEL.DBSIZE: a client's DBSIZE from the replica's tally; nil while there is none."""
+    count = view.count_stored_keys()
+    return view.null if count is None else b":%d\r\n" % count
+
+
 def randomkey(view: KeyView, words: list[bytes]) -> bytes:
     """RANDOMKEY: the first one after a random place."""
     place = view.chance * 0x9E3779B97F4A7C15 % (1 << 8 * KEY_HASH_SIZE)

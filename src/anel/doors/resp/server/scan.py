@@ -16,6 +16,7 @@ from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX, reply_too_l
 from anel.doors.resp.protocol.glob import Matcher, matcher
 from anel.doors.resp.protocol.numbers import cursor_of, integer_of
 from anel.doors.resp.protocol.reply import bulk, bulks, error
+from anel.doors.resp.running import ask_key_count
 from anel.doors.resp.server.cursors import CURSOR_BITS, cursor_of_row, first_token
 from anel.errors import AnelError
 from anel.limits import (
@@ -86,6 +87,13 @@ class KeyCount(Walk):
         super().__init__(client)
         self._matches = matches
         self._count = 0
+
+    def take_known(self, count: int | None) -> None:
+        """Answer with the count that a replica keeps, or scan if it has none."""
+        if count is None:
+            self.read()
+        else:
+            self.finish(b":%d\r\n" % count)
 
     def _take(self, page: Page) -> bytes | None:
         now_ms = self.client.backend.now_ms()
@@ -244,7 +252,9 @@ def start_at(client: Client, token: int) -> bytes:
 
 def dbsize(client: Client, words: list[bytes]) -> bytes | Operation:
     """DBSIZE."""
-    return begin(KeyCount(client))
+    counting = KeyCount(client)
+    ask_key_count(client, counting.take_known)
+    return counting.reply or counting
 
 
 def keys(client: Client, words: list[bytes]) -> bytes | Operation:
@@ -316,8 +326,9 @@ COMMANDS = (
         "1.0.0",
         "Return the number of keys.",
         is_barrier=True,
-        complexity="O(N) for N keys in the ring",
-        note=WALK_NOTE,
+        complexity="O(1) in a database of one partition; otherwise O(N) for N keys in the ring",
+        note="Scans a spread database 0, page by page. Any other database is scanned only at first: its "
+        "replicas then keep a count in memory, until they restart or all keys are flushed at once.",
         extra_categories=("@keyspace",),
     ),
 )

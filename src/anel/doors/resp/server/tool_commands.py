@@ -21,7 +21,8 @@ from anel.doors.resp.layout import KEY_HASH_SIZE, head_of
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Value, Verbatim, bulk, encode, error
-from anel.doors.resp.server.scan import Walk, begin, start_at
+from anel.doors.resp.running import ask_key_count
+from anel.doors.resp.server.scan import Walk, start_at
 from anel.doors.resp.server.slow_commands import LATENCY, SLOWLOG
 from anel.limits import MIB
 
@@ -59,6 +60,13 @@ class RandomKey(Walk):
         super().__init__(client, start)
         self._is_second_round = False
 
+    def take_count(self, count: int | None) -> None:
+        """Search, unless the database is empty: it may have many deleted keys."""
+        if count == 0:
+            self.finish(self.client.null)
+        else:
+            self.read()
+
     def _take(self, page: Page) -> bytes | None:
         now_ms = self.client.backend.now_ms()
         for store_key, raw in page.rows:
@@ -75,7 +83,9 @@ class RandomKey(Walk):
 
 def randomkey(client: Client, words: list[bytes]) -> bytes | Operation:
     """RANDOMKEY."""
-    return begin(RandomKey(client))
+    search = RandomKey(client)
+    ask_key_count(client, search.take_count)
+    return search.reply or search
 
 
 def monitor(client: Client, words: list[bytes]) -> bytes:

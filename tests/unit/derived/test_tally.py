@@ -1,0 +1,121 @@
+"""DBSIZE of a database of one partition comes from a count that follows every change."""
+
+from random import Random
+
+import pytest
+
+from anel.data.mutation import one_row
+from anel.data.schema.schema import REDIS_TABLE_ID
+from anel.derived import tally
+from anel.doors.resp.databases import SINGLE
+from anel.doors.resp.layout import deletion_row, string_row
+from tests.kit.redis_doors import Doors
+
+
+class Database:
+    """Database 1 of a ring, in which every replica has begun to count."""
+
+    def __init__(self, copies=3, keys=0):
+        self.ring = Doors(copies=copies)
+        self.clients = [self.ring.connect(index, 1) for index in range(3)]
+        if keys:
+            self.ask(
+                ["MSET", *(word for number in range(keys) for word in (f"k{number}", "v"))]
+            )
+        self.sizes()
+        self.ring.world.run(100)
+
+    def ask(self, *commands, through=0):
+        return self.ring.ask(self.clients[through], *commands)
+
+    def sizes(self):
+        return [int(self.ask("DBSIZE", through=index)) for index in range(3)]
+
+    def pages(self):
+        return sum(self.ring.groups(index)._services.replica.pages for index in range(3))
+
+    def known_size(self):
+        """Return the size on which all nodes agree without scanning."""
+        pages = self.pages()
+        (size,) = set(self.sizes())
+        assert self.pages() == pages
+        return size
+
+    def stores(self):
+        return [self.ring.groups(index).store for index in range(3)]
+
+
+def change(random):
+    key, other = f"k{random.randrange(40)}", f"k{random.randrange(40)}"
+    ttl_ms = random.choice((1, 300, 100_000))
+    return random.choice((
+        f"SET {key} v", f"SET {key} v PX {ttl_ms}", f"PEXPIRE {key} {ttl_ms}", f"PERSIST {key}",
+        f"DEL {key}", f"RPUSH {key} a b", f"LPOP {key} 2", f"RENAME {key} {other}", f"SADD {key} a",
+    ))  # fmt: skip
+
+
+@pytest.mark.parametrize("copies", [1, 3])
+def test_the_count_follows_writes_and_expiry_without_a_scan(copies, monkeypatch):
+    monkeypatch.setattr(tally, "_STALE_TIMES_MAX", 0)
+    database, random = Database(copies), Random(1)
+    for _ in range(12):
+        for _ in range(12):
+            database.ask(change(random), through=random.randrange(3))
+        database.ring.world.run(1_000)
+        assert database.known_size() == len(database.ask("KEYS *"))
+
+
+def test_writes_during_the_first_count_are_counted_once(monkeypatch):
+    monkeypatch.setattr(tally, "_PAGE", 1)
+    monkeypatch.setattr(tally, "_TURN_MS", 50)
+    database, random = Database(keys=40), Random(2)
+    for _ in range(60):
+        database.ask(change(random))
+        database.ring.world.run(20)
+    database.ring.world.run(3_000)
+    assert database.known_size() == len(database.ask("KEYS *"))
+
+
+def test_a_write_is_counted_as_soon_as_it_is_acknowledged():
+    database = Database()
+    for number in range(1, 7):
+        database.ask(f"SET k{number} v")
+        assert database.ask("DBSIZE", through=number % 3) == str(number)
+
+
+def test_rows_that_bypass_the_log_are_counted():
+    database = Database(keys=3)
+    stamp = database.ring.node(0).clock.now()
+    for key, raw in [
+        (b"a", string_row(b"v", stamp)),
+        (b"b", string_row(b"v", stamp)),
+        (b"k0", deletion_row(stamp)),
+    ]:
+        for store in database.stores():
+            store.apply(one_row(stamp, *SINGLE[1].place(REDIS_TABLE_ID, key), raw))
+    assert database.known_size() == 4
+
+
+def test_a_truncation_starts_a_new_count():
+    database = Database(keys=5)
+    database.ask("FLUSHALL", "SET k v")
+    assert database.sizes() == [1, 1, 1]
+    database.ring.world.run(100)
+    assert database.known_size() == 1
+
+
+def test_too_many_expiry_times_end_the_count(monkeypatch):
+    monkeypatch.setattr(tally, "TALLY_TIMES_MAX", 3)
+    database = Database()
+    database.ask(*(f"SET k{number} v EX {100 + number}" for number in range(5)))
+    database.ring.world.run(100)
+    assert not any(store.observers for store in database.stores())
+    assert database.sizes() == [5, 5, 5]
+
+
+def test_randomkey_of_an_emptied_database_reads_none_of_its_deleted_keys():
+    database = Database(keys=50)
+    database.ask("FLUSHDB")
+    pages = database.pages()
+    assert database.ask("RANDOMKEY") is None
+    assert database.pages() == pages
