@@ -37,6 +37,7 @@ def tables(folder: Path, _: argparse.Namespace) -> Iterator[dict[str, Any]]:
     for protocol, nodes in (("CQL", 1), ("CQL", 3), ("DynamoDB", 1)):
         with ring(folder, nodes, replication=nodes) as server:
             cql_load.create(server.cql[0], nodes)  # Also loads the code.
+            time.sleep(SETTLE_S)
             with socket.create_connection(server.cql[0], REPLY_WAIT_S) as link:
                 cql_load.start(link)
                 create, fill = _by_cql(link) if protocol == "CQL" else _by_dynamodb(server)

@@ -70,10 +70,13 @@ class _Agenda(NamedTuple):
     """All turns, and those that may still be owed since the start and to a sweep.
 
     Attributes:
-        basis: What the turns were worked out from.
+        basis: What the turns were worked out from, besides the schema with this `digest`.
+        due_ns: Until then a node that is in sync need not follow the schema.
     """
 
     basis: object
+    digest: bytes
+    due_ns: int
     turns: list[Turn]
     uncompared: deque[Turn]
     unswept: deque[Turn]
@@ -109,14 +112,13 @@ class AntiEntropy:
         self._partner: NodeId | None = None
         self._compared: dict[tuple[bytes, NodeId], bool] = {}
         self._swept: dict[tuple[bytes, NodeId], bool] | None = None
-        self._listed = _Agenda(None, [], deque(), deque())
+        self._listed = _Agenda(None, b"", 0, [], deque(), deque())
         self._at = 0
         self._beyond: dict[tuple[bytes, NodeId], dict[int, int]] = {}
         # By turn and leaf: until when a leaf that keeps changing is not exchanged again.
         self._resting: dict[tuple[bytes, NodeId], dict[int, int]] = {}
         self._spans: dict[Placement, dict[NodeId, list[Span]]] = {}
         self._spans_of: TokenMap | None = None
-        self._known: tuple[int, bytes] = (0, b"")
         self.is_in_sync = False
         self.totals = Totals()
         self.comparisons = 0
@@ -216,11 +218,12 @@ class AntiEntropy:
     async def _run(self) -> None:
         await pause(self._env, START_MS)
         while True:
-            self._forget()
             self._judge_sync()
             turn = self._next_turn()
             if turn is None:
                 await pause(self._env, RETRY_MS)
+            elif self._services.tables.get(turn.table.id) != turn.table:
+                self._listed = self._listed._replace(basis=None)  # The agenda has lagged.
             elif await self._take(turn):
                 if self.is_in_sync:
                     await pause(self._env, self._pause_ms())
@@ -233,10 +236,6 @@ class AntiEntropy:
     def _forget(self) -> None:
         """Forget nodes that have left and tables that were dropped."""
         services = self._services
-        known = services.ring.epoch, services.tables.digest()
-        if known == self._known:
-            return
-        self._known = known
         nodes = services.ring.members
         tables = [table.id for table in services.tables.all()]
         kept = {(table, node): True for table in tables for node in nodes}
@@ -250,7 +249,7 @@ class AntiEntropy:
     def _pause_ms(self) -> int:
         if self._swept is not None:
             return PAUSE_MS_MIN
-        return max(PAUSE_MS_MIN, ROUND_MS // max(1, len(self._services.tables.all())))
+        return max(PAUSE_MS_MIN, ROUND_MS // max(1, len(self._services.tables)))
 
     async def _take(self, turn: Turn) -> bool:
         self._partner = turn.peer
@@ -373,15 +372,20 @@ class AntiEntropy:
             and membership.is_alive(peer)
             and not membership.is_recovering(peer)
         ]
-        basis = (services.ring.epoch, services.ring.token_map, services.tables.digest(), peers)
-        if basis != self._listed.basis:
+        basis = (services.ring.epoch, services.ring.token_map, peers)
+        now_ns, listed = self._env.now_ns(), self._listed
+        # A migration creates a hundred tables a second: they are not listed anew for each.
+        may_lag = self.is_in_sync and self._swept is None and now_ns < listed.due_ns
+        if basis != listed.basis or not (may_lag or listed.digest == services.tables.digest()):
+            self._forget()
             turns = [
                 Turn(table, peer)
                 for table in services.tables.all()
                 for peer in peers
                 if peer in self._spans_with(table.replication)
             ]
-            self._listed = _Agenda(basis, turns, deque(turns), deque(turns))
+            digest, due_ns = services.tables.digest(), now_ns + ROUND_MS * 1_000_000
+            self._listed = _Agenda(basis, digest, due_ns, turns, deque(turns), deque(turns))
         return self._listed
 
     def _new_turns(self) -> deque[Turn]:

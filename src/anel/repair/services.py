@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import Generic, NamedTuple, TypeAlias, TypeVar
 
 from anel.data.row_expiry import RowExpiry
+from anel.data.schema.comparing import changed_tables
 from anel.data.schema.schema import Keyspace, Schema, digest_of
 from anel.data.schema.schema_bytes import StatesEncoder
 from anel.data.timestamp import HybridClock
@@ -47,7 +48,7 @@ class RepairTable(NamedTuple):
 
 
 class Tables:
-    """The tables of the present schema, worked out once for each schema.
+    """The tables of the present schema, worked out once for each change.
 
     Args:
         source: Gives the present schema, which is immutable.
@@ -60,6 +61,7 @@ class Tables:
         "_encoder",
         "_epoch",
         "_keyspaces",
+        "_placements",
         "_schema",
         "_services",
         "_source",
@@ -73,13 +75,18 @@ class Tables:
         self._schema = Schema()
         self._encoder = StatesEncoder()
         self._keyspaces: dict[str, Keyspace] = {}
+        self._placements: dict[str, Placement] = {}
         self._by_id: dict[bytes, RepairTable] = {}
         self._was_dropped = Schema().dropped_check()
         self._digest = b""
 
+    def __len__(self) -> int:
+        return len(self._present())
+
     def all(self) -> list[RepairTable]:
         """List the tables, in order of keyspace and name."""
-        return list(self._present().values())
+        by_id = self._present()
+        return [by_id[table.id] for each in self._keyspaces.values() for table in each.tables]
 
     def get(self, table: bytes) -> RepairTable | None:
         """Find a table by id."""
@@ -101,24 +108,32 @@ class Tables:
         schema = self._source()
         epoch = self._services.ring.epoch
         if schema is not self._schema or epoch != self._epoch:
-            self._keyspaces = schema.keyspaces_since(self._schema, self._keyspaces)
-            self._schema, self._epoch = schema, epoch
-            self._digest = b""
-            self._was_dropped = schema.dropped_check()
-            self._by_id = {
-                table.id: RepairTable(
-                    table.id,
-                    keyspace.name,
-                    placement,
-                    table.truncated_at,
-                    table.is_serial,
-                    table.row_expiry,
-                )
-                for keyspace in self._keyspaces.values()
-                for placement in [self._services.place(keyspace)]
-                for table in keyspace.tables
-            }
+            self._follow(schema)
+            self._epoch = epoch
         return self._by_id
+
+    def _follow(self, schema: Schema) -> None:
+        """Work out anew the tables that have changed, and those whose keyspace has moved."""
+        keyspaces = schema.keyspaces_since(self._schema, self._keyspaces)
+        placements = {name: self._services.place(each) for name, each in keyspaces.items()}
+        removed, added = changed_tables(self._keyspaces.values(), keyspaces.values())
+        for name, placement in placements.items():
+            if self._placements.get(name, placement) != placement:
+                added += keyspaces[name].tables
+        for table in removed:
+            del self._by_id[table.id]
+        for table in added:
+            self._by_id[table.id] = RepairTable(
+                table.id,
+                table.keyspace,
+                placements[table.keyspace],
+                table.truncated_at,
+                table.is_serial,
+                table.row_expiry,
+            )
+        self._schema, self._keyspaces, self._placements = schema, keyspaces, placements
+        self._digest = b""
+        self._was_dropped = schema.dropped_check()
 
 
 def _never(_: bytes) -> bool:
