@@ -4,14 +4,17 @@ A new schema shares every unchanged object with the one before. These functions 
 identity first, in loops that run in C.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import chain, compress
 from operator import indexOf, is_not
+from typing import TypeVar
 
 import msgspec
 
 from anel.data.schema.keyspace import Keyspace, Table
 from anel.data.schema.schema_state import KeyspaceState, TableState
+
+T = TypeVar("T")
 
 
 def changed_names(before: Mapping[str, object], after: Mapping[str, object]) -> list[str]:
@@ -36,25 +39,31 @@ def changed_tables(
     removed: list[Table] = []
     added: list[Table] = []
     for keyspace in after:
-        old, new = known.pop(keyspace.name, ()), keyspace.tables
-        if old is not new:
-            start = _shared(old, new)
-            old, new = old[start:], new[start:]
-            end = _shared(reversed(old), reversed(new))
-            old, new = old[: len(old) - end], new[: len(new) - end]
-            removed += _without(old, new)
-            added += _without(new, old)
+        old, new = changed_items(known.pop(keyspace.name, ()), keyspace.tables)
+        removed += old
+        added += new
     return removed + [table for tables in known.values() for table in tables], added
 
 
-def _shared(one: Iterable[Table], other: Iterable[Table]) -> int:
-    """Count the tables at the start of both sequences that are the same objects."""
+def changed_items(old: Sequence[T], new: Sequence[T]) -> tuple[list[T], list[T]]:
+    """Return the objects that only `old` has, and those that only `new` has."""
+    if old is new:
+        return [], []
+    start = _shared(old, new)
+    old, new = old[start:], new[start:]
+    end = _shared(reversed(old), reversed(new))
+    old, new = old[: len(old) - end], new[: len(new) - end]
+    return _without(old, new), _without(new, old)
+
+
+def _shared(one: Iterable[T], other: Iterable[T]) -> int:
+    """Count the items at the start of both sequences that are the same objects."""
     return indexOf(chain(map(is_not, one, other), [True]), True)
 
 
-def _without(tables: Iterable[Table], others: Iterable[Table]) -> list[Table]:
-    by_name = {table.name: table for table in others}
-    return [table for table in tables if by_name.get(table.name) is not table]
+def _without(items: Iterable[T], others: Iterable[T]) -> list[T]:
+    known = frozenset(map(id, others))
+    return [item for item in items if id(item) not in known]
 
 
 def keyspace_difference(before: KeyspaceState, after: KeyspaceState) -> KeyspaceState:

@@ -7,9 +7,12 @@ Source: Cassandra 5.0's `SchemaKeyspace`; what cassandra-driver 3.30 reads.
 """
 
 import json
+from bisect import bisect_left, insort
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from operator import attrgetter
 from typing import TypeAlias
 
+from anel.data.schema.comparing import changed_items
 from anel.data.schema.keyspace import Keyspace, Table, UserType
 from anel.data.schema.schema_state import OptionValue
 from anel.data.types.cql_type import Json
@@ -29,6 +32,7 @@ RowsOf: TypeAlias = Callable[..., Iterable[Row]]
 _KINDS = {"partition": "partition_key"}
 _NULL_UNLESS_SAID = ("allow_auto_snapshot", "cdc", "incremental_backups", "memtable")
 _LOCAL_STRATEGY = {"class": "org.apache.cassandra.locator.LocalStrategy"}
+_START = attrgetter("start")
 
 
 class SchemaChunks:
@@ -55,17 +59,21 @@ class SchemaChunks:
         self._of_digest: str | None = None
         self._chunks: list[Chunk] = []
         self._kept: dict[bytes, tuple[Subject, list[Record]]] = {}
-        self._starts: dict[tuple[str, ...], bytes] = {}
+        self._known: list[Subject] = []
 
     def __call__(self) -> Sequence[Chunk]:
         """Give them, in order of store key."""
         digest = self._digest()
         if digest != self._of_digest:
-            chunks = [self._chunk(subject) for subject in self._subjects()]
-            self._chunks = sorted(chunks, key=lambda chunk: chunk.start)
-            starts = {chunk.start: None for chunk in chunks}
-            self._kept = {key: kept for key, kept in self._kept.items() if key in starts}
-            self._starts = {name: at for name, at in self._starts.items() if at in starts}
+            subjects = list(self._subjects())
+            removed, added = changed_items(self._known, subjects)
+            chunks = list(self._chunks)  # Reads that are under way keep the old list.
+            for start in map(self._start, removed):
+                del chunks[bisect_left(chunks, start, key=_START)]
+                self._kept.pop(start, None)
+            for chunk in map(self._chunk, added):
+                insort(chunks, chunk, key=_START)
+            self._known, self._chunks = subjects, chunks
             self._of_digest = digest
         return self._chunks
 
@@ -79,10 +87,7 @@ class SchemaChunks:
         name: tuple[str, ...] = (subject.name,)
         if isinstance(subject, Table):
             name = (subject.keyspace, subject.name)
-        start = self._starts.get(name)
-        if start is None:
-            start = self._starts[name] = self._target.prefix(name[:1], name[1:])
-        return start
+        return self._target.prefix(name[:1], name[1:])
 
     def _is_kept(self, start: bytes, subject: Subject) -> bool:
         kept = self._kept.get(start)
