@@ -325,7 +325,8 @@ class RocksStore(RecordStore):
         """Skip RocksDB's checksum, which rocksdict computes in software: 1 ms for each MiB."""
         options = ReadOptions()
         options.set_verify_checksums(False)
-        options.fill_cache(False)  # Others must never find unverified bytes there.
+        # Others must never find unverified bytes in the cache.
+        options.fill_cache(False)  # type: ignore[call-arg]  # The stub lacks the argument.
         # Seek up to the key first. That verifies and caches the blocks that lead to the value,
         # which RocksDB could not parse safely otherwise.
         self.scan(key[:-1], key, 1, 1)
