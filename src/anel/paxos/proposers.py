@@ -61,9 +61,8 @@ class TableRounds(Protocol):
 class GroupsPort(Protocol):
     """The Raft groups (`anel.raft.groups`), as the successor of Paxos for tables."""
 
-    @property
-    def is_held_up(self) -> bool:
-        """Whether some committed entries have not reached the store yet."""
+    def is_settled(self, prefix: bytes) -> bool:
+        """Return whether a partition's only copy may be read and written past its group."""
 
     def run(self, table: Table, request: ProgramRequest, /) -> bool:
         """Submit a program to its group; return False if the table has no groups."""
@@ -171,7 +170,7 @@ class Proposers:
         pending = acceptor.pending
         if (
             not pending.is_whole
-            or (self.groups is not None and self.groups.is_held_up)
+            or (self.groups is not None and not self.groups.is_settled(prefix))
             or prefix in pending
             or acceptor.obstacle(self._services.ring.epoch, prefix) is not _OK
         ):

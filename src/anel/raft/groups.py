@@ -289,18 +289,23 @@ class Groups(GroupHost):
     def stop(self) -> None:
         self._pulse.stop()
 
-    @property
-    def is_held_up(self) -> bool:
-        """Whether the store may lack committed rows.
+    def is_settled(self, prefix: bytes) -> bool:
+        """Return whether a partition's only copy may be read and written past its group.
 
-        Either they are waiting for a slow disk, or a one-member group has restarted and has not
-        yet applied the tail of its log.
+        It may not while a long program works on it, or while the store may lack committed rows:
+        they wait for a slow disk, or a one-member group has not applied its log since a restart.
         """
         if self._behind:
             self._behind = [
                 (log, last) for log, last in self._behind if log.applied < last <= log.last
             ]
-        return bool(self._behind) or self.batch.is_held_up
+        batch = self.batch
+        return not (
+            self._behind
+            or batch.is_held_up
+            or prefix in batch.half_applied
+            or prefix in self.long_programs
+        )
 
     @property
     def led(self) -> int:

@@ -353,6 +353,7 @@ class Leader:
             return
         self._host.expect_long_work()
         self._long = LongProgram(self.member, peer, request, stamp, self.own_since)
+        self._host.long_programs[request.program.prefix] = None
         if request.program.writes:
             self.reads.changing = request.program.prefix
 
@@ -365,17 +366,17 @@ class Leader:
             self._abandon_long()
             return
         if isinstance(evaluated, Exception):
-            self._long = self.reads.changing = None
+            self._end_long(long)
             if isinstance(evaluated, InvalidRequest):
                 self._long_failure = request.id, InvalidRequest(*evaluated.args)
             self._on_error(peer, request, evaluated)
             return
         _, result, prefix, records = evaluated.item
         if not (records or (request.is_retry and request.program.writes)):
-            self._long = self.reads.changing = None
+            self._end_long(long)
             self.reads.queued.append(Read(peer, request, result))
         elif len(evaluated.packed) > _ITEM_BYTES_MAX and self.member.others:
-            self._long = self.reads.changing = None
+            self._end_long(long)
             self._long_failure = request.id, _too_large()
             self._host.fail(peer, request, _too_large())
         else:
@@ -387,10 +388,16 @@ class Leader:
             entry = ENTRY.pack(self._term, long.stamp) + evaluated.packed
             self.replicator.append(entry, [evaluated.item])
 
+    def _end_long(self, long: LongProgram) -> None:
+        self._long = self.reads.changing = None
+        self._host.long_programs.pop(long.request.program.prefix, None)
+
     def _abandon_long(self) -> None:
         """Forget the long program, and queue its request again unless it is in the log."""
-        long, self._long, self.reads.changing = self._long, None, None
-        if long is not None and not long.is_appended:
+        if (long := self._long) is None:
+            return
+        self._end_long(long)
+        if not long.is_appended:
             long.cancel()
             self._queue.appendleft((long.peer, long.request))
 

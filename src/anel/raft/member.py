@@ -66,6 +66,7 @@ class GroupHost(ABC):
         bounds: The limits below which rows are refused, because tombstones were purged.
         accepted_losses: For each node, the latest incarnation whose loss an operator accepted.
         due: The members that have work to do at the end of this tick, as an ordered set.
+        long_programs: The partitions on which this node's leaders are running long programs.
         unlinked: The peers whose connection is broken, and since when. A killed process is noticed
             this way long before the election timeout.
         has_quiet_groups: Every member of the ring knows what release 0.3 added to Raft: quiet and
@@ -98,6 +99,7 @@ class GroupHost(ABC):
         self.has_quiet_groups = self.is_slow = False
         self.accepted_losses: dict[NodeId, int] = {}
         self.due: dict[Member, None] = {}
+        self.long_programs: dict[bytes, None] = {}
         self.unlinked: dict[NodeId | None, int] = {}
 
     def voters(self, group: Group) -> tuple[tuple[NodeId, ...], int]:

@@ -6,6 +6,7 @@ import pytest
 
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.element_rows import POSITION, element_of
+from anel.doors.resp.layout import suffix_of
 from anel.doors.resp.programs import fetching
 from anel.internode.messages import PageRequest
 from anel.limits import PROGRAM_SLICE_STEPS, WRITE_TIMEOUT_MS
@@ -125,6 +126,50 @@ def test_a_reader_sees_all_of_a_command_or_nothing(copies, monkeypatch):
         ring.world.run(1)
     assert {tuple(probe.reply()) for probe in probes} <= {("31", "58"), ("32", "59")}
     assert ring.read(1).reply() == AFTER
+
+
+def test_a_plain_set_on_the_only_copy_waits_for_a_long_command(monkeypatch):
+    ring = Lists(copies=1)
+    renamed = ring.tag + "renamed"
+    slice_finely(monkeypatch, pause_ms=5)
+    ring.begin(0, f"RENAME {ring.key} {renamed}", settle_ms=0)
+    ring.run_until(ring.is_evaluating)
+    ring.world.run(10)
+    assert ring.ask(0, f"SET {ring.key} new") == "OK"
+    assert "WRONGTYPE" in str(ring.ask(0, f"GET {renamed}"))
+
+
+def test_plain_gets_on_the_only_copy_see_all_of_a_transaction_or_nothing(monkeypatch):
+    ring = Lists(copies=1)
+    keys = [f"{ring.tag}{number}" for number in range(10, 60)]
+    slice_finely(monkeypatch, steps=1)
+    ring.begin(
+        0,
+        "MULTI",
+        *(f"SET {key} v" for key in keys),
+        f"LREM {ring.key} 1 30",
+        "EXEC",
+        settle_ms=0,
+    )
+    store, first = ring.groups(0).store, ring.prefix + suffix_of(keys[0].encode())
+    ring.run_until(lambda: store.get(first))
+    store.when_durable(lambda: None)  # As any other client's write would ask.
+    ring.run_until(lambda: store.is_durable(first))
+    assert ring.is_applying()
+    assert [ring.ask(0, f"GET {key}") for key in (keys[0], keys[-1])] == ["v", "v"]
+
+
+@pytest.mark.parametrize("through", range(3))
+def test_a_long_read_of_the_only_copy_sees_no_plain_set_in_its_middle(through, monkeypatch):
+    ring, keys = Doors(copies=1), [f"k{number}" for number in range(20)]
+    reader, writer = ring.connect(through, 1), ring.connect(through, 1)
+    ring.ask(writer, ["RPUSH", "list", *keys], *(f"SET {key} old" for key in keys))
+    slice_finely(monkeypatch, steps=1, pause_ms=20)
+    sort = "SORT_RO list BY nosort GET *"
+    read = ring.begin(reader, "MULTI", f"GET {keys[0]}", sort, "EXEC")
+    ring.ask(writer, f"SET {keys[0]} new")
+    ring.ask(writer, f"SET {keys[-1]} new")
+    assert read.reply() == ["old", ["old"] * 20]
 
 
 def test_a_page_of_a_scan_waits_for_the_last_slice(monkeypatch):
