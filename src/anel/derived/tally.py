@@ -13,6 +13,7 @@ from heapq import heappop, heappush
 from math import inf
 from typing import NamedTuple
 
+from anel.data.row import stamp_of
 from anel.env import Callback, Env
 from anel.errors import CorruptData
 from anel.limits import CLOCK_DRIFT_MS_MAX, RANGE_BYTES_MAX, TALLY_TIMES_MAX
@@ -40,7 +41,11 @@ class Keys(NamedTuple):
 
 
 class Tally:
-    """The count of one partition. It is valid as long as it is among `Store.observers`."""
+    """The count of one partition. It is valid as long as it is among `Store.observers`.
+
+    Attributes:
+        newest: The greatest timestamp of the rows that went into the count.
+    """
 
     def __init__(self, env: Env, store: Store, prefix: bytes, keys: Keys) -> None:
         self._env = env
@@ -48,7 +53,7 @@ class Tally:
         self._prefix = prefix
         self._keys = keys
         self._counted_to = keys.start  # The rows from here on have not been read yet.
-        self._count = 0
+        self._count = self.newest = 0
         self._expired_ms = 0  # Keys that expire up to this time are not in the count.
         self._expiring: dict[float, int] = {}  # How many keys expire at each later time.
         self._times: list[float] = []  # A heap of those times, and of some that are gone.
@@ -87,6 +92,7 @@ class Tally:
             if before != after:
                 self._add(before, -1)
                 self._add(after, 1)
+                self.newest = max(self.newest, stamp_of(new or old))
 
     def _add(self, expiry_ms: float | None, change: int) -> None:
         if expiry_ms is None or expiry_ms <= self._expired_ms:
@@ -118,6 +124,7 @@ class Tally:
             return
         for key, value in records:
             self._add(keys.expiry_of(key[len(prefix) :], value), 1)
+            self.newest = max(self.newest, stamp_of(value))
         if has_more:
             self._counted_to = keys.past(records[-1][0][len(prefix) :])
             self._env.set_timer(_TURN_MS, self._count_page)

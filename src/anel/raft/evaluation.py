@@ -169,13 +169,16 @@ class AppliedRows(Rows):
         if self._covers is not None:
             return None
         self._has_scanned = True
-        count = Tally.of(host.env, host.store, prefix, keys).count(now_ms, self.step)
+        tally = Tally.of(host.env, host.store, prefix, keys)
+        count = tally.count(now_ms, self.step)
         if count is None:
             return None
+        self.newest = max(self.newest, tally.newest)  # A replica may be ahead of its read.
         for key in self._changed(prefix + keys.start, prefix + keys.end):
             suffix = key[len(prefix) :]
             count -= (keys.expiry_of(suffix, host.store.get(key) or b"") or 0) > now_ms
-            count += (keys.expiry_of(suffix, self._merged(suffix)) or 0) > now_ms
+            count += (keys.expiry_of(suffix, merged := self._merged(suffix)) or 0) > now_ms
+            self.newest = max(self.newest, row.stamp_of(merged))
         return count
 
     def _changed(self, first: bytes, last: bytes) -> list[bytes]:

@@ -9,7 +9,9 @@ from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.derived import tally
 from anel.doors.resp.databases import SINGLE
 from anel.doors.resp.layout import deletion_row, string_row
+from anel.internode.messages import MessageType
 from tests.kit.redis_doors import Doors
+from tests.kit.slicing import slice_finely
 
 
 class Database:
@@ -119,3 +121,18 @@ def test_randomkey_of_an_emptied_database_reads_none_of_its_deleted_keys():
     pages = database.pages()
     assert database.ask("RANDOMKEY") is None
     assert database.pages() == pages
+
+
+def test_a_replica_does_not_count_a_part_of_a_long_entry(monkeypatch):
+    database = Database()
+    ring, prefix = database.ring, next(iter(database.stores()[0].observers))
+    members = [ring.groups(index).owner_of(prefix) for index in range(3)]
+    follower = next(index for index in range(3) if members[index].lead is None)
+    slice_finely(monkeypatch, steps=1)
+    ring.delays = lambda *sent: sent[2][0] == MessageType.GROUP_READ_POINT_REPLY
+    size = ring.begin(database.clients[follower], "DBSIZE", settle_ms=5)
+    words = (word for number in range(30) for word in (f"k{number}", "v"))
+    ring.begin(ring.connect(follower, 1), ["MSET", *words], settle_ms=0)
+    assert ring.world.run(100, lambda: members[follower].log.is_half_applied)
+    ring.deliver()
+    assert size.reply() in ("0", "30")
