@@ -75,6 +75,16 @@ def test_the_index_is_whole_after_a_restart_and_empty_after_a_truncation() -> No
     assert shop.numbers_in(f"SELECT c FROM g.x {NEAR} 1") == [50]
 
 
+@pytest.mark.parametrize("drop", ["INDEX g.x_e_idx", "TABLE g.x", "KEYSPACE g"])
+def test_a_dropped_index_gives_its_memory_back(drop) -> None:
+    shop = shop_with(f"CREATE TABLE g.x ({TABLE})")
+    shop.ask(INDEX)
+    held = shop.ring.machines[0].node.indexes._vectors
+    assert shop.ring.world.run(1_000, lambda: bool(held))
+    shop.ask(f"DROP {drop}")
+    assert shop.ring.world.run(1_000, lambda: not held)
+
+
 def test_a_search_that_would_read_too_many_rows_says_so(monkeypatch) -> None:
     monkeypatch.setattr(nearest, "VECTOR_CANDIDATES_MAX", 9)
     shop = shop_with(f"CREATE TABLE g.x ({TABLE})", INDEX)

@@ -161,13 +161,13 @@ class Indexes:
             ):
                 self._followed[table.id] = self._derive(keyspace, table)
                 present |= self._followed[table.id]
-        if not (stored or present):
-            return
         living = {(table.id, index.id) for table in added for index in table.indexes}
         for table in removed:
             for key in [(table.id, index.id) for index in table.indexes]:
                 if key in self._vectors and key not in living:
                     self._vectors.pop(key).stop()
+        if not (stored or present):
+            return
         for name in stored:
             if name not in present:
                 self._store.drop_entries(name[len(STATE) :], [(name, None)])
