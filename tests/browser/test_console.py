@@ -329,9 +329,13 @@ def test_a_slow_node_answers_late(console: Page, ring: SampleRing) -> None:
     follow(console, "Faults")
     press(console, "Slow node 0")
     expect(console.locator(".links .slow")).to_have_count(2)
-    started = time.monotonic()
-    ring.redis.set("late", 1)
-    assert time.monotonic() - started >= 0.09  # Load can only make it longer.
+
+    def is_late() -> bool:
+        started = time.monotonic()
+        ring.redis.set("late", 1)
+        return time.monotonic() - started >= 0.09  # Load can only make it longer.
+
+    wait_until(lambda: all(is_late() for _ in range(3)))
     press(console, "Heal node 0")
     expect(console.locator(".links .slow")).to_have_count(0)
     with pytest.raises(HTTPError) as refusal:

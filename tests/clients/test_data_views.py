@@ -118,7 +118,7 @@ def test_every_view_of_an_empty_ring_opens_and_creates_nothing(ring, http) -> No
 def test_redis_keys_are_folded_by_prefix_and_filtered_by_type(http, cache) -> None:
     cache.mset({"user:1": "ana", "user:2:name": "rui", NASTY: "=1+1"})
     cache.hset("user:3", "a", "b")
-    cache.expire("user:3", 1000)
+    cache.expire("user:3", 17 * 60)
     top = {each["cells"][0]: each for each in browse(http, "redis", "db0")[0]["rows"]}
     assert top["user:*"]["cells"] == ["user:*", "prefix", "3 keys", None]
     assert cells(browse(http, *top["user:*"]["path"], filter="type:hash")) == [

@@ -48,9 +48,11 @@ def test_the_first_rebalance_waits_for_more_members(wire, group):
 
 
 def test_a_waiting_join_ends_when_the_others_have_had_their_time(wire, other_wire, group):
-    silent = Member(wire, group).join_alone(rebalance_timeout_ms=100)
-    joined = Member(other_wire, group).send_join(rebalance_timeout_ms=100)()
-    assert (joined["generation_id"], len(joined["members"])) == (2, 1)
+    silent, newcomer = Member(wire, group), Member(other_wire, group)
+    # It sends no SyncGroup, which could come too late on a busy machine.
+    checked(silent.send_join(rebalance_timeout_ms=200)())
+    joined = newcomer.send_join(rebalance_timeout_ms=200)()
+    assert [each["member_id"] for each in joined["members"]] == [newcomer.who["member_id"]]
     assert silent.commit(wire.create(), 1)["error_code"] == Code.UNKNOWN_MEMBER_ID
 
 

@@ -70,7 +70,9 @@ class Table:
 
 def events(wire, topic, count):
     """Wait for a topic's records; return the key, operation and images of each."""
-    wait_until(lambda: wire.bounds(topic)[1] >= count)
+    wait_until(
+        lambda: not wire.describe(topic)["error_code"] and wire.bounds(topic)[1] >= count
+    )
     found = [
         (json.loads(each.key), json.loads(each.value, parse_float=Decimal))
         for each in wire.read(topic)
