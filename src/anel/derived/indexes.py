@@ -84,7 +84,7 @@ class Indexes:
         self._env = env
         self._store = store
         self._schema = schema
-        self._keyspaces: dict[str, Keyspace] = {}  # As last followed.
+        self._defined: dict[str, Keyspace] = {}  # As last followed.
         self._followed: dict[bytes, dict[bytes, Entries]] = {}  # By table, as in `_known`.
         self._known: dict[bytes, Entries] = {}
         self.unbuilt: dict[bytes, Entries] = {}
@@ -141,10 +141,10 @@ class Indexes:
     def _follow(self, loaded: list[bytes]) -> None:
         """Follow the changed tables; `loaded` are the indexes that an earlier process stored."""
         before, keyspaces = (
-            self._keyspaces,
+            self._defined,
             {each.name: each for each in self._schema.keyspaces()},
         )
-        self._keyspaces = keyspaces
+        self._defined = keyspaces
         removed, added = changed_tables(before.values(), keyspaces.values())
         stored = dict.fromkeys(loaded)
         present: dict[bytes, Entries] = {}

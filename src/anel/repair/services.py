@@ -57,10 +57,10 @@ class Tables:
 
     __slots__ = (
         "_by_id",
+        "_defined",
         "_digest",
         "_encoder",
         "_epoch",
-        "_keyspaces",
         "_placements",
         "_schema",
         "_services",
@@ -74,7 +74,7 @@ class Tables:
         self._epoch = -1
         self._schema = Schema()
         self._encoder = StatesEncoder()
-        self._keyspaces: dict[str, Keyspace] = {}
+        self._defined: dict[str, Keyspace] = {}
         self._placements: dict[str, Placement] = {}
         self._by_id: dict[bytes, RepairTable] = {}
         self._was_dropped = Schema().dropped_check()
@@ -86,7 +86,7 @@ class Tables:
     def all(self) -> list[RepairTable]:
         """List the tables, in order of keyspace and name."""
         by_id = self._present()
-        return [by_id[table.id] for each in self._keyspaces.values() for table in each.tables]
+        return [by_id[table.id] for each in self._defined.values() for table in each.tables]
 
     def get(self, table: bytes) -> RepairTable | None:
         """Find a table by id."""
@@ -114,9 +114,9 @@ class Tables:
 
     def _follow(self, schema: Schema) -> None:
         """Work out anew the tables that have changed, and those whose keyspace has moved."""
-        keyspaces = schema.keyspaces_since(self._schema, self._keyspaces)
+        keyspaces = schema.keyspaces_since(self._schema, self._defined)
         placements = {name: self._services.place(each) for name, each in keyspaces.items()}
-        removed, added = changed_tables(self._keyspaces.values(), keyspaces.values())
+        removed, added = changed_tables(self._defined.values(), keyspaces.values())
         for name, placement in placements.items():
             if self._placements.get(name, placement) != placement:
                 added += keyspaces[name].tables
@@ -131,7 +131,7 @@ class Tables:
                 table.is_serial,
                 table.row_expiry,
             )
-        self._schema, self._keyspaces, self._placements = schema, keyspaces, placements
+        self._schema, self._defined, self._placements = schema, keyspaces, placements
         self._digest = b""
         self._was_dropped = schema.dropped_check()
 
