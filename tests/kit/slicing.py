@@ -1,7 +1,7 @@
 """Makes short commands long, so that tests reach the slices with a few elements."""
 
 from anel.programs import rows, slices
-from anel.raft import log
+from anel.raft import log, messages
 
 
 def slice_finely(monkeypatch, steps=4, pause_ms=1):
@@ -11,4 +11,5 @@ def slice_finely(monkeypatch, steps=4, pause_ms=1):
     monkeypatch.setattr(log, "PROGRAM_ROWS_MAX", steps)
     monkeypatch.setattr(log, "PROGRAM_SLICE_STEPS", steps)
     monkeypatch.setattr(log, "_SHORT_BYTES", 0)
+    monkeypatch.setattr(messages, "_ROWS_AT_ONCE", steps)
     monkeypatch.setattr(slices, "_PAUSE_MS", pause_ms)

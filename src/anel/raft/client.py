@@ -33,6 +33,7 @@ from anel.ring.ring import Ring
 
 _NS = 1_000_000
 _DOUBLINGS_MAX = 3  # Each timeout doubles the next one, since the leader may just be busy.
+_BUSY_DOUBLINGS = 2
 
 
 class _Pending:
@@ -308,7 +309,8 @@ class RaftClient:
             pending.deadline_ns, min(now_ns + timeout_ms * _NS, latest_ns)
         )
         if pending.node == leader:
-            pending.sent_ns = now_ns
+            # A busy leader may be late, so the attempt gets as long as it does from its followers.
+            pending.sent_ns, pending.timeouts = now_ns, max(pending.timeouts, _BUSY_DOUBLINGS)
 
     def _resend(self, pending: _Pending) -> None:
         """Retry a request whose present attempt may have been executed."""
@@ -369,5 +371,5 @@ class RaftClient:
 def _attempt_timeout_ns(pending: _Pending) -> int:
     # A large request takes a while to arrive and to be logged, and is expensive to send again.
     is_large = len(pending.request.program.payload) > GROUP_ENTRY_BYTES_MAX
-    doublings = min(pending.timeouts + 2 * is_large, _DOUBLINGS_MAX)
+    doublings = min(pending.timeouts + _BUSY_DOUBLINGS * is_large, _DOUBLINGS_MAX)
     return (ELECTION_TIMEOUT_MS << doublings) * _NS

@@ -79,7 +79,9 @@ class GroupLog:
         self._items: dict[int, Sequence[Item]] = {}  # Parsed forms of unapplied entries.
         self._ages: deque[tuple[int, int, int, int, int]] = deque()
         # For each entry: index, when it was appended, size, term, stamp.
-        self._slices: deque[tuple[bytes, Sequence[Record]]] = deque()  # Left of a long entry.
+        self._slices: deque[tuple[Item, int]] = (
+            deque()
+        )  # Left of a long entry: their first rows.
         self._sliced: list[bytes] = []  # The partitions of that entry.
         self._bytes = 0
         self.applied_writes = self.applied_bytes = 0
@@ -266,7 +268,8 @@ class GroupLog:
             self._batch.half_applied.update(dict.fromkeys(self._sliced))
         room = 0 if self._batch.is_held_up else PROGRAM_SLICE_STEPS
         while self._slices and room > 0:
-            prefix, records = self._slices.popleft()
+            (_, _, prefix, rows), first = self._slices.popleft()
+            records = rows[first : first + PROGRAM_SLICE_STEPS]
             room -= len(records)
             if prefix[:TABLE_SIZE] not in void:
                 self._batch.merge(prefix, records)
@@ -363,10 +366,10 @@ def _is_long(items: Sequence[Item]) -> bool:
     return any(len(records) > PROGRAM_ROWS_MAX for _, _, _, records in items)
 
 
-def _slices_of(items: Sequence[Item]) -> Iterator[tuple[bytes, Sequence[Record]]]:
-    for _, _, prefix, records in items:
-        for first in range(0, len(records), PROGRAM_SLICE_STEPS):
-            yield prefix, records[first : first + PROGRAM_SLICE_STEPS]
+def _slices_of(items: Sequence[Item]) -> Iterator[tuple[Item, int]]:
+    for item in items:
+        for first in range(0, len(item[3]), PROGRAM_SLICE_STEPS):
+            yield item, first
 
 
 def state_in(stored: bytes | None) -> tuple[int, int, int, int]:

@@ -29,10 +29,11 @@ An item holds one program's id, result and changed rows. An ownership step is th
 entry; it has an empty prefix, and the encoded step takes the place of the result.
 """
 
+from array import array
 from collections.abc import Sequence
 from enum import IntEnum
 from struct import Struct
-from typing import NamedTuple, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 import msgspec
 
@@ -186,6 +187,34 @@ def pack_item(item: Item, pause: Callback = no_pause) -> bytes:
     return b"".join(parts)
 
 
+class _PackedRows(Sequence[Record]):
+    """The rows of a long item. Only their sizes are checked at once; they are cut out on demand."""
+
+    def __init__(self, entry: bytes, at: int, count: int, pause: Callback) -> None:
+        self._entry = entry
+        self._starts = starts = array("Q")
+        for first in range(0, count, _ROWS_AT_ONCE):
+            pause()
+            for _ in range(min(count - first, _ROWS_AT_ONCE)):
+                starts.append(at)
+                suffix_size, size = ROW.unpack_from(entry, at)
+                at += 8 + suffix_size + size
+        self.end = at
+
+    def __len__(self) -> int:
+        return len(self._starts)
+
+    def __getitem__(self, index: Any) -> Any:
+        if isinstance(index, slice):
+            return list(map(self._row_at, self._starts[index]))
+        return self._row_at(self._starts[index])
+
+    def _row_at(self, at: int) -> Record:
+        suffix_size, size = ROW.unpack_from(self._entry, at)
+        value_at = at + 8 + suffix_size
+        return self._entry[at + 8 : value_at], self._entry[value_at : value_at + size]
+
+
 def items_in(entry: bytes, pause: Callback = no_pause) -> list[Item]:
     """Parse an entry into its items, calling `pause` now and then if one is long.
 
@@ -200,10 +229,13 @@ def items_in(entry: bytes, pause: Callback = no_pause) -> list[Item]:
         result = entry[at + ITEM.size : prefix_at]
         at = prefix_at + prefix_size
         prefix = entry[prefix_at:at]
+        if count > _ROWS_AT_ONCE:
+            packed = _PackedRows(entry, at, count, pause)
+            items.append(((stamp, client_id), result, prefix, packed))
+            at = packed.end
+            continue
         records = []
-        for number in range(1, count + 1):
-            if not number % _ROWS_AT_ONCE:
-                pause()
+        for _ in range(count):
             suffix_size, size = ROW.unpack_from(entry, at)
             value_at = at + 8 + suffix_size
             suffix = entry[at + 8 : value_at]
