@@ -11,9 +11,16 @@ FEW = 256  # So many elements are deleted in some milliseconds.
 _Kind = TypeVar("_Kind", bound=Collection)
 
 
-def emptied(view: KeyView, found: _Kind, *, kept: int) -> _Kind | None:
-    """Return a new life of a key to put what is kept into; None where deleting writes less."""
-    if found.length - kept <= max(kept, FEW) or found.elements.life == view.new_life:
+def emptied(view: KeyView, found: _Kind, *, kept: int, keeping_cost: float = 1) -> _Kind | None:
+    """Return a new life of a key to put what is kept into; None where deleting writes less.
+
+    Args:
+        keeping_cost: What it costs to write an element anew, relative to removing one.
+    """
+    if (
+        found.length - kept <= max(kept * keeping_cost, FEW)
+        or found.elements.life == view.new_life
+    ):
         return None
     head = view.find(found.key)
     assert head is not None

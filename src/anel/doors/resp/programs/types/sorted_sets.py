@@ -467,7 +467,8 @@ def _remove_range(view: KeyView, key: bytes, query: _Query) -> bytes:
         stop = start + found.count(query.wanted)
     else:
         start, stop = bounds(*query.wanted, found.length)
-    rest = emptied(view, found, kept=found.length - (stop - start))
+    # A member has three rows, and removing it may also move another one.
+    rest = emptied(view, found, kept=found.length - (stop - start), keeping_cost=3 / 4)
     if rest is None:
         return _remove(found, [member for member, _ in query.run(found)])
     kept = found.ranked(0, start, backward=False) + found.ranked(
