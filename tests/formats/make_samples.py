@@ -76,6 +76,15 @@ RELEASES = {
         ),
         has_backup=True,
     ),
+    # What format 3 has gained since, again without what expires.
+    "63b458d8": Release(
+        "63b458d8",
+        gained=(
+            *("cql-viewed", "cql-vectors", "redis-leaderboard", "redis-functions"),
+            *("sns-topics", "kafka-compacted-topic"),
+        ),
+        has_backup=True,
+    ),
 }
 
 
