@@ -13,6 +13,7 @@ is closed, for what follows cannot be trusted either. A frame holds at least one
 """
 
 from collections.abc import Sequence
+from functools import reduce
 from struct import Struct
 from zlib import crc32
 
@@ -52,6 +53,10 @@ def encode_frame(clock_us: int, messages: Sequence[bytes], wall_us: int = 0) -> 
         flags = HAS_WALL
         parts[0] += _CLOCK.pack(wall_us)
         length += _CLOCK.size
+    if length > FRAME_TARGET_BYTES:  # A message of megabytes is copied once, not twice.
+        crc = reduce(lambda so_far, part: crc32(part, so_far), parts, flags)
+        head = _HEAD.pack(FRAME_VERSION, flags, 0, length, crc, clock_us)
+        return b"".join((head[:_CLOCK_AT], *parts))
     covered = b"".join(parts)
     return (
         _HEAD.pack(FRAME_VERSION, flags, 0, length, crc32(covered, flags), clock_us)[:_CLOCK_AT]

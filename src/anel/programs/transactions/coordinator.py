@@ -65,6 +65,7 @@ T = TypeVar("T")
 RENEW_MS = 300
 _WAVE = 128  # Steps in flight at once. More would time out in the queue, and hold up renewals.
 _LEASE_MS_PER_LOCK = 4  # Added to the lease and the deadline; 4,096 locks stay below 30 s.
+_READ_BYTES_PER_MS = 1_000  # A slow pace. An attempt gets that much time for what it has read.
 _PLACES_TRIED = 16
 # A purge lags by five seconds. After that it could hide that a row came and went between two reads.
 REREAD_WITHIN_MS = 3_000
@@ -357,7 +358,9 @@ class Transactions:
             if not all(isinstance(each, Result) for each in results):
                 errors = (each for each in results if isinstance(each, AnelError))
                 raise next(errors, _AbortedError())
-        return _in_order(partitions, granted)
+        answers = _in_order(partitions, granted)
+        locks.deadline_ns += sum(map(len, answers)) // _READ_BYTES_PER_MS * _NS
+        return answers
 
     async def _lock(self, locks: Locks, partition: _Partition) -> Result | AnelError | None:
         """Lock a partition unless it is held; None means that the attempt must be retried."""

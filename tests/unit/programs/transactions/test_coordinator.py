@@ -5,10 +5,11 @@ from random import Random
 import pytest
 
 from anel.errors import AnelError, Overloaded
-from anel.flow import Signal
-from anel.programs.transactions.coordinator import Transactions
+from anel.flow import Signal, pause
+from anel.programs.program import Outcome
+from anel.programs.transactions.coordinator import Decision, Transactions
 from anel.programs.transactions.steps import Commit, Finish
-from tests.kit.bank import Bank
+from tests.kit.bank import LANGUAGE, Bank, program
 
 
 def warm(monkeypatch, nodes=3, **options):
@@ -126,3 +127,19 @@ def test_a_crowd_on_one_hot_account_gets_no_error_and_reads_whole_transfers(
     assert errors == []
     assert set(sums) == {0}
     assert bank.balance(0) == paid.count("transfer")
+
+
+@pytest.mark.parametrize(("size", "is_in_time"), [(10, False), (4_000_000, True)])
+def test_an_attempt_gets_more_time_for_what_it_has_read(monkeypatch, size, is_in_time):
+    bank = warm(monkeypatch)
+    node, reads = bank.node(0), [program(bank.prefix(1), "get")]
+    for each in bank.ring.living():
+        each.node.programs.register_evaluator(LANGUAGE, lambda *_: Outcome(bytes(size)))
+
+    async def body(locks):
+        await locks.run(reads)
+        await pause(node.env, 6_000)
+        return Decision(await locks.run(reads), commits=False)
+
+    outcome = bank.wait(lambda done: node.transactions.run_stepwise(bank.home, body, done))
+    assert isinstance(outcome, Overloaded) != is_in_time
