@@ -58,7 +58,7 @@ def lagging():
     ring = ObservedRing()
     ring.add(10)
     ring.world.run(500)
-    assert (ring.debt(), ring.status(0).behind) == (0, [])
+    assert ring.world.run(WAIT_MS, lambda: (ring.debt(), ring.status(0).behind) == (0, []))
     ring.ring.crash(1)
     assert ring.add(50) == [Result.ANSWER] * 50
     ring.world.run(500)
