@@ -36,3 +36,7 @@ def test_the_command_replays_a_seed_exactly_and_shows_its_requests(capsys):
 def test_two_services_cannot_be_combined(capsys):
     assert sim(SimOptions(queues=True, dynamodb=True)) == EXIT_USAGE
     assert "cannot be combined" in capsys.readouterr().err
+
+
+def test_an_abandoned_try_does_not_release_what_another_try_of_its_attempt_delivered():
+    assert any_scripted(COURSES["queues"].options(50384).script()).run().complaints == []

@@ -110,7 +110,9 @@ class Broker:
         if isinstance(found, Exception):
             raise found
         if found and is_gone:
-            await self._release(name, found)
+            # Another try of the same attempt may have given the client these very receipts.
+            if not (command.attempt_id and commands.is_fifo(name)):
+                await self._release(name, found)
             return []
         if found:  # More may be ready, and only the first message of a list wakes a poll.
             self.watches.notify([name.encode()])
