@@ -143,6 +143,21 @@ def _key(case: Case) -> bytes:
     return mutation.decode(case.change(case.value, 1)).prefix + suffix_of(KEY)
 
 
+def test_a_node_that_lags_in_the_first_purge_can_still_hand_over_rows() -> None:
+    """A former owner waits for that before it closes, so a refusal would stop purges for ever."""
+    case = Case()
+    *others, lagging = (machine.node for machine in case.machines)
+    lagging.purging._is_held = lambda: True
+    case.begin_purge()
+    assert case.world.run(
+        ROUND_MS, lambda: all(node.purging.progress.phase == Phase.CLOSED for node in others)
+    )
+    for node in others:
+        node.anti_entropy.stop()  # They must not pull the row.
+    case.put(2, row.encode([row.cell(COLUMN, b"only here", case.written + 1)]))
+    assert case.world.run(ROUND_MS, lambda: case.seen() == [b"only here"] * 3)
+
+
 def play_missed_tombstone(patch: Patch) -> list[bytes | None]:
     without_ordinary_repair(patch)
     case = Case()

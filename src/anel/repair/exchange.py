@@ -206,7 +206,8 @@ class Exchange:
 
     def _since(self) -> int:
         """When what is pushed was read; 0 while no purge has ever asked."""
-        return self._read_at if self._services.bounds.fence else 0
+        bounds = self._services.bounds
+        return self._read_at if bounds.fence or bounds.has_begun else 0
 
     def _pushed(self, group: Sequence[Record], status: Status | None) -> None:
         if status is Status.OK:
