@@ -2,6 +2,7 @@
 
 import asyncio
 import http.client
+import socket
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -9,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from anel.testing.programs.plan import read_plan
-from anel.testing.programs.proxy import HOST, Front, Route
+from anel.testing.programs.proxy import HOST, End, Front, Link, Route
 from anel.testing.programs.running import Services
 from tests.process.test_chaos_exec import children
 
@@ -23,7 +24,7 @@ copies = 2
 run = "{sys.executable} {SERVICE} $PORT $WEB_URL"
 needs = ["web"]
 """
-LATE_MS = 300
+HOUR_S = 3_600
 
 
 @pytest.fixture(scope="module")
@@ -65,8 +66,9 @@ def test_paused_cut_and_slow_copies_are_healed(services: Services) -> None:
     assert status(services, "web") is None
     services.heal()
     assert status(services, "web") == 200
-    services.slow("web", ms=LATE_MS)
-    assert status(services, "web", timeout=LATE_MS / 1000) is None
+    services.slow("web", ms=HOUR_S * 1000)
+    assert status(services, "web", timeout=0.3) is None
+    services.slow("web", ms=10)
     assert status(services, "web") == 200
     services.heal()
 
@@ -105,3 +107,22 @@ def test_a_proxy_passes_all_bytes_in_order_and_the_end_of_each_direction(
         return received
 
     assert asyncio.run(talk()) == sent + b"end"
+
+
+def test_bytes_sent_before_the_copy_is_connected_are_delayed_too() -> None:
+    async def talk() -> None:
+        loop = asyncio.get_running_loop()
+        (client, client_side), (copy, copy_side) = socket.socketpair(), socket.socketpair()
+        with client, copy:
+            _, client_end = await loop.create_connection(End, sock=client_side)
+            _, copy_end = await loop.create_connection(End, sock=copy_side)
+            client_end.data_received(b"early")
+            route = Route(0)
+            route.delay_s = HOUR_S
+            link = Link(route, client_end, copy_end)
+            link.reset()
+            while route.links:
+                await asyncio.sleep(0)
+            assert copy.recv(16) == b""
+
+    asyncio.run(talk())

@@ -161,8 +161,9 @@ class End(asyncio.Protocol):
         self._link, self._other = link, other
         if self._is_lost:
             link.end_lost()
-        while self._waiting:
-            self._waiting.popleft()(other)
+        early, self._waiting = self._waiting, deque()
+        for step in early:
+            self._pass_on(step)
         if not self.transport.is_closing():
             self.transport.resume_reading()
 
