@@ -17,6 +17,7 @@ from typing import Any
 from bench.load import Workload
 from bench.measuring import generate, measure
 from bench.parts import COPIES, DURABILITIES, OPERATIONS, fill
+from bench.report import ring_name
 from bench.servers import PING, START_WAIT_S, Server, first_answer, free_port, ring, running
 
 KEYS = 100_000
@@ -103,6 +104,6 @@ def peers_line(result: dict[str, Any]) -> str:
     peer = result["peer"]
     ratio = f", {peer['ratio']:.2f} of {peer['name']}" if peer else ""
     return (
-        f"RF {result['copies']}, {result['durability']:9}{result['operation']}"
+        f"{ring_name(result):15}{result['operation']}"
         f"{result['ops_per_s']:9,.0f} ops/s  {result['cpu_us']:6.1f} us CPU an operation{ratio}"
     )
