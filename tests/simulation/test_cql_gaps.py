@@ -28,6 +28,7 @@ from anel.storage.store import Record
 
 MISSED = (
     MessageType.MUTATE,
+    MessageType.MOVE,
     MessageType.READ_ROW,
     MessageType.READ_PAGE,
     MessageType.READ_INDEX,

@@ -47,7 +47,7 @@ class MessageType(IntEnum):
     RING_PROGRESS = 0x34
     LEAVES = 0x40
     DIFFERENCE = 0x41
-    MOVE = 0x42  # Rows that anti-entropy found lacking; `MUTATE` until a ring has purged.
+    MOVE = 0x42  # Rows that anti-entropy found lacking.
     PAXOS_PREPARE = 0x60  # These are packed in `anel.paxos.messages`.
     PAXOS_ACCEPT = 0x61
     PAXOS_COMMIT = 0x62

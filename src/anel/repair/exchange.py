@@ -2,7 +2,7 @@
 
     page by page:  which records differ               (anel.repair.difference)
                    lacking or older here: merged into the store
-                   lacking or older there: pushed as MUTATE, origin REPAIR
+                   lacking or older there: pushed as MOVE
 
 Rows move as they are stored, and with them the partition's tombstones over them. Each mutation
 is `issued` just above the truncation under which its rows were read, so that a replica that has
@@ -26,7 +26,8 @@ from anel.data.mutation import (
 )
 from anel.env import NodeId
 from anel.errors import InvalidRequest, Overloaded, StorageError
-from anel.internode.messages import Origin, Status, pack_move, pack_mutate
+from anel.flow import Signal
+from anel.internode.messages import Status, pack_move
 from anel.limits import (
     KIB,
     PURGE_TOMBSTONES_MAX,
@@ -177,15 +178,7 @@ class Exchange:
                 self._is_current() and all(self._is_held(self._peer, group) for group in window)
             ):
                 return
-            answers = [
-                self._services.ask(
-                    self._peer,
-                    _Push(self._services.ring.epoch, self._since(), mutation),
-                    mutate_status,
-                    WRITE_TIMEOUT_MS,
-                )
-                for mutation in mutations
-            ]
+            answers = [self._send(mutation) for mutation in mutations]
             for group, answer in zip(window, answers, strict=True):
                 self._pushed(group, await answer)
             if self.failure:
@@ -204,10 +197,14 @@ class Exchange:
         covers = {prefix + suffix: value for suffix, value in found}
         return [*covers.items(), *(record for record in group if record[0] not in covers)]
 
-    def _since(self) -> int:
-        """When what is pushed was read; 0 while no purge has ever asked."""
-        bounds = self._services.bounds
-        return self._read_at if bounds.fence or bounds.has_begun else 0
+    def _send(self, mutation: bytes) -> Signal[Status | None]:
+        epoch, read_at = self._services.ring.epoch, self._read_at
+        return self._services.ask(
+            self._peer,
+            lambda request: pack_move(request, epoch, read_at, mutation),
+            mutate_status,
+            WRITE_TIMEOUT_MS,
+        )
 
     def _pushed(self, group: Sequence[Record], status: Status | None) -> None:
         if status is Status.OK:
@@ -252,23 +249,6 @@ class Exchange:
     def _fail(self, reason: str) -> bytes:
         self.failure = reason
         return b"\xff"  # Beyond every key that matters: the loop looks at `failure` first.
-
-
-class _Push:
-    """Makes a repair's message once its request id is known."""
-
-    __slots__ = ("_epoch", "_mutation", "_read_at")
-
-    def __init__(self, epoch: int, read_at: int, mutation: bytes) -> None:
-        self._epoch = epoch
-        self._read_at = read_at
-        self._mutation = mutation
-
-    def __call__(self, request: int) -> bytes:
-        if self._read_at:
-            return pack_move(request, self._epoch, self._read_at, self._mutation)
-        # As earlier releases read it: a ring purges once none is left.
-        return pack_mutate(request, self._epoch, Origin.REPAIR, self._mutation)
 
 
 def _mutation(issued: int, group: Sequence[Record]) -> bytes:

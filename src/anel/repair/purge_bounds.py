@@ -27,7 +27,6 @@ class PurgeBounds:
         fence: Microseconds.
         purged: Likewise.
         refused: How many mutations were.
-        has_begun: This node has heard of a purge, so its peers may have a fence before it has one.
         swept_from: While all ranges are compared for a purge: its instant; else 0.
         ready_for: The instant up to which this node is about to remove; else 0.
         dropped_to: The instant up to which it has removed.
@@ -39,7 +38,6 @@ class PurgeBounds:
         "clock",
         "dropped_to",
         "fence",
-        "has_begun",
         "is_dropping",
         "key",
         "purged",
@@ -59,7 +57,7 @@ class PurgeBounds:
         self.swept_from = 0
         self.ready_for = 0
         self.dropped_to = 0
-        self.has_begun = self.is_dropping = False
+        self.is_dropping = False
 
     def forget(self) -> None:
         """Take nothing until `raise_to`: what was refused is not known."""

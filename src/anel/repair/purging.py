@@ -510,7 +510,6 @@ class Purging:
 
     def _show(self) -> None:
         progress, bounds = self.progress, self._bounds
-        bounds.has_begun = progress.instant > 0
         bounds.ready_for = progress.instant if progress.phase == Phase.READY else 0
         if progress.phase == Phase.DROPPED:
             bounds.dropped_to = progress.instant

@@ -74,6 +74,7 @@ class RepairNode:
         self.refill = Refill(services)
         self.node.handlers = {
             MessageType.MUTATE: replica.on_mutate,
+            MessageType.MOVE: replica.on_move,
             MessageType.READ_PAGE: replica.on_read_page,
             MessageType.LEAVES: self.anti_entropy.on_leaves,
             MessageType.DIFFERENCE: partial(answer, services),

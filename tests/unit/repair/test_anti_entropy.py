@@ -16,7 +16,7 @@ from anel.data.replication import simple
 from anel.data.schema.schema_state import KeyspaceDefinition, Stamp, TableDefinition
 from anel.data.timestamp import HybridClock
 from anel.env import NodeId
-from anel.internode.messages import MUTATE, REPLY, MessageType, pack_control
+from anel.internode.messages import REPLY, MessageType, pack_control
 from anel.limits import LEAVES, MIB
 from anel.repair import anti_entropy
 from anel.repair.anti_entropy import BUSY_BYTES_PER_S, BUSY_RECORDS_PER_S, Turn
@@ -310,7 +310,7 @@ def test_a_push_that_crosses_a_truncation_is_dropped_there() -> None:
     ring = RepairRing(2)
     one, two = ring.nodes
     one.write(put(b"k", b"v", 50))
-    receive = two.node.handlers[MessageType.MUTATE]
+    receive = two.node.handlers[MessageType.MOVE]
     pushes: list[bytes] = []
 
     def truncate_first(peer: object, message: bytes) -> None:
@@ -319,7 +319,7 @@ def test_a_push_that_crosses_a_truncation_is_dropped_there() -> None:
         two.book.truncated(REDIS_TABLE, 100)
         receive(peer, message)  # type: ignore[arg-type]
 
-    two.node.handlers[MessageType.MUTATE] = truncate_first
+    two.node.handlers[MessageType.MOVE] = truncate_first
     one.anti_entropy.start()
     ring.run(3 * SECOND)
     assert pushes
@@ -448,7 +448,6 @@ def test_stopping_ends_all_traffic() -> None:
     before = dict(one.env.sent)
     ring.run(5 * SECOND)
     assert one.env.sent == before
-    assert MUTATE.size == 14
 
 
 def test_rows_move_together_with_the_tombstone_over_them(
