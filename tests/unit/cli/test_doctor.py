@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
@@ -91,6 +92,16 @@ def test_a_seed_is_asked_for_its_cluster_and_its_clock(
         finding = list(examine(path, {}))[-1]
     assert finding.level == level
     assert words in finding.text
+
+
+@pytest.mark.parametrize(("before_s", "after_s"), [(60, 0), (0, 60)])
+def test_a_late_answer_is_not_taken_for_a_wrong_clock(tmp_path, monkeypatch, before_s, after_s):
+    offsets_s = iter((-before_s, after_s))  # When it asks, and when it has the answer.
+    clock = SimpleNamespace(time_ns=lambda: time.time_ns() + next(offsets_s) * 10**9)
+    monkeypatch.setattr("anel.cli.doctor.network.time", clock)
+    with peer() as address:
+        findings = found(tmp_path, f'seeds = ["{address}"]')
+    assert not [finding for finding in findings if address in finding.text]
 
 
 def test_timestamps_ahead_of_a_right_clock_are_explained_and_no_problem(tmp_path):

@@ -28,7 +28,7 @@ class OldRelease(Exception):  # noqa: N818
 
 
 class Heard(NamedTuple):
-    """A node's answer, and how far its clock is ahead of this machine's."""
+    """A node's answer, and how far at least its clock is ahead of this machine's."""
 
     hello: Hello
     ahead_ms: int
@@ -152,7 +152,7 @@ def ask(config: NodeConfig, address: Address) -> Heard:
     """
     decoder = GreetingDecoder()
     with _link_to(config, address) as link:
-        asked_ns = time.time_ns()
+        asked_us = time.time_ns() // 1000
         link.sendall(encode_hello(QUESTION))
         while True:
             data = link.recv(4096)
@@ -161,8 +161,11 @@ def ask(config: NodeConfig, address: Address) -> Heard:
             found = decoder.receive(data)
             if found is not None:
                 break
-    halfway_us = (asked_ns + time.time_ns()) // 2000
+    answered_us = time.time_ns() // 1000
     greeting = found[0]
     if isinstance(greeting, Refusal):
         raise OldRelease
-    return Heard(greeting, ((greeting.wall_us or greeting.clock_us) - halfway_us) // 1000)
+    # It read its clock at some moment between the two, so a late answer proves nothing.
+    theirs_us = greeting.wall_us or greeting.clock_us
+    ours_us = min(max(theirs_us, asked_us), answered_us)
+    return Heard(greeting, (theirs_us - ours_us) // 1000)
