@@ -16,6 +16,7 @@ from anel.config import InitialMember, Limits, NodeConfig
 from anel.doors.http.metrics import METRICS
 from anel.errors import ConfigurationError, UnknownFormat
 from anel.node.parts import CEILING_META
+from anel.repair.anti_entropy import AntiEntropy
 from anel.ring.allocation import initial_tokens
 from anel.runtime.admin import readiness
 from anel.runtime.loop import new_event_loop
@@ -185,12 +186,16 @@ def test_a_drained_node_finishes_and_goes(ring: Ring) -> None:
     ring.loop.run_until_complete(story())
 
 
-def test_a_node_is_ready_once_it_was_compared_with_the_others(ring: Ring) -> None:
+def test_a_node_is_ready_once_it_was_compared_with_the_others(
+    ring: Ring, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def story() -> None:
-        await ring.start(3, "memory")
-        first = ring.servers[0]
-        assert await http(first, "/livez") == b'{"live":true}'
-        assert b"X4" in await http(first, "/readyz")
+        with monkeypatch.context() as patch:
+            patch.setattr(AntiEntropy, "_next_turn", lambda _: None)  # Nothing is compared yet.
+            await ring.start(3, "memory")
+            first = ring.servers[0]
+            assert await http(first, "/livez") == b'{"live":true}'
+            assert b"X4" in await http(first, "/readyz")
         async with asyncio.timeout(PATIENCE_S):
             while await http(first, "/readyz") != b'{"ready":true}':
                 await asyncio.sleep(0.05)
@@ -369,12 +374,13 @@ def test_a_failed_fsync_ends_the_node(
     async def story() -> None:
         await ring.start(1)
         server = ring.servers[0]
-
-        def fail(done: Done) -> None:
-            ring.loop.call_soon(done, OSError(5, "Input/output error"))
-
-        server.store.commit.begin_with(fail, lambda: True)
+        syncs: list[Done] = []
+        server.store.commit.begin_with(syncs.append, lambda: True)
         asking = ring.loop.create_task(Redis(server)("SET", "key", "1"))
+        # A write of the node's own may begin the sync, which must not fail before SET waits.
+        clients = server.listeners["resp"]._connections
+        await until(lambda: syncs and any(not each.session.is_idle for each in clients))
+        syncs[0](OSError(5, "Input/output error"))
         await until(lambda: ring.failures)
         assert not server.is_running
         assert b"OK" not in await asking
