@@ -155,6 +155,11 @@ class KeyView:
         """Rows can be read that the program did not name."""
         return isinstance(self._rows, Rows)
 
+    def step(self, count: int = 1) -> None:
+        """Count work that touches no row; see `Rows.step`."""
+        if isinstance(self._rows, Rows):
+            self._rows.step(count)
+
     def find(self, key: bytes) -> Head | None:
         """Return what a key holds, None when it is not there.
 

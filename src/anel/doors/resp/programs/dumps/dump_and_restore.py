@@ -54,6 +54,7 @@ _PLAIN_NODE, _PACKED_NODE = 1, 2
 _SPECIAL_SCORES = {253: nan, 254: inf, 255: -inf}
 _SCORE = Struct("<d")
 _FREQUENCY_MAX = 255
+_CHECKED_BYTES_PER_STEP = 256  # Their checksum takes about as long as handling one element.
 
 _BUSY = error("BUSYKEY Target key name already exists.")
 _BAD_TTL = error("ERR Invalid TTL value, must be >= 0")
@@ -124,12 +125,13 @@ def restore(view: KeyView, words: list[bytes]) -> bytes:
     expire_at_ms = ttl_ms if b"ABSTTL" in options else ttl_ms + view.now_ms
     if expire_at_ms > INTEGER_MAX:
         return invalid_expiry("restore")
+    view.step(len(payload) // _CHECKED_BYTES_PER_STEP)
     value = value_of(payload)
     if value is None:
         return BAD_FOOTER
     reader = Reader(value)
     try:
-        store = _read(reader, Budget(key))
+        store = _read(reader, Budget(key, view.step))
         require(reader.is_done)
     except DamagedError:
         return _BAD_FORMAT

@@ -11,7 +11,7 @@
 An announced length is only compared with the bytes that are there; it never reserves memory.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from anel.limits import PROGRAM_CHANGE_BYTES_MAX
 
@@ -229,16 +229,19 @@ class Budget:
 
     Args:
         key: The value's key, which every row repeats.
+        step: Called for each part that was read, so that a large value is read in slices.
     """
 
     _ROW_BYTES = 32  # Less than any row takes beside its key and its value.
 
-    def __init__(self, key: bytes) -> None:
+    def __init__(self, key: bytes, step: Callable[[], None]) -> None:
+        self._step = step
         self._overhead = len(key) + self._ROW_BYTES
         self._left = PROGRAM_CHANGE_BYTES_MAX
 
     def spend(self, size: int, *, rows: int = 1) -> None:
         """Count bytes and the rows that hold them; raise `TooLargeError` past the bound."""
+        self._step()
         self._left -= size + rows * self._overhead
         if self._left < 0:
             raise TooLargeError

@@ -8,8 +8,13 @@ from random import Random
 
 import pytest
 
+from anel.doors.resp.programs.dumps import dump_and_restore
 from anel.doors.resp.programs.dumps.checksum import crc64
 from anel.doors.resp.programs.dumps.encodings import pack_length, pack_listpack, pack_string
+from anel.doors.resp.programs.key_view import KeyView
+from anel.limits import MIB, PROGRAM_SLICE_STEPS
+from anel.programs.program import Moment
+from anel.programs.rows import Rows, TooLongError, too_long
 from tests.unit.doors.resp.fake_node import FakeConnection
 
 OK = b"+OK\r\n"
@@ -142,6 +147,23 @@ def test_a_payload_that_expands_without_bound_is_refused_early(client: FakeConne
         client, b"\0\xc3" + pack_length(len(packed)) + pack_length(26_400_001) + packed
     )
     assert b"too large for RESTORE" in answer
+
+
+def restore_on(rows: Rows, payload: bytes) -> bytes:
+    view = KeyView(rows, Moment(1, 1, 0), protocol=2, is_read=False)
+    return dump_and_restore.restore(view, [b"RESTORE", b"k", b"0", payload, b"REPLACE"])
+
+
+def test_a_long_payload_is_read_in_slices_even_if_it_is_then_refused() -> None:
+    count, pauses = 20 * PROGRAM_SLICE_STEPS, []
+    one_is_missing = signed(b"\1" + pack_length(count + 1) + b"\1a" * count)
+    assert restore_on(Rows({}, lambda: pauses.append(1)), one_is_missing) == BAD_FORMAT
+    assert len(pauses) >= 19
+
+
+def test_a_first_attempt_gives_up_before_it_checks_a_large_payload() -> None:
+    with pytest.raises(TooLongError):
+        restore_on(Rows({}, too_long), bytes(4 * MIB) + b"wrong sum")
 
 
 def test_a_mutated_payload_is_refused_or_gives_a_sound_value() -> None:
