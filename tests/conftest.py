@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 from hypothesis import settings
+from hypothesis.internal.conjecture import providers
 
 PROGRAMS = {
     "redis_server": ("redis-server",),
@@ -15,17 +16,31 @@ PROGRAMS = {
     "node": ("node", "npm"),
 }
 
-# Derandomized: a run in CI repeats what the commit's author saw. Wider draws belong to a soak.
+# Derandomized: a run in CI repeats what the commit's author saw.
 settings.register_profile("anel", deadline=None, derandomize=True, database=None)
 settings.load_profile("anel")
 # Other Pythons differ in their library, not in our laws: few examples will do there.
 settings.register_profile("few", settings.get_profile("anel"), max_examples=15)
+# New examples in each run, to look for bugs: pytest --hypothesis-profile=wide -m hypothesis
+settings.register_profile("wide", settings.get_profile("anel"), derandomize=False)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--no-skips", action="store_true", help="fail the run when any test was skipped"
     )
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _examples_that_no_other_test_changes() -> Iterator[None]:
+    """Keep Hypothesis from drawing the constants of whichever modules are imported by then.
+
+    That depends on the tests which a worker has run before, and no setting turns it off.
+    """
+    with pytest.MonkeyPatch.context() as patch:
+        if settings().derandomize:
+            patch.setattr(providers, "_get_local_constants", providers.Constants)
+        yield
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
