@@ -32,6 +32,7 @@ from anel.simulation.ring import SimulatedRing
 from anel.simulation.world import World
 from tests.kit.kafka import Wire
 from tests.kit.kafka_groups import Member as GroupMember
+from tests.process.live_ring import PATIENT_NODES
 from tests.process.up_process import UpProcess
 from tests.process.waiting import wait_until
 
@@ -168,7 +169,7 @@ def sample_ring(folder: Path) -> Iterator[SampleRing]:
     )
     options = ("--faults", "--port-offset", offset, "--functions", str(functions))
     with (
-        UpProcess(folder / "data", *options) as up,
+        UpProcess(folder / "data", *options, variables=PATIENT_NODES) as up,
         contextlib.closing(SampleRing(up)) as ring,
     ):
         wait_until(ring.is_settled)

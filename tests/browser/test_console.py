@@ -24,6 +24,15 @@ from tests.browser.sample_ring import (
 )
 from tests.process.waiting import wait_until
 
+# The console turns busy only when it hears of a new address, which is some time after a click.
+NOTE_ADDRESS = """
+window.heardAddress = location.hash;
+addEventListener("hashchange", () => (window.heardAddress = location.hash));
+"""
+HAS_ARRIVED = """() =>
+  heardAddress === location.hash && document.querySelector("main").ariaBusy === "false"
+"""
+
 
 @pytest.fixture(scope="module")
 def ring(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SampleRing]:
@@ -49,18 +58,30 @@ def errors(page: Page) -> Iterator[list[str]]:
 @pytest.fixture
 def console(page: Page, ring: SampleRing, errors: list[str]) -> Page:
     expect.set_options(timeout=PATIENCE_MS)
-    page.goto(ring.url)
+    page.add_init_script(NOTE_ADDRESS)
+    go_to(page, ring.url)
     return page
+
+
+def arrive(page: Page) -> None:
+    """Wait for the page that the address names. Until then, the previous one takes the input."""
+    wait_until(lambda: page.evaluate(HAS_ARRIVED), within_ms=PATIENCE_MS)
+
+
+def go_to(page: Page, url: str) -> None:
+    page.goto(url)
+    arrive(page)
 
 
 def follow(page: Page, *links: str) -> None:
     for name in links:
         page.get_by_role("link", name=name, exact=True).first.click()
-        expect(page.get_by_role("main")).to_have_attribute("aria-busy", "false")
+        arrive(page)
 
 
 def press(page: Page, name: str) -> None:
     page.get_by_role("button", name=name, exact=True).click()
+    arrive(page)
 
 
 def rows(page: Page, table: str) -> Locator:
@@ -71,6 +92,7 @@ def look_up(page: Page, key: str) -> None:
     follow(page, "Ring")
     page.get_by_role("textbox", name="Key").fill(key)
     page.keyboard.press("Enter")
+    arrive(page)
 
 
 def test_the_audit_finds_planted_defects(page: Page) -> None:
@@ -97,11 +119,15 @@ def test_the_overview_shows_the_traffic_of_each_protocol(
 def test_a_lookup_is_drawn_directly_and_along_the_fingers(
     console: Page, ring: SampleRing
 ) -> None:
-    look_up(console, "greeting")
+    def names_a_leader() -> bool:  # The page asks once, and an election may be under way.
+        look_up(console, "greeting")
+        expect(rows(console, "Versions of each cell").first).to_be_visible()
+        return console.get_by_text("Raft leader").is_visible()
+
+    wait_until(names_a_leader)
     expect(
         console.get_by_text(json.loads(ring.http("GET", "lookup?key=greeting"))["token"])
     ).to_be_visible()
-    expect(console.get_by_text("Raft leader")).to_be_visible()
     expect(console.get_by_role("textbox", name="Key")).to_be_focused()
     expect(console.locator(".ring .arrow").nth(1)).to_be_attached()
     expect(rows(console, "Versions of each cell").filter(has_text="good day")).to_be_visible()
@@ -168,6 +194,7 @@ def test_every_kind_of_data_is_browsed_and_stays_text(console: Page, ring: Sampl
     for (view, *links), text in ways:
         follow(console, "Data")
         console.locator(".tiles").get_by_text(view, exact=True).click()
+        arrive(console)
         follow(console, *links)
         expect(console.get_by_role("heading", level=1)).to_contain_text((view, *links)[-1])
         expect(console.get_by_role("cell", name=text)).to_be_visible()
@@ -176,12 +203,12 @@ def test_every_kind_of_data_is_browsed_and_stays_text(console: Page, ring: Sampl
 
 
 def test_keys_are_filtered_and_a_large_table_is_paged(console: Page, ring: SampleRing) -> None:
-    console.goto(f"{ring.url}#/data?path=redis&path=db0")
+    go_to(console, f"{ring.url}#/data?path=redis&path=db0")
     console.get_by_role("searchbox").fill("type:zset")
     press(console, "Filter")
     expect(console.locator("tbody td:first-child")).to_have_text(["scores"])
 
-    console.goto(f"{ring.url}#/data?path=cql&path=shop.orders")
+    go_to(console, f"{ring.url}#/data?path=cql&path=shop.orders")
     ids = console.locator("tbody td:nth-child(2)")
     expect(ids.first).to_have_text("0")
     page_size = ids.count()
