@@ -43,10 +43,10 @@ def sold(url: str) -> bool:
 
 def test_no_order_is_lost_or_doubled_while_they_move(anel_services, plan, tmp_path) -> None:
     services = anel_services("moving.toml")
-    url = services.url("shop")
+    url, acknowledged = services.url("shop"), tmp_path / "acknowledged"
 
     def there_and_back() -> None:
-        time.sleep(1)
+        wait_until(url, lambda _: acknowledged.exists() and acknowledged.read_text() != "")
         plan.write_text('orders = "service"\n')
         wait_until(url, lambda said: said["at"]["orders"] == "service")
         services.kill("shop")  # A new shell knows where the orders are.
@@ -63,7 +63,6 @@ def test_no_order_is_lost_or_doubled_while_they_move(anel_services, plan, tmp_pa
             await buying
 
     asyncio.run(live())
-    assert (tmp_path / "acknowledged").read_text()
     assert check(url, tmp_path) == []
     wait_until(url, lambda _: sold(url))  # The catalog has read the orders' topic.
     plan.write_text('basket = "service"\n')
