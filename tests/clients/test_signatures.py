@@ -5,7 +5,6 @@ import signal
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
@@ -52,7 +51,11 @@ def order(*words: str, up: UpProcess) -> str:
 
 def access_key(up: UpProcess, name: str) -> Credentials:
     made = json.loads(order("add-key", name, "--json", up=up))
-    return Credentials(made["access_key_id"], made["secret_access_key"])
+    key = Credentials(made["access_key_id"], made["secret_access_key"])
+    # One of the nodes hears of the key a moment after the command has ended.
+    wait_until(lambda: curl(up, "/files/", key)[0] != 401)
+    wait_until(lambda: send(signed(up, key, "GET", "/files/"))[0] != 401)
+    return key
 
 
 def curl(up: UpProcess, path: str, key: Credentials, *more: str) -> tuple[int, str]:
@@ -117,22 +120,17 @@ def test_a_body_that_was_changed_is_not_stored(up: UpProcess, root: Credentials)
 
 def test_a_presigned_url_opens_one_file_for_a_while(up: UpProcess, root: Credentials) -> None:
     send(signed(up, root, "PUT", "/files/d", b"for you"))
-    url = f"http://127.0.0.1:{up.port(0, 'http')}/files/d"
-    shared = AWSRequest("GET", url)
-    S3SigV4QueryAuth(root, "s3", "anywhere", expires=2).add_auth(shared)
-    with urlopen(shared.url) as answer:
-        assert answer.read() == b"for you"
-    for other in (shared.url.replace("/files/d", "/files/b"), shared.url[:-1]):
-        with pytest.raises(HTTPError, match="401"):
-            urlopen(other)
 
-    def reason() -> Any:
-        try:
-            return urlopen(shared.url).close()
-        except HTTPError as error:
-            return json.loads(error.read())["message"]
+    def presigned(seconds: int) -> str:
+        shared = AWSRequest("GET", f"http://127.0.0.1:{up.port(0, 'http')}/files/d")
+        S3SigV4QueryAuth(root, "s3", "anywhere", expires=seconds).add_auth(shared)
+        return shared.url
 
-    wait_until(lambda: "the URL expired" in (reason() or ""))
+    lasting, brief = presigned(600), presigned(2)
+    for other in (lasting.replace("/files/d", "/files/b"), lasting[:-1]):
+        assert send(AWSRequest("GET", other))[0] == 401
+    wait_until(lambda: b"the URL expired" in send(AWSRequest("GET", brief))[1])
+    assert send(AWSRequest("GET", lasting)) == (200, b"for you")
 
 
 def test_who_is_refused(up: UpProcess, root: Credentials) -> None:
