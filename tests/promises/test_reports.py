@@ -42,9 +42,12 @@ class TestWhileOneReplicaIsDead:
         def lacking():
             return sum(ring.status(node)["debt"]["writes"] for node in (0, 1))
 
-        before = lacking()
-        change(sample, clients)
-        wait_until(lambda: lacking() > before)
+        def a_change_shows():
+            before = lacking()  # Too high while a leader is silent: then both nodes count.
+            change(sample, clients)
+            return lacking() > before
+
+        wait_until(a_change_shows)
         wait_until(lambda: all(ring.status(node)["behind"] for node in (0, 1)))
 
 
