@@ -51,14 +51,17 @@ def cacheops() -> None:
 def channels() -> None:
     """Send to a group from one node, and receive in order at another."""
 
+    def subscribers() -> int:
+        with Redis.from_url(ONE) as client:
+            return client.pubsub_numsub("asgi__group__room")[0][1]
+
     async def chat(kind: type[RedisChannelLayer | RedisPubSubChannelLayer]) -> None:
         sender, *receivers = (kind(hosts=[url]) for url in (ONE, ONE, OTHER))
         members = [(layer, await layer.new_channel()) for layer in receivers]
         for layer, name in members:
             await layer.group_add("room", name)
-        await asyncio.sleep(
-            0.5
-        )  # The publish/subscribe layer does not await its subscriptions.
+        while kind is RedisPubSubChannelLayer and subscribers() < len(members):
+            await asyncio.sleep(0.01)  # That layer does not await its subscriptions.
         for number in range(10):
             await sender.group_send("room", {"type": "say", "number": number})
         for layer, name in members:
