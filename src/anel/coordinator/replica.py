@@ -155,7 +155,7 @@ class Replica:
         self._table_by_id = schema.table_by_id
         self._indexes = indexes
         self.locked = indexes.locked.prefixes
-        self.half_applied: dict[bytes, None] = {}
+        self.half_applied: dict[bytes, int] = {}
         self.scans = ScanTurns(env)
         self.tracer = Tracer(env.wall_us)
         self.mutations = 0

@@ -5,6 +5,7 @@ It is kept in the store's metadata, under "group", the group's id, and one of th
     t               term(8) vote(16)
     s               applied(8) compacted(8) term(8) stamp(8)    of the last compacted entry
     o               the group's `RangeOwnership`
+    l               index(8)                                    of the last long entry begun
     e index(8)      term(8) stamp(8) item*                      every entry after `compacted`
 
 The state machine is the store's rows. `applied` is written atomically with them, so compaction
@@ -265,7 +266,10 @@ class GroupLog:
             self._items[index] = items
             self._slices.extend(_slices_of(items))
             self._sliced = [prefix for _, _, prefix, _ in items]
-            self._batch.half_applied.update(dict.fromkeys(self._sliced))
+            half_applied = self._batch.half_applied
+            for prefix in self._sliced:
+                half_applied[prefix] = half_applied.get(prefix, 0) + 1
+            self._batch.put(self._name + b"l", _U64.pack(index))
         room = 0 if self._batch.is_held_up else PROGRAM_SLICE_STEPS
         while self._slices and room > 0:
             (_, _, prefix, rows), first = self._slices.popleft()
@@ -279,13 +283,21 @@ class GroupLog:
 
     def _end_slices(self) -> None:
         self._slices.clear()
+        half_applied = self._batch.half_applied
         while self._sliced:
-            self._batch.half_applied.pop(self._sliced.pop(), None)
+            prefix = self._sliced.pop()
+            half_applied[prefix] -= 1
+            if not half_applied[prefix]:
+                del half_applied[prefix]
 
     @property
     def is_half_applied(self) -> bool:
         """Whether the rows have a part of the entry after `applied`."""
         return bool(self._slices)
+
+    def has_begun(self, index: int) -> bool:
+        """Return whether the last long entry that this or an earlier process began is at `index`."""
+        return self._batch.state(self._name + b"l") == _U64.pack(index)
 
     def _apply_step(self, step: Step, stamp: int) -> None:
         self.set_ownership(self.ownership.after(step, stamp))

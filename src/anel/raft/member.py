@@ -345,6 +345,9 @@ class Member:
         self.is_quiet = False
         self.idle_beats = 0
         host.hurry()
+        if self.log.has_begun(self.log.applied + 1):
+            # A restart interrupted it. Scans must not see its part until a leader is heard from.
+            self.commit(self.log.applied + 1)
 
     def stir(self) -> None:
         """Note that the group is in use. A quiet one returns to its short timeouts, from now on."""

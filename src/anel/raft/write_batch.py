@@ -41,7 +41,8 @@ class WriteBatch:
         truncated_at: Returns the stamp up to which a table's rows are void.
 
     Attributes:
-        half_applied: The partitions of the entries that are being applied in slices.
+        half_applied: For each partition, how often entries that are being applied in slices name
+            it. After a handover, the former group's log may still have one.
         is_broken: The store is corrupt, so nothing more is written or acknowledged.
         is_held_up: The store refused the last write as overloaded. Until a retry succeeds, some
             applied rows are visible only through this batch.
@@ -54,7 +55,7 @@ class WriteBatch:
         store: Store,
         end_tick: Callback,
         truncated_at: Callable[[bytes], int] = lambda _: 0,
-        half_applied: dict[bytes, None] | None = None,
+        half_applied: dict[bytes, int] | None = None,
     ) -> None:
         self.half_applied = {} if half_applied is None else half_applied
         self.env = env

@@ -8,13 +8,15 @@ from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.element_rows import POSITION, element_of
 from anel.doors.resp.layout import suffix_of
 from anel.doors.resp.programs import fetching
-from anel.internode.messages import PageRequest
+from anel.doors.resp.programs.payload import one_command
+from anel.internode.messages import MessageType, PageRequest
 from anel.limits import PROGRAM_SLICE_STEPS, WRITE_TIMEOUT_MS
 from anel.programs import rows
 from anel.raft.long_program import LongProgram
 from anel.storage.summary import after
 from tests.kit.redis_doors import Doors
 from tests.kit.slicing import slice_finely
+from tests.unit.raft.test_moves import MovingTown
 
 BEFORE = [str(number) for number in range(60)]
 AFTER = [each for each in BEFORE if each != "30"]
@@ -172,19 +174,61 @@ def test_a_long_read_of_the_only_copy_sees_no_plain_set_in_its_middle(through, m
     assert read.reply() == ["old", ["old"] * 20]
 
 
+def scanned_list(ring, index):
+    """Return the elements of the only list, as a page of one replica's scan has them."""
+    node, pages = ring.node(index), []
+    request = PageRequest(
+        node.ring.epoch, False, 500, 1 << 20, REDIS_TABLE_ID, after(REDIS_TABLE_ID)
+    )
+    ring.groups(index)._services.replica.read_page(request, lambda *page: pages.append(page[2]))
+    assert ring.world.run(5_000, lambda: bool(pages))
+    found = (element_of(raw) for key, raw in pages[0][1:] if POSITION in key)
+    return [each.value.decode() for each in found if each]
+
+
 def test_a_page_of_a_scan_waits_for_the_last_slice(monkeypatch):
     ring = Lists()
     slice_finely(monkeypatch)
     ring.remove()
     ring.run_until(ring.is_applying)
-    node, pages = ring.node(0), []
-    request = PageRequest(
-        node.ring.epoch, False, 500, 1 << 20, REDIS_TABLE_ID, after(REDIS_TABLE_ID)
-    )
-    ring.groups(0)._services.replica.read_page(request, lambda *page: pages.append(page[2]))
-    ring.run_until(lambda: pages)
-    found = (element_of(raw) for key, raw in pages[0][1:] if POSITION in key)
-    assert [each.value.decode() for each in found if each] == AFTER
+    assert scanned_list(ring, 0) == AFTER
+
+
+def test_a_restarted_follower_finishes_a_half_applied_entry_without_a_leader(monkeypatch):
+    ring = Lists()
+    slice_finely(monkeypatch, steps=1)
+    ring.remove()
+    ring.run_until(lambda: ring.is_applying(1))
+    ring.world.run(10)
+    store = ring.groups(1).store
+    store.when_durable(lambda: None)
+    ring.world.run(10)
+    assert ring.is_applying(1)
+    ring.stop(1)
+    ring.cut_off(1)
+    ring.start(1)
+    assert scanned_list(ring, 1) == AFTER
+
+
+def test_a_page_waits_for_the_new_group_when_the_former_one_has_caught_up(monkeypatch):
+    """A node in both groups gets the rows from the new one, and applies both logs at once."""
+    town = MovingTown(monkeypatch)
+    key, elements = b"{%b}list" % town.partition.tag, [b"%d" % each for each in range(300)]
+    slice_finely(monkeypatch, steps=1)
+    former_entries = bytes([MessageType.GROUP_APPEND]) + town.group.id.to_bytes(8, "big")
+    town.delays = lambda _, peer, message: peer == 2 and message.startswith(former_entries)
+    town.run(0, b"rpush", key, *elements[:10])
+    to = town.wish(0, 2, 3)
+    town.until(lambda: town.has(2, to))
+    payload = one_command([b"rpush", key, *elements[10:]], protocol=2, is_read=False)
+    machine = town.ring.machines[town.indexes[0]]
+    town.clients.submit(machine, town.partition, payload, lambda _: None, writes=True)
+    new = town.groups(2).members[to.id]
+    town.until(lambda: new.log.is_half_applied)
+    town.deliver()
+    town.until(lambda: not town.has(2, town.group))
+    assert new.log.is_half_applied
+    assert scanned_list(town, 2) == [each.decode() for each in elements]
 
 
 @pytest.mark.parametrize("copies", [1, 3])
