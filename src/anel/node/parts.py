@@ -355,6 +355,7 @@ class NodeParts:
             newcomer=newcomer,
             learn_schema=self.schema.learn_from,
             learn_fence=self.purging.learn_from,
+            learn_history=self.history.learn,
         )
         self.membership_check = MembershipCheck(env, self.ring)
         log_store, silence = LogStore(store), Silence(env)
@@ -445,7 +446,7 @@ class NodeParts:
             MessageType.LOG_PULL: self.log_gossip.on_log_pull,
             MessageType.LOG_TELL: self.log_gossip.on_log_tell,
             MessageType.LOG_ANEW: self.log_recovery.on_log_anew,
-            MessageType.RING_PULL: self.ring.on_ring_pull,
+            MessageType.RING_PULL: partial(self.ring.on_ring_pull, self.history.known),
             MessageType.RING_JOIN: self.change_requests.on_ring_join,
             MessageType.RING_PROGRESS: self.ring_changes.on_ring_progress,
             MessageType.LEAVES: self.anti_entropy.on_leaves,

@@ -1,7 +1,8 @@
 """What a node remembers of its ring's releases, so that a restart does not change its behaviour.
 
 Gossip tells which features the other members have, but only once they have been heard of. For a
-member that has been down since this node started, the level that all had before counts.
+member that has been down since this node started, the level that all had before counts. A node
+that joins takes that level from its seeds, because it serves before it has heard any gossip.
 
 A ring that an earlier release has served also keeps some of that release's defaults. Its nodes
 gossip that, so nodes that join later keep them too.
@@ -39,6 +40,16 @@ class RingHistory:
             self._history = msgspec.msgpack.decode(stored, type=_History)
         else:
             self._keep(_History(max(Feature) if is_new else 0, is_upgraded=not is_new))
+
+    def known(self) -> tuple[int, bool]:
+        """Return what a joining node must `learn`."""
+        return self._history.level, self._history.is_upgraded
+
+    def learn(self, level: int, is_upgraded: bool) -> None:
+        """Take over what the members of the ring that this node joins remember."""
+        history = _History(min(level, int(max(Feature))), is_upgraded)
+        if history != self._history:
+            self._keep(history)
 
     @property
     def is_upgraded(self) -> bool:

@@ -59,6 +59,7 @@ class Admission:
 
         learn_schema: Asks a member for its schema, before this node is asked for rows.
         learn_fence: Asks a member what it refuses since purges; False when it does not say.
+        learn_history: Takes the ring's feature level, and whether an earlier release has served it.
 
     Attributes:
         waiting_for: Why the join has not succeeded yet, for the log and `anel status`.
@@ -74,6 +75,7 @@ class Admission:
         newcomer: Newcomer,
         learn_schema: Callable[[NodeId, Callback], None],
         learn_fence: Callable[[NodeId], Coroutine[Signal[Any], None, bool]],
+        learn_history: Callable[[int, bool], None],
     ) -> None:
         self._env = env
         self._store = store
@@ -86,6 +88,7 @@ class Admission:
         self.waiting_for = ""
         self._learn_schema = learn_schema
         self._learn_fence = learn_fence
+        self._learn_history = learn_history
 
     def found(
         self,
@@ -187,7 +190,8 @@ class Admission:
         await pause(self._env, LINK_WAIT_MS)
         question = (MessageType.RING_PULL, Pull(0))
         replies = await self._ask(list(self._met), question, body(Pulled), ASK_TIMEOUT_MS)
-        views = [decode(pulled.view) for pulled in replies.values() if pulled.view]
+        answers = [pulled for pulled in replies.values() if pulled.view]
+        views = [decode(pulled.view) for pulled in answers]
         if not views:
             if not seeds:
                 return FORGOTTEN
@@ -195,6 +199,8 @@ class Admission:
             return f"no seed answers with a ring ({names}); start the first node without seeds"
         if any(view.ring_id != views[0].ring_id for view in views):
             raise ConfigurationError("seeds: they belong to different rings; name one ring's")
+        level = min(pulled.level for pulled in answers)
+        self._learn_history(level, any(pulled.is_upgraded for pulled in answers))
         return max(views, key=lambda view: view.epoch)
 
     async def _ask_members(self, view: RingView) -> Outcome:

@@ -36,9 +36,16 @@ class Pull(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Pulled(msgspec.Struct, frozen=True, array_like=True):
-    """The answer to RING_PULL: the encoded view; empty where it is the same, or none is."""
+    """The answer to RING_PULL.
+
+    Attributes:
+        view: Encoded; empty if the asker has the same, or the sender has none.
+        level, is_upgraded: As in `anel.node.ring_history`. Release 0.2 sends neither.
+    """
 
     view: bytes
+    level: int = 0
+    is_upgraded: bool = True
 
 
 class Ring:
@@ -133,12 +140,14 @@ class Ring:
             listener(view)
         return True
 
-    def on_ring_pull(self, peer: NodeId, message: bytes) -> None:
+    def on_ring_pull(
+        self, history: Callable[[], tuple[int, bool]], peer: NodeId, message: bytes
+    ) -> None:
         """Serve RING_PULL; a peer that is ahead is asked in turn."""
         epoch = body_of(message, Pull).epoch
         view = b"" if self._view is None or epoch == self.epoch else encode(self._view)
         kind = MessageType.RING_PULL | REPLY
-        self._env.send(peer, pack_control(kind, request_of(message), Pulled(view)))
+        self._env.send(peer, pack_control(kind, request_of(message), Pulled(view, *history())))
         self.heard(peer, epoch)
 
     def heard(self, peer: NodeId, epoch: int) -> None:

@@ -1,7 +1,9 @@
 """What a node remembers of its ring's releases."""
 
-from anel.node import own_states, ring_history
+from anel.internode.messages import REPLY, MessageType, body_of, pack_control, request_of
+from anel.node import node, own_states, ring_history
 from anel.node.own_states import Feature
+from anel.ring.ring import Pulled
 from tests.kit.groups import GroupRing
 
 
@@ -29,3 +31,47 @@ def test_a_folder_of_an_earlier_release_marks_the_whole_ring_as_upgraded():
     ring.start(0)
     assert ring.world.run(30_000, lambda: ring.node(2).history.is_upgraded)
     assert ring.node(0).history.all_support(max(Feature))
+
+
+def joined(ring, rewrite=lambda message: message):
+    """Return a new node at the moment when it begins to serve, before it has heard any gossip."""
+
+    def transmit(source, peer, message):
+        if message[0] != MessageType.GOSSIP:
+            ring._transmit(source, peer, rewrite(message))
+
+    ring.world.transmit = transmit
+    machine = ring.ring.machines[ring.ring.add()]
+    assert ring.world.run(30_000, lambda: machine.serves)
+    return machine.node
+
+
+def test_a_node_that_joins_a_new_ring_has_all_features_at_once():
+    history = joined(GroupRing()).history
+    assert history.all_support(max(Feature))
+    assert not history.is_upgraded
+
+
+def test_a_node_that_joins_during_an_upgrade_keeps_to_the_features_of_the_ring(monkeypatch):
+    def states_of(*arguments):
+        return own_states.states_of(*arguments) | {"level": Feature.GROUPS}
+
+    monkeypatch.setattr(node, "states_of", states_of)
+    ring = GroupRing()
+    ring.world.run(3_000)
+    new = joined(ring)
+    assert not new.history.all_support(Feature.REDIS_TRANSACTIONS)
+    assert not new.groups.has_quiet_groups
+    assert new.history.is_upgraded
+
+
+def test_a_node_that_joins_through_an_earlier_release_assumes_no_feature():
+    def as_of_release_0_2(message):
+        if message[0] != MessageType.RING_PULL | REPLY:
+            return message
+        body = [body_of(message, Pulled).view]
+        return pack_control(message[0], request_of(message), body)
+
+    history = joined(GroupRing(), as_of_release_0_2).history
+    assert not history.all_support(Feature.REDIS_TRANSACTIONS)
+    assert history.is_upgraded
