@@ -11,6 +11,7 @@ from anel.doors.kafka.logs import commands, records, rows, upkeep
 from anel.doors.kafka.logs.commands import Append, Configure, Policy, Read, Search, Truncate
 from anel.doors.kafka.logs.evaluator import evaluate
 from anel.doors.kafka.topics.topic import Topic
+from anel.doors.kafka.transactions.participant import Decision, TransactionRef
 from anel.limits import KAFKA_PRODUCER_EXPIRY_MS
 from tests.kit.kafka import batch, records_in
 from tests.kit.partition import Partition
@@ -276,3 +277,17 @@ def test_a_compacted_log_always_replays_to_the_latest_value_of_each_key(
 def last_offsets(log):
     end, live = log.ask(commands.Describe()).end, set(log.live())
     return [offset for offset in range(end) if rows.batch_row(offset) in live]
+
+
+@pytest.mark.parametrize("is_new", [True, False])
+def test_an_empty_log_refuses_to_open_a_transaction_that_has_ended(is_new, monkeypatch):
+    """A producer was fenced while the step that opens its transaction was on its way."""
+    log = Log(monkeypatch)
+    if not is_new:
+        log.append((b"k", b"v"))
+        log.ask(Truncate(-1))
+    log.ask(commands.CloseTransaction(Decision(7, epoch=1, number=1, commits=False)))
+    assert (rows.HEAD not in log.rows) == is_new  # A restore would keep a head that it finds.
+    late = TransactionRef("id", 7, epoch=0, number=1, deadline_ms=log.now_ms + HOUR_MS)
+    assert log.ask(commands.OpenTransaction(late)).code == Code.CONCURRENT_TRANSACTIONS
+    assert not log.ask(commands.OpenTransaction(replace(late, epoch=1, number=2))).code

@@ -28,7 +28,7 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     for command in commands.decode_commands(payload):
         try:
             reply = _run(log, command)
-            is_changed |= not isinstance(command, commands.READ_ONLY)
+            is_changed |= _needs_head(head, command)
         except KafkaError as refusal:
             reply = Reply(refusal.code, refusal.message)
         reply.start, reply.end, reply.stable = head.start, head.end, head.stable
@@ -37,6 +37,14 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     if is_changed:
         _save(log)
     return Outcome(commands.encode(replies), stored.records())
+
+
+def _needs_head(head: Head, command: Command) -> bool:
+    """Return whether the head must be written after a command."""
+    if isinstance(command, commands.CloseTransaction):
+        # A restore may be about to bring a log that has nothing yet, and would keep our head.
+        return bool(head.end or head.transactions)
+    return not isinstance(command, commands.READ_ONLY)
 
 
 def _run(log: Log, command: Command) -> Reply:

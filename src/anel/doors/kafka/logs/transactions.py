@@ -39,9 +39,6 @@ def open_transaction(log: Log, transaction: TransactionRef) -> None:
 
 def close_transaction(log: Log, decision: Decision) -> None:
     head, suffix = log.head, writer_row(decision.producer_id)
-    if not head.end and not head.transactions:
-        # Write nothing: a restore may be about to bring this log, and would keep our head.
-        raise KafkaError(Code.UNKNOWN_TOPIC_OR_PARTITION, "the log is empty")
     present = head.transactions.get(decision.producer_id)
     if present is not None and present.ref.number <= decision.number:
         commits = decision.commits and present.ref.number == decision.number
