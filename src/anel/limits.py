@@ -85,9 +85,7 @@ GROUP_QUEUE_MAX = 8_192  # Programs waiting for one group; past it Overloaded.
 GROUP_BUSY_MS_MAX = 30_000  # A request may wait so long for a leader that runs long programs.
 GROUP_PAGE_BYTES = 64 * KIB  # Of a snapshot: about 1 ms at each side.
 GROUP_RUN_BYTES = 512 * KIB  # That a snapshot compares by one hash; reading them takes as long.
-TALLY_TIMES_MAX = (
-    1_000_000  # Distinct expiry times in a database's count of keys: about 100 MB.
-)
+TALLY_TIMES_MAX = 1_000_000  # Distinct expiry times in a node's counts of keys: about 100 MB.
 
 # Work that programs leave behind.
 DUE_ROWS_RUNNING_MAX = 64  # Handlers of due rows on one node: a quarter of GROUP_RUNNING_MAX.

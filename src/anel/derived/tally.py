@@ -101,15 +101,20 @@ class Tally:
         if expiry_ms == inf:
             return
         expiring = self._expiring
-        if expiry_ms not in expiring:
+        is_new = expiry_ms not in expiring
+        if is_new:
             heappush(self._times, expiry_ms)
         expiring[expiry_ms] = expiring.get(expiry_ms, 0) + change
         if not expiring[expiry_ms]:
             del expiring[expiry_ms]
-        if len(expiring) > TALLY_TIMES_MAX:
+        if is_new and self._times_of_node() > TALLY_TIMES_MAX:
             self._give_up()
         elif len(self._times) > 2 * len(expiring) + _STALE_TIMES_MAX:
             self._times = sorted(expiring)
+
+    def _times_of_node(self) -> int:
+        observers = self._store.observers.values()
+        return sum(len(each._expiring) for each in observers if isinstance(each, Tally))
 
     def _count_page(self) -> None:
         if not self._is_valid:

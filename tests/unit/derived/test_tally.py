@@ -115,6 +115,18 @@ def test_too_many_expiry_times_end_the_count(monkeypatch):
     assert database.sizes() == [5, 5, 5]
 
 
+def test_the_databases_of_a_node_share_the_limit_on_expiry_times(monkeypatch):
+    monkeypatch.setattr(tally, "TALLY_TIMES_MAX", 3)
+    database = Database()
+    for number in (1, 2):
+        for index in range(3):
+            database.ask(f"SELECT {number}", "DBSIZE", through=index)
+        database.ask("SET a v EX 100", "SET b v EX 200")
+        database.ring.world.run(100)
+    assert [len(store.observers) for store in database.stores()] == [1, 1, 1]
+    assert database.ask("DBSIZE") == "2"
+
+
 def test_randomkey_of_an_emptied_database_reads_none_of_its_deleted_keys():
     database = Database(keys=50)
     database.ask("FLUSHDB")
