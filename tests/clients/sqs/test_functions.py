@@ -215,6 +215,19 @@ def test_nothing_is_discarded_until_the_queue_for_failures_has_it(anel_aws, db, 
     assert (batches(function), len(failures.bodies())) == (["a", "b"], 1)
 
 
+def test_a_failure_that_is_too_large_for_its_queue_is_reported(anel_aws, db, sqs):
+    url = sqs.create_queue(QueueName="failures", Attributes={"MaximumMessageSize": "1024"})
+    put(db, "a", text={"S": "x" * 2_000})
+    anel_aws.function(refuse("a"), "dynamodb:orders", retries=0, on_failure="sqs:failures")
+    with pytest.raises(NotReady, match=r"queue failures: .* shorter than 1024 bytes"):
+        anel_aws.settle()
+    sqs.set_queue_attributes(
+        QueueUrl=url["QueueUrl"], Attributes={"MaximumMessageSize": "8192"}
+    )
+    anel_aws.settle()
+    assert len(sqs.receive_message(QueueUrl=url["QueueUrl"])["Messages"]) == 1
+
+
 def test_old_records_are_discarded_without_a_call(anel_aws, db, sqs):
     failures = Queue(sqs, "failures")
     put(db, "a")
