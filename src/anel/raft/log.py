@@ -360,6 +360,7 @@ class GroupLog:
         """Discard the whole log and continue after `index`, whose rows are already in the store."""
         for each in range(self.compacted + 1, self.last + 1):
             self._batch.put(self._name_of(each), None)
+        self._batch.put(self._name + b"l", None)
         self.set_ownership(ownership)
         self._unapplied.clear()
         self._items.clear()

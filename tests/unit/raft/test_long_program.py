@@ -210,6 +210,22 @@ def test_a_restarted_follower_finishes_a_half_applied_entry_without_a_leader(mon
     assert scanned_list(ring, 1) == AFTER
 
 
+def test_a_group_dissolved_in_the_middle_of_an_entry_does_not_finish_it(monkeypatch):
+    ring = Lists()
+    slice_finely(monkeypatch, steps=1)
+    ring.remove()
+    ring.run_until(lambda: ring.is_applying(1))
+    ring.cut_off(1)
+    (member,) = [each for each in ring.groups(1).members.values() if each.log.is_half_applied]
+    member.dissolve()
+    ring.world.run(1_000)
+    ring.stop(1)
+    ring.start(1)
+    ring.world.run(1_000)
+    restarted = ring.groups(1).members[member.group.id]
+    assert restarted.committed == restarted.log.last == member.log.applied
+
+
 def test_a_page_waits_for_the_new_group_when_the_former_one_has_caught_up(monkeypatch):
     """A node in both groups gets the rows from the new one, and applies both logs at once."""
     town = MovingTown(monkeypatch)
