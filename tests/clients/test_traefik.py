@@ -40,7 +40,7 @@ def gateway(ring: LocalRing) -> Iterator[int]:
     """Run Traefik with the first node as its provider, and return its port."""
     ports = FreePorts()
     port = ports.take()
-    ports.close()
+    ports.ready()
     node = "{}:{}".format(*ring.nodes[0].address("resp"))
     options = [
         f"--entrypoints.web.address={HOST}:{port}",
@@ -51,6 +51,7 @@ def gateway(ring: LocalRing) -> Iterator[int]:
     yield port
     process.kill()
     process.wait()
+    ports.close()
 
 
 def answer(port: int, path: str) -> str:
