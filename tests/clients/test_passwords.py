@@ -12,6 +12,7 @@ from anel import testing
 from anel.client import calls
 from anel.errors import LoginFailed, NotAuthorised
 from anel.testing.local_ring import LocalRing
+from tests.clients.redis_client import redis_client
 
 ROOT = ("root", "the first password")
 
@@ -19,14 +20,14 @@ ROOT = ("root", "the first password")
 @pytest.fixture(scope="module")
 def ring() -> Iterator[LocalRing]:
     with testing.cluster(3, roles=dict([ROOT])) as started:
-        root = connect(started, *ROOT)
-        assert root.acl_setuser(
-            "ana",
-            enabled=True,
-            passwords=["+secret"],
-            keys=["a*"],
-            categories=["+@all", "-@dangerous"],
-        )
+        with connect(started, *ROOT) as root:
+            assert root.acl_setuser(
+                "ana",
+                enabled=True,
+                passwords=["+secret"],
+                keys=["a*"],
+                categories=["+@all", "-@dangerous"],
+            )
         # What it was told holds here; the other nodes hear of it a moment later.
         assert started.until(
             lambda: all(node.server.node.roles.get("ana") for node in started.nodes)
@@ -37,34 +38,31 @@ def ring() -> Iterator[LocalRing]:
 def connect(
     ring: LocalRing, name: str | None, password: str | None, **options: object
 ) -> redis.Redis:
-    host, port = ring.nodes[1].address("resp")
-    return redis.Redis(host, port, username=name, password=password, **options)  # type: ignore[arg-type]
+    address = ring.nodes[1].address("resp")
+    return redis_client(address, username=name, password=password, **options)
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_redis_py_enters_with_the_right_password_only(ring: LocalRing, protocol: int) -> None:
-    assert connect(ring, "ana", "secret", protocol=protocol).set("a1", "x")
-    with pytest.raises(redis.AuthenticationError):
-        connect(ring, None, None, protocol=protocol).set("a1", "y")
-    with pytest.raises(redis.AuthenticationError):
-        connect(ring, "ana", "wrong", protocol=protocol).set("a1", "y")
-    with pytest.raises(redis.AuthenticationError):
-        connect(ring, None, "secret", protocol=protocol).set("a1", "y")
-    ana = connect(ring, "ana", "secret", protocol=protocol)
-    with pytest.raises(redis.exceptions.NoPermissionError):
-        ana.set("b1", "y")
-    assert ana.get("a1") == b"x"
+    with connect(ring, "ana", "secret", protocol=protocol) as ana:
+        assert ana.set("a1", "x")
+        for login in ((None, None), ("ana", "wrong"), (None, "secret")):
+            stranger = connect(ring, *login, protocol=protocol)
+            with stranger, pytest.raises(redis.AuthenticationError):
+                stranger.set("a1", "y")
+        with pytest.raises(redis.exceptions.NoPermissionError):
+            ana.set("b1", "y")
+        assert ana.get("a1") == b"x"
 
 
 def test_redis_py_shows_and_removes_users(ring: LocalRing) -> None:
-    root = connect(ring, *ROOT)
-    assert root.acl_whoami() == "root"
-    assert root.acl_users() == ["ana", "root"]
-    assert root.acl_getuser("ana")["keys"] == ["~a*"]
-    root.acl_setuser("rui", enabled=True, nopass=True, commands=["+ping"])
-    rui = connect(ring, "rui", "whatever")
-    assert rui.ping()
-    assert root.acl_deluser("rui") == 1
+    with connect(ring, *ROOT) as root, connect(ring, "rui", "whatever") as rui:
+        assert root.acl_whoami() == "root"
+        assert root.acl_users() == ["ana", "root"]
+        assert root.acl_getuser("ana")["keys"] == ["~a*"]
+        root.acl_setuser("rui", enabled=True, nopass=True, commands=["+ping"])
+        assert rui.ping()
+        assert root.acl_deluser("rui") == 1
 
 
 def test_redis_cli_logs_in_and_runs_a_script_of_commands(ring: LocalRing) -> None:
