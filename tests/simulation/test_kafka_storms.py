@@ -6,6 +6,7 @@
 from collections import Counter
 
 from anel.cli.lab.sim import SimOptions, sim
+from anel.metadata.ring_changes import RingChanges
 from anel.simulation.storms.conditional_storm import any_scripted
 from tools.soak_courses import COURSES
 
@@ -28,6 +29,20 @@ def test_storms_keep_every_promise_while_clients_stall_and_vanish():
         "copies",
     ):
         assert counts[event] >= 2, event
+
+
+def test_giving_up_the_only_copy_in_a_datacenter_loses_nothing(monkeypatch):
+    accepted, accept_loss = [], RingChanges.accept_loss
+
+    def once_asked_to(self, done):
+        if "held most copies of some rows in their datacenter" in self.waiting_for:
+            accepted.append(self)
+            accept_loss(self, done)
+
+    monkeypatch.setattr(RingChanges, "accept_loss", once_asked_to)
+    script = SimOptions(seed=1097, nodes=6, kafka=True, changes=True).script()
+    assert any_scripted(script).run().complaints == []
+    assert accepted
 
 
 def test_the_command_replays_a_seed_exactly_and_shows_its_requests(capsys):

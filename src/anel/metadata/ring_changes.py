@@ -276,7 +276,8 @@ class RingChanges:
                     continue
                 move = move_of(sides, replication, datacenter_of)
                 if not is_fenced(move, acked):
-                    return self._who_is_silent(sides.old, acked)
+                    is_local = is_fenced(move._replace(electorates=(sides,)), acked)
+                    return self._who_is_silent(sides.old, acked, is_local=is_local)
                 merged = {}
                 for node in sides.new:
                     told = self.progress.get(node)
@@ -287,12 +288,15 @@ class RingChanges:
                     return self._who_lacks(wanted, epoch)
         return ""
 
-    def _who_is_silent(self, old: tuple[NodeId, ...], acked: Collection[NodeId]) -> str:
+    def _who_is_silent(
+        self, old: tuple[NodeId, ...], acked: Collection[NodeId], *, is_local: bool = False
+    ) -> str:
         silent = [node for node in old if node not in acked]
         names = ", ".join(map(short, silent))
         if any(map(self._membership.is_alive, silent)):
             return f"nodes {names} to hear of the change"
-        return f"nodes {names}, which are dead and held most copies of some rows: {WAYS_OUT}"
+        rows = "some rows in their datacenter" if is_local else "some rows"
+        return f"nodes {names}, which are dead and held most copies of {rows}: {WAYS_OUT}"
 
     def _who_lacks(self, nodes: tuple[NodeId, ...], epoch: int) -> str:
         lacking = []

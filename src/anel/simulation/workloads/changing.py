@@ -172,8 +172,11 @@ class Changing:
             machine = wish.machine
             if not latest.ring.view.concerns(machine.settings.node):
                 self._has_come_true(wish)
-            elif wish.kind is not Kind.REPLACE or not self._has_heir(machine):
+                continue
+            if wish.kind is not Kind.REPLACE or not self._has_heir(machine):
                 self._ask(wish, latest)
+            if wish.kind is not Kind.LEAVE and _waits_for_only_copy(latest, machine):
+                latest.ring_changes.accept_loss(_heard)
 
     def _has_heir(self, dead: Machine) -> bool:
         """Return whether a machine is about to take a place: one that was given up is not."""
@@ -201,6 +204,19 @@ class Changing:
             else through.change_requests.remove
         )
         ask(wish.machine.settings.node, _heard)
+
+
+def _waits_for_only_copy(node: Node, lost: Machine) -> bool:
+    """Return whether a change waits for just one dead machine, the only copy in its datacenter.
+
+    LOCAL_QUORUM may have acknowledged a write there alone, so the ring waits for its operator. The
+    clients of these runs ask for QUORUM, and must lose nothing when the operator gives it up.
+    """
+    view, datacenter = node.ring.view, lost.settings.location.datacenter
+    dead = [each.node for each in view.members if not node.membership.is_alive(each.node)]
+    if view.change is None or view.change.lost or dead != [lost.settings.node]:
+        return False
+    return any((datacenter, 1) in each.replication.factors for each in node.schema.keyspaces())
 
 
 def _placements(staying: Sequence[Machine]) -> list[Replication]:
