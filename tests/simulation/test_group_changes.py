@@ -11,6 +11,7 @@ from dataclasses import replace
 import pytest
 
 from anel.simulation.script import Kind, Step, with_changes, with_purges
+from anel.simulation.shrinking import with_steps
 from anel.simulation.storm import Verdict
 from anel.simulation.storms.conditional_script import ConditionalScript, draw_conditional_script
 from anel.simulation.storms.conditional_storm import ScriptedConditional, any_scripted
@@ -68,6 +69,11 @@ def test_a_storm_breaks_no_promise(
 def test_what_a_seed_once_found_stays_mended(seed: int) -> None:
     script = changing(seed) if seed == 308 else drawn(seed)
     assert any_scripted(script).run().complaints == [], REGRESSIONS[seed]
+
+
+def test_a_newcomer_that_lags_behind_the_log_passes_on_all_rows_of_its_ranges() -> None:
+    script = with_steps(changing_and_purging_cql(2716127253), (4, 117, 142, 193, 195))
+    assert any_scripted(script).run().complaints == []
 
 
 def test_purges_go_on_beside_a_group_whose_last_member_never_heard_of_its_seal() -> None:

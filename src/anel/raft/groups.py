@@ -386,16 +386,21 @@ class Groups(GroupHost):
         replica.
         """
         found = self._services.schema.table_by_id(table)
-        number = None if found is None else self._keyspaces.number_of(found.keyspace)
-        if number is None:
+        if found is None:
             return False
+        number = self._keyspaces.number_of(found.keyspace)
+        if number is None:  # Ranges that this node cannot name yet may be the table's.
+            return not self._keyspaces.knows(self._needed_spans())
         if self.batch.is_held_up:  # The step that gave them up may not be on disk yet.
             return True
+        first, last = number * LEAVES + first, number * LEAVES + last
+        return any(start <= last and first <= end for start, end in self._needed_spans())
+
+    def _needed_spans(self) -> list[Span]:
         needed = self.receiver.spans()
         for member in self.members.values():
             needed += [*member.log.ownership.spans, *member.log.opening]
-        first, last = number * LEAVES + first, number * LEAVES + last
-        return any(start <= last and first <= end for start, end in needed)
+        return needed
 
     # ------------------------------------------------------------------ from rounds to groups
 

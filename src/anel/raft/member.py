@@ -126,6 +126,10 @@ class GroupHost(ABC):
         """Return enough of the schema's digest to tell whether a peer has the same."""
         return self._services.schema.digest[:16].encode()
 
+    def can_list(self, spans: Iterable[Span]) -> bool:
+        """Return whether the store has all applied rows, and `tables` can name those of `spans`."""
+        return not self.batch.is_held_up and self._keyspaces.knows(spans)
+
     def tables(self, numbers: Iterable[int]) -> Iterator[tuple[int, bytes]]:
         """Yield (keyspace number, table id) for the stored tables of the given keyspaces.
 

@@ -139,7 +139,7 @@ class SnapshotSender:
         began_ns = host.env.now_ns()
         passes = 0
         while True:
-            if host.batch.is_held_up:  # Some applied rows are not in the store yet.
+            if not host.can_list(self._spans):
                 yield None
                 continue
             end = self._last_page()

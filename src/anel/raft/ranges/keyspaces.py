@@ -9,7 +9,7 @@ A dropped keyspace is removed with the next entry. One created under the same na
 number.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import NamedTuple, Protocol
 
 import msgspec
@@ -22,7 +22,7 @@ from anel.data.schema.schema_state import Stamp
 from anel.env import Callback
 from anel.errors import CorruptData, RequestFailed, RequestRefused
 from anel.limits import LEAVES
-from anel.raft.ranges.ownership import Span
+from anel.raft.ranges.ownership import Span, by_keyspace
 from anel.ring.ring import Ring
 from anel.ring.ring_view import RingView, decode, encode
 from anel.storage.store import Store
@@ -177,6 +177,13 @@ class Keyspaces:
             if not self._is_dropped(each)
         ]
         return [(0, REDIS), *living]
+
+    def knows(self, spans: Iterable[Span]) -> bool:
+        """Return whether this node has applied the entries that number the keyspaces of `spans`.
+
+        Ranges reach a node through Raft, and can arrive before the ring's log has named them.
+        """
+        return all(number <= self._state.last for number, _ in by_keyspace(spans))
 
     def is_gone(self, number: int) -> bool:
         """Return whether a keyspace is known to have been dropped."""

@@ -6,9 +6,13 @@ from msgspec.structs import replace
 from anel.errors import AnelError
 from anel.internode.messages import MessageType
 from anel.limits import LEAVES
-from anel.raft import groups
+from anel.raft import groups, snapshot
+from anel.raft.member import Member
+from anel.raft.messages import SNAPSHOT
 from anel.raft.ranges import placement as ranges
-from anel.raft.ranges.ownership import by_keyspace, without
+from anel.raft.ranges.keyspaces import Keyspaces
+from anel.raft.ranges.ownership import Open, by_keyspace, without
+from anel.raft.snapshot import SnapshotSender
 from anel.ring.token_map import TokenMap
 from tests.kit.shop import Shop
 
@@ -47,6 +51,45 @@ def test_its_ranges_pass_to_a_node_that_joins(shop: Shop) -> None:
     assert shop.stock(20) == [1] * 20
     shop.sell(20)
     assert shop.stock(20) == [2] * 20
+
+
+def newcomer_behind_the_log(shop: Shop, monkeypatch) -> Member:
+    """Return a member that has the shop's ranges on a node that has not heard of their number."""
+    shop.ask(KEYSPACE)
+    shop.ask(TABLE)
+    shop.sell(60)
+    monkeypatch.setattr(Keyspaces, "install", lambda *_: None)
+    newcomer = shop.ring.machines[shop.ring.add()]
+
+    def owners() -> list[Member]:
+        members = newcomer.node.groups.members.values() if newcomer.node else ()
+        return [each for each in members if 1 in dict(by_keyspace(each.log.ownership.spans))]
+
+    assert shop.world.run(20_000, lambda: bool(owners()))
+    assert newcomer.node.groups.number_of("shop") is None
+    return owners()[0]
+
+
+def test_rows_are_sent_only_once_the_log_has_named_their_keyspace(shop, monkeypatch) -> None:
+    with monkeypatch.context() as patch:
+        member = newcomer_behind_the_log(shop, patch)
+    opening = Open(member.group.id, 1, ((LEAVES, 2 * LEAVES - 1),))
+    kinds = []
+    monkeypatch.setattr(
+        SnapshotSender, "_send", lambda self: kinds.append(SNAPSHOT.unpack_from(self._page)[-1])
+    )
+    end = snapshot.handover_end(opening)
+    sender = SnapshotSender(member, member.others[0], opening.spans, lambda: end)
+    assert kinds == []
+    member.host._keyspaces.install(shop.ring.machines[0].node.groups._keyspaces.state())
+    sender.on_timer(0)
+    assert kinds == [snapshot.TABLE]
+
+
+def test_rows_of_ranges_that_the_log_has_not_named_yet_are_kept(shop, monkeypatch) -> None:
+    member = newcomer_behind_the_log(shop, monkeypatch)
+    (table,) = shop.ring.machines[0].node.schema.keyspace("shop").tables
+    assert member.host.claims(table.id, 0, LEAVES - 1)
 
 
 def test_one_that_is_dropped_is_forgotten_and_one_made_again_is_another(shop: Shop) -> None:
