@@ -240,7 +240,9 @@ class StoreMachine(RuleBasedStateMachine):
             _, prefix, ((suffix, new),) = mutation.decode(change)
             key = prefix + suffix
             records[key] = mutation.merge_record(suffix, records.get(key, b""), new)
-            rows[key] = (self.now.records.get(key, b""), records[key])
+            old = self.now.records.get(key, b"")
+            if records[key] != old:  # Callers leave out what has not changed.
+                rows[key] = (old, records[key])
         for name, value in states:
             metas.pop(name, None)
             if value is not None:
