@@ -76,6 +76,10 @@ def test_a_newcomer_that_lags_behind_the_log_passes_on_all_rows_of_its_ranges() 
     assert any_scripted(script).run().complaints == []
 
 
+def test_a_newcomer_opens_the_ranges_of_a_keyspace_that_began_before_its_first_view() -> None:
+    assert any_scripted(changing_and_purging_cql(5000132)).run().complaints == []
+
+
 def test_purges_go_on_beside_a_group_whose_last_member_never_heard_of_its_seal() -> None:
     script = draw_conditional_script(
         563, nodes=4, duration_ms=4_500, workloads=tuple(COLLECTIONS)

@@ -166,6 +166,7 @@ class Groups(GroupHost):
             batch.put(INCARNATION, self.incarnation.to_bytes(8, "big"))
             if view.epoch == 1:
                 self._bootstrap(view, redis_copies or min(REDIS_COPIES, len(view.members)))
+        self._keyspaces_changed()  # A newcomer may have had entries of the log before any view.
         batch.write()
 
     def _begin_incarnation(self) -> None:
