@@ -43,6 +43,11 @@ def due_cell(due_ms: int | None, timestamp: int, name: bytes = DUE) -> row.Entry
     return row.cell(name, time_key(due_ms), timestamp)
 
 
+def may_be_due(value: bytes) -> bool:
+    """Return False if a row certainly has no due cell. Its values, however large, are not read."""
+    return DUE in value[: row.HEADER_SIZE + int.from_bytes(value[row.SHAPE_SIZE])]
+
+
 def by_due_cell(key: bytes, value: bytes) -> bytes | None:
     """Return the earliest time in a row's due cells, as the sort key of a due index."""
     del key

@@ -23,7 +23,7 @@ from anel.data.schema.comparing import changed_tables
 from anel.data.schema.keyspace import Index, Keyspace, Table
 from anel.data.schema.schema_view import INDEX_ID_SIZE
 from anel.data.schema.table_shape import TableShape, shape_of
-from anel.derived.due_index import DUE, DUE_INDEX_ID, DueIndex, by_due_cell
+from anel.derived.due_index import DUE_INDEX_ID, DueIndex, by_due_cell, may_be_due
 from anel.derived.index_entries import IndexEntries
 from anel.derived.index_search import Lookup
 from anel.derived.locked_partitions import LockedPartitions
@@ -302,7 +302,7 @@ def _if_ever_due(derive: Derive, key: bytes, before: Sequence[bytes], after: byt
 
     Few rows are either, so each replica executes 20 fewer lines for a DynamoDB item.
     """
-    if key.endswith(STATIC) or DUE in after or (before and any(DUE in old for old in before)):
+    if key.endswith(STATIC) or any(map(may_be_due, (after, *before))):
         return derive(key, before, after)
     return ()
 

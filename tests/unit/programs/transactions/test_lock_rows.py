@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from anel.data import row
-from anel.derived.due_index import DOOR_DUE, DUE, by_due_cell, due_cell
+from anel.derived.due_index import DOOR_DUE, DUE, by_due_cell, due_cell, may_be_due
 from anel.derived.locked_partitions import LOCK, lock_cell
 from anel.programs.transactions.locks import Attempt, Lock, locked, unlocked
 
@@ -60,3 +60,9 @@ def test_lock_rows_are_merged_and_read_like_any_others(seed):
             times = [cells[name, b""].value for name in (DUE, DOOR_DUE) if (name, b"") in cells]
             assert lock_cell(stored) == cells.get((LOCK, b""))
             assert by_due_cell(b"", stored) == min(times, default=None)
+            assert may_be_due(stored) or not times
+
+
+def test_a_value_that_spells_the_due_cell_does_not_make_its_row_due():
+    assert not may_be_due(row.encode([row.cell(b"v", DUE * 100, 1)]))
+    assert not may_be_due(b"")

@@ -76,8 +76,8 @@ class Validator:
         pause_at = KAFKA_SLICE_RECORDS - 1
         last_delta, is_in_time = -1, True
         try:
-            # This loop is half of what an append of small records costs. So the three varints that
-            # often have two bytes are read without a call, which saves a third.
+            # This loop is a fifth of what an append of small records costs. So the three varints
+            # that often have two bytes are read without a call, which saves a third of it.
             for index in range(header.record_count):
                 if index == pause_at:
                     pause_at += KAFKA_SLICE_RECORDS
