@@ -44,12 +44,14 @@ class Shop:
 
     def actions(self, order: str) -> dict[str, str]:
         """Return what the functions have done about an order."""
-        found = self._actions.query(
+        query = self._actions.meta.client.get_paginator("query")
+        pages = query.paginate(
+            TableName=self._actions.name,
             KeyConditionExpression="id = :id",
             ExpressionAttributeValues={":id": order},
             ConsistentRead=True,
         )
-        return {item["action"]: item["what"] for item in found["Items"]}
+        return {item["action"]: item["what"] for page in pages for item in page["Items"]}
 
 
 def _create_table(dynamodb: Any, name: str, key: list[str], **more: object) -> Any:

@@ -4,7 +4,7 @@ import random
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from boto3.dynamodb.conditions import Attr, Key
+from boto3.dynamodb.conditions import Key
 
 Item = dict[str, Any]
 
@@ -75,11 +75,14 @@ class Shop:
 
     def ship(self, number: int) -> None:
         """Sparse index: an order without a `warehouse` is not in the index `unshipped`."""
-        self._table.update_item(
+        update = _action(
+            "Update",
             Key={"pk": f"ORDER#{number}", "sk": "ORDER"},
             UpdateExpression="REMOVE warehouse",
-            ConditionExpression=Attr("warehouse").exists(),
+            ConditionExpression="attribute_exists(warehouse)",
         )
+        # Unlike UpdateItem, a transaction has a token, so boto3's retry does not fail the condition.
+        self._table.meta.client.transact_write_items(TransactItems=[update])
 
     def products_in(self, number: int) -> list[str]:
         lines = Key("pk").eq(f"ORDER#{number}") & Key("sk").begins_with("PRODUCT#")

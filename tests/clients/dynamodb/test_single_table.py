@@ -51,6 +51,20 @@ def test_an_order_is_shipped_once_even_if_the_index_lags(anel_aws, dynamodb):
     with anel_aws.stale_reads():
         shop.ship(1)
         assert shop.unshipped("north") == ["ORDER#1"]
-        with refused(code="ConditionalCheckFailedException"):
+        with refused(code="TransactionCanceledException"):
             shop.ship(1)
     assert shop.unshipped("north") == []
+
+
+def test_shipping_succeeds_even_if_its_answer_is_lost(anel_aws, dynamodb):
+    shop = Shop(dynamodb)
+    shop.place_order(1, "ana", "2026-03-01", "north", {"book": 1})
+    fault = anel_aws.fail("TransactWriteItems", after=True)
+    shop.ship(1)
+    assert fault.met == 1
+    assert (
+        "warehouse"
+        not in dynamodb.Table(TABLE).get_item(
+            Key={"pk": "ORDER#1", "sk": "ORDER"}, ConsistentRead=True
+        )["Item"]
+    )
