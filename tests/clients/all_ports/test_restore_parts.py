@@ -8,7 +8,9 @@ from anel.cli.backup.selection import Wanted
 from anel.cli.failures import CommandFailed
 from anel.data import row
 from anel.data.schema.schema import KAFKA
+from anel.doors.kafka.logs.access import LOGS
 from anel.doors.kafka.logs.parts import LOG_PARTS
+from anel.doors.kafka.logs.rows import part_row
 from anel.storage.summary import after
 from tests.clients.all_ports.test_restore_collisions import Site
 from tests.kit.kafka import checked
@@ -19,16 +21,20 @@ VALUES = [
 ]  # A part each, in two partitions of their table.
 
 
-def stored_parts(site):
-    def count():
+def live_keys(site, name):
+    def scan():
         node = site.node.server.node
-        table = node.schema.table(KAFKA, LOG_PARTS)
+        table = node.schema.table(KAFKA, name)
         found = (
             node.store.page(table.id, after(table.id), 999, 1 << 30).records if table else []
         )
-        return sum(row.live(row.decode(raw), 0).exists for _, raw in found)
+        return [key for key, raw in found if row.live(row.decode(raw), 0).exists]
 
-    return site.ring.call(count)
+    return site.ring.call(scan)
+
+
+def stored_parts(site):
+    return len(live_keys(site, LOG_PARTS))
 
 
 def values(site, topic="events"):
@@ -39,6 +45,8 @@ def fill(site):
     site.kafka.create("events", segment_bytes=14)
     for value in VALUES:
         site.kafka.append("events", value)
+    last_part = part_row(len(VALUES) - 1)  # A part is stored before its log uses it.
+    wait_until(lambda: any(key.endswith(last_part) for key in live_keys(site, LOGS)))
     wait_until(lambda: stored_parts(site) == len(VALUES))
 
 

@@ -61,16 +61,17 @@ def test_each_transactional_id_is_listed_once_and_filters_apply(ring, wire, topi
     idle, writing, done = (Producer(wire, prefix + name).init() for name in "abc")
     writing.write(topic, b"x"), done.write(topic, b"y"), checked(done.end(commits=True))
     everything = [("a", "Empty"), ("b", "Ongoing"), ("c", "CompleteCommit")]
-    assert listed(ring, prefix) == everything
-    assert listed(ring, prefix, state_filters=["Ongoing", "Dead"]) == everything[1:2]
-    assert listed(ring, prefix, producer_id_filters=[idle.who["producer_id"]]) == everything[:1]
+    for filters, expected in (
+        ({}, everything),
+        ({"state_filters": ["Ongoing", "Dead"]}, everything[1:2]),
+        ({"producer_id_filters": [idle.who["producer_id"]]}, everything[:1]),
+        ({"pattern": ".*/[ab]"}, everything[:2]),
+        ({"pattern": "a"}, []),
+        ({"pattern": ""}, everything),
+    ):  # After an election, brokers disagree for a moment about an id's coordinator.
+        wait_until(lambda f=filters, e=expected: listed(ring, prefix, **f) == e)
     assert ("b", "Ongoing") not in listed(ring, prefix, duration_filter_ms=3_600_000)
     wait_until(lambda: ("b", "Ongoing") in listed(ring, prefix, duration_filter_ms=1))
-    assert listed(ring, prefix, pattern=".*/[ab]") == everything[:2]
-    assert (listed(ring, prefix, pattern="a"), listed(ring, prefix, pattern="")) == (
-        [],
-        everything,
-    )
     assert (
         wire.ask(LIST_TRANSACTIONS, pattern="(")["error_code"]
         == Code.INVALID_REGULAR_EXPRESSION
