@@ -5,8 +5,15 @@ set -eu
 venv=$1
 shift
 
+is_on_path() {
+    case $1 in
+        aws) aws --version 2>/dev/null | grep -q '^aws-cli/2' ;; # Version 1 has the same name.
+        *) command -v "$1" >/dev/null ;;
+    esac
+}
+
 for program; do
-    if command -v "$program" >/dev/null || [ -x "$venv/bin/$program" ]; then
+    if is_on_path "$program" || [ -x "$venv/bin/$program" ]; then
         continue
     fi
     case $program in
