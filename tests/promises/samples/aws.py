@@ -387,13 +387,76 @@ class Checkpoints(Sample):
 
         def handled():
             """Return the keys of all calls, once an owner has reached the end of the stream."""
-            (report,) = json.loads(clients.http("GET", "/functions").body)
+            reports = json.loads(clients.http("GET", "/functions").body)
+            (report,) = (each for each in reports if each["name"] == "promised")
             messages = peek(client(clients, "sqs"), "discarded")[2]
             events = [json.loads(json.loads(body)["payload"]) for _, (body, _) in messages]
             found = [r["dynamodb"]["Keys"]["p"]["S"] for e in events for r in e["Records"]]
             return report["owners"] and not report["lag"] and set(found) == set(keys) and found
 
         return keys, wait_until(handled).count(f"{SECRET} 0")
+
+
+class WaitingEvents(Sample):
+    """Asynchronous invocations that were accepted and have not been handled yet.
+
+    The handler holds an event until its round is over. Each read ends a round, waits until all
+    its events have run, and sends those of the next. So events wait during every operation.
+    """
+
+    name = "function-events"
+    item = MappingProxyType({"TableName": "promised.events", "Key": {"p": {"S": "events"}}})
+    # A ring has up to four nodes. What they hold in memory could run even if the queue were lost.
+    events_per_round = 5
+    exempt = MappingProxyType(
+        {
+            "upgrade": Manual("reference/functions.md", "need all nodes to run 0.4"),
+            # The rings of these operations run no functions; `Queues` covers the storage.
+            **dict.fromkeys(
+                ("rights", "requests", "failures", "status"),
+                Manual("reference/functions.md", "is stored like a message of SQS"),
+            ),
+        }
+    )
+
+    def write(self, clients):
+        if json.loads(clients.http("GET", "/functions").body):
+            aws.create_table(client(clients), self.item["TableName"])
+            self._end_round(clients)
+            self._invoke(clients, SECRET, self.events_per_round)
+
+    def change(self, clients, number):
+        self._invoke(clients, f"{SECRET} {number}", 1)
+
+    def read(self, clients):
+        self._end_round(clients)
+        wait_until(
+            lambda: "waiting" not in self._get(clients),
+            showing=lambda: f"events have not run: {self._get(clients)}",
+        )
+        handled = sorted(self._get(clients)["handled"]["SS"])
+        self._invoke(clients, SECRET, self.events_per_round)
+        return handled
+
+    def _invoke(self, clients, text, count):
+        event = json.dumps({"round": self._get(clients)["current_round"]["N"], "text": text})
+        request = {"FunctionName": "held", "InvocationType": "Event", "Payload": event}
+        answers = [client(clients, "lambda").invoke(**request) for _ in range(count)]
+        ids = [answer["ResponseMetadata"]["RequestId"] for answer in answers]
+        self._add(clients, "waiting", {"SS": ids})
+
+    def _end_round(self, clients):
+        self._add(clients, "current_round", {"N": "1"})
+
+    def _add(self, clients, attribute, value):
+        client(clients).update_item(
+            **self.item,
+            UpdateExpression=f"ADD {attribute} :value",
+            ExpressionAttributeValues={":value": value},
+        )
+
+    def _get(self, clients):
+        return client(clients).get_item(**self.item, ConsistentRead=True)["Item"]
 
 
 class Objects(Sample):
@@ -525,6 +588,7 @@ SAMPLES = [
     Topics(),
     UnenforcedSettings(),
     Checkpoints(),
+    WaitingEvents(),
     Objects(),
     OpenUpload(),
     Notifications(),
