@@ -11,6 +11,9 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
+from anel.cli.backup.leftovers import Leftovers
 from anel.cli.backup.restore_link import RestoreLink
 from anel.cli.backup.rows import living, partition_of
 from anel.cli.backup.selection import Source
@@ -84,6 +87,12 @@ class Collisions:
         self._now_ms = now_ms
         self._streamed: dict[str, Table] = {}  # By the ids of streams that have records.
         self._logs = {row.partition_key: row for row in self._rows(KAFKA, LOGS, log_rows.HEAD)}
+        self._topics = [
+            (row, topic)
+            for row in self._rows(KAFKA, KAFKA_TOPICS)
+            if (topic := topic_in(row.suffix, row.raw, now_ms))
+        ]
+        self._queues = list(self._rows(AWS, QUEUES, queue_rows.HEAD))
         self._checks = [
             *self._kafka_checks(),
             *self._queue_checks(),
@@ -111,6 +120,21 @@ class Collisions:
             and stream_id not in _stream_ids(known)
         ]
 
+    def unfinished(self, link: RestoreLink) -> list[str]:
+        """Name each topic and queue that an interrupted restore of another backup has begun."""
+        leftovers = Leftovers(self._backup, link, self._now_ms)
+        heads = {
+            key: head
+            for key, row in self._logs.items()
+            if (head := object_in(row.raw, log_rows.Head, self._now_ms))
+        }
+        topics = [topic.name for _, topic in self._topics if leftovers.in_topic(topic, heads)]
+        queues = leftovers.in_queues([row.partition_key for row in self._queues])
+        return [
+            *(f"the Kafka topic {name}" for name in topics),
+            *(f"the queue {name.decode()}" for name in queues),
+        ]
+
     def _rows(self, keyspace: str, name: str, suffix: bytes | None = None) -> Iterator[_Row]:
         """Yield the rows of a table that is restored, or only those with one suffix."""
         table = self._tables.get((keyspace, name))
@@ -127,9 +151,9 @@ class Collisions:
     def logs_to_keep(self, link: RestoreLink) -> set[bytes]:
         """Return the keys of the Kafka logs that the restore must leave as they are.
 
-        These logs exist in the ring, and have moved batches to parts in the ring or in the
-        backup. The ring keeps its own head row, which would not refer to any restored rows or
-        parts.
+        The ring keeps its own head row, which would not count any restored rows or parts. And
+        after an earlier restore, the same offsets may hold other records in other batches. So
+        only a log whose head is the backup's gets its missing rows.
         """
         stored = link.get_rows(row[:2] for row in self._logs.values())
         found = set()
@@ -137,15 +161,12 @@ class Collisions:
             known, head = (
                 object_in(each, log_rows.Head, self._now_ms) for each in (raw, row.raw)
             )
-            if known and head and (known.moved or head.moved):
+            if known and head and replace(known, due_ms=head.due_ms) != head:
                 found.add(key)
         return found
 
     def _kafka_checks(self) -> Iterator[_Check]:
-        for row in self._rows(KAFKA, KAFKA_TOPICS):
-            topic = topic_in(row.suffix, row.raw, self._now_ms)
-            if topic is None:
-                continue
+        for row, topic in self._topics:
             for index in range(topic.partitions):
                 log = self._logs.get(topic.log_key(index))
                 head = log and object_in(log.raw, log_rows.Head, self._now_ms)
@@ -170,7 +191,7 @@ class Collisions:
     # ------------------------------------------------------------------ SQS and SNS
 
     def _queue_checks(self) -> Iterator[_Check]:
-        for row in self._rows(AWS, QUEUES, queue_rows.HEAD):
+        for row in self._queues:
             head = object_in(row.raw, queue_rows.Head, self._now_ms)
             if head and any(head.counts):
                 yield _Check([row[:2]], partial(self._judge_queue, row.partition_key, head))

@@ -20,6 +20,7 @@ import sys
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing
+from functools import partial
 from hashlib import sha256
 from itertools import chain, groupby, islice, takewhile
 from pathlib import Path
@@ -49,6 +50,7 @@ from anel.errors import AnelError, InvalidRequest
 from anel.files.rows import NAMES
 from anel.limits import KIB, MIB, RANGE_RECORDS_MAX
 from anel.printable import printable
+from anel.programs.restore import content
 from anel.security.role import Role
 from anel.storage.folder import write_durably
 from anel.storage.store import Record
@@ -276,6 +278,7 @@ class _Restore:
         self._check_name()
         found = self._collisions.in_schema(self._link)
         if not self._options.replace:
+            self._check_unfinished()
             found += self._collisions.in_rows(self._link)
         if found and not self._options.partial:
             sys.stderr.write(_listed(found) + "\n")
@@ -341,6 +344,10 @@ class _Restore:
             self._link.hold(sorted({table.keyspace for table in self._tables}), is_over=is_over)
         self._held_s = time.monotonic()
 
+    def _renew_hold(self) -> None:
+        if time.monotonic() - self._held_s > _HOLD_AGAIN_S:
+            self._hold()
+
     def _chosen_schema(self) -> bytes:
         chosen = dict.fromkeys(table.keyspace for table in self._tables)
         whole = self._backup.schema
@@ -401,6 +408,16 @@ class _Restore:
             if row.live(row.decode(raw), _now_ms()).exists:
                 raise CommandFailed(part.when_taken)
 
+    def _check_unfinished(self) -> None:
+        """Refuse to mix this backup with another one, even with --partial."""
+        if found := self._collisions.unfinished(self._link):
+            sys.stderr.write(_listed(found) + "\n")
+            raise CommandFailed(
+                "nothing was restored, because an interrupted restore of another backup has "
+                "written a part of what is listed above; finish that restore first, or choose a "
+                "new name with --as NAME, or restore whole keyspaces with --replace"
+            )
+
     def _check_database_0(self, *, is_single: bool | None) -> None:
         """Refuse Redis's database 0 if its layout (spread or single) differs in the ring."""
         if is_single is None or not isinstance(self._backup, BackupSet):
@@ -433,26 +450,34 @@ class _Restore:
         records = counted()
         if table.is_serial or _has_parts(table):
             records = living(table, chain(self._tombstones(table, start), records), _now_ms())
-        if self._kept_logs and _name(table) in (_LOGS, _LOG_PARTS):
-            records = self._outside_kept_logs(table, records)
         if table.has_elements:
             self._copy_keys(table, records)
+        elif self._kept_logs and _name(table) in (_LOGS, _LOG_PARTS):
+            for is_kept, some in groupby(records, key=partial(self._is_in_kept_log, table)):
+                for batch in _batches(some):
+                    (self._compare_batch if is_kept else self._copy_batch)(table, batch)
         else:
             for batch in _batches(records):
                 self._copy_batch(table, batch)
         counts["skipped"] = read - sum(counts.values())
 
-    def _outside_kept_logs(self, table: Table, records: Iterable[Record]) -> Iterator[Record]:
-        for key, value in records:
-            prefix = partition_of(key)
-            log_key = prefix[PREFIX_HEAD_SIZE - TABLE_SIZE :]
-            if table.name == LOG_PARTS:
-                log_key = log_key_of(log_key)
-            # An interrupted restore may have stopped between a log's head and its due row.
-            if log_key in self._kept_logs and key[len(prefix) :] != DUE:
-                self._counts[_name(table)]["kept"] += 1
-            else:
-                yield key, value
+    def _is_in_kept_log(self, table: Table, record: Record) -> bool:
+        prefix = partition_of(record[0])
+        log_key = prefix[PREFIX_HEAD_SIZE - TABLE_SIZE :]
+        if table.name == LOG_PARTS:
+            log_key = log_key_of(log_key)
+        # An interrupted restore may have stopped between a log's head and its due row.
+        return log_key in self._kept_logs and record[0][len(prefix) :] != DUE
+
+    def _compare_batch(self, table: Table, batch: list[Record]) -> None:
+        """Count which rows the ring has, and write none."""
+        self._renew_hold()
+        stored = self._link.get_rows((_name(table), key) for key, _ in batch)
+        pairs = zip(batch, stored, strict=True)
+        same = sum(content(value) == content(raw) for (_, value), raw in pairs)
+        self._count(table, {"written": 0, "same": same, "kept": len(batch) - same})
+        self._pace.sent(_size(batch))
+        self._note(table, batch[-1][0])
 
     def _tombstones(self, table: Table, start: bytes) -> Iterator[Record]:
         """Read the tombstones of the partition in which an earlier run stopped."""
@@ -510,8 +535,7 @@ class _Restore:
         self._note(table, batch[-1][0])
 
     def _put(self, table: Table, batch: list[Record], **part: object) -> dict[str, Any]:
-        if time.monotonic() - self._held_s > _HOLD_AGAIN_S:
-            self._hold()
+        self._renew_hold()
         if _has_parts(table):
             part["is_new"] = True
         outcome = self._link.put(_name(table), batch, **part)

@@ -61,6 +61,17 @@ class RestoreLink:
         while some := list(islice(pairs, RESTORE_GETS_MAX)):
             yield from map(base64.b64decode, self._ask({"do": "get", "rows": some})["values"])
 
+    def live_rows(self, table: str, start: bytes, end: bytes) -> Iterator[Record]:
+        """Yield the ring's live rows with start <= key < end; none if its release cannot."""
+        first: str | None = base64.b64encode(start).decode()
+        request = {"do": "scan", "table": table, "end": base64.b64encode(end).decode()}
+        with suppress(_EarlierRelease):
+            while first is not None:
+                page = self._ask(request | {"start": first})
+                for key, value in page["records"]:
+                    yield base64.b64decode(key), base64.b64decode(value)
+                first = page["resume"]
+
     def schema(self) -> Schema:
         (encoded,) = self._ask({"do": "schema"})["values"]
         return decode(base64.b64decode(encoded))

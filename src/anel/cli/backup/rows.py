@@ -25,6 +25,7 @@ from anel.data.mutation import (
 )
 from anel.data.row import Entry
 from anel.data.schema.keyspace import Table
+from anel.data.token import murmur3_token, prefix_of
 from anel.programs.transactions.locks import lock_in
 from anel.registry import DOORS
 from anel.storage.store import Record
@@ -36,6 +37,11 @@ _END_OF_TIME = row.BIAS
 def partition_of(key: bytes) -> bytes:
     """Return the part of a record's key that names its partition."""
     return prefix_of_key(bytes(TABLE_SIZE) + key)[TABLE_SIZE:]
+
+
+def partition_prefix(key: bytes) -> bytes:
+    """Return that part of the records' keys for a partition key."""
+    return prefix_of(bytes(TABLE_SIZE), murmur3_token(key), key)[TABLE_SIZE:]
 
 
 def merged(*runs: Iterable[Record]) -> Iterator[Record]:

@@ -8,6 +8,7 @@ Source: decision 0077.
 
 import re
 from collections.abc import Callable, Iterable, Iterator
+from datetime import datetime
 from functools import partial
 from hashlib import blake2b
 from itertools import dropwhile, takewhile
@@ -16,16 +17,15 @@ from typing import Literal, NamedTuple, Protocol, TypeAlias
 import msgspec
 from msgspec.structs import replace
 
-from anel.cli.backup.rows import living
+from anel.cli.backup.backup_set import BackupSet
+from anel.cli.backup.rows import living, partition_prefix
 from anel.cli.failures import CommandFailed
 from anel.data import row
 from anel.data.dynamodb_rows import KEYSPACE as DYNAMODB
 from anel.data.dynamodb_rows import SETTINGS_OPTION, is_dynamodb_table
-from anel.data.mutation import TABLE_SIZE
 from anel.data.schema.schema import AWS, KAFKA, OWNERS, S3, Schema, Table
 from anel.data.schema.schema_state import OptionValue, TableState
 from anel.data.schema.views import VIEW
-from anel.data.token import murmur3_token, prefix_of
 from anel.derived.due_index import due_cell
 from anel.doors.aws.documents import document_in, document_suffix
 from anel.doors.aws.dynamodb.table import ItemTable, stored_index_name, stored_name
@@ -88,7 +88,7 @@ class Source(Protocol):
     def waiting(self) -> Iterator[tuple[Table, list[Record]]]: ...
 
 
-def select(backup: Source, wanted: Wanted, now_ms: int) -> "OneTable | SomePartitions":
+def select(backup: BackupSet, wanted: Wanted, now_ms: int) -> "OneTable | SomePartitions":
     """Select an object; raise CommandFailed if it is missing or its new name is invalid."""
     new_name = wanted.name if wanted.new_name is None else wanted.new_name
     match wanted.kind:
@@ -201,12 +201,12 @@ def _with_options(
 class _Reader:
     """Reads the live rows in one keyspace of a backup, by table and partition key."""
 
-    def __init__(self, backup: Source, keyspace: str, now_ms: int) -> None:
+    def __init__(self, backup: BackupSet, keyspace: str, now_ms: int) -> None:
         self.backup, self.keyspace, self.now_ms = backup, keyspace, now_ms
 
     def rows(self, name: str, key: bytes, start: bytes = b"") -> Iterator[Record]:
         """Yield (suffix, row) for a partition's live rows after the suffix `start`."""
-        table, prefix = self.backup.schema.table(self.keyspace, name), _prefix(key)
+        table, prefix = self.backup.schema.table(self.keyspace, name), partition_prefix(key)
         if table is not None:
             found = self.backup.records(table, prefix + start)
             own = takewhile(lambda record: record[0].startswith(prefix), found)
@@ -242,7 +242,7 @@ class SomePartitions:
         self.schema = Schema(
             {reader.keyspace: replace(keyspace, tables=tables)}, whole.created_until
         )
-        self.claim = f"{reader.keyspace}.{claim[0]}", _prefix(claim[1]) + claim[2]
+        self.claim = f"{reader.keyspace}.{claim[0]}", partition_prefix(claim[1]) + claim[2]
         self.when_taken = when_taken
 
     def tables(self) -> list[Table]:
@@ -250,8 +250,8 @@ class SomePartitions:
 
     def records(self, table: Table, start: bytes = b"") -> Iterator[Record]:
         partitions = self._partitions[table.name]
-        for key in sorted(partitions, key=_prefix):
-            prefix = _prefix(key)
+        for key in sorted(partitions, key=partition_prefix):
+            prefix = partition_prefix(key)
             if prefix >= start[: len(prefix)]:
                 for suffix, raw in partitions[key]():
                     if prefix + suffix > start:
@@ -340,7 +340,9 @@ def _log(reader: _Reader, key: bytes) -> Iterator[Record]:
         return reader.rows(LOGS, key)
     decisions = [_decision_on(reader, each.ref) for each in head.transactions.values()]
     payload = log_commands.encode([log_commands.CloseTransaction(each) for each in decisions])
-    changes = evaluate(payload, rows, Moment(reader.now_ms * 1000, reader.now_ms, 0)).records
+    # The markers get the backup's time, so that a resumed restore has the same rows.
+    taken_ms = int(datetime.fromisoformat(reader.backup.taken_at).timestamp() * 1000)
+    changes = evaluate(payload, rows, Moment(reader.now_ms * 1000, taken_ms, 0)).records
     return overlaid(reader.rows(LOGS, key), sorted(changes))
 
 
@@ -411,10 +413,6 @@ def _shard(reader: _Reader, key: bytes, new_name: str) -> Iterator[Record]:
             yield suffix, _holding(raw, replace(stored, torrent=None))
         elif kind != object_rows.EVENT:
             yield suffix, raw
-
-
-def _prefix(key: bytes) -> bytes:
-    return prefix_of(bytes(TABLE_SIZE), murmur3_token(key), key)[TABLE_SIZE:]
 
 
 def _holding(raw: bytes, value: object) -> bytes:

@@ -5,6 +5,7 @@
     {"do": "begin", "schema": BASE64, "may_hold": ["shop.orders"]}    -> Begun
     {"do": "put", "table": "shop.orders", "records": [[BASE64, BASE64], ...]} -> Outcome
     {"do": "get", "rows": [["shop.orders", BASE64], ...]}             -> Values
+    {"do": "scan", "table": "shop.orders", "start": BASE64, "end": BASE64} -> Page
     {"do": "schema"}                                                  -> Values
     {"do": "empty", "table": "shop.orders"}                           -> Outcome
     {"do": "hold", "keyspaces": ["anel_kafka"], "is_over": false}     -> Outcome
@@ -68,6 +69,14 @@ class Get(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", tag="get")
     """Asks for raw rows, each named by its table and its record's key."""
 
     rows: Annotated[list[tuple[str, bytes]], msgspec.Meta(max_length=RESTORE_GETS_MAX)]
+
+
+class Scan(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", tag="scan"):
+    """Asks for a page of the live rows with start <= key < end."""
+
+    table: str
+    start: bytes
+    end: bytes
 
 
 class GetSchema(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", tag="schema"):
@@ -140,6 +149,13 @@ class Values(msgspec.Struct):
     values: list[bytes]
 
 
+class Page(msgspec.Struct):
+    """The reply to `scan`; `resume` is the next `start`. A missing table has no rows."""
+
+    records: list[tuple[bytes, bytes]] = []
+    resume: bytes | None = None
+
+
 class RestorePort(Protocol):
     """A node's part in a restore (`anel.runtime.admin.restoring`)."""
 
@@ -153,6 +169,9 @@ class RestorePort(Protocol):
 
     def get(self, get: Get, done: Callable[[Values | AnelError], None]) -> None:
         """Read rows at QUORUM."""
+
+    def scan(self, scan: Scan, done: Callable[[Page | AnelError], None]) -> None:
+        """Read a page of rows at QUORUM."""
 
     def schema(self) -> Values:
         """Return the schema that this node knows."""
@@ -172,7 +191,7 @@ class RestorePort(Protocol):
         """Load a script on all living nodes."""
 
 
-_Body: TypeAlias = Begin | Put | Get | GetSchema | Empty | Hold | PutRoles | PutScript
+_Body: TypeAlias = Begin | Put | Get | Scan | GetSchema | Empty | Hold | PutRoles | PutScript
 
 
 def restore(
@@ -185,7 +204,7 @@ def restore(
         RequestRefused: The request cannot be carried out.
     """
 
-    def done(outcome: Begun | Outcome | Values | AnelError) -> None:
+    def done(outcome: Begun | Outcome | Values | Page | AnelError) -> None:
         if isinstance(outcome, AnelError):
             respond(failure(outcome))
         else:
@@ -199,6 +218,8 @@ def restore(
             port.put(asked, done)
         case Get():
             port.get(asked, done)
+        case Scan():
+            port.scan(asked, done)
         case GetSchema():
             done(port.schema())
         case Empty(table):

@@ -46,7 +46,18 @@ from anel.data.mutation import (
 from anel.data.schema.schema import FILES, S3, Schema, Table, decode
 from anel.data.schema.schema import encode as encode_schema
 from anel.data.token import murmur3_token
-from anel.doors.http.restore import Begun, Get, Hold, Outcome, Put, Staged, TableFacts, Values
+from anel.doors.http.restore import (
+    Begun,
+    Get,
+    Hold,
+    Outcome,
+    Page,
+    Put,
+    Scan,
+    Staged,
+    TableFacts,
+    Values,
+)
 from anel.doors.kit.parts.sweeper import MARK
 from anel.doors.kit.peer_calls import SELF
 from anel.doors.resp.server.script_texts import digest_of
@@ -214,6 +225,28 @@ class Restoring:
             ring.walk(table, level, extent, on_page=partial(take, index), done=ended)
         if not wanted:
             ended(None)
+
+    def scan(self, scan: Scan, done: Callable[[Page | AnelError], None]) -> None:
+        """Read a page of one partition's live rows at QUORUM."""
+        table, ring = self._find(scan.table), self._node.coordinator
+        if table is None:
+            done(Page())
+            return
+        start, end = table.id + scan.start, table.id + scan.end
+        _check_key(scan.start)
+        if not end.startswith(prefix_of_key(start)) or end <= start:
+            raise InvalidRequest("a scan must end after its start, in the same partition")
+
+        def on_page(page: MergedPage | AnelError) -> None:
+            if isinstance(page, AnelError):
+                done(page)
+                return
+            held = [each for each in page.rows if _is_held(table, *each, ring.now_ms())]
+            records = [(key[TABLE_SIZE:], raw) for key, raw in held]
+            done(Page(records, page.resume and page.resume[TABLE_SIZE:]))
+
+        level = ConsistencyLevel.QUORUM
+        ring.read_page(table, start, end, level, on_page, records_max=RANGE_RECORDS_MAX)
 
     def schema(self) -> Values:
         return Values([encode_schema(self._node.schema.schema)])
