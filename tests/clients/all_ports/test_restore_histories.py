@@ -63,9 +63,10 @@ def interrupt(site, folder, before, **options):
                 raise AnelError("interrupted")
         return put(link, table, records, **part)
 
-    with pytest.MonkeyPatch.context() as patch, pytest.raises(AnelError, match="interrupted"):
+    with pytest.MonkeyPatch.context() as patch:
         patch.setattr(RestoreLink, "put", put_some)
-        site.restore(folder, **options)
+        with pytest.raises(AnelError, match="interrupted"):
+            site.restore(folder, **options)
 
 
 def values(site, topic="events"):
@@ -123,7 +124,8 @@ def test_a_merge_writes_no_batch_into_a_log_that_the_ring_has(site, backups, lat
     capsys.readouterr()
     site.restore(backups[1], only=TOPIC, merge=True, partial=not later)
     counts = json.loads(capsys.readouterr().out)["tables"]["anel_kafka.logs"]
-    assert counts["written"] == 0 and counts["same"] >= len(OLD)
+    assert counts["written"] == 0
+    assert counts["same"] >= len(OLD)
     site.kafka.append("events", b"p", b"q", b"r")
     assert values(site) == [*OLD, *later, "p", "q", "r"]
 
