@@ -10,15 +10,26 @@ from anel.doors.kafka.apis.fetch import FETCH
 from anel.doors.kafka.apis.metadata import API_VERSIONS, METADATA
 from anel.doors.kafka.apis.offsets import DELETE_RECORDS, OFFSET_FOR_LEADER_EPOCH
 from anel.doors.kafka.apis.produce import PRODUCE
+from anel.doors.kafka.apis.topics import CREATE_TOPICS
 from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.logs import batches
 from anel.doors.kafka.logs.commands import Describe
+from anel.doors.kafka.logs.records import Record, pack
 from anel.doors.kafka.opening import HANDLERS
 from anel.errors import NotReady
 from anel.flow import Flow
 from anel.limits import KAFKA_FETCH_BYTES_MAX, KAFKA_FRAME_BYTES_MAX, MIB
+from anel.runtime.host.door_backend import DoorBackend
 from anel.testing.local_ring import LocalRing
-from tests.kit.kafka import Wire, batch, draw_message, on_partition, records_in, request_frame
+from tests.kit.kafka import (
+    Wire,
+    batch,
+    checked,
+    draw_message,
+    on_partition,
+    records_in,
+    request_frame,
+)
 from tests.process.kit.evidence import by_length
 from tests.process.kit.waiting import wait_until
 
@@ -82,6 +93,29 @@ def test_the_greatest_timestamp_is_that_of_a_record_that_is_left(wire):
     assert wire.list_offset(topic, -3)["offset"] == 0
     wire.delete_records(topic, 1)
     assert wire.list_offset(topic, -3)["offset"] == 2
+
+
+@pytest.mark.parametrize(("second_ms", "offset"), [(2_000, 2), (6_000, 1)])
+def test_the_greatest_timestamp_is_found_if_the_log_starts_in_a_batch(wire, second_ms, offset):
+    topic = wire.create()
+    two = [Record(0, 9_000, None, b"x"), Record(1, second_ms, None, b"y")]
+    checked(wire.produce(topic, pack(batches.Header(last_offset_delta=1), two)))
+    wire.append(topic, b"z", time_ms=5_000)
+    wire.delete_records(topic, 1)
+    assert wire.list_offset(topic, -3)["offset"] == offset
+
+
+def test_a_replication_factor_may_count_nodes_whose_port_is_not_known_yet(wire, monkeypatch):
+    places = DoorBackend.places
+
+    def code_for(copies):
+        topic = {"name": "early", "wanted_partitions": 1, "wanted_replication_factor": copies}
+        return wire.ask(CREATE_TOPICS, topics=[topic], timeout_ms=30_000)["topics"][0][
+            "error_code"
+        ]
+
+    monkeypatch.setattr(DoorBackend, "places", lambda *arguments: places(*arguments)[:2])
+    assert (code_for(4), code_for(3)) == (Code.INVALID_REPLICATION_FACTOR, Code.NONE)
 
 
 def test_log_append_time_replaces_the_times_of_a_batch(wire):

@@ -114,6 +114,11 @@ class Cluster:
         return sorted(self._by_node.values()) or [self.own]
 
     @property
+    def size(self) -> int:
+        """The number of the ring's nodes, with those whose port gossip has not announced yet."""
+        return max(len(self._is_up), 1)
+
+    @property
     def controller(self) -> BrokerPlace:
         """The broker to which clients should send admin requests."""
         if self.is_cut_off and (beyond := [each for each in self.known if not each.is_up]):

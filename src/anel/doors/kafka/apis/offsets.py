@@ -165,14 +165,15 @@ async def _greatest(logs: Logs, key: bytes, ever_ms: int, is_committed: bool) ->
         return {}
     if found := await _first_at(logs, key, ever_ms, is_committed):
         return found
-    offset, greatest_ms = 0, -1
-    while True:
-        reply = (await logs.run(key, Search(_NEVER_MS, offset, is_committed, False))).checked()
-        offset, greatest_ms = reply.offset, max(greatest_ms, reply.time_ms)
-        if offset >= reply.visible_end(is_committed=is_committed):
-            return (
-                {} if greatest_ms < 0 else await _first_at(logs, key, greatest_ms, is_committed)
-            )
+    # The log may start inside its first batch, whose header then tells of a deleted record.
+    reply = (await logs.run(key, Search(0, 0, is_committed, False))).checked()
+    times = (time_ms for offset, time_ms in _times_in(reply.records) if offset >= reply.start)
+    greatest_ms = max(times, default=-1)
+    while reply.offset < reply.visible_end(is_committed=is_committed):
+        rest = Search(_NEVER_MS, reply.offset, is_committed, False)
+        reply = (await logs.run(key, rest)).checked()
+        greatest_ms = max(greatest_ms, reply.time_ms)
+    return {} if greatest_ms < 0 else await _first_at(logs, key, greatest_ms, is_committed)
 
 
 async def offset_for_leader_epoch(call: Call, request: Message) -> Message:

@@ -137,7 +137,7 @@ def _partitions_of(call: Call, asked: Message) -> int:
             )
         _check_assignments(call, assignments)
         return _checked_count(len(assignments))
-    brokers = len(call.broker.cluster().known)
+    brokers = call.broker.cluster().size
     if copies != -1 and not 1 <= copies <= brokers:
         raise KafkaError(
             Code.INVALID_REPLICATION_FACTOR,
