@@ -1,13 +1,15 @@
 """A restore never mixes two histories of one topic or queue."""
 
 import json
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 
 import pytest
 
+from anel.cli.backup.leftovers import _stems_from
 from anel.cli.backup.restore_link import RestoreLink
 from anel.cli.backup.rows import partition_prefix
 from anel.cli.backup.selection import Wanted
+from anel.cli.failures import CommandFailed
 from anel.doors.aws.sqs import rows as queue_rows
 from anel.doors.kafka.logs import rows as log_rows
 from anel.doors.kafka.topics.evaluator import topic_row
@@ -16,6 +18,7 @@ from anel.runtime.admin import restoring
 from tests.clients.all_ports.test_restore_collisions import Site, refusal
 from tests.kit.kafka_groups import Producer
 from tests.kit.queues import Queue
+from tests.process.kit.waiting import wait_until
 
 TOPIC, COPY = Wanted("topic", "events"), Wanted("topic", "events", "copy")
 QUEUE, OPEN = Wanted("queue", "jobs"), Wanted("topic", "open")
@@ -107,6 +110,29 @@ def test_a_restore_that_has_written_a_marker_resumes(site, backups, before):
     interrupt(site, backups[1], before, only=OPEN)
     site.restore(backups[1], only=OPEN)
     assert site.kafka.bounds("open") == (0, 2)
+
+
+def test_a_log_is_still_the_backups_once_the_ring_has_closed_its_transaction():
+    head = log_rows.Head(end=5, greatest_ms=1, transactions={7: None})
+    assert _stems_from(log_rows.Head(end=6, greatest_ms=2), head)
+    assert not _stems_from(log_rows.Head(end=7, greatest_ms=2), head)
+
+
+def test_a_restore_starts_over_if_its_topic_was_deleted_since(site, backups):
+    interrupt(site, backups[0], topic_row("events"), only=TOPIC)
+    (progress,) = backups[0].glob("restoring-*")
+    stale = progress.read_bytes()
+    site.restore(backups[0], only=TOPIC)
+    site.kafka.delete("events")
+    progress.write_bytes(stale)
+
+    def restores():
+        with suppress(CommandFailed):  # The topic is still being deleted.
+            site.restore(backups[0], only=TOPIC)
+            return True
+
+    wait_until(restores)
+    assert values(site) == OLD
 
 
 def test_an_interrupted_restore_of_a_queue_must_be_finished_first(site, backups):

@@ -53,11 +53,10 @@ class Leftovers:
             if known is None:
                 if self._has_other_rows(KAFKA, LOGS, key, _LOG_ROWS):
                     return True
-            elif not (is_in_use or known.policy.is_deleted):
-                # Retention and moving may have changed the rows since, but nothing was appended.
-                head = heads.get(key, log_rows.Head())
-                if (known.end, known.greatest_ms) != (head.end, head.greatest_ms):
-                    return True
+            elif not (is_in_use or known.policy.is_deleted) and not _stems_from(
+                known, heads.get(key, log_rows.Head())
+            ):
+                return True
         return False
 
     def in_queues(self, names: Sequence[bytes]) -> Iterator[bytes]:
@@ -85,3 +84,14 @@ class Leftovers:
             if at != found or content(own_raw) != content(raw):
                 return True
         return False
+
+
+def _stems_from(known: log_rows.Head, head: log_rows.Head) -> bool:
+    """Return whether a log that no client could reach was restored from the one with `head`.
+
+    The ring may have trimmed or moved its batches, and closed overdue transactions with markers.
+    """
+    markers = len(head.transactions) - len(known.transactions)
+    if markers > 0:
+        return known.end == head.end + markers
+    return (known.end, known.greatest_ms) == (head.end, head.greatest_ms)

@@ -314,6 +314,8 @@ class _Restore:
     def _write_all(self) -> None:
         if self._options.replace:
             self._empty_tables()
+        if self._shares_tables:
+            self._drop_stale_progress()
         facts = self._begin()
         self._kept_logs = self._collisions.logs_to_keep(self._link)
         self._hold()
@@ -333,6 +335,16 @@ class _Restore:
                 for batch in _batches(records):
                     self._count(table, self._put(table, batch))
         self._hold(is_over=True)
+
+    def _drop_stale_progress(self) -> None:
+        """Start over unless the ring has the last row that was written.
+
+        One object can be deleted without a change of its tables' `life`.
+        """
+        known = self._progress.tables
+        last = [(name, bytes.fromhex(at)) for name, (_, at) in known.items() if at]
+        if not any(content(raw, _now_ms()) for raw in self._link.get_rows(last)):
+            known.clear()
 
     def _hold(self, *, is_over: bool = False) -> None:
         """Pause the ring's background work on the keyspaces that are being restored.
