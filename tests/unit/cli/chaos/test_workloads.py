@@ -20,6 +20,7 @@ from anel.cli.chaos.workloads.workload import Site
 from tests.kit import planted_losses as losses
 
 TURNS = 15
+RUNS_MAX = 8
 REPLICATION = "{'class': 'SimpleStrategy', 'replication_factor': 3}"
 
 
@@ -85,7 +86,11 @@ def test_a_sound_ring_gets_no_complaint(kind, ring):
 )
 def test_a_planted_loss_is_caught(kind, plant, complaint, ring, monkeypatch):
     plant(monkeypatch.setattr)
-    assert any(complaint in each for each in judged(kind, ring).judgement.complaints)
+    # The order of the clients decides which writes are lost, so one run may spare the wanted kind.
+    complaints = (
+        each for _ in range(RUNS_MAX) for each in judged(kind, ring).judgement.complaints
+    )
+    assert any(complaint in each for each in complaints)
 
 
 def test_a_workload_without_an_acknowledged_write_is_bad(ring):
