@@ -1,4 +1,4 @@
-"""A restore never mixes two histories of one topic or queue."""
+"""A restore keeps two histories of a log apart, and adopts no rows that another backup has left."""
 
 import json
 from contextlib import ExitStack, closing, suppress
