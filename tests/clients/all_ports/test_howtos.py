@@ -92,7 +92,7 @@ NOT_RUN = [
     ("survive-a-node", "anel init --add", "the sentence names the option without a value"),
     ("upgrade", "/opt/anel|cp /opt", "it needs root and systemd"),
     ("use-all-cores", "processes = |anel leave db1", "it needs machines: tests/hosts"),
-    ("use-kafka", "KARAPACE_|curl |import json", "it needs Karapace, which is not on PyPI"),
+    ("use-kafka", "KARAPACE_|curl ", "it needs Karapace, which is not on PyPI"),
 ]
 STORIES: dict[str, Callable[[Reader], None]] = {}
 BRIEFLY = "--minutes 0.03"

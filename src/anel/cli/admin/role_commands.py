@@ -50,8 +50,8 @@ def _login_option(function: F) -> F:
 def role() -> None:
     """Manage roles: who may log in, and with which permissions.
 
-    Talks to a running node over a socket in its folder: run it on the node's machine, as the
-    user that runs the node.
+    Talks to a running node over a socket in its folder: run it on the node's machine, as root
+    or as the user that runs the node.
     """
 
 

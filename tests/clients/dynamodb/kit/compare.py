@@ -22,7 +22,7 @@ from tests.clients.dynamodb.kit.random_requests import DEFINITION, TABLE, Random
 from tests.clients.dynamodb.kit.wire import Wire, error_code
 
 # Where both peers may answer otherwise, each perhaps for a fault of its own: the reason, and a
-# pattern for the request with Anel's response. docs/reference/dynamodb.md lists the differences.
+# pattern for the request with Anel's response. docs/reference/dynamodb.md has the main ones.
 EXPLAINED = {
     "only scalars have an order": r"operator or function: ([<>]=?|BETWEEN), operand type",
     "Expected takes only the types that its operator lists": r'"Expected".*is not valid for',

@@ -25,7 +25,7 @@ from tests.clients.kafka.kit.random_requests import Both, Diverged
 from tests.kit.kafka import Wire
 
 STORIES = random_requests.STORIES | random_groups.STORIES | random_consumers.STORIES
-# The reason, and a pattern for a difference as it is printed. docs/reference/kafka.md lists them.
+# The reason, and a pattern for a difference as it is printed. docs/reference/kafka.md refers here.
 EXPLAINED = {
     "the leader epoch is one number for the ring": (
         r"^(Metadata|DescribeTopicPartitions)\S+leader_epoch "

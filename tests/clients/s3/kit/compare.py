@@ -20,7 +20,7 @@ from anel import testing
 from tests.kit import aws
 from tests.kit.s3 import s3_server
 
-# The reason, and a pattern for "OPERATION MEMBER: Anel's / moto's". docs/reference/s3.md lists them.
+# The reason, and a pattern for "OPERATION MEMBER: Anel's / moto's". docs/reference/s3.md has the main ones.
 EXPLAINED = {
     "moto fails with an internal error": r"Error: \w+ / 500 ",
     "a storage class is checked first, and an upload reports its own": (

@@ -22,7 +22,7 @@ from bench import servers
 from tests.clients.dynamodb.kit.wire import HEADERS, Wire, error_code
 
 # Where all peers may answer otherwise: the reason, and a pattern for the request with Anel's
-# response. docs/reference/sqs.md lists the differences.
+# response. docs/reference/sqs.md has the main differences.
 EXPLAINED = {
     "a receipt of a message that is gone or visible cannot hide it": (
         r"^..ChangeMessageVisibility.*(Message does not exist|isn't in flight)"
