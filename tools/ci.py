@@ -200,6 +200,8 @@ def main() -> int:
         parser.error(f"unknown part {unknown[0]!r}: choose from {', '.join(names)}")
     # Without cached bytecode, each process that a test starts compiles Anel for a second.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+    # A job in the background ignores SIGINT, and so would every program that a test interrupts.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     began = time.monotonic()
     outcomes = run_all([part for part in PARTS if part.name in wanted], began + WHOLE_S)
     print()
