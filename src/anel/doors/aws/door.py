@@ -46,7 +46,7 @@ _CALL_ID_CHARS_MAX = 64  # SDKs send a UUID.
 _DEFAULT_REGION = "us-east-1"
 _UNKNOWN_OPERATION = ("UnknownOperationException", "UnsupportedOperation", "InvalidAction")
 _SIGNING_NAMES = ("dynamodb", "lambda", "s3", "sns", "sqs", "sts")  # Of the services here.
-_UPLOAD_COST = ADMISSION_WINDOW_MIN // 8  # At most, so that eight uploads always run together.
+_UPLOAD_COST = ADMISSION_WINDOW_MIN // 4  # At most, so that four uploads always run together.
 _TARGETS = (
     "Path",
     "TableName",

@@ -230,9 +230,12 @@ class Admission:
         # keep the window from growing.
         target_ns = min(self._least_latency_ns * 3 // 2, ADMISSION_STUCK_MS * _NS)
         target_ns = max(target_ns, ADMISSION_TARGET_MS * _NS)
-        wanted = self._answered * target_ns // max(now_ns - self._measured_ns, 1)
-        # Answers come in bursts, one for each fsync, so no single interval decides.
-        self._window = max((self._window + wanted) // 2, ADMISSION_WINDOW_MIN)
+        # A moving average of what is answered within the target. Answers come in bursts, one for
+        # each fsync. The average reaches back twice the target, so that a burst makes room for
+        # only half its size: otherwise slow bursts would never shrink.
+        elapsed_ns = max(now_ns - self._measured_ns, ADMISSION_INTERVAL_MS * _NS)
+        window = (2 * self._window + self._answered) * target_ns // (2 * target_ns + elapsed_ns)
+        self._window = max(window, ADMISSION_WINDOW_MIN)
         self._answered_in_age += self._answered
         self._measured_ns, self._answered = now_ns, 0
         if now_ns - self._aged_ns >= ADMISSION_STUCK_MS * _NS:

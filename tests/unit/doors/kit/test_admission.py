@@ -84,6 +84,21 @@ def test_a_distant_ring_that_is_not_saturated_gets_all_that_its_clients_send(lat
     assert door.answered.total() > 0.8 * 1_600 * 10_000 / latency_ms
 
 
+@pytest.mark.parametrize("per_second", [300, 600, 5_000])
+def test_a_ring_that_answers_in_whole_batches_is_not_given_ever_larger_ones(per_second):
+    door, batches_ms = Door(), []
+    door.flood(1_000, cost=8)
+    for _ in range(60):
+        batch = [door.running.popleft() for _ in range(len(door.running))]
+        batches_ms.append(sum(each[1][1] for each in batch) * 1_000 // per_second)
+        door.clock.advance(batches_ms[-1])
+        for sender, seat, *_ in batch:
+            door.admission.leave(seat, sender)
+            door.send(sender, seat[1], repeats=True)
+        door.clock.advance(STEP_MS)
+    assert max(batches_ms[10:]) < 2 * ADMISSION_STUCK_MS
+
+
 def test_a_door_below_saturation_asks_nobody_and_sets_no_timer():
     door = Door()
     door.flood(ADMISSION_WINDOW_MIN - 1)
