@@ -120,7 +120,7 @@ def measure(folder: Path, keys: int) -> tuple[dict[str, float], float]:
         note("backup", first, "backup", "--target", target)
     with ring(folder, 3, replication=3):
         second = Meter(folder)
-        note("restore", second, "restore", target)
+        note("restore", second, "restore", "--replace", target)  # `ring` has written a key.
     return costs, max(first.peak_mib, second.peak_mib)
 
 
