@@ -6,6 +6,7 @@
 Source: Cassandra's `SimpleStrategy` and `NetworkTopologyStrategy`.
 """
 
+from functools import cached_property
 from typing import Literal, TypeAlias
 
 import msgspec
@@ -14,7 +15,7 @@ Strategy: TypeAlias = Literal["SimpleStrategy", "NetworkTopologyStrategy"]
 ANYWHERE = ""  # The datacenter name of SimpleStrategy's single entry.
 
 
-class Replication(msgspec.Struct, frozen=True, array_like=True, cache_hash=True):
+class Replication(msgspec.Struct, frozen=True, array_like=True, cache_hash=True, dict=True):
     """A keyspace's placement strategy and replication factors.
 
     It is hashable, because replica lists are cached by it.
@@ -27,10 +28,10 @@ class Replication(msgspec.Struct, frozen=True, array_like=True, cache_hash=True)
     factors: tuple[tuple[str, int], ...]
     strategy: Strategy = "SimpleStrategy"
 
-    @property
+    @cached_property
     def total(self) -> int:
         """The number of copies of each row, in all datacenters together."""
-        return sum([count for _, count in self.factors])
+        return sum(count for _, count in self.factors)
 
     def copies_in(self, datacenter: str) -> int:
         """Return the number of replicas in a datacenter; 0 if it is not named.
@@ -49,7 +50,7 @@ class Replication(msgspec.Struct, frozen=True, array_like=True, cache_hash=True)
         return {**name, **{datacenter: str(count) for datacenter, count in self.factors}}
 
 
-class MovingReplication(Replication, frozen=True, array_like=True, cache_hash=True):
+class MovingReplication(Replication, frozen=True, array_like=True, cache_hash=True, dict=True):
     """The replication of a keyspace while its replicas move to a new placement.
 
     It behaves as the current replication; the ring's token map uses both.

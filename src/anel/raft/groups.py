@@ -306,16 +306,20 @@ class Groups(GroupHost):
     # ------------------------------------------------------------------ range ownership
 
     def owner_of(self, prefix: bytes) -> Member | None:
-        table = prefix[:TABLE_SIZE]
-        start = self._starts.get(table)
-        if start is None:
-            found = self._services.schema.table_by_id(table)
-            number = None if found is None else self._keyspaces.number_of(found.keyspace)
-            if number is None:
-                return None
-            start = self._starts[table] = number * LEAVES
+        start = self._starts.get(prefix[:TABLE_SIZE])
+        if start is None and (start := self._find_start(prefix[:TABLE_SIZE])) is None:
+            return None
         leaf = (prefix[TABLE_SIZE] << 8 | prefix[TABLE_SIZE + 1]) >> LEAF_SHIFT
         return self._owners.of(start + leaf)
+
+    def _find_start(self, table: bytes) -> int | None:
+        """Return and remember the first leaf of a table's keyspace; None if it has no groups."""
+        found = self._services.schema.table_by_id(table)
+        number = None if found is None else self._keyspaces.number_of(found.keyspace)
+        if number is None:
+            return None
+        self._starts[table] = number * LEAVES
+        return number * LEAVES
 
     def group_of(self, prefix: bytes) -> int | None:
         """Return the id of the local group that owns a partition, or else of the desired one."""

@@ -37,27 +37,16 @@ class Turn:
             one has entered the batcher too.
     """
 
-    __slots__ = (
-        "ahead",
-        "blockers",
-        "command",
-        "followers",
-        "is_batched",
-        "is_muted",
-        "keys",
-        "reply",
-        "words",
-    )
+    # Most turns never wait, and keep these defaults.
+    command: Command | None = None
+    words: list[bytes]  # Set with `command`.
+    blockers = 0
+    is_batched = is_muted = False
+    ahead: "Turn | None" = None
 
     def __init__(self, keys: Iterable[bytes] = (), reply: bytes | None = None) -> None:
-        self.command: Command | None = None
-        self.words: list[bytes] = []
-        self.reply = reply
-        self.keys = keys
-        self.blockers = 0
+        self.keys, self.reply = keys, reply
         self.followers: list[Turn] = []
-        self.is_batched = self.is_muted = False
-        self.ahead: Turn | None = None
 
 
 class Pipeline:
