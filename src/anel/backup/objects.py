@@ -216,7 +216,7 @@ class Kind(NamedTuple):
         advice: What to do if the name belongs to another object. Without advice it never does.
         outlives: The suffixes of the rows that stay when a claimed partition is wiped.
         partitions: Lists the table and key of each partition that a `Contents.trace` stands for.
-        has_positions: These objects are logs.
+        logs: If these objects are logs, how their names in a `Position` begin.
         has_ids: Positions and transactions refer to these objects by ids, which a merge replaces.
     """
 
@@ -227,7 +227,7 @@ class Kind(NamedTuple):
     advice: str = ""
     outlives: tuple[bytes, ...] = ()
     partitions: Callable[[bytes], Iterable[tuple[str, bytes]]] | None = None
-    has_positions: bool = False
+    logs: str = ""
     has_ids: bool = False
 
     def finding(self, found: Small | Large, verdict: Verdict) -> Finding:

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 from functools import partial
 from hashlib import sha256
-from itertools import islice
+from itertools import islice, product
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -192,6 +192,8 @@ class Restore:
         plan = self._plan
         if plan.merge or plan.only:
             self._refuse_merge()
+        if plan.replace and not plan.partial:
+            self._refuse_to_separate_positions()
         verdicts = self.survey(only_names=True)
         if plan.only and not (plan.merge or is_resumed):
             _, name, verdict, _ = next(iter(verdicts))
@@ -224,6 +226,30 @@ class Restore:
                     "use the release that made the backup"
                 )
 
+    def _refuse_to_separate_positions(self) -> None:
+        """Refuse to replace logs without the positions of their readers, or the reverse."""
+        replaced = {table.keyspace for table in self.tables}
+        for kind, positions in product(
+            (each for each in kinds() if each.logs), position_tables()
+        ):
+            logs_in, positions_in = (
+                name.partition(".")[0] for name in (kind.tables[0], positions.table)
+            )
+            if positions_in in replaced and logs_in not in replaced:
+                lost = (each.log for each in positions.find(self._reader))
+                is_separated = any(log.startswith(kind.logs) for log in lost)
+            elif logs_in in replaced and positions_in not in replaced and not kind.has_ids:
+                has_logs = any(kind.find(self._reader, None))
+                is_separated = has_logs and not self._are_empty({positions.table})
+            else:
+                continue
+            if is_separated:
+                raise CommandFailed(
+                    f"nothing was restored, because readers keep in {positions_in} how far they "
+                    f"have read each {kind.noun} of {logs_in}; replace both keyspaces, or add "
+                    "--partial and set those positions anew"
+                )
+
     def _refuse_hidden(self, verdicts: Iterable[Finding], why: str) -> None:
         if lines := self.hidden(verdicts):
             self._tell(listed(lines))
@@ -237,7 +263,7 @@ class Restore:
     def _schema(self) -> Schema:
         """Return the schema of the plan's tables, and of the positions that travel with them."""
         names = set(map(name_of, self.tables))
-        if any(kind.has_positions for kind in self._kinds):
+        if any(kind.logs for kind in self._kinds):
             names |= self._positions
         return _with_tables(self._backup.schema, names)
 
@@ -289,10 +315,11 @@ class Restore:
         self._save()
 
     def _has_no_positions(self) -> bool:
-        if not any(kind.has_ids for kind in self._kinds):
-            return True
+        return not any(kind.has_ids for kind in self._kinds) or self._are_empty(self._positions)
+
+    def _are_empty(self, tables: set[str]) -> bool:
         try:
-            self._link.begin(_with_tables(self._link.schema(), self._positions), [])
+            self._link.begin(_with_tables(self._link.schema(), tables), [])
         except InvalidRequest:
             return False
         return True

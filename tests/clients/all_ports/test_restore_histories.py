@@ -243,6 +243,20 @@ def test_a_stream_that_another_backup_takes_over_keeps_no_offset_of_the_first(si
     assert (site.changes(), group.committed(CHANGES)["committed_offset"]) == (["a"], -1)
 
 
+@pytest.mark.parametrize("keyspace", ["anel_aws", "anel_kafka"])
+def test_a_stream_and_the_offsets_in_it_are_replaced_only_together(site, backups, keyspace):
+    site.restore(backups[1])
+    group = Member(site.kafka, "copier")
+    with pytest.raises(CommandFailed, match="each stream shard of anel_aws; replace both"):
+        site.restore(backups[1], keyspace, replace=True)
+    assert site.records() == site.messages() == NEW
+    assert group.committed(CHANGES)["committed_offset"] > 0
+    site.restore(backups[1], keyspace, replace=True, partial=True)
+    site.restore(backups[0], "anel_aws", "anel_kafka", replace=True)
+    assert site.records() == site.messages() == OLD
+    assert group.committed(CHANGES)["committed_offset"] == -1
+
+
 def test_a_merge_aborts_the_transactions_that_were_open(site, backups):
     site.restore(backups[1], merge=True)
     site.kafka.append("open", b"after")

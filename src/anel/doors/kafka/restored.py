@@ -305,7 +305,7 @@ TOPIC = Kind(
     option="topic",
     advice="was created again: delete it, or restore it under another name with --topic and --as",
     partitions=_partitions,
-    has_positions=True,
+    logs="kafka/",
     has_ids=True,
 )
 TRANSACTIONAL_ID = Kind("transactional id", (_TRANSACTIONS,), _find_transactional_ids)

@@ -63,5 +63,5 @@ SHARD = Kind(
     (_STREAMS,),
     _find,
     advice="is not in the stream that the ring's table has: delete the table",
-    has_positions=True,
+    logs="dynamodb/",
 )
