@@ -36,6 +36,7 @@ from anel.doors.resp.protocol.parser import RequestParser
 from anel.doors.resp.protocol.reply import error
 from anel.doors.resp.pubsub.tracking_commands import note_read
 from anel.doors.resp.server.monitoring import show
+from anel.doors.resp.server.sentinel import NO_REPLICAS
 from anel.doors.resp.server.slow_commands import count_queued, measure, reject
 from anel.doors.resp.transaction import exec_wrongly, keep
 from anel.errors import AnelError, NotReady, UnknownTable
@@ -375,6 +376,8 @@ class RespSession(PacedSession):
         duration_ns = meter.now_ns() - started_ns
         if trace or duration_ns >= meter.slow_ns or reply[:1] == b"-" or command.subcommands:
             measure(client, command, words, started_ns, trace, False, reply)
+            if reply.startswith(NO_REPLICAS):
+                return self._door.sentinel.reword(client, reply)
         else:  # `measure`, inlined for speed: every single-copy GET comes here.
             meter.record(command.name, duration_ns)
             if command.reads_keys:
@@ -496,6 +499,8 @@ class RespSession(PacedSession):
         self._door.admission.leave(seat, self.sender)
         if self.is_over:
             return
+        if reply.startswith(NO_REPLICAS):
+            reply = self._door.sentinel.reword(self._client, reply)
         if self._pipeline.is_only(turn) and not (
             self._waiting
             or self._unread

@@ -1,10 +1,11 @@
 """Makes the clients of Redis Sentinel leave a node that has failed.
 
 Some clients ask a sentinel whenever they connect, and others only listen to its events. So a node
-does two things for the hosts that are known to use Sentinel:
+does three things for the hosts that are known to use Sentinel:
 
 - When another node dies or leaves the ring, it publishes +sdown and +switch-master to them.
-- When it is cut off from its ring, it closes their connections, as a demoted primary does.
+- While it names no primary, it refuses their commands with -READONLY, as a demoted primary does.
+- When it is cut off from its ring, it closes their connections.
 
 Source: Redis's "Sentinel client spec", and decision 0097.
 """
@@ -21,6 +22,7 @@ from anel.env import Address, Callback, NodeId
 from anel.limits import RESP_SENTINEL_HOSTS_MAX, RESP_SENTINEL_TICK_MS
 
 SWITCH_MASTER = b"+switch-master"
+NO_REPLICAS = b"-NOREPLICAS "
 
 
 class Connection(Subscriber, Protocol):
@@ -78,6 +80,15 @@ class Sentinel:
         """Tell all nodes that a host uses Sentinel: its connections to them do not show it."""
         if self.name:
             self._calls.ask(lambda _: None, "sentinel_host", host)
+
+    def reword(self, client: Connection, refusal: bytes) -> bytes:
+        """Turn -NOREPLICAS into -READONLY for a client that should ask for another primary.
+
+        After the former, clients keep their connection, and a worker of Celery exits.
+        """
+        if client.host not in self._hosts or client.is_readonly or self.nodes_for(client.host):
+            return refusal
+        return b"-READONLY " + refusal.removeprefix(NO_REPLICAS)
 
     def _add_host(self, peer: NodeId, host: str) -> None:
         if not self._hosts:

@@ -87,6 +87,20 @@ def test_a_cut_off_node_closes_once_the_connections_of_hosts_that_asked_any_node
     assert not any(each.is_closed for each in (reader, stranger, later))
 
 
+@pytest.mark.parametrize("command", [b"SET k v", b"GET k", b"BRPOP k 1", b"EVAL return(1) 1 k"])
+def test_a_node_that_names_no_primary_refuses_as_a_demoted_one_does(ring, command):
+    lone = 1
+    primary_of(ring, through=0)
+    ring.world.run(100)
+    ring.stop(0)
+    ring.stop(2)
+    assert ring.world.run(60_000, lambda: ring.doors[lone].backend.is_cut_off)
+    ring.world.run(2 * RESP_SENTINEL_TICK_MS)  # It has closed the connections that it had.
+    assert ring.call(ring.connect(lone), command).startswith(b"-READONLY X2: ")
+    stranger = Stranger(door=ring.doors[lone])
+    assert ring.call(stranger, command).startswith(b"-NOREPLICAS X2: ")
+
+
 def test_no_client_publishes_sentinels_events(ring):
     client, listener = ring.connect(0), ring.connect(0)
     listener.send(b"PSUBSCRIBE +*")
