@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import shlex
 import signal
 import socket
 import subprocess
@@ -26,6 +27,15 @@ ESSENTIAL_VARIABLES = (
 )
 # Ctrl-C and systemd send these to all of a node's processes; only the node itself reacts.
 _STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
+
+
+def shell_command(line: str) -> list[str]:
+    """Return the arguments that run a line of a POSIX shell. Windows has none, and only splits it.
+
+    Raises:
+        ValueError: On Windows, a quote is not closed.
+    """
+    return shlex.split(line) if sys.platform == "win32" else ["sh", "-c", line]
 
 
 def start_helper(command: Sequence[str], link: socket.socket) -> subprocess.Popen[bytes]:

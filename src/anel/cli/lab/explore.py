@@ -15,7 +15,7 @@ from anel.cli.failures import EXIT_FAILED, EXIT_USAGE, EXIT_WELL
 from anel.cli.lab.sim import Progress
 from anel.cli.screen import emit
 from anel.printable import printable
-from anel.system.children import ProcessGroup
+from anel.system.children import ProcessGroup, shell_command
 from anel.testing.aws.local_aws import LocalAws
 from anel.testing.explore import report
 from anel.testing.explore.faults import Plan, plan_text
@@ -54,9 +54,9 @@ class Subject:
     def run(self, stage: Stage, plan: Plan, timeout_s: float) -> Run:
         trial, started_s = Trial(plan), monotonic()
         steps = [
-            ("--before", ["sh", "-c", self.before] if self.before else None, None),
+            ("--before", _shell(self.before), None),
             ("it", self.command, trial),
-            ("--after", ["sh", "-c", self.after] if self.after else None, None),
+            ("--after", _shell(self.after), None),
         ]
         outcome = Outcome("passed")
         with LocalAws(self.nodes) as aws:
@@ -104,6 +104,13 @@ def explore(subject: Subject, settings: Settings, replay: Plan, *, as_json: bool
             progress.end(report.plural(result.runs, "run"))
     emit(_facts(result), as_json=as_json, text=lambda: _text(subject, result))
     return EXIT_FAILED if result.findings else EXIT_WELL
+
+
+def _shell(line: str) -> list[str]:
+    try:
+        return shell_command(line) if line else []
+    except ValueError as error:
+        raise click.UsageError(f"cannot run {line}: {error}") from None
 
 
 def _execute(

@@ -48,9 +48,9 @@ def _always(*keys: Hashable) -> Keys:
     return lambda *_, **__: keys
 
 
-def _local_port(sock: socket.socket, *_: object, **__: object) -> list[Hashable]:
+def _local_port(sock: object, *_: object, **__: object) -> list[Hashable]:
     with suppress(OSError):  # It is closed, as the caller is about to learn.
-        if sock.family in (socket.AF_INET, socket.AF_INET6):
+        if isinstance(sock, socket.socket) and sock.family in (socket.AF_INET, socket.AF_INET6):
             return [str(sock.getsockname()[1])]
     return []
 
@@ -58,6 +58,8 @@ def _local_port(sock: socket.socket, *_: object, **__: object) -> list[Hashable]
 _POLLS, _COMMITS = _always(POLLER, CONSUMER), _always(CONSUMER)
 _METHODS: dict[str, dict[str, Keys]] = {
     "socket.socket": dict.fromkeys(("send", "sendall", "sendmsg"), _local_port),
+    # The default event loop of Windows calls none of these methods.
+    "asyncio.windows_events.IocpProactor": {"send": lambda _, sock, *__: _local_port(sock)},
     "cassandra.cluster.Session": {"execute_async": _executes},
     "kafka.KafkaProducer": {"send": _produces},
     "kafka.KafkaConsumer": {"poll": _POLLS, "__next__": _POLLS, "commit": _COMMITS},
