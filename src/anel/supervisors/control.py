@@ -92,6 +92,7 @@ class ControlSocket:
     def _obey(self, connection: socket.socket, line: bytes) -> None:
         def answer(ok: bool, text: str) -> None:
             with contextlib.suppress(OSError), connection:
+                connection.settimeout(1)  # macOS buffers 8 KiB, so the reader must take a turn.
                 connection.sendall(json.dumps({"ok": ok, "text": text}).encode() + b"\n")
 
         try:
