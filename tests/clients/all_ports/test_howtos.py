@@ -89,6 +89,7 @@ NOT_RUN = [
     ("run-task-queues", "celery ", "tests/clients/redis/test_libraries.py runs such workers"),
     ("share-files", "aria2c |anel files fetch ", "it needs BitTorrent clients: tests/swarm"),
     ("survive-a-node", "make failover", "it runs tests/clients/failover"),
+    ("survive-a-node", "import os", "it needs machines with TLS: tests/clients/failover"),
     ("survive-a-node", "anel init --add", "the sentence names the option without a value"),
     ("upgrade", "/opt/anel|cp /opt", "it needs root and systemd"),
     ("use-all-cores", "processes = |anel leave db1", "it needs machines: tests/hosts"),

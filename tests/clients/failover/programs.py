@@ -1,4 +1,4 @@
-"""Installs the clients of test_failover.py, in groups that run together.
+"""Installs the clients of test_failover.py, in groups that share a ring.
 
 Each function returns the commands of each of its clients.
 """
@@ -12,8 +12,8 @@ from tests.clients.kit.installing import install, install_python
 HERE = Path(__file__).parent
 
 
-def _script(name):
-    return [sys.executable, HERE / f"with_{name}.py"]
+def _script(name, *arguments):
+    return [sys.executable, HERE / f"with_{name}.py", *arguments]
 
 
 def _node(folder):
@@ -23,7 +23,7 @@ def _node(folder):
 
 
 def python(folder):
-    return {"redis-py": [_script("redis_py")], "boto3": [_script("boto3")]}
+    return {"redis-py": [_script("redis_py", "sentinel")], "boto3": [_script("boto3")]}
 
 
 def queues(folder):
@@ -46,7 +46,18 @@ def java(folder):
     path = f"{folder}:{folder}/*"
     install(["javac", "-cp", path, "-d", str(folder), "Failover.java"], HERE / "java")
     command = ["java", "-XX:TieredStopAtLevel=1", "-cp", path, "Failover"]
-    return {name: [[*command, name]] for name in ("jedis", "redisson")}
+    return {name: [[*command, name]] for name in ("jedis", "lettuce", "redisson")}
 
 
-GROUPS = {each.__name__: each for each in (python, queues, go_and_node, java)}
+def cluster(folder):
+    return {
+        "redis-py": [_script("redis_py", "cluster")],
+        "ioredis": [[*_node(folder), "ioredis-cluster"]],
+    }
+
+
+def drivers(folder):
+    return {"cassandra-driver": [_script("cql")], "confluent-kafka": [_script("kafka")]}
+
+
+GROUPS = {each.__name__: each for each in (python, queues, go_and_node, java, cluster, drivers)}

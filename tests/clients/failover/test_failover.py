@@ -15,6 +15,7 @@ from typing import NamedTuple
 from urllib.error import HTTPError
 
 import pytest
+from confluent_kafka.admin import AdminClient, NewTopic
 from redis import RedisError, ResponseError
 
 from anel.runtime.net.fault_socket import tell_faults
@@ -65,6 +66,12 @@ class Ring(NamedTuple):
     def primary(self):
         return self.cluster(HOSTS[0], "SLOTS")[0][2][0].decode()
 
+    def leader_of_new_topic(self, topic):
+        admin = AdminClient(self.access.kafka(HOSTS[0]))
+        admin.create_topics([NewTopic(topic, 1)])[topic].result()
+        found = admin.list_topics(topic, PATIENCE_MS / 1000)
+        return found.brokers[found.topics[topic].partitions[0].leader].host
+
 
 class Application(NamedTuple):
     """A client's programs note their jobs in the files of their folder."""
@@ -113,12 +120,13 @@ def group(request):
 
 
 @pytest.fixture(scope="module")
-def ring(tmp_path_factory):
+def ring(group, tmp_path_factory):
     disks, offset = tmp_path_factory.mktemp("ring"), int(own_offset(1))
     folder = disks / "files"
     succeed("init", "--folder", folder, "--port-offset", offset, *HOSTS)
+    variables = VARIABLES | {"ANEL_RESP_CLUSTER_DOWN": str(group == "cluster").lower()}
     machines = {
-        host: InitMachine(folder / host, disks / host, variables=VARIABLES) for host in HOSTS
+        host: InitMachine(folder / host, disks / host, variables=variables) for host in HOSTS
     }
     first, *others = machines.values()
     with ExitStack() as stack:
@@ -172,11 +180,13 @@ def wait_for_new_jobs(applications):
 
 
 @pytest.mark.parametrize("fault", [cut_off, paused, killed] if IS_LONG else [cut_off, killed])
-def test_clients_outlive_their_node_and_lose_no_job(commands, ring, tmp_path, fault):
+def test_clients_outlive_their_node_and_lose_no_job(group, commands, ring, tmp_path, fault):
     access = ring.access
     variables = os.environ | {
         "PYTHONPATH": str(HERE),
         "PORT": str(access.port("resp")),
+        "CQL_PORT": str(access.port("cql")),
+        "KAFKA_PORT": str(access.port("kafka")),
         "QUEUE": fault.__name__,
         "LOGIN": USER,
         "PASSWORD": PASSWORD,
@@ -189,7 +199,7 @@ def test_clients_outlive_their_node_and_lose_no_job(commands, ring, tmp_path, fa
     }
     wait_until(ring.is_whole)
     # The primary is also the first sentinel, so that clients must find another of those too.
-    victim = ring.primary()
+    victim = ring.leader_of_new_topic(fault.__name__) if group == "drivers" else ring.primary()
     variables["HOSTS"] = " ".join(sorted(HOSTS, key=lambda host: host != victim))
     # boto3 starts at the victim as well: a server that is only a backup gets no other clients.
     config = (ring.folder / "haproxy.cfg").read_text().splitlines()

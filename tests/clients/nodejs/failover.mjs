@@ -52,6 +52,14 @@ const clients = {
     readForever(() => client.lRange(`node-redis:${QUEUE}`, 0, -1));
     return (number) => client.rPush(`node-redis:${QUEUE}`, String(number));
   },
+
+  async "ioredis-cluster"() {
+    const { Cluster } = await import("ioredis");
+    const redisOptions = { ...login, tls, socketTimeout: 5000 };
+    const client = new Cluster(nodes, { redisOptions, slotsRefreshTimeout: 5000 }).on("error", complain);
+    readForever(() => client.lrange(`ioredis:${QUEUE}`, 0, -1));
+    return (number) => client.rpush(`ioredis:${QUEUE}`, number);
+  },
 };
 
 const send = await clients[process.argv[2]]();

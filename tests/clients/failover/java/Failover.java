@@ -1,16 +1,20 @@
-// Jedis or Redisson for ../test_failover.py: it appends jobs to a list, and reads them back.
+// Jedis, Lettuce or Redisson for ../test_failover.py: it appends jobs to a list, and reads them back.
 
+import io.lettuce.core.RedisClient;
+import io.lettuce.core.RedisURI;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 import java.security.KeyStore;
 import java.security.cert.CertificateFactory;
+import java.time.Duration;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
 import org.redisson.Redisson;
 import org.redisson.api.RList;
+import org.redisson.client.codec.StringCodec;
 import org.redisson.config.Config;
 import redis.clients.jedis.DefaultJedisClientConfig;
 import redis.clients.jedis.HostAndPort;
@@ -33,13 +37,20 @@ public class Failover {
     return new Jobs(number -> client.rpush(key, number), () -> client.lrange(key, 0, -1));
   }
 
+  // Behind HAProxy, since with Sentinel it stays with a node that is cut off.
+  static Jobs lettuce(String key) {
+    var uri = RedisURI.Builder.redis(System.getenv("ANEL_PROXY_HOST"), PORT).withAuthentication(LOGIN, PASSWORD);
+    var client = RedisClient.create(uri.withTimeout(Duration.ofSeconds(5)).build()).connect().sync();
+    return new Jobs(number -> client.rpush(key, number), () -> client.lrange(key, 0, -1));
+  }
+
   static Jobs redisson(String key) {
     var config = new Config();
     var servers = config.useSentinelServers().setMasterName("mymaster");
     servers.setUsername(LOGIN).setPassword(PASSWORD).setMasterConnectionMinimumIdleSize(1);
     servers.setSlaveConnectionMinimumIdleSize(1).setSentinelUsername(LOGIN).setSentinelPassword(PASSWORD);
     for (var host : HOSTS) servers.addSentinelAddress("rediss://" + host + ":" + PORT);
-    RList<String> list = Redisson.create(config).getList(key, org.redisson.client.codec.StringCodec.INSTANCE);
+    RList<String> list = Redisson.create(config).getList(key, StringCodec.INSTANCE);
     return new Jobs(list::add, list::readAll);
   }
 
@@ -61,7 +72,12 @@ public class Failover {
   public static void main(String[] arguments) throws Exception {
     trustTheAuthority();
     var key = arguments[0] + ":" + System.getenv("QUEUE");
-    var jobs = arguments[0].equals("jedis") ? jedis(key) : redisson(key);
+    var jobs =
+        switch (arguments[0]) {
+          case "jedis" -> jedis(key);
+          case "lettuce" -> lettuce(key);
+          default -> redisson(key);
+        };
     for (int number = 0; ; number++) {
       try {
         if (Files.exists(Path.of("stop"))) {

@@ -14,5 +14,10 @@
       <artifactId>jedis</artifactId>
       <version>6.2.0</version>
     </dependency>
+    <dependency>
+      <groupId>io.lettuce</groupId>
+      <artifactId>lettuce-core</artifactId>
+      <version>6.8.1.RELEASE</version>
+    </dependency>
   </dependencies>
 </project>
