@@ -14,7 +14,7 @@ from anel.doors.kafka.apis.fetch import FETCH
 from anel.doors.kafka.apis.offsets import LIST_OFFSETS
 from anel.doors.kafka.apis.produce import PRODUCE
 from anel.doors.kafka.apis.topics import CREATE_TOPICS
-from anel.doors.kafka.logs import batches, evaluator, rows
+from anel.doors.kafka.logs import appends, batches, evaluator, moving, rows
 from anel.doors.kafka.logs.access import LOGS
 from anel.doors.kafka.logs.commands import Part
 from anel.doors.kafka.logs.parts import LOG_PARTS, place_of
@@ -35,6 +35,12 @@ _ALL = 1 << 30
 
 def hurry(patch):
     patch.setattr(evaluator, "_UPKEEP_DELAY_MS", 15)
+    patch.setattr(moving, "_WRITE_US", 10_000)
+
+
+def count_all_appends_as_large(patch):
+    patch.setattr(appends, "KAFKA_LARGE_BYTES", 0)
+    patch.setattr(appends, "KAFKA_LARGE_STREAK", 0)
 
 
 class PartsStorm(KafkaStorm):

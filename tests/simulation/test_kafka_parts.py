@@ -1,21 +1,23 @@
 """Batches that move into parts are neither lost nor left behind (CORRECTNESS 26 and 27).
 
-With ANEL_LONG=1 there are 200 storms. Each story must end well as the code is, and badly with its
+With ANEL_LONG=1 there are 400 storms. Each story must end well as the code is, and badly with its
 bug.
 """
 
 from functools import partial
 
 import pytest
+from msgspec.structs import replace
 
 from anel.data.schema.schema import KAFKA
-from anel.doors.kafka.logs import keeper, moving, parts, upkeep
+from anel.doors.kafka.logs import appends, keeper, moving, parts, upkeep
 from anel.doors.kafka.logs.keeper import Keeper
 from anel.doors.kafka.logs.parts import LogParts
 from anel.flow import Flow, Signal
+from anel.simulation.workloads.client_flows import Try
 from tests.process.kit.evidence import by_length
 from tests.simulation.kafka_story import FIRST, Story
-from tests.simulation.parts_storm import PartsStorm, hurry
+from tests.simulation.parts_storm import PartsStorm, count_all_appends_as_large, hurry
 from tests.simulation.test_kafka_bugs import name_of, wrap
 from tools.backup_storm import backup_storm
 from tools.soak_courses import COURSES
@@ -30,6 +32,14 @@ def test_storms_meet_moves_compaction_and_retention(seed, monkeypatch):
     verdict = PartsStorm(COURSES["kafka"].options(seed).script()).run()
     assert verdict.complaints == []
     assert verdict.counts["parts"] or verdict.acknowledged < 10
+
+
+@pytest.mark.sim
+@pytest.mark.parametrize("seed", by_length((3, 4), range(200)))
+def test_storms_meet_appends_that_are_written_as_parts(seed, monkeypatch):
+    hurry(monkeypatch)
+    count_all_appends_as_large(monkeypatch)
+    assert PartsStorm(COURSES["kafka"].options(seed).script()).run().complaints == []
 
 
 @pytest.mark.sim
@@ -101,6 +111,49 @@ async def an_aborted_batch_moves(run):
     await run.wire.sleep(_MOVED_MS)
 
 
+async def append_as_parts(run):
+    """Return a producer whose batches are written as parts, and never moved there."""
+    count_all_appends_as_large(run.patch)
+    run.patch.setattr(moving, "must_move", lambda _: False)
+    producer = run.producer()
+    await producer.init()
+    for _ in range(4):
+        await producer.produce(FIRST, [run.recorder.new_name("v")])
+        await run.wire.sleep(_MOVED_MS // 4)
+    return producer
+
+
+async def another_node_takes_the_offset_in_a_part(run):
+    producer = await append_as_parts(run)
+    go_on = run.stall_after(LogParts, "write")
+    run.wire.start(partial(producer.produce, FIRST, [run.recorder.new_name("v")]))
+    await run.wire.sleep(100)
+    run.patch.setattr(appends, "KAFKA_LARGE_BYTES", 1 << 20)
+    run.tries = [Try(1)]
+    other = run.producer()
+    await other.init()
+    await other.produce(FIRST, [run.recorder.new_name("v")])
+    go_on.fire(None)
+    await run.wire.sleep(_MOVED_MS)
+
+
+async def the_sweeper_gives_up_the_part_of_an_append(run):
+    producer = await append_as_parts(run)
+    go_on = run.stall_after(LogParts, "write")
+    run.wire.start(partial(producer.produce, FIRST, [run.recorder.new_name("v")]))
+    await run.wire.sleep(_MOVED_MS)
+    go_on.fire(None)
+    await run.wire.sleep(_MOVED_MS)
+
+
+def a_part_stands_for_any_appends(patch):
+    def move_appended(original, log, part):
+        log.first_new = log.head.rows_start
+        original(log, replace(part, last_offset=log.head.end - 1))
+
+    wrap(patch, moving, "move_appended", move_appended)
+
+
 def the_rows_go_before_the_part_is_stored(patch):
     async def write(self, key, written):
         for each in written:
@@ -122,9 +175,9 @@ def parts_know_no_aborts(patch):
 
 
 def open_transactions_move(patch):
-    def gather(original, log):
+    def gather(original, log, keeps_newest):
         open_ones, log.head.transactions = log.head.transactions, {}
-        reply = original(log)
+        reply = original(log, keeps_newest)
         log.head.transactions = open_ones
         return reply
 
@@ -140,6 +193,8 @@ BUGS = [
     ),
     (all_nodes_die_after_the_part_is_written, reservations_are_forgotten, "no log uses"),
     (another_pass_sweeps_while_the_mover_stalls, a_move_needs_no_reservation, "no node has"),
+    (the_sweeper_gives_up_the_part_of_an_append, a_move_needs_no_reservation, "no node has"),
+    (another_node_takes_the_offset_in_a_part, a_part_stands_for_any_appends, "lost or moved"),
     (an_aborted_batch_moves, parts_know_no_aborts, "is read as committed"),
     (an_aborted_batch_moves, open_transactions_move, "is read as committed"),
 ]

@@ -52,6 +52,7 @@ class Feature(IntEnum):
     SCRIPT_BATCHES = 30  # Redis's scripts travel in batches, and by their digests.
     RESTORE_CLAIMS = 31  # Restores claim objects, and keep their progress in the ring.
     SHORT_LEASES = 32  # Requests renew their leases on parts; dropped streams are erased.
+    APPENDED_PARTS = 33  # Kafka's large batches are written as parts at once.
 
 
 def level_of(settings: NodeSettings) -> int:

@@ -10,6 +10,7 @@ from anel.data.schema.schema import KAFKA
 from anel.doors.kafka.logs.access import LOGS
 from anel.doors.kafka.logs.parts import LOG_PARTS
 from anel.doors.kafka.logs.rows import part_row
+from anel.limits import KAFKA_LARGE_BYTES
 from anel.storage.summary import after
 from tests.clients.all_ports.test_restore_collisions import Site
 from tests.kit.kafka import checked
@@ -94,3 +95,22 @@ def test_a_merge_adds_no_part_that_the_rings_log_has_given_up(site, backups):
 def test_a_backup_without_parts_replaces_those_of_the_ring(site, backups):
     site.restore(backups[0], KAFKA, replace=True)
     assert (values(site, "other"), stored_parts(site)) == ([b"in a row"], 0)
+
+
+def test_large_appends_are_parts_at_once_and_return_from_a_backup(tmp_path):
+    large = [bytes([number]) * KAFKA_LARGE_BYTES for number in range(8)]
+    sent = [b"before", *large, b"between", *large]
+    with ExitStack() as stack:
+        first = Site(stack, "rocksdb")
+        first.kafka.create("events")
+        for value in sent:
+            first.kafka.append("events", value)
+        assert stored_parts(first)  # Rows would move only from 16 MiB on.
+        assert values(first) == sent
+        backup = first.back_up(tmp_path / "backup")
+    with ExitStack() as stack:
+        second = Site(stack, "memory")
+        second.restore(backup)
+        for value in large:
+            second.kafka.append("events", value)
+        assert values(second) == sent + large

@@ -13,6 +13,7 @@ from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.fetch_sessions import FetchSessions
 from anel.doors.kafka.groups.store import Groups
 from anel.doors.kafka.logs.access import Logs
+from anel.doors.kafka.logs.appends import Appends
 from anel.doors.kafka.news import News
 from anel.doors.kafka.pending_batches import PendingBatches
 from anel.doors.kafka.topics.catalog import Catalog
@@ -71,6 +72,7 @@ class Broker:
         self.tables = TableTopics(self.ring, self.news)
         self.topics = Catalog(self.ring, self.news, host.draw, self.tables)
         self.logs = Logs(self.ring, self.news, self.tables)
+        self.appends = Appends(self.ring, self.news)
         self.fetch_sessions = FetchSessions(host.draw, backend.now_ns)
         self.news.watches.listeners.append(self.fetch_sessions.on_news)
         self.groups = Groups(self.ring, self.news.notify)

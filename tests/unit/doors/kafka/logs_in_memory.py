@@ -5,7 +5,7 @@ from functools import partial
 from types import SimpleNamespace
 
 from anel.data import mutation, row
-from anel.doors.kafka.logs import commands, keeper, rows, upkeep
+from anel.doors.kafka.logs import commands, keeper, moving, rows, upkeep
 from anel.doors.kafka.logs.commands import Append, Read
 from anel.doors.kafka.logs.evaluator import evaluate
 from anel.doors.kafka.logs.parts import LogParts
@@ -106,6 +106,7 @@ class Log(Partition):
 
         self.ring.log = self
         monkeypatch.setattr(keeper, "run_command", run_command)
+        monkeypatch.setattr(moving, "_WRITE_US", 0)  # Timestamps here only count programs.
         monkeypatch.setattr(upkeep, "fault", fail)
 
     def run_command(self, command):

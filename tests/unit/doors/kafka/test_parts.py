@@ -10,13 +10,13 @@ from anel.doors.kafka.errors import KafkaError
 from anel.doors.kafka.logs import batches, commands, compaction, keeper, rows
 from anel.doors.kafka.logs.access import committed_records
 from anel.doors.kafka.logs.commands import Configure, Describe, Policy, Read, Search, Truncate
-from anel.doors.kafka.logs.parts import LogParts
+from anel.doors.kafka.logs.parts import LogParts, describe
 from anel.doors.kafka.tables import partition_prefix
 from anel.doors.kafka.transactions.participant import Decision, TransactionRef
 from anel.doors.kit.object_rows import object_in
 from anel.errors import RequestFailed
 from anel.limits import KAFKA_BATCH_BYTES_MAX, KAFKA_UNUSED_PARTS_MAX, MIB
-from tests.kit.kafka import records_in
+from tests.kit.kafka import batch, records_in
 from tests.process.kit.evidence import by_length
 from tests.unit.doors.kafka.logs_in_memory import EAGER, HOUR_MS, Log
 
@@ -334,3 +334,34 @@ def test_a_pass_writes_nothing_into_a_table_that_a_restore_has_emptied(new_log, 
     log.before_command = lambda command: isinstance(command, step) and log.rows.clear()
     fill(log)
     assert log.rows == {}
+
+
+@pytest.mark.parametrize(
+    "meanwhile", ["nothing", "another batch", "the first batch", "a transaction"]
+)
+def test_appends_are_kept_as_a_part_only_if_it_has_their_offsets(new_log, meanwhile):
+    log = new_log(segment_bytes=1 << 30)
+    log.run_command(Configure(log.policy))
+    sent = [batch((b"k", b"%d" % number), producer=(7, 0, number)) for number in range(2)]
+    data = b"".join(b"".join(batches.placed(each, at)) for at, each in enumerate(sent))
+    mover = keeper.Keeper(log.ring, b"")
+    (part,) = log.ring.finish(partial(mover.write_parts, [(describe(data, 1, 0, ()), data)]))
+    before = []
+    if meanwhile == "another batch":
+        before = [b"other"]
+        log.append((b"k", b"other"))
+    elif meanwhile == "the first batch":  # The bounds agree, but one batch has a row already.
+        log.run_command(commands.Append(sent[0], log.policy))
+    elif meanwhile == "a transaction":  # It has no batch yet, and so is not in the way.
+        log.run_command(commands.OpenTransaction(TransactionRef("id", 1, 0, 1, 1 << 50)))
+
+    program = [
+        *(commands.Append(each, log.policy) for each in sent),
+        commands.MoveAppended(part),
+    ]
+    log.run(commands.encode(program))
+    log.pass_time(5_000)
+
+    assert [each.value for each in log.read()] == [*before, b"0", b"1"]
+    assert len(parts_of(log)) == (meanwhile in ("nothing", "a transaction"))
+    check_books(log)

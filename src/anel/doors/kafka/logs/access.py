@@ -1,21 +1,17 @@
-"""A node's access to the logs: batches appends, and caches each log's end offset."""
+"""A node's access to the logs: runs commands and reads, and caches each log's end offset."""
 
 from collections.abc import Iterator, Sequence
 from functools import partial
 
 from anel.doors.kafka.logs import batches, commands, records
-from anel.doors.kafka.logs.batches import weight
-from anel.doors.kafka.logs.commands import Append, Command, Read, Reply
+from anel.doors.kafka.logs.commands import Command, Read, Reply
 from anel.doors.kafka.logs.parts import LogParts
 from anel.doors.kafka.logs.rows import HEAD
 from anel.doors.kafka.news import News
 from anel.doors.kafka.tables import own_table, partition_prefix
 from anel.doors.kafka.topics.table_topics import TableTopics, is_table_key
 from anel.doors.kit.backend import Backend, Table
-from anel.doors.kit.key_batcher import BatchDone, KeyBatcher, Request
 from anel.doors.kit.ring import Ring
-from anel.errors import AnelError
-from anel.flow import Signal
 from anel.limits import KAFKA_PART_CACHE_BYTES, KAFKA_PARTITIONS_MAX
 from anel.programs.program import Language, Program
 
@@ -62,32 +58,19 @@ def committed_records(reply: Reply, offset: int) -> Iterator[tuple[records.Recor
 
 
 class Logs:
-    """Runs clients' commands on logs from this node; a log's key is `Topic.log_key`."""
+    """Runs clients' other commands than appends from this node; a log's key is `Topic.log_key`."""
 
     def __init__(self, ring: Ring, news: News, tables: TableTopics) -> None:
         self._tables = tables
         self._ring = ring
         self._news = news
         self._parts = LogParts(ring, KAFKA_PART_CACHE_BYTES)
-        self._batcher = KeyBatcher[bytes, Command](ring.backend.post)
         # The bounds of each log and when they were asked for; or a token, while a read is under way.
         self._ends: dict[bytes, tuple[Reply, int] | object] = {}
         news.watches.listeners.append(self._forget_end)
 
-    def append(self, key: bytes, command: Append) -> Signal[Reply | AnelError]:
-        """Queue an append behind the earlier ones of this node."""
-        ended: Signal[Reply | AnelError] = Signal()
-
-        def done(reply: bytes | AnelError) -> None:
-            ended.fire(reply if isinstance(reply, AnelError) else commands.decode_reply(reply))
-
-        self._batcher.submit(
-            key, Request(command, weight(len(command.batch)), done), self._execute
-        )
-        return ended
-
     async def run(self, key: bytes, command: Command) -> Reply:
-        """Run a command other than an append; if it may write, wake the log's readers."""
+        """Run a command; if it may write, wake the log's readers."""
         if is_table_key(key):
             return await self._tables.run(key, command)
         try:
@@ -139,11 +122,3 @@ class Logs:
 
     def _forget_end(self, key: bytes) -> None:
         self._ends.pop(key, None)
-
-    def _execute(self, key: bytes, batch: Sequence[Command], done: BatchDone) -> None:
-        program = log_program(self._ring.backend, key, batch)
-        self._ring.submit(*program, partial(self._on_appended, key, done))
-
-    def _on_appended(self, key: bytes, done: BatchDone, answer: bytes | AnelError) -> None:
-        self._news.notify(key)
-        done(answer if isinstance(answer, AnelError) else commands.split_replies(answer))

@@ -138,7 +138,7 @@ class Truncate(msgspec.Struct, frozen=True, array_like=True, tag=5):
 
 
 class Trim(msgspec.Struct, frozen=True, array_like=True, tag=6):
-    """Removes a bounded number of obsolete batches, and cancels all reserved part names.
+    """Removes a bounded number of obsolete batches, and cancels reservations that are not new.
 
     Attributes:
         deleted: Unused parts that the log can forget.
@@ -185,7 +185,13 @@ class EndCompaction(msgspec.Struct, frozen=True, array_like=True, tag=8):
 
 
 class Gather(msgspec.Struct, frozen=True, array_like=True, tag=9):
-    """Reads the oldest batches that are still stored as rows, to move them into parts."""
+    """Reads the oldest batches that are still stored as rows, to move them into parts.
+
+    Attributes:
+        keeps_newest: Leave some rows for the consumers that are nearly up to date.
+    """
+
+    keeps_newest: bool = True
 
 
 class RowsVersion(NamedTuple):
@@ -204,7 +210,10 @@ class Gathered(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Reserve(msgspec.Struct, frozen=True, array_like=True, tag=10):
-    """Reserves names for `count` new parts, and cancels earlier reservations."""
+    """Reserves names for `count` new parts, and cancels earlier reservations.
+
+    The reply's `offset` is that from which the batches are in rows.
+    """
 
     count: int
 
@@ -221,6 +230,12 @@ class ReplaceParts(msgspec.Struct, frozen=True, array_like=True, tag=12):
 
     old: list[Part]
     new: Part | None
+
+
+class MoveAppended(msgspec.Struct, frozen=True, array_like=True, tag=13):
+    """Keeps the batches of this program's appends as a part, which has been written, not as rows."""
+
+    part: Part
 
 
 class OpenTransaction(msgspec.Struct, frozen=True, array_like=True, tag=20):
@@ -244,6 +259,7 @@ Command: TypeAlias = (
     | Gather
     | Reserve
     | Move
+    | MoveAppended
     | ReplaceParts
     | OpenTransaction
     | CloseTransaction

@@ -90,12 +90,14 @@ def _run(log: Log, command: Command) -> Reply:
         case commands.EndCompaction():
             head.due_ms = _SPENT
             retention.end_compaction(log, command)
-        case commands.Gather():
-            return moving.gather(log)
+        case commands.Gather(keeps_newest):
+            return moving.gather(log, keeps_newest)
         case commands.Reserve(count):
-            return Reply(reserved=moving.reserve(log, count))
+            return Reply(offset=head.rows_start, reserved=moving.reserve(log, count))
         case commands.Move():
             moving.move(log, command)
+        case commands.MoveAppended(part):
+            moving.move_appended(log, part)
         case commands.ReplaceParts():
             moving.replace_parts(log, command)
     return Reply()

@@ -31,10 +31,10 @@ class Keeper:
     def __init__(self, ring: Ring, key: bytes) -> None:
         self._ring = ring
         self._key = key
-        self._parts = LogParts(ring, cache_bytes=2 * KAFKA_SLICE_BYTES)
+        self.parts = LogParts(ring, cache_bytes=2 * KAFKA_SLICE_BYTES)
 
     async def ask(self, command: Command) -> Reply:
-        return (await self._parts.answer(self._key, command, self._run)).checked()
+        return (await self.parts.answer(self._key, command, self._run)).checked()
 
     async def _run(self, command: Command) -> Reply:
         await self._ring.let_others_run()
@@ -63,41 +63,43 @@ class Keeper:
             # Or a power loss could bring back the rows that name these parts.
             await self._ring.sleep(_SYNCED_MS)
             try:
-                await self._parts.sync_log(self._key)
+                await self.parts.sync_log(self._key)
             except AnelError:
                 return []
-        return await self._parts.delete(self._key, work.unused, work.timestamp)
+        return await self.parts.delete(self._key, work.unused, work.timestamp)
 
     async def move(self, trimmed: Reply) -> None:
         """Move batches if `Trim` has asked for that, at most up to the log's end at that time."""
         must_move = trimmed.part_work is not None and trimmed.part_work.must_move
-        line = _MOVERS.setdefault(self._ring.backend, [])
-        while must_move and len(line) < KAFKA_MOVERS_WAITING_MAX:
-            line.append(turn := object())
-            try:
-                while line.index(turn) >= KAFKA_MOVERS_MAX:
-                    await self._ring.sleep(_TURN_MS)
-                gathered = await self._move_some()
-            finally:
-                line.remove(turn)
+        while must_move and (gathered := await self.move_some()):
             must_move = gathered.version.start < gathered.end < trimmed.stable
 
-    async def _move_some(self) -> Gathered:
-        reply = await self.ask(commands.Gather())
-        gathered = reply.gathered
-        assert gathered is not None
-        if gathered.version.start < gathered.end:
-            await self.ask(commands.Move(gathered, await self.write_parts(reply.new_parts)))
-        return gathered
+    async def move_some(self, *, keeps_newest: bool = True) -> Gathered | None:
+        """Move the oldest rows when it is this log's turn; None if too many logs wait."""
+        line = _MOVERS.setdefault(self._ring.backend, [])
+        if len(line) >= KAFKA_MOVERS_WAITING_MAX:
+            return None
+        line.append(turn := object())
+        try:
+            while line.index(turn) >= KAFKA_MOVERS_MAX:
+                await self._ring.sleep(_TURN_MS)
+            reply = await self.ask(commands.Gather(keeps_newest))
+            gathered = reply.gathered
+            assert gathered is not None
+            if gathered.version.start < gathered.end:
+                await self.ask(commands.Move(gathered, await self.write_parts(reply.new_parts)))
+            return gathered
+        finally:
+            line.remove(turn)
 
     async def write_parts(self, nameless: Sequence[tuple[Part, bytes]]) -> list[Part]:
         """Reserve names for parts, and only then store them."""
         names = (await self.ask(commands.Reserve(len(nameless)))).reserved
         named = list(zip(names, nameless, strict=True))
-        await self._parts.write(self._key, [(name, data) for name, (_, data) in named])
+        await self.parts.write(self._key, [(name, data) for name, (_, data) in named])
         return [replace(part, name=name) for name, (part, _) in named]
 
     async def read_part(self, part: Part) -> bytes:
-        if (data := await self._parts.read(self._key, part)) is None:
+        if (data := await self.parts.read(self._key, part)) is None:
             raise moving.overtaken()
         return data

@@ -35,6 +35,7 @@ class Log:
         self.rows = rows
         self.head = head
         self.now_ms = now_ms
+        self.first_new = head.end  # The first offset that this program gives out.
 
     def adopt(self, policy: Policy) -> None:
         if policy.version > self.head.policy.version:

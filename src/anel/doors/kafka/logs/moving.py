@@ -5,7 +5,7 @@
     Reserve          Move, ReplaceParts        Trim, ReplaceParts       Trim(deleted)
     ------> reserved -----------------> in use -----------------> unused -----------> forgotten
                |                                                    ^
-               +------------- the next Reserve or Trim -------------+
+               +--------- the next Reserve, or a later Trim --------+
 
 A part is written while it is reserved, and deleted while it is unused. No step leads back, so a
 part in use is never deleted, and none is left behind, wherever a node dies.
@@ -14,6 +14,8 @@ Source: CORRECTNESS 27; decision 0089.
 """
 
 from collections.abc import Sequence
+
+from msgspec.structs import replace
 
 from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.logs import parts, transactions
@@ -40,6 +42,7 @@ from anel.limits import (
 )
 
 _UPGRADE_WAIT_MS = 60_000  # Until a log asks again whether all nodes can read parts.
+_WRITE_US = 500_000  # For so long `Trim` leaves a reservation to its writer.
 
 
 def overtaken() -> KafkaError:
@@ -59,17 +62,16 @@ def _version(head: Head) -> RowsVersion:
     return RowsVersion(head.rows_start, head.rewrites)
 
 
-def gather(log: Log) -> Reply:
+def gather(log: Log, keeps_newest: bool) -> Reply:
     """Group the oldest batches that are stored as rows into new parts.
 
-    A quarter of the limit stays in rows, for the consumers that are nearly up to date. So do
-    the batches from the oldest open transaction on: a part knows which of its batches were
-    aborted.
+    With `keeps_newest`, a quarter of the limit stays in rows. The batches from the oldest open
+    transaction on always stay: a part knows which of its batches were aborted.
     """
     head = log.head
     offset = head.rows_start
     kept_bytes = _rows_bytes_max(head) // 4
-    spare_bytes = head.size_bytes - head.moved_bytes - kept_bytes
+    spare_bytes = head.size_bytes - head.moved_bytes - kept_bytes * keeps_newest
     span_ms = min(head.policy.active_ms, KAFKA_PART_SPAN_MS_MAX)
     budget = KAFKA_MOVED_PARTS_MAX * KAFKA_SLICE_BYTES
     runs: list[list[StoredBatch]] = []
@@ -132,6 +134,23 @@ def move(log: Log, command: Move) -> None:
                 log.rows.delete(abort_row(abort.producer_id, abort.marker))
 
 
+def move_appended(log: Log, part: Part) -> None:
+    """Use a part in place of the rows that this program has appended, if it has just these.
+
+    Every batch takes at least one offset. So if the bounds agree, none was refused or repeated, and
+    each has the offset that it has in the part.
+    """
+    head = log.head
+    if not (
+        part.first_offset == log.first_new == head.rows_start
+        and part.last_offset + 1 == head.end == head.stable
+    ):
+        raise overtaken()
+    _use(log, [replace(part, appended_ms=log.now_ms)])
+    head.moved = head.end
+    log.rows.forget_new_batches()
+
+
 def replace_parts(log: Log, command: ReplaceParts) -> None:
     head, old, new = log.head, command.old, command.new
     if not head.policy.compacts:
@@ -164,7 +183,9 @@ def forget(log: Log, deleted: Sequence[PartName]) -> None:
 
 def part_work(log: Log, command: Trim) -> PartWork:
     head = log.head
-    _end_reservations(head)
+    # A log that takes large appends nearly always has a new reservation, whose part is on its way.
+    if any(log.rows.timestamp - name.timestamp >= _WRITE_US for name in head.reserved):
+        _end_reservations(head)
     is_held_up = must_move(head) and not command.may_move
     head.moves_ms = log.now_ms + _UPGRADE_WAIT_MS if is_held_up else 0
     return PartWork(head.unused, log.rows.timestamp, must_move(head) and command.may_move)

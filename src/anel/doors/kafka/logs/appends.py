@@ -1,0 +1,120 @@
+"""A node's appends to the logs. Those that wait for one log share a program.
+
+::
+
+    small ones     Append, Append                     rows, which later move into parts
+    large ones     Reserve -> write the part -> Append, Append, MoveAppended
+
+The second way writes each byte once. The part has the offsets that its batches are expected to get.
+If they get others, the log keeps them as rows, and the part is deleted like any unused one.
+
+Source: CORRECTNESS 27; decision 0089.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from functools import partial
+
+from msgspec.structs import replace
+
+from anel.doors.kafka.errors import KafkaError
+from anel.doors.kafka.logs import batches, commands, moving, parts
+from anel.doors.kafka.logs.access import log_program
+from anel.doors.kafka.logs.commands import Append, Command, MoveAppended, Reply, Reserve
+from anel.doors.kafka.logs.keeper import Keeper
+from anel.doors.kafka.news import News
+from anel.doors.kit.key_batcher import BatchDone, KeyBatcher, Request
+from anel.doors.kit.ring import Ring, spawn
+from anel.errors import AnelError
+from anel.flow import Signal
+from anel.limits import KAFKA_LARGE_BYTES, KAFKA_LARGE_STREAK, KAFKA_PARTITIONS_MAX
+
+
+class Appends:
+    """Runs clients' appends from this node; a log's key is `Topic.log_key`."""
+
+    def __init__(self, ring: Ring, news: News) -> None:
+        self._ring = ring
+        self._news = news
+        self._batcher = KeyBatcher[bytes, Append](ring.backend.post)
+        self._streaks = Counter[bytes]()  # How many large programs in a row each log has taken.
+
+    def append(self, key: bytes, command: Append) -> Signal[Reply | AnelError]:
+        """Queue an append behind the earlier ones of this node."""
+        ended: Signal[Reply | AnelError] = Signal()
+
+        def done(reply: bytes | AnelError) -> None:
+            ended.fire(reply if isinstance(reply, AnelError) else commands.decode_reply(reply))
+
+        request = Request(command, batches.weight(len(command.batch)), done)
+        self._batcher.submit(key, request, self._execute)
+        return ended
+
+    def _execute(self, key: bytes, appends: Sequence[Append], done: BatchDone) -> None:
+        streak = self._streaks.pop(key, 0)
+        if self._are_large(appends):
+            spawn(partial(self._run_large, key, appends, streak), done)
+        else:
+            program = log_program(self._ring.backend, key, appends)
+            self._ring.submit(*program, partial(self._on_appended, key, done))
+
+    def _on_appended(self, key: bytes, done: BatchDone, answer: bytes | AnelError) -> None:
+        self._news.notify(key)
+        done(answer if isinstance(answer, AnelError) else commands.split_replies(answer))
+
+    def _are_large(self, appends: Sequence[Append]) -> bool:
+        """Return whether these batches are worth a part of their own, and may have one."""
+        backend, policy = self._ring.backend, appends[0].policy
+        size_bytes = sum(len(each.batch) for each in appends)
+        return (
+            size_bytes >= KAFKA_LARGE_BYTES
+            and (len(appends) == 1 or size_bytes <= policy.active_bytes // 4)
+            and not any(map(_is_transactional, appends))
+            and not policy.compacts  # Each reservation would cancel that of a compaction.
+            and backend.waits_for_fsync  # As the write of a part always does.
+            and backend.all_nodes_support("APPENDED_PARTS")
+        )
+
+    async def _run_large(
+        self, key: bytes, appends: Sequence[Append], streak: int
+    ) -> Sequence[bytes]:
+        """Append as a part if the streak is long enough; whatever fails ends the streak."""
+        program: list[Command] = [*appends]
+        if streak >= KAFKA_LARGE_STREAK:
+            try:
+                program += await self._write_part(key, appends)
+            except (AnelError, KafkaError):  # The rows will do, or fail with their own error.
+                streak = 0
+        try:
+            answer = await self._ring.run(*log_program(self._ring.backend, key, program))
+        finally:
+            self._news.notify(key)
+        replies = commands.split_replies(answer)
+        if not commands.decode_reply(replies[-1]).code:
+            if len(self._streaks) >= KAFKA_PARTITIONS_MAX:
+                self._streaks.clear()
+            self._streaks[key] = streak + 1
+        return replies[: len(appends)]
+
+    async def _write_part(self, key: bytes, appends: Sequence[Append]) -> list[MoveAppended]:
+        """Store the batches as the log's next part, unless older ones must move first."""
+        keeper = Keeper(self._ring, key)
+        reply = await keeper.ask(Reserve(1))
+        if reply.stable < reply.end:
+            raise moving.overtaken()
+        if reply.offset < reply.end:
+            await keeper.move_some(keeps_newest=False)
+            reply = await keeper.ask(Reserve(1))
+        if reply.offset < reply.end:
+            return []
+        end, pieces = reply.end, list[bytes | memoryview]()
+        for each in appends:
+            pieces += batches.placed(each.batch, end)
+            end += batches.header_of(each.batch).last_offset_delta + 1
+        data, (name,) = b"".join(pieces), reply.reserved
+        await keeper.parts.write(key, [(name, data)])
+        return [MoveAppended(replace(parts.describe(data, end - 1, 0, ()), name=name))]
+
+
+def _is_transactional(command: Append) -> bool:
+    return bool(batches.header_of(command.batch).attributes & batches.TRANSACTIONAL)
