@@ -239,7 +239,9 @@ class Restore:
                 lost = (each.log for each in positions.find(self._reader))
                 is_separated = any(log.startswith(kind.logs) for log in lost)
             elif logs_in in replaced and positions_in not in replaced and not kind.has_ids:
-                has_logs = any(kind.find(self._reader, None))
+                has_logs = any(kind.find(self._reader, None)) or not self._are_empty(
+                    {kind.tables[0]}
+                )
                 is_separated = has_logs and not self._are_empty({positions.table})
             else:
                 continue

@@ -18,7 +18,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from anel.doors.kafka.errors import KafkaError
-from anel.doors.kafka.logs import batches, commands, moving, parts
+from anel.doors.kafka.logs import batches, commands, parts
 from anel.doors.kafka.logs.access import log_program
 from anel.doors.kafka.logs.commands import Append, Command, MoveAppended, Reply, Reserve
 from anel.doors.kafka.logs.keeper import Keeper
@@ -28,6 +28,11 @@ from anel.doors.kit.ring import Ring, spawn
 from anel.errors import AnelError
 from anel.flow import Signal
 from anel.limits import KAFKA_LARGE_BYTES, KAFKA_LARGE_STREAK, KAFKA_PARTITIONS_MAX
+
+_RESERVE = Reserve(1, needs_no_rows=True)
+_MOVES_MAX = (
+    2  # Before one program; with one, the rows of the largest batches would never shrink.
+)
 
 
 class Appends:
@@ -99,13 +104,13 @@ class Appends:
     async def _write_part(self, key: bytes, appends: Sequence[Append]) -> list[MoveAppended]:
         """Store the batches as the log's next part, unless older ones must move first."""
         keeper = Keeper(self._ring, key)
-        reply = await keeper.ask(Reserve(1))
-        if reply.stable < reply.end:
-            raise moving.overtaken()
-        if reply.offset < reply.end:
+        reply = await keeper.ask(_RESERVE)
+        for _ in range(_MOVES_MAX):
+            if reply.reserved or reply.stable < reply.end or not keeper.may_move_at_once:
+                break
             await keeper.move_some(keeps_newest=False)
-            reply = await keeper.ask(Reserve(1))
-        if reply.offset < reply.end:
+            reply = await keeper.ask(_RESERVE)
+        if not reply.reserved:
             return []
         end, pieces = reply.end, list[bytes | memoryview]()
         for each in appends:

@@ -212,10 +212,12 @@ class Gathered(msgspec.Struct, frozen=True, array_like=True):
 class Reserve(msgspec.Struct, frozen=True, array_like=True, tag=10):
     """Reserves names for `count` new parts, and cancels earlier reservations.
 
-    The reply's `offset` is that from which the batches are in rows.
+    Attributes:
+        needs_no_rows: Do nothing if the log has batches in rows.
     """
 
     count: int
+    needs_no_rows: bool = False
 
 
 class Move(msgspec.Struct, frozen=True, array_like=True, tag=11):

@@ -92,8 +92,9 @@ def _run(log: Log, command: Command) -> Reply:
             retention.end_compaction(log, command)
         case commands.Gather(keeps_newest):
             return moving.gather(log, keeps_newest)
-        case commands.Reserve(count):
-            return Reply(offset=head.rows_start, reserved=moving.reserve(log, count))
+        case commands.Reserve(count, needs_no_rows):
+            if not (needs_no_rows and head.rows_start < head.end):
+                return Reply(reserved=moving.reserve(log, count))
         case commands.Move():
             moving.move(log, command)
         case commands.MoveAppended(part):

@@ -74,6 +74,11 @@ class Keeper:
         while must_move and (gathered := await self.move_some()):
             must_move = gathered.version.start < gathered.end < trimmed.stable
 
+    @property
+    def may_move_at_once(self) -> bool:
+        """Whether `move_some` would not wait for other logs."""
+        return len(_MOVERS.get(self._ring.backend, ())) < KAFKA_MOVERS_MAX
+
     async def move_some(self, *, keeps_newest: bool = True) -> Gathered | None:
         """Move the oldest rows when it is this log's turn; None if too many logs wait."""
         line = _MOVERS.setdefault(self._ring.backend, [])
