@@ -9,12 +9,13 @@ import socket
 from contextlib import suppress
 from random import SystemRandom
 
-from anel.system.sockets import CAN_HOLD_PORTS, reuse_address
+from anel.system.sockets import CAN_HOLD_PORTS, is_free, reuse_address
 
 HOST = "127.0.0.1"
 # Below the ephemeral ports, and 1,500 above the offsets that `anel up` tries first: at an offset
 # of 1,500, the port between nodes would be the usual HTTP port.
 OFFSETS = range(2_500, 23_000, 100)
+_LASTING_PORTS = range(20_000, 32_768)  # Likewise, so no outgoing connection is given one.
 
 _LOOPBACK_NAMES = (HOST, "::1", "localhost", "0.0.0.0")
 _reserved: set[int] = set()
@@ -71,7 +72,17 @@ class FreePorts:
 
     def take(self) -> int:
         """Reserve one more port."""
-        holder = _bound(0)
+        return self._hold(_bound(0))
+
+    def take_lasting(self) -> int:
+        """Reserve a port that is to stay free while many connections come and go."""
+        if not CAN_HOLD_PORTS:
+            for port in SystemRandom().sample(_LASTING_PORTS, len(_LASTING_PORTS)):
+                if port not in _reserved and is_free(HOST, port):
+                    return self._hold(_bound(port))
+        return self.take()
+
+    def _hold(self, holder: socket.socket) -> int:
         port = int(holder.getsockname()[1])
         self._held.append(holder)
         self._ports.append(port)

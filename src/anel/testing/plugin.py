@@ -265,7 +265,7 @@ def _aws_port(config: pytest.Config) -> int:
     """Return the endpoint's port. It is held for the whole run, since clients may outlive tests."""
     if config not in _aws_ports:
         ports = FreePorts()
-        _aws_ports[config] = ports.take()
+        _aws_ports[config] = ports.take_lasting()
         ports.ready()
         config.add_cleanup(ports.close)
         config.add_cleanup(lambda: _forget_aws_port(config))
