@@ -35,6 +35,7 @@ app.conf.update(
     redis_backend_use_ssl=tls,
     redis_socket_timeout=5,
     redis_socket_connect_timeout=5,
+    result_backend_always_retry=True,
     result_backend_transport_options={
         **sentinels,
         "additional_connection_errors": [ResponseError],
