@@ -30,6 +30,7 @@ from anel.simulation.workloads.redis_logs import RedisClients
 from anel.simulation.world import MS
 
 BUCKET = "bucket"
+_OPEN_MS_MAX = 15_000  # Until a log ends a transaction whose record was not restored.
 
 
 class RefusedError(Exception):
@@ -164,7 +165,7 @@ class Topic(Subject):
 
     async def read(self) -> list[str]:
         tokens: list[str] = []
-        offset = 0
+        offset = waited_ms = 0
         while True:
             topics = self._at(index=1, fetch_offset=offset, max_bytes=1 << 20)
             request = {"max_bytes": 1 << 20, "isolation_level": 1, "topics": topics}
@@ -174,7 +175,10 @@ class Topic(Subject):
             if end >= found["high_watermark"]:
                 return tokens
             if end == offset:
-                raise RefusedError(f"its readers are stuck at offset {offset}")
+                if waited_ms > _OPEN_MS_MAX:
+                    raise RefusedError(f"its readers are stuck at offset {offset}")
+                await self.clients.sdk.sleep(1_000)
+                waited_ms += 1_000
             offset = end
 
     async def leave_transaction_open(self) -> None:
