@@ -37,7 +37,7 @@ from anel.backup.objects import (
     kinds,
     position_tables,
 )
-from anel.backup.rows import is_restored, name_of
+from anel.backup.rows import is_restored, living, name_of, size_of
 from anel.backup.runs import Claimed, Journal, RingJournal, Run
 from anel.backup.tables import TableCopy
 from anel.backup.writer import OUTCOMES, Writer
@@ -119,6 +119,13 @@ class Restore:
             for found in kind.find(self._reader, self._plan.only):
                 _count_kept(writer, found, Verdict.CHANGED)
         return counts | {name: each.total() for name, each in writer.counts.items()}
+
+    def live_bytes(self) -> int:
+        """Read the tables that the plan covers, and return the size of their live rows."""
+        now_ms = self._link.now_ms()
+        return sum(
+            size_of(living(table, self._backup.records(table), now_ms)) for table in self.tables
+        )
 
     def remarks(self) -> Counter[Finding]:
         """Return the objects that would have a remark in an empty ring, without asking any."""

@@ -55,6 +55,22 @@ def test_writing_resumes_by_itself_after_deletions(tmp_path):
         assert client.set("new", "value")
 
 
+def test_a_restore_that_cannot_fit_is_refused_before_it_writes(tmp_path):
+    backup = str(tmp_path / "backup")
+    with started(tmp_path / "old", 1) as up, Redis(*addresses(up)[0]) as client:
+        for key in range(100):
+            client.set(key, os.urandom(MIB))
+        assert anel("backup", "--data", str(up.data), "--to", backup).returncode == 0
+    variables = PATIENT_NODES | {"ANEL_DISK_QUOTA_BYTES": str(DISK_QUOTA_BYTES_MIN)}
+    with started(tmp_path / "new", 1, variables=variables) as up:
+        refused = anel("restore", backup, "--data", str(up.data))
+        assert refused.returncode == 1
+        assert "would get about 100.0 MiB of data, and has room for 9" in refused.stderr
+        assert metric(up, 0, "anel_rows") == 0
+        one_key = anel("restore", backup, "--data", str(up.data), "--key", "1")
+        assert one_key.returncode == 0, one_key.stderr
+
+
 def test_a_deleted_table_queue_or_topic_leaves_none_of_its_data(tmp_path):
     with started(tmp_path / "data", 1) as up:
         url = f"http://127.0.0.1:{up.port(0, 'aws')}"

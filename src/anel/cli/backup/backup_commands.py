@@ -253,7 +253,7 @@ def prune(
 @click.option(
     "--partial",
     is_flag=True,
-    help="Go on even if backups of some nodes are missing, or the ring would hide some data.",
+    help="Go on even if backups of some nodes are missing, or the ring would hide some data or lacks room.",
 )
 @click.option(
     "--roles",

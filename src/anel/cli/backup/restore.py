@@ -18,6 +18,7 @@ from anel.backup.runs import RingJournal, Run
 from anel.backup.writer import OUTCOMES
 from anel.cli.backup.backup_set import BackupSet
 from anel.cli.backup.restore_link import RestoreLink
+from anel.cli.backup.room import require_room
 from anel.cli.backup.selection import OneTable
 from anel.cli.contact import Contact
 from anel.cli.failures import CommandFailed
@@ -132,9 +133,15 @@ def restore(contact: Contact, options: RestoreOptions, *, as_json: bool) -> None
                 verdicts = run.remarks()
             answer["tables"] = {name: {"rows": rows} for name, rows in run.count_rows().items()}
         else:
-            contact.get(
+            status = contact.get(
                 "/status"
-            )  # Fails at once if no ring runs, whereas the link would wait.
+            )  # Fails at once if no ring runs; the link would wait.
+            if not (plan.partial or plan.only):
+                is_resumed = any(each["id"] == plan.id for each in status.get("restores", ()))
+                overlaps = is_resumed or plan.merge or plan.replace
+                require_room(
+                    status["nodes"], backup.stored_bytes, run.live_bytes, overlaps=overlaps
+                )
             begun = link.begin(Schema())
             is_single = begun.get("is_database_0_single", backup.is_database_0_single)
             if keys and is_single != backup.is_database_0_single:
