@@ -39,7 +39,8 @@ groups:
           summary: "{{ $labels.instance }} has no room for new data"
           description: >-
             Once most replicas are full, writes that add data are refused. Delete data, add a node
-            or add disk space (docs/howto/size-a-ring.md).
+            or add disk space (docs/howto/size-a-ring.md). `anel reclaim` frees what
+            anel_disk_reclaimable_bytes counts.
 
       - alert: AnelDiskFilling
         expr: anel_disk_level == 1 or anel_disk_full_in_seconds < 6 * 3600

@@ -24,7 +24,7 @@ from redis import Redis
 from redis.exceptions import OutOfMemoryError
 
 from anel.doors.kafka.errors import Code
-from anel.limits import MIB
+from anel.limits import KIB, MIB
 from tests.clients.kit.cql_target import CqlTarget
 from tests.clients.kit.installing import install, install_python
 from tests.clients.kit.task_queue import running
@@ -174,6 +174,50 @@ def fill_from_outside(folder, leaving_bytes=0):
     with suppress(OSError), (folder / "other").open("ab", buffering=0) as file:
         while shutil.disk_usage(folder).free > leaving_bytes:
             file.write(bytes(MIB))
+
+
+@pytest.mark.parametrize("size_bytes", [20 * KIB, MIB])
+def test_a_full_node_outlives_the_writes_that_it_still_takes(data, size_bytes):
+    with started(data, 1) as up, Redis("127.0.0.1", up.port(0), retry=None) as client:
+
+        def at_once(commands):
+            pipeline = client.pipeline(transaction=False)
+            for words in commands:
+                pipeline.execute_command(*words)
+            return pipeline.execute()
+
+        client.rpush("list", os.urandom(size_bytes))
+        with suppress(OutOfMemoryError):
+            for key in count():
+                client.set(key, os.urandom(size_bytes))
+        keys = client.keys("[0-9]*")
+        for seconds in range(1_000, 1_005):
+            assert all(at_once(("EXPIRE", key, seconds) for key in keys))
+        for _ in range(200 * MIB // size_bytes // 20):
+            assert all(at_once([("LMOVE", "list", "list", "LEFT", "RIGHT")] * 20))
+        assert all(at_once(("DEL", key) for key in keys))
+        wait_until(lambda: metric(up, 0, "anel_disk_bytes") < 32 * MIB, within_ms=PATIENCE_MS)
+        wait_until(lambda: metric(up, 0, "anel_disk_level") < FULL)
+        assert client.set("new", "value")
+
+
+@pytest.mark.parametrize("rows", [10, 30_000])
+def test_a_node_with_small_rows_starts_on_a_disk_that_was_filled(data, rows):
+    with started(data, 1) as up:
+        with Redis("127.0.0.1", up.port(0)) as client:
+            for first in range(0, rows, 10):
+                client.mset(
+                    {f"{{t}}{key}": os.urandom(1_500) for key in range(first, first + 10)}
+                )
+        for key in range(2):  # The second time the reserve is gone.
+            up.signal(0, signal.SIGKILL)
+            wait_until(lambda: not up.pid(0))
+            if not key:
+                fill_from_outside(data / "node0")
+            assert (start := anel("start", "0", "--data", str(data))).returncode == 0, start
+            with Redis("127.0.0.1", up.port(0), retry=None) as client:
+                assert client.strlen(f"{{t}}{rows - 1}") == 1_500
+                assert client.delete(f"{{t}}{key}") == 1
 
 
 def test_full_disks_refuse_growth_and_always_leave_a_way_out(data, queues, tmp_path):

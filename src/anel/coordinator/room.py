@@ -78,6 +78,10 @@ class Room:
         """Return whether this replica has no room for a plain mutation."""
         return self.is_exhausted and self._adds_data(change)
 
+    def spares_hint(self, node: NodeId, change: bytes) -> bool:
+        """Return whether a hint would only take up space, which no deletion could free."""
+        return (self.is_exhausted or node in self.exhausted) and self._adds_data(change)
+
     def _adds_data(self, change: bytes) -> bool:
         """Return whether a plain mutation does more than delete data or prepare its deletion."""
         table = self._schema.table_by_id(mutation.table_of(change))

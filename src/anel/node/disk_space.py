@@ -155,12 +155,13 @@ class DiskSpace:
             free_bytes = min(free_bytes, max(0, quota_bytes - self._used_bytes))
         headroom = self.headroom_bytes(self._used_bytes)
         former, self._level = self._level, self._level_at(free_bytes / headroom)
+        unused_bytes = max(self._store.garbage_bytes(), self._store.erased_bytes())
         self.own = Space(
             self._level,
             self._used_bytes,
             free_bytes,
             headroom,
-            min(self._garbage.size_bytes + self._store.garbage_bytes(), self._used_bytes),
+            min(self._garbage.size_bytes + unused_bytes, self._used_bytes),
             self._forecast(free_bytes - headroom),
             self._purge_wanted,
         )
@@ -283,7 +284,7 @@ class DiskSpace:
             self._trend.popleft()
 
     async def _collect(self, scan: GarbageScan) -> None:
-        """Ask for a purge if it is worth it, and compact after one that removed much."""
+        """Ask for a purge if it is worth it, and compact once much was removed."""
         is_pressing = self._is_pressing
         instant = self._env.wall_us() - (LAG_US if is_pressing else GARBAGE_AGE_MS * 1_000)
         garbage = self._garbage = await scan.estimate(instant)
@@ -295,7 +296,9 @@ class DiskSpace:
         has_many = garbage.rows >= max(GARBAGE_ROWS_MIN, GARBAGE_SHARE_MAX * rows)
         if (garbage.size_bytes >= worth_bytes or has_many) and self._purging.interval_s:
             self._want_purge(instant)
-        freed_bytes = self._purging.removed_bytes - self._removed_bytes
+        freed_bytes = (
+            self._purging.removed_bytes - self._removed_bytes + self._store.erased_bytes()
+        )
         if self._room.full and garbage.size_bytes >= worth_bytes:
             freed_bytes += await scan.erase()
         is_order_done = 0 < self._ordered_at <= self._services.bounds.dropped_to

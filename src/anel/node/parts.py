@@ -224,7 +224,11 @@ class NodeParts:
             env, store, self.ring, self.schema, clock=self.clock, indexes=self.indexes
         )
         self.hints = HintStore(
-            env, store, generation=settings.generation, bytes_max=settings.hints_bytes_max
+            env,
+            store,
+            generation=settings.generation,
+            bytes_max=settings.hints_bytes_max,
+            is_spared=self.replica.room.spares_hint,
         )
         self.batches = BatchLog(env, store)
         self.coordinator = Coordinator(

@@ -359,9 +359,9 @@ class Proposer:
         return time_of(ballot)
 
     def _evaluate(self, batch: Batch, view: PartitionView, stamp: int) -> Evaluated:
-        instant = Instant(
-            stamp, self._services.env.wall_us() // 1000, self._own_changes_since()
-        )
+        now_ms = self._services.env.wall_us() // 1000
+        is_full = self._services.replica.room.is_full(self._prefix)
+        instant = Instant(stamp, now_ms, self._own_changes_since(), is_full)
         return evaluate(batch, view, self._context.evaluators, instant)
 
     # ------------------------------------------------------------------ the fast path

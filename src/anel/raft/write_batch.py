@@ -15,6 +15,7 @@ loop, so that no other write to the store comes between them.
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 
+from anel.data.erasing import to_store
 from anel.data.mutation import (
     FIRST_ROW_KIND,
     TABLE_SIZE,
@@ -154,10 +155,10 @@ class WriteBatch:
                 self._store.expect_tombstones(key[:TABLE_SIZE])
             if key in rows:
                 old, present = rows[key]
-                rows[key] = (old, merge_record(suffix, present, new))
+                rows[key] = (old, to_store(merge_record(suffix, present, new)))
                 continue
             old = read[suffix] if suffix in read else self._store.get(key) or b""
-            merged = merge_record(suffix, old, new) if old else new
+            merged = to_store(merge_record(suffix, old, new)) if old else new
             if merged != old:
                 rows[key] = (old, merged)
 

@@ -119,6 +119,7 @@ class AntiEntropy:
         self._beyond: dict[tuple[bytes, NodeId], dict[int, int]] = {}
         # By turn and leaf: until when a leaf that keeps changing is not exchanged again.
         self._resting: dict[tuple[bytes, NodeId], dict[int, int]] = {}
+        self._stopped: dict[tuple[bytes, NodeId], str] = {}  # The last failure that was logged.
         self._spans: dict[Placement, dict[NodeId, list[Span]]] = {}
         self._spans_of: TokenMap | None = None
         self.is_in_sync = False
@@ -241,7 +242,13 @@ class AntiEntropy:
         nodes = services.ring.members
         tables = [table.id for table in services.tables.all()]
         kept = {(table, node): True for table in tables for node in nodes}
-        for held in (self._compared, self._swept or {}, self._beyond, self._resting):
+        for held in (
+            self._compared,
+            self._swept or {},
+            self._beyond,
+            self._resting,
+            self._stopped,
+        ):
             for key in [key for key in held if key not in kept]:
                 del held[key]
         self.differing = {
@@ -262,6 +269,7 @@ class AntiEntropy:
             self._partner = None
         if is_equal:
             self._compared[turn.key] = True
+            self._stopped.pop(turn.key, None)
             # Rows that are too large to merge still differ, so a purge must not rely on this
             # turn.
             if swept is not None and not self._beyond.get(turn.key):
@@ -350,7 +358,11 @@ class AntiEntropy:
         for span in runs_of(leaves):
             before = exchange.read_bytes
             if not await exchange.reconcile(span):
-                _log.warning("repair with %s stopped: %s", short(turn.peer), exchange.failure)
+                if self._stopped.get(turn.key) != exchange.failure:  # A full disk lasts.
+                    self._stopped[turn.key] = exchange.failure
+                    _log.warning(
+                        "repair with %s stopped: %s", short(turn.peer), exchange.failure
+                    )
                 return False
             run = range(span[0], span[1] + 1)
             self.repaired_leaves += len(run)

@@ -102,7 +102,9 @@ class BatchLog:
             done: Gets OVERLOADED if the log is full, or DISK_FAILED on a disk error.
         """
         if batch not in self._entries:
-            if self.size_bytes + len(value) > self.bytes_max:
+            if self.size_bytes + len(value) > self.bytes_max or not self._store.has_room(
+                len(value)
+            ):
                 self.refused += 1
                 done(Status.OVERLOADED)
                 return

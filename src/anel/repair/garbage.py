@@ -1,9 +1,7 @@
 """Measures the deleted data that waits for a purge, and erases its values when space is short.
 
-A deleted value stays on disk until every node has confirmed a purge, so one absent node would keep
-all the others full. But a node may at any time give a covered cell a tombstone with the cell's own
-timestamp. That changes nothing for readers, replaces the value at once (rule 4), and reaches other
-replicas like any write. The keys and the tombstones wait for the purge.
+Without the erasure, one absent node would hold up the purge and keep all the others full. The keys
+and the tombstones wait for the purge.
 
 Source: CORRECTNESS 1, 4 and 31; decision 0095.
 """
@@ -11,9 +9,9 @@ Source: CORRECTNESS 1, 4 and 31; decision 0095.
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from anel.data import row
 from anel.data.covers import Covers
 from anel.data.element_lives import ElementLives
+from anel.data.erasing import erased
 from anel.data.mutation import FIRST_ROW_KIND, prefix_of_key
 from anel.data.purging import purged
 from anel.data.row_expiry import RowExpiry
@@ -26,8 +24,6 @@ from anel.storage.summary import leaf_bounds
 
 _SAMPLED_LEAVES = 64  # Of each table; one page of each is read.
 _PAGE = 100, 256 * KIB  # In records and bytes: about a millisecond.
-_ERASED_BYTES_MIN = 32  # A shorter value takes hardly more than its tombstone.
-_ISSUED = 1  # The same on all replicas, and early enough for any purge.
 
 
 class Garbage(NamedTuple):
@@ -130,20 +126,6 @@ class GarbageScan:
             self.busy_ns += spent_ns
             await pause(self._env, PAUSE_MS)
             self._slice_ns = self._env.now_ns()
-
-
-def erased(value: bytes, covered_to: int | None) -> bytes:
-    """Return a row in which tombstones stand for the values that deletions cover."""
-    if covered_to is None and value[1] == row.SIMPLE:
-        return value
-    entries = row.decode(value)
-    live = row.live(entries, 0, covered_to).cells  # At the time 0 nothing has expired.
-    tombstones = [
-        row.tombstone(entry.name, entry.timestamp, _ISSUED, entry.path)
-        for entry in entries
-        if len(entry.value) >= _ERASED_BYTES_MIN and (entry.name, entry.path) not in live
-    ]
-    return row.merge(value, row.encode(tombstones)) if tombstones else value
 
 
 def _garbage_in(records: list[Record], instant: int, expiry: RowExpiry | None) -> Garbage:

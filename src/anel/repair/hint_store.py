@@ -67,6 +67,7 @@ class HintStore:
     Args:
         generation: The node's generation, which grows with each start.
         bytes_max: The limit per target node.
+        is_spared: Returns whether full disks leave a node's mutation to anti-entropy.
 
     Attributes:
         is_loaded: Whether the hints from before the restart have been counted. Replay waits for
@@ -82,10 +83,12 @@ class HintStore:
         *,
         generation: int,
         bytes_max: int = HINTS_BYTES_MAX_PER_NODE,
+        is_spared: Callable[[NodeId, bytes], bool] = lambda _node, _mutation: False,
     ) -> None:
         self._env = env
         self._store = store
         self._bytes_max = bytes_max
+        self._is_spared = is_spared
         self._targets: dict[NodeId, Kept] = {}
         # Above every sequence number of an earlier process, so that names never collide. The
         # wall clock would not do: it may jump back across a restart (seeds 364 and 512).
@@ -118,7 +121,9 @@ class HintStore:
                 False if it was dropped because of the limit or a disk error.
         """
         target = self._target(node)
-        is_kept = self.has_room(node, mutation)
+        is_kept = self.has_room(node, mutation) and (
+            for_any or not self._is_spared(node, mutation)
+        )
         if is_kept:
             try:
                 self._store.put_meta(
@@ -143,10 +148,11 @@ class HintStore:
             done(True)
 
     def has_room(self, node: NodeId, mutation: bytes) -> bool:
-        """Return whether one more mutation for a node stays within the bound."""
+        """Return whether one more mutation for a node stays within the bound and the disk."""
         target = self._targets.get(node)
         size_bytes = 0 if target is None else target.size_bytes
-        return not self._is_closed and size_bytes + len(mutation) <= self._bytes_max
+        is_within = size_bytes + len(mutation) <= self._bytes_max
+        return is_within and not self._is_closed and self._store.has_room(len(mutation))
 
     def close(self) -> None:
         """Refuse new hints, because this node is about to leave the ring."""

@@ -7,7 +7,8 @@ Instead, only the change is written, as a separate state (a pending change)::
 
 Readers get the merged row. The row is rewritten by its first reader, by the upkeep after a
 while, or by a writer once the pending changes reach a fraction of the row's size. Each element
-is therefore written only a few times, however many there are.
+is therefore written only a few times, however many there are. Changes also wait while the disk has
+no room for their rows: an expiry must not need as much space as the value that it ends.
 
 A leaf's XOR includes the record as last written, and a separate hash of each pending change.
 Equal leaves therefore hold equal rows. The leaves of equal replicas may differ while changes
@@ -22,10 +23,12 @@ from contextlib import suppress
 from typing import Protocol
 
 from anel.data import row
+from anel.data.erasing import to_store
 from anel.data.mutation import TABLE_SIZE
 from anel.errors import DiskFailed, Overloaded
-from anel.limits import ROW_BYTES_MAX
-from anel.storage.store import Record
+from anel.limits import ROW_BYTES_MAX, SMALL_WRITE_BYTES_MAX
+from anel.storage.record_forms import look_at
+from anel.storage.store import Record, RowChanges
 from anel.storage.summary import TableSummary, leaf_of, record_hash
 
 CHANGE_STATE = b"c"  # On disk since format 2: never renumber.
@@ -45,6 +48,7 @@ class _Store(Protocol):
     def now_ns(self) -> Callable[[], int]: ...
 
     def get(self, key: bytes) -> bytes | None: ...
+    def has_room(self, size_bytes: int) -> bool: ...
     def summary(self, table: bytes) -> TableSummary: ...
     def rewrite(self, key: bytes, new: bytes) -> None: ...
 
@@ -109,6 +113,26 @@ class LargeRows:
         oldest = row.oldest_stamp_of(new)
         return oldest is not None and oldest > large.stamp
 
+    def to_defer(
+        self, rows: RowChanges, is_derived: Callable[[bytes], bool]
+    ) -> dict[bytes, Record]:
+        """Return, by key, the pending changes that stand in for rows for which there is no room.
+
+        Args:
+            is_derived: Returns whether a row has index entries; such a row is written whole.
+        """
+        large = [key for key, (old, _) in rows.items() if len(old) > SMALL_WRITE_BYTES_MAX]
+        if not large or self._store.has_room(sum(len(rows[key][1]) for key in large)):
+            return {}
+        deferred = {}
+        for key in large:
+            old, new = rows[key]
+            had = set(row.decode(old))
+            change = row.encode(entry for entry in row.decode(new) if entry not in had)
+            if 0 < len(change) * SMALL <= len(new) and not is_derived(key):
+                deferred[key] = self.name_of_next(key), change
+        return deferred
+
     def name_of_next(self, key: bytes) -> bytes:
         """Return the name under which a record's next pending change is stored."""
         large = self.waiting.get(key)
@@ -139,6 +163,8 @@ class LargeRows:
         large.xor ^= digest
         self._waiting_bytes += len(name) + len(new)
         self._note(key, digest)
+        if look_at(((key, b"", new),))[1]:
+            self._store.summary(key[:TABLE_SIZE]).purgeable[leaf_of(key)] = 1
 
     def tidy(self, key: bytes) -> None:
         """Rewrite a row whose pending changes have grown large.
@@ -166,9 +192,10 @@ class LargeRows:
     def whole(self, key: bytes, value: bytes) -> bytes:
         """Merge a record with its pending changes, try to store the result, and return it."""
         changes = self.waiting[key].changes
-        merged = row.merged([value, *(change for _, change in changes)])
-        with suppress(DiskFailed, Overloaded):  # The changes just stay pending.
-            self._store.rewrite(key, merged)
+        merged = to_store(row.merged([value, *(change for _, change in changes)]))
+        if len(merged) <= SMALL_WRITE_BYTES_MAX or self._store.has_room(len(merged)):
+            with suppress(DiskFailed, Overloaded):  # The changes just stay pending.
+                self._store.rewrite(key, merged)
         return merged
 
     def forget(self, key: bytes) -> None:

@@ -1,6 +1,6 @@
 """Checks the kind, size and encoding of records before a store writes them."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from anel.data import row
 from anel.data.mutation import (
@@ -15,6 +15,7 @@ from anel.data.mutation import (
 from anel.data.row_expiry import may_end
 from anel.errors import CorruptData, InvalidRequest
 from anel.limits import ROW_BYTES_MAX
+from anel.storage.store import RowChanges
 
 _KINDS = (PARTITION_DELETION, RANGE_DELETION, STATIC, ROW)
 
@@ -55,3 +56,13 @@ def check(suffix: bytes, value: bytes) -> None:
 def kind_of(key: bytes) -> int:
     """Return what kind of record a store key names."""
     return key[TABLE_SIZE + 10 + (key[24] << 8 | key[25])]
+
+
+def by_table(rows: RowChanges) -> Mapping[bytes, RowChanges]:
+    """Group the changes of rows by the id of their table."""
+    if rows and max(rows).startswith(first := min(rows)[:TABLE_SIZE]):
+        return {first: rows}
+    tables: dict[bytes, dict[bytes, tuple[bytes, bytes]]] = {}
+    for key, change in rows.items():
+        tables.setdefault(key[:TABLE_SIZE], {})[key] = change
+    return tables

@@ -22,6 +22,7 @@ from typing import ClassVar
 import mmh3
 
 from anel.data import row
+from anel.data.erasing import to_store
 from anel.data.mutation import (
     FIRST_ROW_KIND,
     ROW,
@@ -42,7 +43,7 @@ from anel.storage import visibility
 from anel.storage.commit import GroupCommit
 from anel.storage.large_rows import CHANGE_STATE, LargeRows, is_large
 from anel.storage.purge import Purge
-from anel.storage.record_forms import check, look_at
+from anel.storage.record_forms import by_table, check, look_at
 from anel.storage.store import Changes, Derive, Observer, Page, Record, RowChanges, Search
 from anel.storage.summary import (
     BLOCK_SHIFT,
@@ -188,8 +189,16 @@ class RecordStore(ABC):
         """Return the free space of the store's disk, or None if it has no limit."""
         return None
 
+    def has_room(self, size_bytes: int) -> bool:
+        """Return whether the disk has room for a write that could as well wait."""
+        return True
+
     def garbage_bytes(self) -> int:
         """Return how much of `disk_bytes` a compaction is known to free."""
+        return 0
+
+    def erased_bytes(self) -> int:
+        """Return the size of the large rows that were deleted since the last `compact`."""
         return 0
 
     def compact(self) -> None:
@@ -547,7 +556,7 @@ class RecordStore(ABC):
         for suffix, new in records:
             key = prefix + suffix
             old = self.get(key) or b""
-            value = merge_record(suffix, old, new) if old else new
+            value = to_store(merge_record(suffix, old, new)) if old else new
             if value != old:
                 merged.append((key, old, value))
         self._store(merged, [(META + name, value) for name, value in changes])
@@ -559,13 +568,17 @@ class RecordStore(ABC):
             self.write((), states)
             return
         as_read = rows
+        if deferred := self.large.to_defer(rows, self._is_derived):
+            self._allow_changes()
+            states += deferred.values()
+            rows = {key: change for key, change in rows.items() if key not in deferred}
         if self.large.waiting:
             rows = {
                 key: (self._take_waiting(key, old, states), new)
                 for key, (old, new) in rows.items()
             }
         to_note = []
-        for table, own in _by_table(rows).items():
+        for table, own in by_table(rows).items():
             summary = self._tables.get(table)
             if summary is None:
                 summary = self._new_summary(table)
@@ -589,8 +602,14 @@ class RecordStore(ABC):
         if self.large.waiting:
             for key in rows:
                 self.large.forget(key)
+        for key, (name, change) in deferred.items():
+            self.large.took(name, change, as_read[key][0])
         if self.commit.tracks:
-            self.commit.fresh.update(rows)
+            self.commit.fresh.update(as_read)
+
+    def _is_derived(self, key: bytes) -> bool:
+        is_static_only = self._static_only.get(key[:TABLE_SIZE])
+        return is_static_only is not None and (not is_static_only or key[-1] == _STATIC_KIND)
 
     def expect_tombstones(self, table: bytes) -> None:
         """Note that a table may hold partition or range tombstones; see `Store`."""
@@ -675,7 +694,7 @@ class RecordStore(ABC):
             if waits or (is_alone and is_large(old_values[key], new)):
                 self._store_beside(key, new, old_values[key])
                 return seen.hidden
-            values[key] = merge_record(suffix, values[key], new)
+            values[key] = to_store(merge_record(suffix, values[key], new))
         self._store(
             [
                 (key, old_values[key], new)
@@ -699,8 +718,6 @@ class RecordStore(ABC):
         self.write((), states, is_patient=False)
         self.observers.pop(prefix_of_key(key), None)
         self.large.took(name, new, old)
-        if look_at(((key, b"", new),))[1]:
-            self._tables[key[:TABLE_SIZE]].purgeable[leaf_of(key)] = 1
         if self.waits:
             self.commit.fresh.add(key)
         self.large.tidy(key)
@@ -773,16 +790,6 @@ class RecordStore(ABC):
             fresh = self.commit.fresh
             for key, _, _ in changes:
                 fresh.add(key)
-
-
-def _by_table(rows: RowChanges) -> Mapping[bytes, RowChanges]:
-    first = min(rows)[:TABLE_SIZE]
-    if max(rows).startswith(first):
-        return {first: rows}
-    tables: dict[bytes, dict[bytes, tuple[bytes, bytes]]] = {}
-    for key, change in rows.items():
-        tables.setdefault(key[:TABLE_SIZE], {})[key] = change
-    return tables
 
 
 def _as_states(entries: Changes) -> list[tuple[bytes, bytes | None]]:

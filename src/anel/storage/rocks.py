@@ -29,24 +29,28 @@ from typing import Any, cast
 from rocksdict import CompactOptions, Rdict, RdictIter, ReadOptions, WriteBatch, WriteOptions
 
 from anel.errors import AnelError, CorruptData, DiskFailed, Overloaded
-from anel.limits import CACHE_BYTES, KIB, LEAVES, MIB
+from anel.limits import CACHE_BYTES, KIB, LEAVES, MIB, SMALL_WRITE_BYTES_MAX
 from anel.storage.commit import Durability, GroupCommit
 from anel.storage.folder import StoreFolder, size_of
-from anel.storage.freed_ranges import FreedRanges
-from anel.storage.full_disk import FullDisk
 from anel.storage.large_rows import CHANGE_STATE
 from anel.storage.log_buffer import LogBuffer
 from anel.storage.opening import Opened, damage_in, open_folder, release
 from anel.storage.records import ENTRY_STATE, RecordStore
 from anel.storage.rocks_options import (
-    BLOB_BYTES,
     BLOBS_MOVE,
     BUFFER_BYTES,
+    FAMILIES,
+    SHORT_DISK_BYTES,
     STATES_FAMILY,
     TO_LAST_WHOLE,
+    Compactions,
+    compaction_options,
     write_options,
 )
 from anel.storage.row_cache import RowCache
+from anel.storage.space.freed_ranges import FreedRanges
+from anel.storage.space.full_disk import FullDisk
+from anel.storage.space.guard import SpaceGuard
 from anel.storage.store import LARGE_VALUE_BYTES, Changes, Page, Record, RowChanges
 from anel.storage.summary import DIRTY_STATE, LEAF_STATE, after, leaf_bounds
 from anel.storage.syncer import Syncer
@@ -86,6 +90,7 @@ class RocksStore(RecordStore):
         commit: GroupCommit,
         log_buffer: LogBuffer | None,
         row_cache_bytes: int,
+        compactions: Compactions,
     ) -> None:
         self.log_buffer = log_buffer
         self.compactor = compactor
@@ -102,6 +107,7 @@ class RocksStore(RecordStore):
         self.database: Rdict = opened.database
         self._states: Rdict = opened.database.get_column_family(STATES_FAMILY)
         self._states_handle = opened.database.get_column_family_handle(STATES_FAMILY)
+        self._guard = SpaceGuard(self._families, self.free_bytes, compactions)
         self._patience = WriteOptions()
         self._syncer = syncer
         self._disk_bytes = 0
@@ -156,8 +162,13 @@ class RocksStore(RecordStore):
         def once() -> RocksStore:
             folder = StoreFolder(path)
             try:
+                is_short = compactor and shutil.disk_usage(path).free <= SHORT_DISK_BYTES
+                compactions = Compactions.PAUSED if is_short else Compactions.USUAL
                 write_options(
-                    folder.options, TO_LAST_WHOLE, buffers_log=is_group or buffers_log
+                    folder.options,
+                    TO_LAST_WHOLE,
+                    buffers_log=is_group or buffers_log,
+                    compactions=compactions,
                 )
                 opened = open_folder(folder, now_ns, cache_bytes // 2, must_exist=must_exist)
             except OSError as error:
@@ -177,6 +188,7 @@ class RocksStore(RecordStore):
                 commit=commit,
                 log_buffer=LogBuffer(opened.ledger, commit.fail) if has_buffer else None,
                 row_cache_bytes=cache_bytes // 2,
+                compactions=compactions,
             )
 
         store = once()
@@ -224,9 +236,17 @@ class RocksStore(RecordStore):
             self._free_bytes = shutil.disk_usage(self._folder.live).free
         return self._free_bytes
 
+    def has_room(self, size_bytes: int) -> bool:
+        """Return whether the disk has room for a write that could as well wait."""
+        return self._guard.has_room(size_bytes)
+
     def garbage_bytes(self) -> int:
         """Return the size of the large values that are known to be obsolete."""
         return self._garbage_bytes
+
+    def erased_bytes(self) -> int:
+        """Return the size of the large rows that were deleted since the last `compact`."""
+        return self.freed.erased_bytes
 
     def compact(self) -> None:
         """Compact the whole store, one part after the other; a second call only waits its turn."""
@@ -264,6 +284,8 @@ class RocksStore(RecordStore):
     def _compact_all(self) -> None:
         """Compact every table. Small ones that follow each other are compacted together."""
         self._must_compact = False
+        self.freed.erased_bytes = 0
+        self._guard.written_bytes, self._guard.wants_compaction = 0, False
         self._garbage_share = _RECLAIMED_GARBAGE_SHARE
         rows = {table: self.summary(table).rows for table in self.tables()}
         row_bytes = self.disk_bytes() / max(1, sum(rows.values()))
@@ -288,28 +310,54 @@ class RocksStore(RecordStore):
 
     def write_rows(self, rows: RowChanges, changes: Changes) -> None:
         """Write the rows of programs, and note where they have freed space."""
+        if not rows:  # The entries of logs, which `write` takes for states that cannot wait.
+            self._guard.charge(_size_of(changes))
         super().write_rows(rows, changes)
         self.freed.note(rows)
 
     def _store(
         self, changes: list[tuple[bytes, bytes, bytes]], with_states: Changes = ()
     ) -> None:
+        if not changes and (size_bytes := _size_of(with_states)) > SMALL_WRITE_BYTES_MAX:
+            self._guard.charge(size_bytes)  # A value that an acceptor has accepted.
         super()._store(changes, with_states)
         for key, old, new in changes:
-            if len(old) >= BLOB_BYTES and new:  # After a purge the whole table is compacted.
+            if new and len(old) > SMALL_WRITE_BYTES_MAX:  # A purge is followed by `compact`.
                 self.freed.note({key: (old, new)})
 
     def work(self, until_ns: int) -> bool:
         """Do upkeep until this time; return whether more is waiting."""
         now_ns = self._now_ns()
-        if not self.found_corrupt:
-            self._reclaim(self.freed.take(now_ns))
-            if self._must_compact and not self._to_compact:
-                self._compact_all()
+        guard = self._guard
+        guard.expire()
         if now_ns >= self.garbage_due_ns:
             self.garbage_due_ns = now_ns + _GARBAGE_PERIOD_NS
-            self._collect_garbage()
+            self._adapt_to_disk()
+        if not self.found_corrupt:
+            self._reclaim(self.freed.take(now_ns))
+            if (self._must_compact or guard.wants_compaction) and not self._to_compact:
+                self._compact_all()
         return super().work(until_ns)
+
+    def _families(self) -> tuple[Rdict, Rdict]:
+        return self.database, self._states
+
+    def _adapt_to_disk(self) -> None:
+        """Change RocksDB's options to suit the free space and the garbage."""
+        if self.compactor is None or self._to_compact or self.found_corrupt:
+            return
+        if (fitting := self._guard.fitting_compactions()) is not self._guard.compactions:
+            self._to_compact.append(partial(self._set_compactions, fitting))
+            # Tables from before may each overlap too much for a small compaction.
+            self._must_compact |= fitting is Compactions.SMALL
+        self._collect_garbage()
+        if self._to_compact:
+            self._compact_next()
+
+    def _set_compactions(self, compactions: Compactions) -> None:
+        for name, family in zip(FAMILIES, self._families(), strict=True):
+            family.set_options(compaction_options(name, compactions))
+        self._guard.compactions = compactions
 
     def _collect_garbage(self) -> None:
         """Turn RocksDB's blob garbage collection on or off, by the share of garbage.
@@ -317,11 +365,9 @@ class RocksStore(RecordStore):
         While it is on, RocksDB's own compactions move the live values, oldest files first. One
         compaction may move from only so many files as fit into half of the free space.
         """
-        if self.compactor is None or self._to_compact or self.found_corrupt:
-            return
-        self._garbage_bytes = 0
+        self._garbage_bytes = self._guard.moving_bytes = 0
         files_max = self.free_bytes() // 2 // BUFFER_BYTES
-        for name, family in (("default", self.database), (STATES_FAMILY, self._states)):
+        for name, family in zip(FAMILIES, self._families(), strict=True):
             size, garbage = (
                 family.property_int_value(f"rocksdb.live-blob-file-{what}") or 0
                 for what in ("size", "garbage-size")
@@ -332,11 +378,10 @@ class RocksStore(RecordStore):
                 files = family.property_int_value("rocksdb.num-blob-files") or 1
                 # A power of two, so that the option seldom changes.
                 share = min(1.0, 2.0 ** floor(log2((files_max + 1) / files)))
+                self._guard.moving_bytes = min(size - garbage, files_max * BUFFER_BYTES)
             if share != self._moving.get(name, 0.0):
                 self._to_compact.append(partial(self._set_moving, name, family, share))
-        if self._to_compact:
-            self._compact_next()
-        elif not any(self._moving.values()):
+        if not self._to_compact and not any(self._moving.values()):
             self._garbage_share = _GARBAGE_SHARE
 
     def _set_moving(self, name: str, family: Rdict, share: float) -> None:
@@ -353,11 +398,14 @@ class RocksStore(RecordStore):
 
     def _compact_next(self) -> None:
         assert self.compactor is not None
+        self._guard.is_compacting = True
         self.compactor.run(self._to_compact[0], self._compacted)
 
-    @staticmethod
-    def _compact(family: Rdict, start: bytes, end: bytes) -> None:
+    def _compact(self, family: Rdict, start: bytes, end: bytes) -> None:
         """Rewrite a range's files without the removed data. Runs in the compactor's thread."""
+        if self._guard.fitting_compactions() is Compactions.PAUSED:
+            family.flush()  # This much fits, and frees the commit log.
+            return
         options = CompactOptions()
         options.set_exclusive_manual_compaction(False)  # Or writes would soon be refused.
         family.compact_range(start, end, options)
@@ -366,6 +414,7 @@ class RocksStore(RecordStore):
         if not self._is_open:
             return
         self._to_compact.popleft()
+        self._guard.is_compacting = False
         if error is not None:
             self._to_compact.clear()  # Harmless: RocksDB compacts eventually.
             _log.warning("could not reclaim disk space: %s", self.fault(error))
@@ -431,12 +480,15 @@ class RocksStore(RecordStore):
         return cast("list[bytes | None]", self.database.get(cast("list[Any]", keys)))
 
     def _put(self, key: bytes, value: bytes) -> None:
+        self._guard.charge(len(key) + len(value))
         self.database.put(key, value)
         self._cache.put(key, value)
         if len(value) >= _BULK_BYTES_MIN:
             self.upkeep.note_bulk(len(value))
 
     def write(self, records: Changes, states: Changes, *, is_patient: bool = True) -> None:
+        if records or not is_patient:
+            self._guard.charge(_size_of(records) + _size_of(states))
         batch = WriteBatch(True)  # Raw mode; rocksdict takes it by position.
         for key, value in records:
             if value is None:
@@ -560,6 +612,11 @@ class RocksStore(RecordStore):
 
     def _has_unsynced(self) -> bool:
         return bool(self.database.latest_sequence_number() > self._ledger.sequence)
+
+
+def _size_of(changes: Changes) -> int:
+    """Return the bytes that changes add; removals count for nothing, so that they always pass."""
+    return sum([len(key) + len(value) for key, value in changes if value])
 
 
 def _runs_of(table: bytes, size_bytes: int) -> list[tuple[bytes, bytes]]:

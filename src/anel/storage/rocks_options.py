@@ -7,6 +7,7 @@ loop, so RocksDB's stall thresholds are high, and a write that would wait is ref
 Source: RocksDB 9.8 (options.h, advanced_options.h); CORRECTNESS 6.
 """
 
+from enum import Enum, auto
 from pathlib import Path
 
 from rocksdict import Cache, Options, Rdict, WriteOptions
@@ -24,24 +25,48 @@ _TABLES_OPEN_MIN = 20  # RocksDB's lowest limit. It then opens two tables at the
 BLOB_BYTES = 64 << 10
 BLOBS_MOVE = "enable_blob_garbage_collection"
 STATES_FAMILY = "meta"  # On disk since format 1: never rename.
+FAMILIES = "default", STATES_FAMILY
 # A node's own logs are read up to the first broken record, because a power loss may tear
 # anything that was not synced; the ledger shows whether that is far enough. A backup has no
 # ledger, so it is read strictly.
 TO_LAST_WHOLE = "kPointInTimeRecovery"
 STRICT = "kTolerateCorruptedTailRecords"
 
+SHORT_DISK_BYTES = 256 << 20  # With less free space, a usual compaction might not fit.
+
+
+class Compactions(Enum):
+    """How a database compacts, which depends on the free space of its disk."""
+
+    USUAL = auto()
+    SMALL = auto()
+    PAUSED = auto()
+
+
+def compaction_options(family: str, compactions: Compactions) -> dict[str, str]:
+    """Return the options of a column family that bound its flushes and compactions."""
+    is_usual = compactions is Compactions.USUAL
+    has_whole_buffer = is_usual and family != STATES_FAMILY
+    options = {
+        "write_buffer_size": BUFFER_BYTES if has_whole_buffer else BUFFER_BYTES // 2,
+        "max_write_buffer_number": 4 if is_usual else 8,
+        "level0_file_num_compaction_trigger": 4 if is_usual else 2,
+        "target_file_size_base": (8 if is_usual else 2) << 20,
+        "max_bytes_for_level_base": (32 if is_usual else 8) << 20,
+        "max_compaction_bytes": (200 if is_usual else 12) << 20,
+        "disable_auto_compactions": compactions is Compactions.PAUSED,
+    }
+    return {name: str(value).lower() for name, value in options.items()}
+
+
 _FAMILY = """
 [CFOptions "{name}"]
-  write_buffer_size={buffer_bytes}
-  max_write_buffer_number=4
+  {compaction_options}
   memtable_prefix_bloom_size_ratio=0.05
   memtable_whole_key_filtering=true
   compression=kLZ4Compression
-  level0_file_num_compaction_trigger=4
   level0_slowdown_writes_trigger=64
   level0_stop_writes_trigger=96
-  target_file_size_base=8388608
-  max_bytes_for_level_base=33554432
   ttl=0
   enable_blob_files=true
   min_blob_size={blob_bytes}
@@ -84,7 +109,12 @@ _CONFIG = (
 
 
 def write_options(
-    folder: Path, recovery: str, *, buffers_log: bool = False, opens_lazily: bool = False
+    folder: Path,
+    recovery: str,
+    *,
+    buffers_log: bool = False,
+    opens_lazily: bool = False,
+    compactions: Compactions = Compactions.USUAL,
 ) -> None:
     """Write the options as `Options.load_latest` reads them.
 
@@ -95,7 +125,6 @@ def write_options(
             instead of with each write. This halves the cost of a write.
         opens_lazily: Open as few tables as possible before their keys are read.
     """
-    families = (("default", BUFFER_BYTES), (STATES_FAMILY, BUFFER_BYTES // 2))
     text = _OPTIONS.format(
         recovery=recovery,
         buffers_log=str(buffers_log).lower(),
@@ -103,9 +132,14 @@ def write_options(
         opens_lazily=str(opens_lazily).lower(),
     ) + "".join(
         _FAMILY.format(
-            name=name, buffer_bytes=size, blob_bytes=BLOB_BYTES, blobs_move=BLOBS_MOVE
+            name=name,
+            compaction_options="\n  ".join(
+                map("=".join, compaction_options(name, compactions).items())
+            ),
+            blob_bytes=BLOB_BYTES,
+            blobs_move=BLOBS_MOVE,
         )
-        for name, size in families
+        for name in FAMILIES
     )
     folder.mkdir(exist_ok=True)
     (folder / "OPTIONS-000001").write_text(text)

@@ -175,7 +175,7 @@ class Store(Protocol):
             InvalidRequest: A merged row would exceed ROW_BYTES_MAX; nothing was changed.
             CorruptData: Stored or given bytes cannot be read.
             DiskFailed: The disk refuses writes.
-            Overloaded: RocksDB would make the loop wait; nothing was changed.
+            Overloaded: RocksDB would make the loop wait, or lacks room; nothing was changed.
         """
 
     def get(self, key: bytes) -> bytes | None:
@@ -322,7 +322,7 @@ class Store(Protocol):
 
         Raises:
             DiskFailed: The disk refuses writes.
-            Overloaded: RocksDB would make the loop wait; nothing was changed.
+            Overloaded: As `apply`.
         """
 
     def expect_tombstones(self, table: bytes) -> None:
@@ -360,8 +360,14 @@ class Store(Protocol):
     def free_bytes(self) -> int | None:
         """Return the free space of the store's disk, or None if it has no limit."""
 
+    def has_room(self, size_bytes: int) -> bool:
+        """Return whether the disk has room for a write that could as well wait."""
+
     def garbage_bytes(self) -> int:
         """Return how much of `disk_bytes` a compaction is known to free."""
+
+    def erased_bytes(self) -> int:
+        """Return the size of the large rows that were deleted since the last `compact`."""
 
     def compact(self) -> None:
         """Free the space of all removed and overwritten records, in the background."""

@@ -5,13 +5,22 @@ from functools import partial
 
 import pytest
 
+from anel.data.mutation import TABLE_SIZE
+from anel.doors.resp.acl.users import AclUsers
+from anel.doors.resp.client import RespDoor
+from anel.doors.resp.commands.command_table import BY_NAME
 from anel.errors import InvalidRequest
-from anel.limits import DISK_HEADROOM_BYTES, MIB
+from anel.limits import DISK_HEADROOM_BYTES, LEAVES, MIB
 from anel.node.disk_space import Level
 from anel.runtime.admin.disks import disk_warnings, lack_of_space
+from anel.runtime.host.door_backend import DoorBackend
+from anel.security.logins import Logins
 from anel.simulation.ring import Parts
+from anel.storage.summary import after
+from anel.storage.syncer import ImmediateSyncer
 from tests.kit.redis_doors import Doors
 from tests.kit.ring import WholeRing
+from tests.unit.doors.resp.fake_node import FakeConnection, pack
 
 PLENTY, SHORT, FULL, NOTHING = (DISK_HEADROOM_BYTES * n // 4 for n in (400, 6, 3, 0))
 GOSSIP_MS = 3_000
@@ -80,6 +89,73 @@ def test_full_disks_refuse_growth_and_nothing_else_until_there_is_room(ring, dis
     assert ring.ask(1, "DEL kept jobs") == "2"
     disks.leave_free(ring, PLENTY, PLENTY)
     assert ring.ask(0, "SET new value") == "OK"
+
+
+def test_a_deletion_does_not_write_a_large_value_again(ring):
+    ring.ask(0, ["SET", "large", "x" * 100_000])
+    leader, written = ring.node(0), []
+    write = leader.store.write
+
+    def note(records, states, **options):
+        written.extend(len(value or b"") for _, value in records)
+        write(records, states, **options)
+
+    leader.store.write = note
+    assert ring.ask(0, "DEL large") == "1"
+    ring.world.run(GOSSIP_MS, lambda: False)
+    assert 0 < max(written) < 1_000
+
+
+def test_rows_for_which_a_follower_has_no_room_end_up_equal(ring):
+    ring.ask(0, ["SET", "large", "x" * 100_000], ["SET", "doomed", "x" * 100_000])
+    ring.world.run(GOSSIP_MS, lambda: False)
+    stores = [ring.node(index).store for index in range(3)]
+    stores[1].has_room = lambda _: False
+    assert ring.ask(0, "EXPIRE large 100", "EXPIRE doomed 100") == "1"
+    assert ring.world.run(GOSSIP_MS, lambda: len(stores[1].large.waiting) == 2)
+    assert ring.ask(1, "DEL doomed", "PERSIST large") == "1"
+    ring.world.run(GOSSIP_MS, lambda: False)
+    table = ring.prefix[:TABLE_SIZE]
+    assert len({tuple(each.page(table, after(table), 99, MIB).records) for each in stores}) == 1
+    del stores[1].has_room
+    stores[1].page(table, after(table), 99, MIB)
+    assert len({each.summary(table).span(0, LEAVES - 1) for each in stores}) == 1
+
+
+@pytest.mark.parametrize("copies", [1, 3])
+def test_a_ring_that_agrees_by_rounds_refuses_growth_too(disks, copies):
+    ring = WholeRing(3, replication=copies, rows=0, agreement="rounds", parts=disks.parts)
+    node, env = ring.node(0), ring.ring.machines[0].env
+    logins = Logins(env, node.roles, ImmediateSyncer())
+    users = AclUsers(logins, BY_NAME, env.random.randbytes)
+    client = FakeConnection(door=RespDoor(DoorBackend(node, env, logins), users))
+
+    def call(command):
+        client.session.receive(pack(command.split()))
+        assert ring.world.run(10_000, lambda: bool(client.written))
+        return client.take()
+
+    assert call(b"SET kept value") == b"+OK\r\n"
+    disks.leave_free(ring, FULL, FULL, FULL)
+    for key in range(8):  # On every node.
+        assert call(b"SET %d value NX" % key).startswith(b"-OOM Q12")
+        assert call(b"SET %d value" % key).startswith(b"-OOM Q12")
+        assert call(b"EXISTS %d" % key) == b":0\r\n"
+    assert call(b"DEL kept") == b":1\r\n"
+    disks.leave_free(ring, PLENTY, PLENTY, PLENTY)
+    assert call(b"SET new value NX") == b"+OK\r\n"
+
+
+def test_an_exhausted_node_gets_its_rows_by_repair_which_warns_once(disks, caplog):
+    ring = WholeRing(3, parts=disks.parts)
+    disks.leave_free(ring, PLENTY, PLENTY, NOTHING)
+    ring.write(b"new")
+    ring.world.run(30_000, lambda: False)
+    assert ring.node(0).hints.kept == 0  # No deletion would free their space.
+    warnings = [each for each in caplog.messages if each.startswith("repair with")]
+    assert 0 < len(warnings) <= 4  # For two pairs of nodes, at either end.
+    disks.leave_free(ring, PLENTY, PLENTY, PLENTY)
+    assert ring.world.run(30_000, lambda: ring.node(2).rows() == ring.node(0).rows())
 
 
 def test_a_refused_command_fails_alone_in_its_pipeline(ring, disks):

@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from anel.data import row
-from anel.repair.garbage import erased
+from anel.data.erasing import erased
 
 TIMES = st.integers(1, 6)
 NAMES = st.sampled_from([b"a", b"b"])

@@ -13,7 +13,7 @@ from anel.errors import DiskFailed, Overloaded
 from anel.limits import MIB
 from anel.programs.rows import pages
 from anel.storage.folder import size_of
-from anel.storage.freed_ranges import QUIET_NS
+from anel.storage.space.freed_ranges import QUIET_NS
 from anel.storage.summary import DIRTY, after
 from anel.storage.syncer import Done, ImmediateSyncer
 from anel.storage.upkeep import CHECKPOINT_BULK_BYTES

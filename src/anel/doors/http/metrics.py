@@ -120,7 +120,7 @@ _TABLE: Final = {
     "anel_log_failed_total{code}": "Proposals to the ring's log that failed or have an unknown outcome, by error code.",
     "anel_hints": "Hints stored on this node for unreachable replicas.",
     "anel_hints_bytes": "Size of the hints stored on this node, in bytes.",
-    "anel_hints_dropped_total": "Hints dropped because the hint store was full.",
+    "anel_hints_dropped_total": "Hints dropped because the hint store or a disk was full.",
     "anel_hints_replayed_total": "Hints delivered and acknowledged.",
     "anel_batches_kept": "Unfinished logged batches stored on this node.",
     "anel_batches_kept_bytes": "Size of the unfinished logged batches stored on this node, in bytes.",

@@ -469,7 +469,7 @@ class NodeAdmin:
         if self._node.hints.dropped:
             yield (
                 f"node {short(self._node.settings.node)} dropped {self._node.hints.dropped} "
-                "hints because its hint store was full: anti-entropy repairs those writes"
+                "hints for lack of room: anti-entropy repairs those writes"
             )
 
     def _behind_in_groups(self, report: StatusReport) -> Iterator[str]:

@@ -7,8 +7,9 @@ one.
 
 from dataclasses import dataclass
 
+from anel.data import row
 from anel.data.mutation import KEY_TOKEN
-from anel.limits import MIB
+from anel.limits import MIB, SMALL_WRITE_BYTES_MAX
 from anel.storage.store import RowChanges
 
 QUIET_NS = 5_000_000_000  # A partition is compacted once nothing was freed in it for this long,
@@ -29,6 +30,9 @@ class FreedRanges:
 
     A range lies within one token and ends once it has freed `range_bytes`, which bounds the
     cost of one compaction.
+
+    Attributes:
+        erased_bytes: What the deletions of large rows have freed, in any ranges.
     """
 
     def __init__(self, range_bytes: int) -> None:
@@ -37,12 +41,14 @@ class FreedRanges:
         self._busy: dict[
             bytes, None
         ] = {}  # The tokens that have freed space since the last check.
-        self._look_ns = 0
+        self._look_ns = self.erased_bytes = 0
 
     def note(self, rows: RowChanges) -> None:
         for key, (old, new) in rows.items():
             if (freed_bytes := len(old) - len(new)) < _ROW_BYTES_MIN:
                 continue
+            if freed_bytes > SMALL_WRITE_BYTES_MAX and row.is_deleted(new):
+                self.erased_bytes += freed_bytes
             token = key[: KEY_TOKEN.stop]
             self._busy[token] = None
             ranges = self._ranges.setdefault(token, [])

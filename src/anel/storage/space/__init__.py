@@ -1,0 +1,1 @@
+"""How the store on RocksDB frees disk space, and lives with little of it."""
