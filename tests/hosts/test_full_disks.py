@@ -170,6 +170,10 @@ class Ports:
             yield messages[0]["Body"]
 
 
+def redis_at(up):
+    return Redis("127.0.0.1", up.port(0), retry=None, socket_timeout=60)
+
+
 def fill_from_outside(folder, leaving_bytes=0):
     with suppress(OSError), (folder / "other").open("ab", buffering=0) as file:
         while shutil.disk_usage(folder).free > leaving_bytes:
@@ -178,7 +182,7 @@ def fill_from_outside(folder, leaving_bytes=0):
 
 @pytest.mark.parametrize("size_bytes", [20 * KIB, MIB])
 def test_a_full_node_outlives_the_writes_that_it_still_takes(data, size_bytes):
-    with started(data, 1) as up, Redis("127.0.0.1", up.port(0), retry=None) as client:
+    with started(data, 1) as up, redis_at(up) as client:
 
         def at_once(commands):
             pipeline = client.pipeline(transaction=False)
@@ -204,7 +208,7 @@ def test_a_full_node_outlives_the_writes_that_it_still_takes(data, size_bytes):
 @pytest.mark.parametrize("rows", [10, 30_000])
 def test_a_node_with_small_rows_starts_on_a_disk_that_was_filled(data, rows):
     with started(data, 1) as up:
-        with Redis("127.0.0.1", up.port(0)) as client:
+        with redis_at(up) as client:
             for first in range(0, rows, 10):
                 client.mset(
                     {f"{{t}}{key}": os.urandom(1_500) for key in range(first, first + 10)}
@@ -215,7 +219,7 @@ def test_a_node_with_small_rows_starts_on_a_disk_that_was_filled(data, rows):
             if not key:
                 fill_from_outside(data / "node0")
             assert (start := anel("start", "0", "--data", str(data))).returncode == 0, start
-            with Redis("127.0.0.1", up.port(0), retry=None) as client:
+            with redis_at(up) as client:
                 assert client.strlen(f"{{t}}{rows - 1}") == 1_500
                 assert client.delete(f"{{t}}{key}") == 1
 

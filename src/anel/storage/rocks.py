@@ -310,20 +310,25 @@ class RocksStore(RecordStore):
 
     def write_rows(self, rows: RowChanges, changes: Changes) -> None:
         """Write the rows of programs, and note where they have freed space."""
-        if not rows:  # The entries of logs, which `write` takes for states that cannot wait.
-            self._guard.charge(_size_of(changes))
+        if not rows:
+            self._charge_states(changes)
         super().write_rows(rows, changes)
         self.freed.note(rows)
 
     def _store(
         self, changes: list[tuple[bytes, bytes, bytes]], with_states: Changes = ()
     ) -> None:
-        if not changes and (size_bytes := _size_of(with_states)) > SMALL_WRITE_BYTES_MAX:
-            self._guard.charge(size_bytes)  # A value that an acceptor has accepted.
+        if not changes:
+            self._charge_states(with_states)
         super()._store(changes, with_states)
         for key, old, new in changes:
             if new and len(old) > SMALL_WRITE_BYTES_MAX:  # A purge is followed by `compact`.
                 self.freed.note({key: (old, new)})
+
+    def _charge_states(self, states: Changes) -> None:
+        """Account for log entries and accepted values. Votes always pass, since reads need them."""
+        if (size_bytes := _size_of(states)) > SMALL_WRITE_BYTES_MAX:
+            self._guard.charge(size_bytes)
 
     def work(self, until_ns: int) -> bool:
         """Do upkeep until this time; return whether more is waiting."""
@@ -404,7 +409,8 @@ class RocksStore(RecordStore):
     def _compact(self, family: Rdict, start: bytes, end: bytes) -> None:
         """Rewrite a range's files without the removed data. Runs in the compactor's thread."""
         if self._guard.fitting_compactions() is Compactions.PAUSED:
-            family.flush()  # This much fits, and frees the commit log.
+            if self._guard.can_flush():
+                family.flush()  # This frees the commit log.
             return
         options = CompactOptions()
         options.set_exclusive_manual_compaction(False)  # Or writes would soon be refused.

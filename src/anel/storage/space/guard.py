@@ -15,7 +15,8 @@ from anel.errors import Overloaded
 from anel.limits import KIB, MIB
 from anel.storage.rocks_options import BUFFER_BYTES, SHORT_DISK_BYTES, Compactions
 
-_FLOOR_BYTES = 6 * MIB  # A new commit log allocates over 4 MiB at once.
+_LOG_BYTES = 5 * MIB  # A new commit log allocates nearly so much at once.
+_FLOOR_BYTES = _LOG_BYTES + MIB  # Writes always leave this beside their flush.
 _COMPACTION_BYTES = 20 * MIB  # A small one: a table, and two of the usual size below it.
 _MOVING_BYTES = 2 * BUFFER_BYTES  # Writes that can wait leave this too, to move large values.
 _UNMEASURED_BYTES_MAX = MIB  # Written between two measurements of the free space.
@@ -67,6 +68,10 @@ class SpaceGuard:
         """Return whether the disk has room for a write that could as well wait."""
         return self._spare_bytes(size_bytes, _MOVING_BYTES) >= 0
 
+    def can_flush(self) -> bool:
+        """Return whether a flush fits, with the new commit log that it begins."""
+        return self._free_bytes() >= self._unflushed_bytes() + _LOG_BYTES
+
     def fitting_compactions(self) -> Compactions:
         """Return how the database should compact. Any thread may call this."""
         is_usual = self.compactions is Compactions.USUAL
@@ -82,12 +87,16 @@ class SpaceGuard:
         spare = self._free_bytes() - 2 * size_bytes - kept_bytes
         if spare > SHORT_DISK_BYTES:
             return spare
-        spare -= self._unflushed_bytes() + _FLOOR_BYTES
+        unflushed = self._unflushed_bytes()
+        is_paused = self.compactions is Compactions.PAUSED
+        # A small store starts on a small reserve, and needs no new commit log before a flush.
+        has_no_flush = is_paused and unflushed + size_bytes < BUFFER_BYTES // 4
+        spare -= unflushed + (0 if has_no_flush else _FLOOR_BYTES)
         is_running = self._number("num-running-compactions") > 0
         is_last_chance = not (is_running or self.is_compacting) and (
             self.written_bytes + size_bytes <= _DELETIONS_BYTES
         )
-        if self.compactions is not Compactions.PAUSED and not is_last_chance:
+        if not (is_paused or is_last_chance):
             spare -= self._compaction_bytes() + is_running * self.moving_bytes
         self.wants_compaction |= spare < 0 < self.written_bytes
         return spare
