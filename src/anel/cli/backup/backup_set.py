@@ -45,7 +45,7 @@ class BackupSet(Copies):
         super().__init__(copies)
         self.taken_at: str = min(manifest["taken_at"] for manifest in manifests)
         self.is_instant = is_instant(manifests)
-        members = len(manifests[0].get("members", manifests))
+        members = len(manifests[0].get("members") or manifests)
         node_bytes = sum(sum(each["files"].values()) for each in manifests) // len(manifests)
         self.stored_bytes: int = node_bytes * members // min(members, REPLICATION_DEFAULT_MAX)
         texts = sorted(json.dumps(manifest, sort_keys=True) for manifest in manifests)

@@ -38,9 +38,9 @@ def require_room(
 
 
 def _shortage(nodes: list[dict[str, Any]], size_bytes: int, *, overlaps: bool) -> str:
-    shares = sum(node["share"] for node in nodes)
+    shares = sum(node.get("share", 0) for node in nodes)
     for node in nodes:
-        if node["share"] and node.get("free_bytes", -1) >= 0:  # Earlier releases do not tell.
+        if node.get("free_bytes", -1) >= 0 and node["share"]:  # Earlier releases do not tell.
             need_bytes = int(
                 size_bytes * min(1, REPLICATION_DEFAULT_MAX * node["share"] / shares)
             )
