@@ -115,7 +115,7 @@ class GroupEvaluation(Evaluation):
         need a different allowance for clock skew than was assumed.
         """
         evaluator = self._host.evaluators[program.language]
-        is_full = self._host.room.refuses_programs(program.prefix)
+        is_full = self._lacks_room(program)
         # Few programs meet an expiry so close that the skew matters, so it is assumed at first.
         skew_ms = CLOCK_DRIFT_MS_MAX if program.writes else 0
         while True:

@@ -13,6 +13,7 @@ from anel.env import Callback
 from anel.errors import InvalidRequest
 from anel.limits import (
     CLOCK_DRIFT_MS_MAX,
+    GROUP_ENTRY_BYTES_MAX,
     PROGRAM_CHANGE_BYTES_MAX,
     ROW_BYTES_MAX,
     TOMBSTONES_SCANNED_MAX,
@@ -264,7 +265,8 @@ class Evaluation:
         is_step = language is Language.TRANSACTION
         if not is_step:
             self._require_unlocked(prefix)
-        is_full = host.room.refuses_programs(prefix) if host.room.full else False
+        may_be_full = host.room.full or len(payload) > GROUP_ENTRY_BYTES_MAX
+        is_full = self._lacks_room(program) if may_be_full else False
         if not is_full and (short := self._run_on_one_row(program, stamp)) is not None:
             return short
         rows = AppliedRows(host, program, self._written, self._pause)
@@ -311,6 +313,14 @@ class Evaluation:
         """Evaluate a read. Each gets a distinct stamp, which seeds commands like SRANDMEMBER."""
         self._read_us += 1
         return self.run(program, self._read_us)
+
+    def _lacks_room(self, program: Program) -> bool:
+        """Return whether a program must add no data. A large one may exceed the disk's headroom."""
+        size_bytes = len(program.payload)
+        return self._host.room.refuses_programs(program.prefix) or (
+            # Its entry, once committed, would hold up all others until its rows fit as well.
+            size_bytes > GROUP_ENTRY_BYTES_MAX and not self._host.store.has_room(2 * size_bytes)
+        )
 
     def _run_on_one_row(self, program: Program, stamp: int) -> tuple[Outcome, OneRow] | None:
         """Evaluate a program on the short path, or return None if it does not qualify.

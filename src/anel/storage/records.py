@@ -591,7 +591,7 @@ class RecordStore(ABC):
                     if takes_all or key[-1] == _STATIC_KIND:
                         states += self._derived(key, old, new)
             to_note.append((summary, unmarked, own))
-        self.write([(key, new) for key, (_, new) in rows.items()], states)
+        self.write([(key, new) for key, (_, new) in rows.items()], states, is_patient=False)
         if self.observers:
             self._report(as_read)
         for summary, unmarked, own in to_note:

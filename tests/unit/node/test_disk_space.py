@@ -91,6 +91,13 @@ def test_full_disks_refuse_growth_and_nothing_else_until_there_is_room(ring, dis
     assert ring.ask(0, "SET new value") == "OK"
 
 
+def test_a_value_too_large_for_the_headroom_is_refused_before_it_is_logged(ring, monkeypatch):
+    for number in range(3):
+        monkeypatch.setattr(ring.node(number).store, "has_room", lambda size: size < 4 * MIB)
+    assert is_refused(ring, f"SET large {'v' * 2 * MIB}")
+    assert ring.ask(0, f"SET large {'v' * MIB}") == "OK"
+
+
 def test_a_deletion_does_not_write_a_large_value_again(ring):
     ring.ask(0, ["SET", "large", "x" * 100_000])
     leader, written = ring.node(0), []
