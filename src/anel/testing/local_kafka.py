@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple, TypeVar
@@ -18,6 +17,7 @@ from anel.doors.kafka.opening import HANDLERS
 from anel.doors.kafka.topics.topic import checked_settings, is_valid_name
 from anel.flow import Flow
 from anel.limits import KAFKA_SLICE_BYTES, KAFKA_TOPIC_PARTITIONS_MAX
+from anel.testing.faults.kafka import intercept, lose_answer
 from anel.testing.fresh_ring import FreshRing
 
 T = TypeVar("T")
@@ -119,10 +119,7 @@ class LocalKafka(FreshRing):
 
     def _on_door_open(self, door: object) -> None:
         if isinstance(door, Broker):
-            door.handlers = {
-                key: handler._replace(run=partial(self._serve, handler))
-                for key, handler in door.handlers.items()
-            }
+            intercept(door, self._serve)
 
     async def _serve(self, handler: Handler, call: Call, request: Message) -> Message | None:
         for fault in self._faults:
@@ -132,8 +129,7 @@ class LocalKafka(FreshRing):
             return await handler.run(call, request)
         fault.met += 1
         if fault.after:
-            with suppress(KafkaError):  # An error reply is lost like any other reply.
-                await handler.run(call, request)
+            await lose_answer(handler, call, request)
         elif handler.api is PRODUCE:  # Later batches must not overtake this one.
             expect_again(call, request)
         raise KafkaError(fault.code, "the request failed, as the test asked with fail()")

@@ -1,16 +1,70 @@
 """The fixture `anel_aws`: a fresh in-memory ring behind one AWS endpoint."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack
+from dataclasses import dataclass, field
 from functools import partial
+from typing import cast
 
 from anel.doors.aws.door import AwsDoor
-from anel.testing.aws import dynamodb
+from anel.doors.aws.errors import AwsError
+from anel.doors.aws.shapes import Json
+from anel.doors.kit.ring import spawn
+from anel.errors import AnelError
+from anel.node.node import Node
+from anel.runtime.host.door_backend import DoorBackend, DoorWorld
+from anel.security.logins import Logins
+from anel.storage.syncer import ImmediateSyncer
 from anel.testing.aws.environment import exported, variables_for
-from anel.testing.aws.faults import Fault, FaultyService, canonical
+from anel.testing.faults import dynamodb
+from anel.testing.faults.aws import Intercepted, intercept, lose_answer
 from anel.testing.fresh_ring import FreshRing
 
 _BATCH_OPERATIONS = dynamodb.BATCH_OPERATIONS
+# SDKs also use the HTTP status to decide whether to retry. All other errors have 400.
+_STATUSES = {
+    "InternalServerError": 500,
+    "InternalFailure": 500,
+    "InternalError": 500,
+    "ServiceUnavailable": 503,
+}
+
+
+def _canonical(operation: str) -> str:
+    """Return one spelling for the API's `PutItem` and boto3's `put_item`."""
+    return operation.replace("_", "").lower()
+
+
+@dataclass(eq=False)
+class Fault:
+    """A fault that `LocalAws.fail` has set up.
+
+    Attributes:
+        met: How many requests it has affected.
+    """
+
+    operation: str
+    error: str
+    times: int | None = 1
+    after: bool = False
+    unprocessed: int = 0
+    where: Mapping[str, object] = field(default_factory=dict)
+    fields: Mapping[str, object] = field(default_factory=dict)
+    met: int = 0
+
+    def matches(self, operation: str, request: Json) -> bool:
+        return (
+            (self.times is None or self.met < self.times)
+            and _canonical(self.operation) in ("*", _canonical(operation))
+            and all(request.get(name) == value for name, value in self.where.items())
+        )
+
+    def as_error(self) -> AwsError:
+        outcome = "after it was run" if self.after else "without being run"
+        message = f"The request failed {outcome}, as the test asked with fail()"
+        error = AwsError(self.error, message, _STATUSES.get(self.error, 400))
+        error.fields.update(self.fields)
+        return error
 
 
 class LocalAws(FreshRing):
@@ -28,7 +82,7 @@ class LocalAws(FreshRing):
 
     def __init__(self, nodes: int = 1, *, services: Sequence[str] = (), port: int = 0) -> None:
         self._faults: list[Fault] = []
-        self._dynamodb = dynamodb.DynamoDbFaults()
+        self._snapshot: dynamodb.Snapshot | None = None
         super().__init__(nodes, first_ports={"aws": port} if port else {})
         self.url = self.ring.nodes[0].url("aws")
         try:
@@ -67,7 +121,7 @@ class LocalAws(FreshRing):
             raise ValueError(
                 "unprocessed must be positive, and excludes error, after and fields"
             )
-        if unprocessed and canonical(operation) not in map(canonical, _BATCH_OPERATIONS):
+        if unprocessed and _canonical(operation) not in map(_canonical, _BATCH_OPERATIONS):
             raise ValueError(
                 f"{operation} has no unprocessed entries: use {', '.join(_BATCH_OPERATIONS)}"
             )
@@ -78,7 +132,10 @@ class LocalAws(FreshRing):
 
     def stale_reads(self) -> AbstractContextManager[object]:
         """Freeze what eventually consistent reads see, until a `with` block ends or `heal()`."""
-        self._dynamodb.snapshot = dynamodb.take_snapshot(self.ring, self._majority()[0].index)
+        snapshot = self.ring.ask(self._majority()[0].index, self._take_snapshot)
+        if isinstance(snapshot, AnelError):
+            raise snapshot
+        self._snapshot = snapshot
         block = ExitStack()
         block.callback(self._end_stale_reads)
         return block
@@ -89,13 +146,36 @@ class LocalAws(FreshRing):
         self._end_stale_reads()
         super().heal()
 
+    def _take_snapshot(
+        self, node: Node, done: Callable[[dynamodb.Snapshot | AnelError], None]
+    ) -> None:
+        # The door's own backend would spend the ring's rules on these reads.
+        env = cast("DoorWorld", node.env)
+        backend = DoorBackend(node, env, Logins(node.env, node.roles, ImmediateSyncer()))
+        spawn(partial(dynamodb.take_snapshot, backend), done)
+
     def _end_stale_reads(self) -> None:
-        self._dynamodb.snapshot = None
+        self._snapshot = None
 
     def _on_door_open(self, door: object) -> None:
         if isinstance(door, AwsDoor):
-            stand_ins = {dynamodb.API: partial(self._dynamodb.stand_in, door.backend)}
-            door.services = {
-                api: FaultyService(service, self._faults, stand_ins.get(api))
-                for api, service in door.services.items()
-            }
+            intercept(door, self._serve)
+
+    async def _serve(self, call: Intercepted) -> Json:
+        """Answer a request; the oldest matching fault applies."""
+        matching = (
+            each for each in self._faults if each.matches(call.operation, call.parameters)
+        )
+        if (fault := next(matching, None)) is None:
+            return await self._run(call)
+        fault.met += 1
+        if fault.unprocessed:
+            return await self._run(call, fault.unprocessed)
+        if fault.after:
+            await lose_answer(partial(self._run, call))
+        raise fault.as_error()
+
+    async def _run(self, call: Intercepted, unprocessed: int = 0) -> Json:
+        if self._snapshot is not None and dynamodb.may_be_stale(call):
+            return await dynamodb.run_stale(call, self._snapshot, unprocessed)
+        return await (dynamodb.run_in_part(call, unprocessed) if unprocessed else call.run())

@@ -5,13 +5,13 @@ from dataclasses import replace
 from functools import partial
 
 from anel.doors.aws.door import AwsDoor
-from anel.doors.aws.service import Caller, Service
 from anel.doors.aws.shapes import Json
 from anel.doors.aws.sns.forms import members
 from anel.doors.kit.door import Connection, OpenDoor, Session
 from anel.testing.explore.taps import dynamodb, listings, s3, sqs
 from anel.testing.explore.taps.aws_call import AwsCall, Codes
 from anel.testing.explore.trial import INJECTED, Request, Stage
+from anel.testing.faults.aws import Intercepted, intercept
 
 _ENTRIES = "PublishBatchRequestEntries.member"
 
@@ -35,7 +35,7 @@ async def _publish(call: AwsCall, request: Request) -> Json:
         form |= {f"{_ENTRIES}.{number}.{name}": value for name, value in entry.items()}
     answer: Json = {"Successful": {"member": []}, "Failed": {"member": []}}
     if others:
-        answer = await call._replace(parameters=form).run()
+        answer = await replace(call, parameters=form).run()
     error = {"Code": call.codes.internal, "Message": INJECTED, "SenderFault": "false"}
     answer["Failed"]["member"].append({"Id": last["Id"], **error})
     return answer
@@ -68,7 +68,6 @@ _SERVICES: dict[str, tuple[Callable[[AwsCall], Awaitable[Json]], Codes]] = {
 
 def tap(stage: Stage, opened: OpenDoor) -> OpenDoor:
     assert isinstance(opened.shared, AwsDoor)
-    door = opened.shared
     # By the client's address, so there are at most 65,535.
     connections: dict[str, Connection] = {}
 
@@ -76,31 +75,13 @@ def tap(stage: Stage, opened: OpenDoor) -> OpenDoor:
         connections[connection.client] = connection
         return opened.session(connection)
 
-    class TappedService:
-        def __init__(self, api: str, service: Service) -> None:
-            self.namespace = service.namespace
-            self._service = service
-            self._serve, self._codes = _SERVICES[api]
+    async def serve(request: Intercepted) -> Json:
+        if stage.trial is None or request.api not in _SERVICES:
+            return await request.run()
+        tapped, codes = _SERVICES[request.api]
+        connection = connections[request.caller.address]
+        call = AwsCall(**vars(request), trial=stage.trial, codes=codes, connection=connection)
+        return await (listings.serve if call.operation in listings.LISTINGS else tapped)(call)
 
-        async def handle(self, operation: str, request: Json, caller: Caller) -> Json:
-            if stage.trial is None:
-                return await self._service.handle(operation, request, caller)
-            call = AwsCall(
-                stage.trial,
-                door,
-                self._service,
-                self._codes,
-                operation,
-                request,
-                caller,
-                connections[caller.address],
-            )
-            return await (listings.serve if operation in listings.LISTINGS else self._serve)(
-                call
-            )
-
-    door.services = {
-        api: TappedService(api, service) if api in _SERVICES else service
-        for api, service in door.services.items()
-    }
+    intercept(opened.shared, serve)
     return replace(opened, session=session)

@@ -1,14 +1,10 @@
 """One request to a service of AWS, and the faults that all of them allow."""
 
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from dataclasses import dataclass
 from typing import NamedTuple, TypeVar
 
-from anel.doors.aws.door import AwsDoor
 from anel.doors.aws.errors import AwsError
-from anel.doors.aws.service import Caller, Service
-from anel.doors.aws.shapes import Json
-from anel.doors.kit.backend import Backend
 from anel.doors.kit.door import Connection
 from anel.testing.explore.trial import (
     CONNECTION_ERRORS,
@@ -18,6 +14,7 @@ from anel.testing.explore.trial import (
     Request,
     Trial,
 )
+from anel.testing.faults.aws import Intercepted, lose_answer
 
 T = TypeVar("T")
 
@@ -41,30 +38,18 @@ class Codes(NamedTuple):
     internal: str
 
 
-class AwsCall(NamedTuple):
-    """An intercepted request to an AWS service."""
+@dataclass(frozen=True)
+class AwsCall(Intercepted):
+    """A request to an AWS service during a trial."""
 
     trial: Trial
-    door: AwsDoor
-    service: Service
     codes: Codes
-    operation: str
-    parameters: Json
-    caller: Caller
     connection: Connection
-
-    @property
-    def backend(self) -> Backend:
-        return self.door.backend
 
     def note(self, target: str, content: object = None) -> Request:
         """Count the request; `content` is what a retry repeats, by default all parameters."""
         origin = self.trial.origin_at(self.caller.address)
         return self.trial.note(self.operation, target, origin, content or self.parameters)
-
-    async def run(self, **changes: object) -> Json:
-        """Pass the request on to the service, with some parameters changed."""
-        return await self.service.handle(self.operation, self.parameters | changes, self.caller)
 
     def throttling(self) -> AwsError:
         return AwsError(self.codes.throttled, INJECTED, self.codes.status)
@@ -88,8 +73,7 @@ class AwsCall(NamedTuple):
             answer = await run()
             self.trial.crashes_after(request)
             return answer
-        with suppress(AwsError):  # An error is lost like any other answer.
-            await run()
+        await lose_answer(run)
         if effect.kind == "closed":
             self.connection.abort()
         raise self.internal_error()

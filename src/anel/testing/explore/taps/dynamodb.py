@@ -5,15 +5,19 @@ from collections import deque
 from functools import partial
 from typing import NamedTuple
 
-from anel.data.dynamodb_rows import KEYSPACE, read_item
-from anel.data.schema.table_shape import after
 from anel.doors.aws.dynamodb.service import DynamoDb
 from anel.doors.aws.errors import AwsError
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.ring import Ring
-from anel.testing.aws.dynamodb import DynamoDbFaults
 from anel.testing.explore.taps.aws_call import AwsCall
 from anel.testing.explore.trial import INJECTED, Effect, Request, Trial
+from anel.testing.faults.dynamodb import (
+    Snapshot,
+    may_be_stale,
+    run_in_part,
+    run_stale,
+    take_snapshot,
+)
 
 STALE_WRITES_MAX = 16  # How many of the latest writes a stale read may miss.
 STALE_ROWS_MAX = 1_000  # Tables are copied before each write, so larger ones are never stale.
@@ -90,7 +94,7 @@ class _Before(NamedTuple):
     """The rows of all tables before a write."""
 
     write: Request
-    rows: dict[bytes, bytes]
+    rows: Snapshot
 
 
 def _history() -> deque[_Before]:
@@ -177,9 +181,7 @@ async def _run(call: AwsCall, request: Request) -> Json:
         message = f"Transaction cancelled [{codes}]. {INJECTED}"
         raise AwsError("TransactionCanceledException", message, CancellationReasons=reasons)
     if call.operation.startswith("Batch") and entries > 1 and request.meets(_UNPROCESSED):
-        busy = DynamoDbFaults().stand_in(call.backend, call.operation, call.parameters, 1)
-        assert busy is not None
-        return await call._replace(service=busy).run()
+        return await run_in_part(call, 1)
     return await call.run()
 
 
@@ -189,7 +191,7 @@ async def _first_page(call: AwsCall, request: Request, answer: Json) -> Json | N
         return await call.run(Limit=1) if request.meets(_FEW_ROWS) else None
     if call.operation not in ("Query", "Scan") or answer["ScannedCount"] < 2:
         return None
-    page = await call._replace(service=DynamoDb(Ring(call.backend))).run(Limit=1)
+    page = await call.run(DynamoDb(Ring(call.backend)), Limit=1)
     if page["Count"] < answer["Count"] and request.meets(_SHORT if page["Count"] else _EMPTY):
         return page
     return None
@@ -200,12 +202,10 @@ async def _stale(call: AwsCall, request: Request, answer: Json) -> Json:
 
     The stale answer is the one from before the last write that changed it.
     """
-    past = DynamoDbFaults()
-    for write, past.snapshot in reversed(list(call.trial.state(_history))):
-        service = past.stand_in(call.backend, call.operation, call.parameters, 0)
-        if service is None:  # The read is strongly consistent.
-            return answer
-        stale = await call._replace(service=service).run()
+    if not may_be_stale(call):
+        return answer
+    for write, snapshot in reversed(list(call.trial.state(_history))):
+        stale = await run_stale(call, snapshot)
         if stale != answer:
             place = f" at {write.origin.line}" if write.origin and write.origin.line else ""
             effect = Effect(
@@ -230,23 +230,11 @@ async def _remember(call: AwsCall, write: Request) -> None:
     is_needed = not plan or write.planned or any(fault.kind == "stale" for fault in plan)
     if not (is_needed or write.is_from_test):
         return  # This run only tries another fault, and copying would slow it down.
-    rows = None if write.is_from_test else await _all_rows(call)
-    if rows is None:
+    rows = None if write.is_from_test else await take_snapshot(call.backend, STALE_ROWS_MAX)
+    if rows is None or len(rows) > STALE_ROWS_MAX:
         history.clear()
     else:
         history.append(_Before(write, rows))
-
-
-async def _all_rows(call: AwsCall) -> dict[bytes, bytes] | None:
-    """Return the rows of all items, or None if there are too many."""
-    ring, keyspace = Ring(call.backend), call.backend.schema.keyspace(KEYSPACE)
-    rows: dict[bytes, bytes] = {}
-    for table in keyspace.tables if keyspace else ():
-        async for page in ring.scan(table, table.id, after(table.id)):
-            rows.update((key, raw) for key, raw in page.rows if read_item(raw) is not None)
-            if len(rows) > STALE_ROWS_MAX:
-                return None
-    return rows
 
 
 def _entries(parameters: Json) -> list[Json]:

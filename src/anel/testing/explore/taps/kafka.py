@@ -5,8 +5,6 @@ counted nor struck.
 """
 
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
-from functools import partial
 from typing import TypeAlias
 
 from anel.doors.kafka.broker import Broker, Call, Handler
@@ -24,6 +22,7 @@ from anel.testing.explore.trial import (
     Stage,
     Trial,
 )
+from anel.testing.faults.kafka import intercept, lose_answer
 
 Serve: TypeAlias = Callable[[Stage, Handler, Call, Message], Awaitable[Message | None]]
 
@@ -60,9 +59,13 @@ _REORDERED = Effect(
 def tap(stage: Stage, opened: OpenDoor) -> OpenDoor:
     broker = opened.shared
     assert isinstance(broker, Broker)
-    for key, handler in broker.handlers.items():
-        if serve := _APIS.get(handler.api.name):
-            broker.handlers[key] = handler._replace(run=partial(serve, stage, handler))
+
+    async def serve(handler: Handler, call: Call, asked: Message) -> Message | None:
+        if (tapped := _APIS.get(handler.api.name)) is None:
+            return await handler.run(call, asked)
+        return await tapped(stage, handler, call, asked)
+
+    intercept(broker, serve)
     return opened
 
 
@@ -132,8 +135,7 @@ async def _write(
         return await handler.run(call, asked)
     if effect.kind == "refused":
         raise KafkaError(refusal, INJECTED)
-    with suppress(KafkaError):  # An error is lost like any other answer.
-        await handler.run(call, asked)
+    await lose_answer(handler, call, asked)
     if effect.kind == "lost":
         raise KafkaError(unknown, INJECTED)
     call.client.must_close = True

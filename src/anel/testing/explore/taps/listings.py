@@ -4,6 +4,7 @@ The page ends after its first entry, with a token of this module's own. For that
 is asked for the same page again, and the first entry is left out.
 """
 
+from dataclasses import replace
 from typing import NamedTuple
 
 from anel.doors.aws.shapes import Json
@@ -43,7 +44,7 @@ async def serve(call: AwsCall) -> Json:
         {listing.token: parameters.pop(listing.token)} if listing.token in parameters else {}
     )
     token, returned = cut_pages.get(str(token.get(listing.token)), (token, None))
-    answer = await call._replace(parameters=parameters | token).run()
+    answer = await replace(call, parameters=parameters | token).run()
     entries = answer.get(listing.entries, [])
     if isinstance(entries, dict):  # SNS's query protocol.
         entries = entries["member"]

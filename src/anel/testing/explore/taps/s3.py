@@ -93,7 +93,7 @@ async def _write(call: AwsCall, request: Request, *, has_condition: bool) -> Jso
         raise S3Error("ConditionalRequestConflict", INJECTED)
     if call.operation == "DeleteObjects" and request.meets(_KEY_STAYS):
         store = cast("ObjectStore", _BusyStore(call.door.objects))
-        return await call._replace(service=S3(store)).run()
+        return await call.run(S3(store))
     return await call.run()
 
 

@@ -4,9 +4,9 @@ The real service runs on a misbehaving `Ring`, so validation, paging and respons
 door's own.
 """
 
-from collections.abc import Callable, Iterable
-from functools import partial
-from typing import TypeVar
+from collections.abc import Iterable
+from math import inf
+from typing import TypeAlias, TypeVar
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.dynamodb_rows import KEYSPACE, read_item
@@ -26,11 +26,9 @@ from anel.doors.aws.shapes import Json
 from anel.doors.kit.backend import Backend, Page
 from anel.doors.kit.ring import Ring
 from anel.errors import AnelError, Overloaded
-from anel.limits import RANGE_RECORDS_MAX
-from anel.node.node import Node
 from anel.programs.port import Ran
 from anel.programs.program import Program
-from anel.testing.local_ring import LocalRing
+from anel.testing.faults.aws import Intercepted
 
 API = "DynamoDB_20120810"
 BATCH_OPERATIONS = ("BatchGetItem", "BatchWriteItem", "BatchExecuteStatement")
@@ -46,49 +44,35 @@ _READS = (
 _Row = TypeVar("_Row", tuple[bytes, bytes], SortedRow)
 
 
-class DynamoDbFaults:
-    """Serves a test's DynamoDB requests with stale reads or unprocessed batch entries.
-
-    Attributes:
-        snapshot: The raw rows, by store key, that eventually consistent reads see; None while
-            reads are fresh.
-    """
-
-    def __init__(self) -> None:
-        self.snapshot: dict[bytes, bytes] | None = None
-
-    def stand_in(
-        self, backend: Backend, operation: str, request: Json, unprocessed: int
-    ) -> DynamoDb | None:
-        """Return a faulty DynamoDB service for a request, or None to use the normal one.
-
-        With `backend` bound by `partial`, this is a `StandIn`.
-        """
-        if self.snapshot is not None and operation in _READS and not _is_consistent(request):
-            return DynamoDb(_StaleRing(backend, unprocessed, self.snapshot))
-        return DynamoDb(_BusyRing(backend, unprocessed)) if unprocessed else None
+Snapshot: TypeAlias = dict[bytes, bytes]
+"""The raw rows of all items, by store key."""
 
 
-def take_snapshot(ring: LocalRing, node_index: int) -> dict[bytes, bytes]:
-    """Read the rows of all items through one node."""
-
-    def read(table: Table, start: bytes, node: Node, done: Callable[..., None]) -> None:
-        end, level = after(table.id), ConsistencyLevel.QUORUM
-        node.coordinator.read_page(
-            table, start, end, level, done, records_max=RANGE_RECORDS_MAX
-        )
-
-    keyspace = ring.call(lambda: ring.nodes[node_index].server.node.schema.keyspace(KEYSPACE))
-    rows: dict[bytes, bytes] = {}
+async def take_snapshot(backend: Backend, rows_max: float = inf) -> Snapshot:
+    """Read the rows of all items, but stop once there are more than `rows_max`."""
+    ring, keyspace = Ring(backend), backend.schema.keyspace(KEYSPACE)
+    rows: Snapshot = {}
     for table in keyspace.tables if keyspace else ():
-        start: bytes | None = table.id
-        while start is not None:
-            page: Page | AnelError = ring.ask(node_index, partial(read, table, start))
-            if isinstance(page, AnelError):
-                raise page
+        async for page in ring.scan(table, table.id, after(table.id)):
             rows.update((key, raw) for key, raw in page.rows if read_item(raw) is not None)
-            start = page.resume
+            if len(rows) > rows_max:
+                return rows
     return rows
+
+
+def may_be_stale(call: Intercepted) -> bool:
+    """Return whether a request is an eventually consistent read."""
+    return call.api == API and call.operation in _READS and not _is_consistent(call.parameters)
+
+
+async def run_stale(call: Intercepted, snapshot: Snapshot, unprocessed: int = 0) -> Json:
+    """Answer a read from a snapshot."""
+    return await call.run(DynamoDb(_StaleRing(call.backend, unprocessed, snapshot)))
+
+
+async def run_in_part(call: Intercepted, unprocessed: int) -> Json:
+    """Run a batch, but leave its last entries unprocessed."""
+    return await call.run(DynamoDb(_BusyRing(call.backend, unprocessed)))
 
 
 class _BusyRing(Ring):
@@ -110,7 +94,7 @@ class _BusyRing(Ring):
 class _StaleRing(_BusyRing):
     """Answers reads from a snapshot, and passes writes on."""
 
-    def __init__(self, backend: Backend, unprocessed: int, rows: dict[bytes, bytes]) -> None:
+    def __init__(self, backend: Backend, unprocessed: int, rows: Snapshot) -> None:
         super().__init__(backend, unprocessed)
         self._rows = rows
 

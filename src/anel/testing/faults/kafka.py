@@ -1,0 +1,26 @@
+"""Intercepts the requests to a Kafka broker, and makes them fail."""
+
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from functools import partial
+from typing import TypeAlias
+
+from anel.doors.kafka.broker import Broker, Call, Handler
+from anel.doors.kafka.codec import Message
+from anel.doors.kafka.errors import KafkaError
+
+Serve: TypeAlias = Callable[[Handler, Call, Message], Awaitable[Message | None]]
+
+
+def intercept(broker: Broker, serve: Serve) -> None:
+    """Let `serve` answer all requests of a broker; it is given the handler that would have."""
+    broker.handlers = {
+        key: handler._replace(run=partial(serve, handler))
+        for key, handler in broker.handlers.items()
+    }
+
+
+async def lose_answer(handler: Handler, call: Call, request: Message) -> None:
+    """Run a request and drop its answer; an error is lost like any other."""
+    with suppress(KafkaError):
+        await handler.run(call, request)
