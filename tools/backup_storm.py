@@ -23,7 +23,7 @@ from anel.node.own_states import Feature
 from anel.simulation.checkers.bank import Result
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.checkers.kafka import Fate
-from anel.simulation.checkers.sequential import NEVER, UNKNOWN
+from anel.simulation.checkers.sequential import in_backup
 from anel.simulation.ring import Machine
 from anel.simulation.script import Kind, Script, Step, with_changes
 from anel.simulation.scripted import DDL_MS_MAX
@@ -191,6 +191,10 @@ class BackedUp(ServiceStorm):
         restore(backup, plan, SimulatedLink(other.ring, self._chance))
         return other
 
+    @property
+    def backup_span(self) -> tuple[int, int]:
+        return self.backup_began_ns, self.backup_ended_ns
+
     def judge_restored(self, original: Any) -> list[str]:
         """Judge this ring, which holds the backup of another storm, by that storm's history."""
         raise NotImplementedError
@@ -254,22 +258,10 @@ class BackedUpQueues(BackedUp, QueueStorm):
     has_functions = False
 
     def judge_restored(self, original):
-        """Deliveries that were under way cannot be judged, so only look for lost messages."""
         complaints = [complaint for queue in NAMES for complaint in self._empty(queue)]
-        found = [(each.queue, each.body) for each in self.history.deliveries]
-        found += (
-            (each.queue, each.body)
-            for each in original.history.deliveries
-            if each.deletion and each.deletion.began_ns < original.backup_ended_ns
+        return complaints + original.history.lost_by_restore(
+            self.history, *original.backup_span
         )
-        return complaints + [
-            f"{sending.queue} lost {sending.body}"
-            for sending in original.history.sendings
-            if sending.call.ended_ns < original.backup_began_ns
-            and not any(
-                (queue, sending.body) in found for queue in self.history._path(sending.queue)
-            )
-        ]
 
 
 class BackedUpObjects(BackedUp, ObjectStorm):
@@ -277,13 +269,7 @@ class BackedUpObjects(BackedUp, ObjectStorm):
 
     def judge_restored(self, original):
         self.contents = original.contents
-        self.history = [
-            each
-            if each.ended < original.backup_began_ns
-            else replace(each, ended=NEVER, answer=UNKNOWN)
-            for each in original.history
-            if each.began < original.backup_ended_ns
-        ]
+        self.history = in_backup(original.history, *original.backup_span)
         return ObjectStorm.judge_history(self, HistoryChecker(self.clients.history))
 
 

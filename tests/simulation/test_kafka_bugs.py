@@ -14,13 +14,14 @@ from anel.doors.kafka.groups.membership import Membership
 from anel.doors.kafka.groups.offsets import Offsets
 from anel.doors.kafka.logs import transactions
 from anel.doors.kafka.logs.log import Log
-from anel.doors.kafka.logs.rows import Head, LogRows
+from anel.doors.kafka.logs.rows import Head
 from anel.doors.kafka.transactions import record
 from anel.doors.kafka.transactions.coordinator import Coordinator
 from anel.simulation.checkers.kafka import COPIERS
 from anel.simulation.storms.kafka_storm import READERS
 from anel.simulation.workloads.client_flows import Try
 from anel.simulation.workloads.kafka_clients import RefusedError
+from tests.kit.planted_bugs import commits_are_dropped, first_batch_is_not_stored
 from tests.simulation.kafka_story import FIRST, SECOND, Story
 
 
@@ -160,10 +161,6 @@ def sequences_are_ignored(patch):
     patch.setattr(Log, "_note_sequence", lambda *_, **__: None)
 
 
-def first_batch_is_not_stored(patch):
-    wrap(patch, LogRows, "put_batch", lambda put, rows, at, *rest: at and put(rows, at, *rest))
-
-
 def open_transactions_are_stable(patch):
     patch.setattr(Head, "stable", property(lambda head: head.end))
 
@@ -205,10 +202,6 @@ def transactions_share_an_epoch(patch):
 
 def anybody_commits(patch):
     patch.setattr(Offsets, "_check_committer", lambda *_: Code.NONE)
-
-
-def commits_are_dropped(patch):
-    wrap(patch, Offsets, "commit", lambda commit, self, c: commit(self, replace(c, offsets=[])))
 
 
 def staged_offsets_count_as_stable(patch):

@@ -19,6 +19,7 @@ from anel.simulation.script import Kind, Step
 from anel.simulation.storm import Verdict
 from anel.simulation.storms.conditional_storm import any_scripted
 from anel.simulation.storms.object_storm import AGE_MS, BUCKET, LEASE_MS, ObjectStorm
+from tests.kit.planted_bugs import conditions_are_ignored
 from tools.soak_courses import COURSES
 
 pytestmark = pytest.mark.sim
@@ -137,13 +138,6 @@ def nothing_is_swept(patch):
         pass
 
     patch.setattr(sweeper.Sweeper, "_delete", delete)
-
-
-def conditions_are_ignored(patch):
-    check = Shard._check
-    patch.setattr(
-        Shard, "_check", lambda shard, key, given: check(shard, key, Condition(given.matching))
-    )
 
 
 def deleted_keys_stay_listed(patch):

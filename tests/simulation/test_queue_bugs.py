@@ -17,6 +17,7 @@ from anel.simulation.script import Kind, Step
 from anel.simulation.storm import Verdict
 from anel.simulation.storms.queue_storm import QueueStorm
 from anel.simulation.workloads.client_flows import Try
+from tests.kit.planted_bugs import deletion_is_ignored
 
 ONCE = [Try(0)]
 
@@ -110,16 +111,6 @@ async def node_dies_within_a_publish(run):
 
 def wrap(patch, owner, name, wrapper):
     patch.setattr(owner, name, partial(wrapper, getattr(owner, name)))
-
-
-def deletion_is_ignored(patch):
-    delete = delivery.delete
-
-    def forgetful(queue, receipt):
-        state = queue.state(receipt.number)
-        return None if state and state.receives == 1 else delete(queue, receipt)
-
-    patch.setattr(delivery, "delete", forgetful)
 
 
 def any_receipt_deletes(patch):

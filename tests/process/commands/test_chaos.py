@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.process.kit.evidence import by_length
+from tests.process.kit.evidence import IS_LONG, by_length
 from tests.process.kit.live_ring import AS_USERS_HAVE_THEM, is_at_rest, started
 from tests.process.kit.up_process import REAL, WITH_US, anel, environment
 from tests.process.kit.waiting import wait_until
@@ -82,3 +82,20 @@ def test_nodes_that_forget_what_they_acknowledged_get_a_bad_verdict(folder: Path
     assert ended.returncode == 1, (facts, ended.stderr)
     for name in ("plain", "view", "redis_bank", "dynamodb_bank", "queue", "objects", "kafka"):
         assert facts["judgements"][name]["complaints"], name
+
+
+if IS_LONG:  # In CI, tests/unit/chaos plants the same bugs in nodes of one process.
+
+    def test_bugs_of_the_storms_get_a_bad_verdict(folder: Path) -> None:
+        code = CARELESS.replace(
+            "import main; main()", "import with_bugs_of_the_storms as f; f()"
+        )
+        ended, facts = chaos(folder, "--minutes", "0.3", "--seed", "6", code=code)
+        assert ended.returncode == 1, (facts, ended.stderr)
+        for name, complaint in (
+            ("queue", "after its deletion"),
+            ("objects", "key key-"),
+            ("kafka", "lost or moved"),
+            ("kafka", "lost a committed offset"),
+        ):
+            assert complaint in "\n".join(facts["judgements"][name]["complaints"]), name

@@ -1,5 +1,6 @@
 """The bank of the DynamoDB storm with boto3, while each node in turn is killed with -9."""
 
+import asyncio
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -13,7 +14,7 @@ from botocore import xform_name
 from botocore.config import Config
 from botocore.exceptions import ClientError, ConnectionError, HTTPClientError
 
-from anel.simulation.checkers.bank import Add, Request, Result
+from anel.simulation.checkers.bank import Result
 from anel.simulation.workloads import dynamodb_bank as bank
 from tests.kit import aws
 from tests.process.kit.evidence import by_length, tell
@@ -26,7 +27,8 @@ CUSTOMERS = 4
 ACCOUNTS = bank.account_keys(12)
 SECONDS = by_length(0, 60)
 KILLS_MIN = by_length(1, 6)
-RETRYING = aws.CONFIG.merge(Config(retries={"total_max_attempts": 6}))
+TRIES = 6
+RETRYING = aws.CONFIG.merge(Config(retries={"total_max_attempts": TRIES}))
 
 
 class Customer:
@@ -49,21 +51,16 @@ class Customer:
         request.url = next(self._urls)
         self._tries.append(request.url)
 
-    def call(self, operation, parameters):
+    def call(self, operation, parameters, *, retries=True):
         method = xform_name(operation)
         client = self._retrying if hasattr(self._retrying, method) else self._streams
-        if operation == "UpdateItem":  # It has no token, so a retry might be applied again.
-            client = self._once
-        return getattr(client, method)(**parameters)
+        return getattr(client if retries else self._once, method)(**parameters)
 
-    def send(self, request, keys=()):
+    def send(self, request, parameters, keys, *, retries):
         self._tries = request.through  # Here it lists the nodes by their URLs.
-        if keys:
-            parameters = bank.read_parameters(request.operation, keys)
-        else:
-            parameters = bank.write_parameters(request)
         try:
-            bank.record_success(request, keys, self.call(request.operation, parameters))
+            response = self.call(request.operation, parameters, retries=retries)
+            bank.record_success(request, keys, response)
         except ClientError as error:
             code = error.response["Error"]["Code"]
             if code in bank.CANCELLED:
@@ -75,20 +72,25 @@ class Customer:
         self._tries = []
         if request.result is not Result.UNKNOWN:
             request.ended_ns = time.monotonic_ns()
-        return request
 
 
-class History:
+class History(bank.Customers):
+    accounts = ACCOUNTS
+
     def __init__(self):
         self.requests = []
         self.is_over = Event()
         self._lock = Lock()
 
-    def begin(self, operation, actions=None):
+    def _now_ns(self):
+        return time.monotonic_ns()
+
+    def _record(self, operation):
         with self._lock:
-            request = Request(len(self.requests), operation, time.monotonic_ns(), actions or {})
-            self.requests.append(request)
-        return request
+            return super()._record(operation)
+
+    async def _send(self, request, parameters, keys, tries):
+        tries[0].send(request, parameters, keys, retries=len(tries) > 1)
 
     def count(self, operation):
         return Counter(each.result for each in self.requests if each.operation == operation)
@@ -100,16 +102,7 @@ class History:
 
 def do_business(customer, history, random):
     while not history.is_over.is_set():
-        key, share, seen = random.choice(ACCOUNTS), random.random(), {}
-        if share < 0.15:
-            customer.send(history.begin("TransactGetItems"), ACCOUNTS)
-        elif share < 0.3:
-            customer.send(history.begin("UpdateItem", {key: Add(0)}))
-        else:
-            if share < 0.6:
-                seen = customer.send(history.begin("GetItem"), [key]).seen
-            transfer = bank.draw_transfer(random, ACCOUNTS, seen)
-            customer.send(history.begin("TransactWriteItems", transfer))
+        asyncio.run(history.visit(random, lambda: [customer] * TRIES))
 
 
 def test_a_bank_stays_serializable_while_nodes_are_killed(tmp_path):
@@ -142,8 +135,13 @@ def test_a_bank_stays_serializable_while_nodes_are_killed(tmp_path):
                     each.result()
         seconds = time.monotonic() - began
         # This waits for the last locks. The last outboxes reach their streams a little later.
-        wait_until(lambda: auditor.send(history.begin("TransactGetItems"), ACCOUNTS).seen)
-        audit = partial(bank.audit, auditor.call, ACCOUNTS, history.requests)
+        read = partial(history.read, "TransactGetItems", ACCOUNTS, [auditor] * TRIES)
+        wait_until(lambda: asyncio.run(read()).seen)
+
+        def audit():
+            call = partial(asyncio.to_thread, auditor.call)
+            return asyncio.run(bank.audit(call, ACCOUNTS, history.requests))
+
         wait_until(lambda: not audit(), showing=audit)
     retried = sum(len(request.through) > 1 for request in history.requests)
     counts = "; ".join(

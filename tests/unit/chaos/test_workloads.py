@@ -17,6 +17,7 @@ from anel.chaos.workloads.queue import Queue
 from anel.chaos.workloads.redis_bank import RedisBank
 from anel.chaos.workloads.view import View
 from anel.chaos.workloads.workload import Site
+from tests.kit import planted_bugs as bugs
 from tests.kit import planted_losses as losses
 
 TURNS = 15
@@ -87,6 +88,23 @@ def test_a_sound_ring_gets_no_complaint(kind, ring):
 def test_a_planted_loss_is_caught(kind, plant, complaint, ring, monkeypatch):
     plant(monkeypatch.setattr)
     # The order of the clients decides which writes are lost, so one run may spare the wanted kind.
+    complaints = (
+        each for _ in range(RUNS_MAX) for each in judged(kind, ring).judgement.complaints
+    )
+    assert any(complaint in each for each in complaints)
+
+
+@pytest.mark.parametrize(
+    ("kind", "plant", "complaint"),
+    [
+        (Queue, bugs.deletion_is_ignored, "after its deletion"),
+        (Objects, bugs.conditions_are_ignored, "key key-"),
+        (Kafka, bugs.first_batch_is_not_stored, "lost or moved"),
+        (Kafka, bugs.commits_are_dropped, "lost a committed offset"),
+    ],
+)
+def test_a_bug_of_the_storms_is_caught(kind, plant, complaint, ring, monkeypatch):
+    plant(monkeypatch)
     complaints = (
         each for _ in range(RUNS_MAX) for each in judged(kind, ring).judgement.complaints
     )

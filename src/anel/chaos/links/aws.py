@@ -1,7 +1,7 @@
 """A minimal AWS client, for JSON and for S3, failing over between nodes like a load balancer."""
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 
 import msgspec
 
@@ -73,18 +73,31 @@ class AwsLink(Link):
         length = _LENGTH.search(head)  # The port sends no chunks.
         return int(head.split()[1]), await reader.readexactly(int(length[1]) if length else 0)
 
-    async def retry(
-        self, target: str, request: Json, through: list[int], expected: Collection[str] = ()
-    ) -> Json:
-        """Call with an SDK's retries, and append the index of each try's node to `through`."""
-        is_nothing_done = True
-        while True:
-            through.append(self.place)
-            try:
-                return await self.call(target, request, expected)
-            except Failed as failure:
-                failure.is_nothing_done = is_nothing_done = (
-                    is_nothing_done and failure.is_nothing_done
-                )
-                if isinstance(failure, Unexpected) or len(through) >= TRIES_MAX:
-                    raise
+    def tries(self) -> Sequence["AwsLink"]:
+        """Return the tries of a request for `retry`; the link moves on after each failure."""
+        return (self,) * TRIES_MAX
+
+
+async def retry(
+    tries: Sequence[AwsLink],
+    target: str,
+    request: Json,
+    through: list[int],
+    expected: Collection[str] = (),
+) -> Json:
+    """Call with an SDK's retries, and append the index of each try's node to `through`."""
+    failures = []
+    for link in tries:
+        through.append(link.place)
+        try:
+            return await link.call(target, request, expected)
+        except Unexpected:
+            raise
+        except Failed as failure:
+            failures.append(failure)
+    raise Failed(failures[-1].name, is_nothing_done=all(f.is_nothing_done for f in failures))
+
+
+def is_error(response: Json) -> bool:
+    """Return whether `AwsLink.call` has returned the document of an expected error."""
+    return "__type" in response

@@ -3,22 +3,20 @@
 The history of each key must be linearizable (`anel.simulation.checkers.linearizability`).
 """
 
-import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from functools import partial
 from itertools import count
 
 from anel.chaos.links.link import Failed
-from anel.chaos.workloads.workload import Site, Turn, Workload, insist
+from anel.chaos.workloads.registers import Registers
+from anel.chaos.workloads.workload import Site, Turn, insist
 from anel.client.asynchronous import AsyncClient
 from anel.client.contacts import NoNodeAnswers
 from anel.env import Address
 from anel.errors import AnelError, NotReady, Overloaded, RequestRefused, Unavailable
 from anel.simulation.checkers.sequential import (
-    Action,
     Get,
     GetAndDelete,
-    Operation,
     PutIfAbsent,
     PutIfPresent,
 )
@@ -51,7 +49,7 @@ class _Contacts:
         return self.client
 
 
-class Conditional(Workload):
+class Conditional(Registers):
     """A workload in which groups of three clients share a key, then move to the next key."""
 
     name = "conditional"
@@ -62,7 +60,6 @@ class Conditional(Workload):
     def __init__(self, site: Site) -> None:
         super().__init__(site)
         self._contacts = [_Contacts(site.doors, each) for each in range(CLIENTS)]
-        self._operations: dict[bytes, list[Operation]] = {}
 
     async def prepare(self) -> list[Turn]:
         return [partial(self._turn, each, count()) for each in range(CLIENTS)]
@@ -70,15 +67,14 @@ class Conditional(Workload):
     async def audit(self) -> None:
         client = await self._contacts[0].update()
         self.judgement.unread = len(self._operations)
-        for key, history in self._operations.items():
-            await insist(partial(self._ask, key, Get(), partial(client.get, key)))
-            self.judgement.unread -= 1
-            self.check_linearizable(f"key {key!r}", history)
+        for key in self._operations:
+            await insist(partial(self._ask, key, Get(), partial(_call, client.get, key)))
+            self._check(key)
 
     async def clean_up(self) -> None:
         client = await self._contacts[0].update()
         for key in self._operations:
-            await client.delete(key)
+            await client.delete(key.encode())
 
     def go_home(self) -> None:
         for contacts in self._contacts:
@@ -90,26 +86,23 @@ class Conditional(Workload):
 
     async def _turn(self, number: int, turns: Iterator[int]) -> None:
         client, turn = await self._contacts[number].update(), next(turns)
-        key = f"{self.site.name}:{number // SHARERS}:{SHARERS * turn // REQUESTS_PER_KEY}".encode()
+        key = f"{self.site.name}:{number // SHARERS}:{SHARERS * turn // REQUESTS_PER_KEY}"
         value, chance = b"%d-%d" % (number, turn), self._random.random()
         if chance < 0.4:
-            await self._ask(key, Get(), partial(client.get, key))
+            await self._ask(key, Get(), partial(_call, client.get, key))
         elif chance < 0.6:
-            await self._ask(key, PutIfAbsent(value), partial(client.put, key, value))
+            await self._ask(key, PutIfAbsent(value), partial(_call, client.put, key, value))
         elif chance < 0.9:
-            await self._ask(key, PutIfPresent(value), partial(client.update, key, value))
+            await self._ask(key, PutIfPresent(value), partial(_call, client.update, key, value))
         else:
-            await self._ask(key, GetAndDelete(), partial(client.delete, key))
+            await self._ask(key, GetAndDelete(), partial(_call, client.delete, key))
 
-    async def _ask(
-        self, key: bytes, action: Action, call: Callable[[], Awaitable[bytes | None]]
-    ) -> None:
-        history, began = self._operations.setdefault(key, []), time.monotonic_ns()
-        try:
-            answer = await call()
-        except AnelError as error:
-            if not isinstance(action, Get) and not isinstance(error, _NOTHING_DONE):
-                history.append(Operation(key, action, began))
-            raise Failed(type(error).__name__) from error
-        self.acknowledged += not action.only_looks(answer)
-        history.append(Operation(key, action, began, time.monotonic_ns(), answer))
+
+async def _call(
+    method: Callable[..., Awaitable[bytes | None]], key: str, *value: bytes
+) -> bytes | None:
+    try:
+        return await method(key.encode(), *value)
+    except AnelError as error:
+        is_nothing_done = isinstance(error, _NOTHING_DONE)
+        raise Failed(type(error).__name__, is_nothing_done=is_nothing_done) from error

@@ -6,24 +6,23 @@ shares its parts with a version that is soon replaced, so it is damaged if the s
 
 import re
 import time
-from collections.abc import Awaitable, Callable, Iterator
-from dataclasses import replace
+from collections.abc import Iterator
 from functools import partial
 from hashlib import md5
 from itertools import count
 from random import Random
 
 from anel.chaos.links.aws import AwsLink
-from anel.chaos.links.link import Failed
+from anel.chaos.workloads.registers import Registers
 from anel.chaos.workloads.workload import Site, Span, Turn, Workload, insist
 from anel.simulation.checkers.sequential import (
     UNKNOWN,
     Action,
-    Answer,
     CompareAndSet,
     Get,
     Operation,
     Put,
+    in_backup,
 )
 
 CLIENTS = 3
@@ -34,7 +33,7 @@ _KEY, _UPLOAD = re.compile(r"<Key>([^<]*)"), re.compile(r"<UploadId>([^<]*)")
 _ETAG = re.compile(r"[0-9a-f]{32}(?:-1)?")
 
 
-class Objects(Workload):
+class Objects(Registers):
     """An S3 workload: three clients put, upload, copy, delete and read one key at a time."""
 
     name = "objects"
@@ -45,7 +44,6 @@ class Objects(Workload):
         super().__init__(site)
         self._bucket = "/" + site.name.replace("_", "-")
         self._auditor = self._own(AwsLink(site.doors))
-        self._operations: dict[str, list[Operation]] = {}
         self._versions: dict[str, bytes] = {}  # Each version's name, by its possible ETags.
         self._numbers = count()
 
@@ -57,12 +55,11 @@ class Objects(Workload):
     async def audit(self) -> None:
         self.judgement.unread = len(self._operations)
         links = [self._own(AwsLink([door])) for door in self.site.doors]  # No failover.
-        for key, history in self._operations.items():
+        for key in self._operations:
             # A replica serves its own copy of a swept part until the purge, so ask every node.
             for link in links if key.startswith("copy") else links[:1]:
                 await insist(partial(self._ask, key, Get(), partial(self._get, link, key)))
-            self.judgement.unread -= 1
-            self.check_linearizable(f"key {key}", history)
+            self._check(key)
         listed = set(await insist(self._list))
         for key, history in self._operations.items():
             is_settled = all(each.answer is not UNKNOWN for each in history)
@@ -73,13 +70,7 @@ class Objects(Workload):
         restored = Objects(site)
         restored._versions = self._versions
         for key, history in self._operations.items():
-            restored._operations[key] = [
-                each
-                if each.ended < backup.began_ns
-                else Operation(key, each.action, each.began)
-                for each in history
-                if each.began < backup.ended_ns
-            ]
+            restored._operations[key] = in_backup(history, *backup)
         return restored
 
     async def clean_up(self) -> None:
@@ -113,20 +104,6 @@ class Objects(Workload):
         of_upload = md5(digest.digest(), usedforsecurity=False)
         self._versions |= {digest.hexdigest(): name, f"{of_upload.hexdigest()}-1": name}
         return name, body
-
-    async def _ask(
-        self, key: str, action: Action, call: Callable[[], Awaitable[Answer]]
-    ) -> None:
-        history = self._operations.setdefault(key, [])
-        operation = Operation(key, action, time.monotonic_ns())
-        try:
-            answer = await call()
-        except Failed as failure:
-            if not (isinstance(action, Get) or failure.is_nothing_done):
-                history.append(operation)
-            raise
-        self.acknowledged += not action.only_looks(answer)
-        history.append(replace(operation, ended=time.monotonic_ns(), answer=answer))
 
     async def _get(self, link: AwsLink, key: str) -> bytes | None:
         status, body = await link.s3("GET", f"{self._bucket}/{key}", expected=(404,))

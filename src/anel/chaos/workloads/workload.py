@@ -16,16 +16,13 @@ from typing import Any, ClassVar, NamedTuple, Protocol, TypeAlias, TypeVar
 from anel.chaos.links.link import Failed, Unexpected
 from anel.env import Address
 from anel.simulation.checkers import appends, bank
-from anel.simulation.checkers.conditional_judging import simplified
-from anel.simulation.checkers.linearizability import check_key
-from anel.simulation.checkers.sequential import Operation, Outcome
 
 # A ring with a healthy majority serves within seconds. This limit allows for a heavily
 # overloaded machine.
 SERVED_WITHIN_S = 180.0
 RETRY_S = 0.2
 
-Turn: TypeAlias = Callable[[], Awaitable[None]]
+Turn: TypeAlias = Callable[[], Awaitable[object]]
 """One step of a client: it makes a request and records the outcome, or raises `Failed`."""
 
 T = TypeVar("T")
@@ -147,13 +144,6 @@ class Workload(ABC):
     def complain(self, *complaints: str) -> None:
         """Record violated guarantees."""
         self.judgement.complaints += complaints
-
-    def check_linearizable(self, subject: str, history: list[Operation]) -> None:
-        """Add the verdict on one key's history to `judgement`."""
-        verdict = check_key(simplified(history))
-        self.judgement.undecided += verdict.outcome is Outcome.GAVE_UP
-        if verdict.outcome is Outcome.NOT_LINEARIZABLE:
-            self.complain(*(f"{subject}: {said}" for said in verdict.complaints))
 
     def go_home(self) -> None:
         """Spread the clients over all nodes again."""

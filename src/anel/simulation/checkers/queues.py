@@ -116,6 +116,23 @@ class QueueHistory:
             complaints += self._check_order(queue, sent)
         return list(dict.fromkeys(complaints))
 
+    def lost_by_restore(
+        self, restored: "QueueHistory", began_ns: int, ended_ns: int
+    ) -> list[str]:
+        """Return a complaint for each message that a backup, taken between two times, has lost.
+
+        `restored` has the deliveries that emptied the restored queues. Nothing else is checked,
+        because receives that overlap the backup cannot be judged.
+        """
+        deleted = [d for d in self.deliveries if d.deletion and d.deletion.began_ns < ended_ns]
+        found = {(each.queue, each.body) for each in (*restored.deliveries, *deleted)}
+        return [
+            f"{each.queue} lost {each.body}"
+            for each in self.sendings
+            if each.call.ended_ns < began_ns
+            and not any((queue, each.body) in found for queue in self._path(each.queue))
+        ]
+
     def _path(self, queue: str) -> list[str]:
         route = self._routes.get(queue)
         return [queue, *(self._path(route.target) if route else ())]
@@ -177,9 +194,12 @@ class QueueHistory:
             elif each.queue in self._path(queue)[1:]:
                 gone_ns[each.body] = 0
         together = {(id(each.call), each.body): n for n, each in enumerate(deliveries)}
+        groups: dict[str, list[Delivery]] = {}
+        for each in deliveries:
+            groups.setdefault(each.group, []).append(each)
         for position, later in enumerate(deliveries):
-            for earlier in deliveries:
-                if earlier.group != later.group or earlier.sequence >= later.sequence:
+            for earlier in groups[later.group]:
+                if earlier.sequence >= later.sequence:
                     continue
                 if (
                     sent[queue, later.body].call.ended_ns

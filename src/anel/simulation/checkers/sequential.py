@@ -7,7 +7,7 @@
 Source: Herlihy and Wing, "Linearizability" (TOPLAS 1990).
 """
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterable
 from dataclasses import dataclass
 from enum import Enum
 from typing import NamedTuple, Protocol, TypeAlias
@@ -149,6 +149,15 @@ class Operation:
     def __str__(self) -> str:
         said = "nothing yet" if self.ended == NEVER else repr(self.answer)
         return f"{self.action} at {self.began}, answered {said}"
+
+
+def in_backup(history: Iterable[Operation], began: int, ended: int) -> list[Operation]:
+    """Return a history as a backup may hold it: what overlapped the backup has no known outcome."""
+    return [
+        each if each.ended < began else Operation(each.key, each.action, each.began)
+        for each in history
+        if each.began < ended
+    ]
 
 
 class Outcome(Enum):

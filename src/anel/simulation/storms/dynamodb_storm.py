@@ -10,7 +10,6 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from functools import partial
-from random import Random
 from typing import ClassVar, Unpack
 
 from anel.data.dynamodb_rows import KEYSPACE
@@ -22,7 +21,7 @@ from anel.doors.kit.changes.outbox import outbox_in
 from anel.node.own_states import Feature
 from anel.programs.transactions.locks import lock_in
 from anel.programs.transactions.steps import State, status_in
-from anel.simulation.checkers.bank import Action, Add, Key, Request, Result
+from anel.simulation.checkers.bank import Key, Request, Result
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.ring import Machine
 from anel.simulation.script import Script
@@ -31,18 +30,14 @@ from anel.simulation.storms.purge_storm import Purged
 from anel.simulation.storms.service_storm import ServiceStorm, transaction_counters
 from anel.simulation.workloads import dynamodb_bank as bank
 from anel.simulation.workloads.aws_sdk import THROTTLED, Response, Sdk, is_final
-from anel.simulation.workloads.client_flows import TRIES_MAX, Try, draw_tries
+from anel.simulation.workloads.client_flows import Try, draw_tries
 from anel.storage.summary import after
 
 _ALL = 1 << 30
 
 
-class DynamoDbStorm(ServiceStorm):
-    """A run with DynamoDB clients. The arguments are those of `Scripted`.
-
-    Attributes:
-        requests: The history; a request's number is its index.
-    """
+class DynamoDbStorm(ServiceStorm, bank.Customers[Try]):
+    """A run with DynamoDB clients. The arguments are those of `Scripted`."""
 
     service = "dynamodb"
     subject = "accounts in DynamoDB"
@@ -54,7 +49,7 @@ class DynamoDbStorm(ServiceStorm):
         self._counters = transaction_counters(self.ring)
         self.sdk = Sdk(self.ring)
         self.accounts = bank.account_keys(script.options.keys)
-        self.requests: list[Request] = []
+        self.requests = []
 
     def _begin(self) -> None:
         super()._begin()
@@ -65,46 +60,14 @@ class DynamoDbStorm(ServiceStorm):
     # ------------------------------------------------------------------ the storm
 
     def _client(self) -> None:
-        self.sdk.start(partial(self._customer, self._random))
+        self.sdk.start(partial(self.visit, self._random, partial(draw_tries, self._random)))
 
-    async def _customer(self, random: Random) -> None:
-        keys, key, share = self.accounts, random.choice(self.accounts), random.random()
-        if share < 0.35:
-            count = 1 if share < 0.04 else TRIES_MAX
-            await self.write(bank.draw_transfer(random, keys, {}), draw_tries(random)[:count])
-        elif share < 0.6:
-            read = await self.read("GetItem", [key], draw_tries(random))
-            await self.write(bank.draw_transfer(random, keys, read.seen), draw_tries(random))
-        elif share < 0.75:  # A single write has no token, so a retry might be applied again.
-            await self.write({key: Add(0, random.choice((None, 0)))}, draw_tries(random)[:1])
-        else:
-            some = keys if share < 0.93 else random.sample(keys, 2)
-            await self.read("TransactGetItems", some, draw_tries(random))
-        if share < 0.2:
-            partition = [each for each in keys if each[:-1] == key[:-1]]
-            await self.read("Query", partition, draw_tries(random))
-
-    async def write(self, actions: dict[Key, Action], tries: Sequence[Try]) -> Request:
-        """Send one action as an UpdateItem, or several as a transaction.
-
-        A transaction that may be retried carries a ClientRequestToken.
-        """
-        request = self._record("UpdateItem" if len(actions) == 1 else "TransactWriteItems")
-        request.actions = actions
-        parameters = bank.write_parameters(request, has_token=len(tries) > 1)
-        return await self._send(request, parameters, (), tries)
-
-    async def read(self, operation: str, keys: Sequence[Key], tries: Sequence[Try]) -> Request:
-        request = self._record(operation)
-        return await self._send(request, bank.read_parameters(operation, keys), keys, tries)
-
-    def _record(self, operation: str) -> Request:
-        self.requests.append(Request(len(self.requests), operation, self.world.now_ns))
-        return self.requests[-1]
+    def _now_ns(self) -> int:
+        return self.world.now_ns
 
     async def _send(
         self, request: Request, parameters: Json, keys: Sequence[Key], tries: Sequence[Try]
-    ) -> Request:
+    ) -> None:
         responses = await self.sdk.call(request.operation, parameters, tries, request.through)
         last = responses[-1]
         if isinstance(last, dict):
@@ -117,7 +80,6 @@ class DynamoDbStorm(ServiceStorm):
             self.ring.complaints.append(f"request {request.number} got {last.code}: {last}")
         if request.result is not Result.UNKNOWN:
             request.ended_ns = self.world.now_ns
-        return request
 
     # ------------------------------------------------------------------ afterwards
 
@@ -142,7 +104,8 @@ class DynamoDbStorm(ServiceStorm):
         complaints = self._unfinished()
         if not self.sdk.is_idle:
             complaints.append("a request was never answered")
-        return complaints + bank.audit(self.sdk.succeed, self.accounts, self.requests)
+        audit = partial(bank.audit, self.sdk.insist, self.accounts, self.requests)
+        return complaints + self.sdk.wait(audit)
 
     def events(self) -> Iterator[tuple[int, str]]:
         for request in self.requests:

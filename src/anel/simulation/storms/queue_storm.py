@@ -29,7 +29,7 @@ from anel.doors.aws.sqs.commands import is_fifo
 from anel.doors.aws.sqs.follow_ups import QUEUES
 from anel.node.own_states import Feature
 from anel.simulation.checkers.history import HistoryChecker
-from anel.simulation.checkers.queues import Call, Delivery, QueueHistory, Route, Sending
+from anel.simulation.checkers.queues import Call, QueueHistory, Route, Sending
 from anel.simulation.ring import Machine
 from anel.simulation.script import Fault, Kind, Script
 from anel.simulation.scripted import DDL_MS_MAX, Setup
@@ -38,6 +38,7 @@ from anel.simulation.storms.service_storm import ServiceStorm
 from anel.simulation.workloads.aws_sdk import THROTTLED, Sdk, is_final
 from anel.simulation.workloads.client_flows import Try, draw_tries
 from anel.simulation.workloads.functions import FunctionWorkload
+from anel.simulation.workloads.queue_clients import QueueClients, fifo, message_counts
 
 # Sources come before their targets, which is the order in which they are emptied.
 NAMES = (
@@ -61,14 +62,13 @@ _CONSUMED = ("orders", "steps.fifo") * 4 + NAMES
 # Errors expected for a slow consumer, and for a redrive while another is running.
 _EXPECTED = ("InvalidParameterValueException", "MessageNotInflight")
 _REFUSED = ("DeleteMessage", "ChangeMessageVisibility", "StartMessageMoveTask")
-_COUNTS = ("", "NotVisible", "Delayed")
 
 
 def arn(service: str, name: str) -> str:
     return f"arn:aws:{service}:us-east-1:{ACCOUNT}:{name}"
 
 
-class QueueStorm(ServiceStorm):
+class QueueStorm(ServiceStorm, QueueClients[Try]):
     """A run with SQS and SNS clients. The arguments are those of `Scripted`."""
 
     service = "queues"
@@ -81,7 +81,7 @@ class QueueStorm(ServiceStorm):
         super().__init__(script, **setup)
         self.sdk = Sdk(self.ring)
         self.functions = FunctionWorkload(self.ring, self.sdk) if self.has_functions else None
-        self.calls: list[Call] = []
+        self.calls = []
         has_steps = any(step.kind is Kind.CLOCK_STEP for step in script.steps)
         has_true_clocks = Fault.CLOCKS not in script.faults and not has_steps
         self.history = QueueHistory(ROUTES, has_true_clocks=has_true_clocks)
@@ -158,18 +158,8 @@ class QueueStorm(ServiceStorm):
     ) -> None:
         """Send new messages to `group` in the FIFO queue; if empty, to the standard queue."""
         queue, bodies = "steps.fifo" if group else "orders", self._new_bodies(count)
-        call = self._record(
-            "SendMessageBatch", f"{' '.join(bodies)} to {queue} {group}".strip()
-        )
-        self.history.sendings += (Sending(call, queue, body, group) for body in bodies)
-        entries = [
-            {"Id": body, "MessageBody": body, "DelaySeconds": delay_s, **_fifo(group, body)}
-            for body in bodies
-        ]
-        response = await self._send(call, {"QueueUrl": queue, "Entries": entries}, tries)
-        self.ring.complaints += (
-            f"{call} refused {each}" for each in response.get("Failed", ())
-        )
+        refusals = await self.send_batch(queue, group, bodies, tries, delay_s)
+        self.ring.complaints += refusals
 
     async def publish(self, group: str, tries: Sequence[Try], *, is_urgent: bool) -> None:
         topic, (body,) = "news.fifo" if group else "news", self._new_bodies(1)
@@ -186,52 +176,19 @@ class QueueStorm(ServiceStorm):
             "MessageAttributes.entry.1.Value.DataType": "String",
             "MessageAttributes.entry.1.Value.StringValue": "urgent" if is_urgent else "plain",
         }
-        await self._send(call, form | _fifo(group, body), tries)
-
-    async def receive(
-        self, queue: str, count: int, visibility_s: int, tries: Sequence[Try], wait_s: int = 0
-    ) -> list[Delivery]:
-        call = self._record("ReceiveMessage", queue)
-        request = {
-            "QueueUrl": queue,
-            "MaxNumberOfMessages": count,
-            "VisibilityTimeout": visibility_s,
-            "WaitTimeSeconds": wait_s,
-            "ReceiveRequestAttemptId": f"attempt{len(self.calls)}",
-            "AttributeNames": ["All"],
-        }
-        messages = (await self._send(call, request, tries)).get("Messages", ())
-        deliveries = [_delivery(call, queue, each, visibility_s) for each in messages]
-        if call.is_done:
-            call.outcome = ", ".join(map(str, deliveries)) or "nothing"
-        self.history.deliveries += deliveries
-        return deliveries
-
-    async def delete(self, delivery: Delivery, tries: Sequence[Try]) -> None:
-        delivery.deletion = self._record("DeleteMessage", f"{delivery} in {delivery.queue}")
-        request = {"QueueUrl": delivery.queue, "ReceiptHandle": delivery.handle}
-        await self._send(delivery.deletion, request, tries)
-
-    async def hide(self, delivery: Delivery, visibility_s: int, tries: Sequence[Try]) -> None:
-        delivery.visibility_s = min(delivery.visibility_s, visibility_s)
-        subject = f"{delivery} in {delivery.queue} to {visibility_s} s"
-        request = {
-            "QueueUrl": delivery.queue,
-            "ReceiptHandle": delivery.handle,
-            "VisibilityTimeout": visibility_s,
-        }
-        await self._send(self._record("ChangeMessageVisibility", subject), request, tries)
+        await self._send(call, form | fifo(group, body), tries)
 
     def _new_bodies(self, count: int) -> list[str]:
         self._bodies += count
         return [f"m{number}" for number in range(self._bodies - count, self._bodies)]
 
-    def _record(self, operation: str, subject: str) -> Call:
-        self.calls.append(Call(operation, subject, self.world.now_ns))
-        return self.calls[-1]
+    def _now_ns(self) -> int:
+        return self.world.now_ns
+
+    def _unwrapped(self, queue: str, body: str) -> str:
+        return str(msgspec.json.decode(body)["Message"]) if queue == _FILTERED else body
 
     async def _send(self, call: Call, request: Json, tries: Sequence[Try]) -> Json:
-        """Make a call; return its response, or an empty one if it failed."""
         last = (await self.sdk.call(call.operation, request, tries, call.through))[-1]
         if isinstance(last, dict):
             call.ended_ns, call.outcome = self.world.now_ns, "done"
@@ -285,8 +242,7 @@ class QueueStorm(ServiceStorm):
 
     def _count(self, queue: str) -> list[int]:
         request = {"QueueUrl": queue, "AttributeNames": ["All"]}
-        found = self.sdk.succeed("GetQueueAttributes", request)["Attributes"]
-        return [int(found[f"ApproximateNumberOfMessages{kind}"]) for kind in _COUNTS]
+        return message_counts(self.sdk.succeed("GetQueueAttributes", request))
 
     def _is_redriving(self, queue: str) -> bool:
         if queue != "orders-dead":
@@ -334,22 +290,3 @@ class QueuePurgeStorm(Purged, QueueStorm):
 
 def _attribute(name: str, value: str) -> dict[str, str]:
     return {"Attributes.entry.1.key": name, "Attributes.entry.1.value": value}
-
-
-def _fifo(group: str, body: str) -> dict[str, str]:
-    return {"MessageGroupId": group, "MessageDeduplicationId": body} if group else {}
-
-
-def _delivery(call: Call, queue: str, message: Json, visibility_s: int) -> Delivery:
-    attributes, body = message["Attributes"], message["Body"]
-    return Delivery(
-        call,
-        queue,
-        msgspec.json.decode(body)["Message"] if queue == _FILTERED else body,
-        message["MessageId"],
-        int(attributes["ApproximateReceiveCount"]),
-        int(attributes.get("SequenceNumber", 0)),
-        attributes.get("MessageGroupId", ""),
-        visibility_s,
-        message["ReceiptHandle"],
-    )

@@ -32,6 +32,7 @@ Response: TypeAlias = Json | AwsError | None
 
 THROTTLED = "ThrottlingException"
 _WATCH_MS = 200
+_ALL = (Try(),) * TRIES_MAX
 
 
 class OpenServices(NamedTuple):
@@ -69,12 +70,13 @@ class Sdk(ClientFlows):
 
     def succeed(self, operation: str, request: Json) -> Json:
         """Send a request while there are no faults, and return its response; it must succeed."""
-        response = self.wait(partial(self.call, operation, request, [Try()] * TRIES_MAX, []))[
-            -1
-        ]
-        if not isinstance(response, dict):
-            raise response or TimeoutError(f"{operation} was not answered")
-        return response
+        return _succeeded(
+            operation, self.wait(partial(self.call, operation, request, _ALL, []))
+        )
+
+    async def insist(self, operation: str, request: Json) -> Json:
+        """Like `succeed`, within a client's flow."""
+        return _succeeded(operation, await self.call(operation, request, _ALL, []))
 
     async def call(
         self, operation: str, request: Json, tries: Sequence[Try], through: list[int]
@@ -157,6 +159,12 @@ def is_final(response: Response) -> bool:
     if isinstance(response, AwsError):
         return response.status < 500 and response.code != THROTTLED
     return response is not None
+
+
+def _succeeded(operation: str, responses: list[Response]) -> Json:
+    if not isinstance(last := responses[-1], dict):
+        raise last or TimeoutError(f"{operation} was not answered")
+    return last
 
 
 def _open_services(machine: Machine, env: SimEnv) -> OpenServices:

@@ -1,13 +1,14 @@
-"""A bank on DynamoDB's API: its tables, its requests, and how to read their responses.
+"""A bank on DynamoDB's API: its tables, its customers, and its final audit.
 
-Nothing here knows how requests travel, so the same bank runs on simulated nodes and with boto3.
-Two tables hold the accounts, two in each partition. Both have a stream, and a global index by
-branch and balance; every write moves its account to another branch.
+Nothing here knows how requests travel, so the same bank runs in the storms and in `anel chaos`.
+Each partition holds two accounts. A table has a stream, and a global index by branch and balance;
+every write moves its account to another branch.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from abc import ABC, abstractmethod
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from random import Random
-from typing import TypeAlias
+from typing import Generic, TypeAlias, TypeVar
 
 from anel.doors.aws.shapes import Json
 from anel.simulation.checkers.bank import (
@@ -24,7 +25,9 @@ from anel.simulation.checkers.bank import (
     check_bank,
 )
 
-Call: TypeAlias = Callable[[str, Json], Json]
+T = TypeVar("T")
+
+Call: TypeAlias = Callable[[str, Json], Awaitable[Json]]
 """Sends an operation until it succeeds, and returns the response."""
 
 TABLES = ("checking", "savings")
@@ -63,6 +66,64 @@ def _key_schema(partition: str, sort: str) -> list[Json]:
         {"AttributeName": partition, "KeyType": "HASH"},
         {"AttributeName": sort, "KeyType": "RANGE"},
     ]
+
+
+class Customers(ABC, Generic[T]):
+    """The bank's customers. A subclass sends their requests; a `T` describes one try.
+
+    Attributes:
+        requests: The history; a request's number is its index.
+    """
+
+    accounts: list[Key]
+    requests: list[Request]
+
+    @abstractmethod
+    def _now_ns(self) -> int: ...
+
+    @abstractmethod
+    async def _send(
+        self, request: Request, parameters: Json, keys: Sequence[Key], tries: Sequence[T]
+    ) -> None:
+        """Send a request that reads `keys`, and record its result."""
+
+    async def visit(self, random: Random, tries: Callable[[], Sequence[T]]) -> None:
+        """Make one or two requests; `tries` returns the tries that a request may use."""
+        keys, key, share = self.accounts, random.choice(self.accounts), random.random()
+        if share < 0.35:
+            count = 1 if share < 0.04 else None
+            await self.write(draw_transfer(random, keys, {}), tries()[:count])
+        elif share < 0.6:
+            read = await self.read("GetItem", [key], tries())
+            await self.write(draw_transfer(random, keys, read.seen), tries())
+        elif share < 0.75:  # A single write has no token, so a retry might be applied again.
+            await self.write({key: Add(0, random.choice((None, 0)))}, tries()[:1])
+        else:
+            some = keys if share < 0.93 else random.sample(keys, 2)
+            await self.read("TransactGetItems", some, tries())
+        if share < 0.2:
+            await self.read("Query", [each for each in keys if each[:-1] == key[:-1]], tries())
+
+    async def write(self, actions: dict[Key, Action], tries: Sequence[T]) -> Request:
+        """Send one action as an UpdateItem, or several as a transaction.
+
+        A transaction that may be retried carries a ClientRequestToken.
+        """
+        request = self._record("UpdateItem" if len(actions) == 1 else "TransactWriteItems")
+        request.actions = actions
+        await self._send(
+            request, write_parameters(request, has_token=len(tries) > 1), (), tries
+        )
+        return request
+
+    async def read(self, operation: str, keys: Sequence[Key], tries: Sequence[T]) -> Request:
+        request = self._record(operation)
+        await self._send(request, read_parameters(operation, keys), keys, tries)
+        return request
+
+    def _record(self, operation: str) -> Request:
+        self.requests.append(Request(len(self.requests), operation, self._now_ns()))
+        return self.requests[-1]
 
 
 # ---------------------------------------------------------------------- requests
@@ -160,12 +221,6 @@ def record_cancellation(request: Request, error: Json) -> None:
     }
 
 
-def record_change(streams: dict[Key, list[StreamRecord]], table: str, record: Json) -> None:
-    """Add a record of a table's stream to the changes of its account."""
-    change = _state(record.get("OldImage")), _state(record.get("NewImage"))
-    streams.setdefault(_key_of(table, record["Keys"]), []).append(change)
-
-
 def _state(item: Json | None) -> State:
     return Account(int(item["balance"]["N"]), int(item["writer"]["N"])) if item else None
 
@@ -181,52 +236,60 @@ def _accounts(table: str, items: Sequence[Json]) -> dict[Key, State]:
 # ---------------------------------------------------------------------- the final audit
 
 
-def audit(call: Call, keys: Sequence[Key], requests: Sequence[Request]) -> list[str]:
+async def audit(call: Call, keys: Sequence[Key], requests: Sequence[Request]) -> list[str]:
     """Read the tables, indexes and streams of an idle bank, and return the violations."""
     complaints: list[str] = []
     final: dict[Key, State] = dict.fromkeys(keys)
     streams: dict[Key, list[StreamRecord]] = {}
     for table in TABLES:
-        items = [*_pages(call, "Scan", {"TableName": table, "ConsistentRead": True})]
+        items = await _items(call, "Scan", {"TableName": table, "ConsistentRead": True})
         final |= _accounts(table, items)
-        complaints += _check_index(call, table, items)
-        for record in _stream(call, table):
-            record_change(streams, table, record)
+        for branch in range(_BRANCHES):
+            complaints += await _check_index(call, table, {"N": str(branch)}, items)
+        streams |= await read_stream(call, table)
     return complaints + check_bank(requests, streams, final)
 
 
-def _check_index(call: Call, table: str, items: Sequence[Json]) -> Iterator[str]:
-    for branch in ({"N": str(number)} for number in range(_BRANCHES)):
-        query = {
-            "TableName": table,
-            "IndexName": _INDEX,
-            "KeyConditionExpression": "branch = :branch",
-            "ExpressionAttributeValues": {":branch": branch},
-            "Limit": _PAGE,
-        }
-        found = [*_pages(call, "Query", query)]
-        wanted = _accounts(table, [item for item in items if item["branch"] == branch])
-        balances = [int(item["balance"]["N"]) for item in found]
-        is_equal = len(found) == len(wanted) and _accounts(table, found) == wanted
-        if not is_equal or balances != sorted(balances):
-            yield f"the index differs from its table: {found} is not {wanted}"
-
-
-def _pages(call: Call, operation: str, request: Json) -> Iterator[Json]:
-    while True:
-        page = call(operation, request)
-        yield from page["Items"]
-        if "LastEvaluatedKey" not in page:
-            return
-        request = request | {"ExclusiveStartKey": page["LastEvaluatedKey"]}
-
-
-def _stream(call: Call, table: str) -> Iterator[Json]:
-    (stream,) = call("ListStreams", {"TableName": table})["Streams"]
+async def read_stream(call: Call, table: str) -> dict[Key, list[StreamRecord]]:
+    """Return the changes of each account in a table's stream."""
+    changes: dict[Key, list[StreamRecord]] = {}
+    (stream,) = (await call("ListStreams", {"TableName": table}))["Streams"]
     arn = {"StreamArn": stream["StreamArn"]}
-    for shard in call("DescribeStream", arn)["StreamDescription"]["Shards"]:
+    for shard in (await call("DescribeStream", arn))["StreamDescription"]["Shards"]:
         start = arn | {"ShardId": shard["ShardId"], "ShardIteratorType": "TRIM_HORIZON"}
-        iterator = call("GetShardIterator", start)["ShardIterator"]
-        while (page := call("GetRecords", {"ShardIterator": iterator}))["Records"]:
-            yield from (record["dynamodb"] for record in page["Records"])
+        iterator = (await call("GetShardIterator", start))["ShardIterator"]
+        while (page := await call("GetRecords", {"ShardIterator": iterator}))["Records"]:
+            for record in (each["dynamodb"] for each in page["Records"]):
+                change = _state(record.get("OldImage")), _state(record.get("NewImage"))
+                changes.setdefault(_key_of(table, record["Keys"]), []).append(change)
             iterator = page["NextShardIterator"]
+    return changes
+
+
+async def _check_index(
+    call: Call, table: str, branch: Json, items: Sequence[Json]
+) -> list[str]:
+    query = {
+        "TableName": table,
+        "IndexName": _INDEX,
+        "KeyConditionExpression": "branch = :branch",
+        "ExpressionAttributeValues": {":branch": branch},
+        "Limit": _PAGE,
+    }
+    found = await _items(call, "Query", query)
+    wanted = _accounts(table, [item for item in items if item["branch"] == branch])
+    balances = [int(item["balance"]["N"]) for item in found]
+    is_equal = len(found) == len(wanted) and _accounts(table, found) == wanted
+    if is_equal and balances == sorted(balances):
+        return []
+    return [f"the index differs from its table: {found} is not {wanted}"]
+
+
+async def _items(call: Call, operation: str, request: Json) -> list[Json]:
+    items = []
+    while True:
+        page = await call(operation, request)
+        items += page["Items"]
+        if "LastEvaluatedKey" not in page:
+            return items
+        request = request | {"ExclusiveStartKey": page["LastEvaluatedKey"]}
