@@ -10,6 +10,7 @@ from anel.doors.kafka.groups.offsets import Offsets
 from anel.doors.kafka.logs.rows import LogRows
 from anel.doors.kit.objects.evaluator import Shard
 from anel.doors.kit.objects.records import Condition
+from anel.doors.resp.programs.key_view import KeyView
 
 
 def deletion_is_ignored(patch):
@@ -20,6 +21,10 @@ def deletion_is_ignored(patch):
         return None if state and state.receives == 1 else delete(queue, receipt)
 
     patch.setattr(delivery, "delete", forgetful)
+
+
+def redis_keys_are_never_deleted(patch):
+    patch.setattr(KeyView, "delete", lambda *_: True)
 
 
 def conditions_are_ignored(patch):
@@ -41,6 +46,7 @@ def commits_are_dropped(patch):
 
 BUGS = (
     deletion_is_ignored,
+    redis_keys_are_never_deleted,
     conditions_are_ignored,
     first_batch_is_not_stored,
     commits_are_dropped,

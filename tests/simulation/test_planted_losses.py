@@ -6,7 +6,10 @@ Both use the same checkers (CORRECTNESS 26).
 import pytest
 
 from anel.simulation.storm import play
+from anel.simulation.storms.conditional_script import draw_conditional_script
+from anel.simulation.storms.conditional_storm import any_scripted
 from anel.simulation.storms.services import SERVICES
+from tests.kit import planted_bugs as bugs
 from tests.kit import planted_losses as losses
 
 
@@ -36,3 +39,16 @@ def test_a_loss_is_caught_in_good_weather(service, plant, complaint, monkeypatch
 def test_a_lost_plain_write_is_caught(monkeypatch):
     losses.plain_write_is_lost(monkeypatch.setattr)
     assert any("older than" in each for seed in range(8) for each in play(seed).complaints)
+
+
+def test_a_lost_conditional_deletion_is_caught(monkeypatch):
+    bugs.redis_keys_are_never_deleted(monkeypatch)
+    scripts = (
+        draw_conditional_script(seed, nodes=3, duration_ms=2_400, faults=())
+        for seed in range(8)
+    )
+    assert any(
+        "no order explains" in each
+        for script in scripts
+        for each in any_scripted(script).run().complaints
+    )

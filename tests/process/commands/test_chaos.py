@@ -17,10 +17,21 @@ from tests.process.kit.waiting import wait_until
 
 PATIENCE_S = by_length(900, 3_600)
 REST_MS = 120_000
-CARELESS = (
-    "import anel.supervisors.node_process as p;"
-    "p.SHELL = 'from tests.process.kit.careless_node import main; main()';"
-) + REAL
+
+
+def with_nodes_of(function: str) -> str:
+    """Return code that runs `anel` with the nodes of a function in `careless_node`."""
+    return (
+        (
+            "import anel.chaos.run, anel.chaos.workloads.workload as w, anel.supervisors.node_process as p;"
+            "w.SERVED_WITHIN_S = 40;"  # The audit would try for minutes to read an object that is lost.
+            f"p.SHELL = 'from tests.process.kit.careless_node import {function}; {function}()';"
+        )
+        + REAL
+    )
+
+
+CARELESS = with_nodes_of("main")
 
 
 @pytest.fixture
@@ -87,13 +98,12 @@ def test_nodes_that_forget_what_they_acknowledged_get_a_bad_verdict(folder: Path
 if IS_LONG:  # In CI, tests/unit/chaos plants the same bugs in nodes of one process.
 
     def test_bugs_of_the_storms_get_a_bad_verdict(folder: Path) -> None:
-        code = CARELESS.replace(
-            "import main; main()", "import with_bugs_of_the_storms as f; f()"
-        )
+        code = with_nodes_of("with_bugs_of_the_storms")
         ended, facts = chaos(folder, "--minutes", "0.3", "--seed", "6", code=code)
         assert ended.returncode == 1, (facts, ended.stderr)
         for name, complaint in (
             ("queue", "after its deletion"),
+            ("conditional", "key chaos_"),
             ("objects", "key key-"),
             ("kafka", "lost or moved"),
             ("kafka", "lost a committed offset"),

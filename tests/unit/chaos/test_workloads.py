@@ -9,6 +9,7 @@ import pytest
 from anel import testing
 from anel.chaos.links.link import Failed
 from anel.chaos.run import WORKLOADS
+from anel.chaos.workloads.conditional import Conditional
 from anel.chaos.workloads.dynamodb_bank import DynamoDbBank
 from anel.chaos.workloads.kafka import Kafka
 from anel.chaos.workloads.objects import Objects
@@ -98,6 +99,7 @@ def test_a_planted_loss_is_caught(kind, plant, complaint, ring, monkeypatch):
     ("kind", "plant", "complaint"),
     [
         (Queue, bugs.deletion_is_ignored, "after its deletion"),
+        (Conditional, bugs.redis_keys_are_never_deleted, "key chaos_"),
         (Objects, bugs.conditions_are_ignored, "key key-"),
         (Kafka, bugs.first_batch_is_not_stored, "lost or moved"),
         (Kafka, bugs.commits_are_dropped, "lost a committed offset"),
