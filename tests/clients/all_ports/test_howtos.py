@@ -88,10 +88,12 @@ NOT_RUN = [
     ),
     ("run-task-queues", "celery ", "tests/clients/redis/test_libraries.py runs such workers"),
     ("share-files", "aria2c |anel files fetch ", "it needs BitTorrent clients: tests/swarm"),
+    ("size-a-ring", "python -m bench", "it measures for forty minutes"),
     ("survive-a-node", "make failover", "it runs tests/clients/failover"),
     ("survive-a-node", "import os", "it needs machines with TLS: tests/clients/failover"),
     ("survive-a-node", "anel init --add", "the sentence names the option without a value"),
     ("upgrade", "/opt/anel|cp /opt", "it needs root and systemd"),
+    ("upgrade", "anel restore --at", "the sentence names the option without a value"),
     ("use-all-cores", "processes = |anel leave db1", "it needs machines: tests/hosts"),
     ("use-kafka", "KARAPACE_|curl ", "it needs Karapace, which is not on PyPI"),
 ]
@@ -242,8 +244,9 @@ def backup_and_restore(reader: Reader) -> None:
     reader.up("anel up --nodes 1")
     reader.shell("redis-cli SET cart:1 lamp")
     target = {"/mnt/backups": str(reader.folder / "target")}
-    for _ in ("backup", "list", "verify", "prune"):
-        reader.run("anel backup", target)
+    for start in ("--target", "list /", "verify", "prune"):
+        reader.run(f"anel backup {start}", target)
+    reader.run("anel backup list", {"TARGET": target["/mnt/backups"]})
     reader.run("anel backup")
     (backup,) = (reader.ring.data / "backups").iterdir()
     named = {"2026-12-18T221500Z": backup.name}
@@ -397,6 +400,8 @@ def run_functions(reader: Reader) -> None:
 @story
 def run_task_queues(reader: Reader) -> None:
     pip_install(reader, "celery")
+    variable, command = reader.take("ANEL_RESP_LEASE_POPS=").split(maxsplit=1)
+    reader.up(command, variables=dict([variable.split("=")]))
     reader.run_all()
 
 
@@ -415,6 +420,13 @@ def share_files(reader: Reader) -> None:
     )
     wait_until(lambda: "seeding at" in log.read_text())
     assert b"weights.bin" in curl(reader, "curl -O", here)
+
+
+@story
+def size_a_ring(reader: Reader) -> None:
+    _, log = reader.start(reader.take("anel status --watch"))
+    wait_until(lambda: "nodes up" in log.read_text())
+    reader.run_all()
 
 
 @story

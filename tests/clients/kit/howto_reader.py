@@ -119,14 +119,21 @@ class Reader:
         """Run all remaining examples that begin with `start`, in order."""
         return "".join(self.run(code) for code in self.left.copy() if code.startswith(start))
 
-    def up(self, command: str, files: dict[str, str] | None = None) -> None:
+    def up(
+        self,
+        command: str,
+        files: dict[str, str] | None = None,
+        variables: dict[str, str] | None = None,
+    ) -> None:
         """Move to a new folder with these files, and run an `anel up` there."""
         folder = Path(tempfile.mkdtemp(dir=self._scratch))
         for name, text in (files or {}).items():
             (folder / name).write_text(text)
         options = [*command.split()[2:], "--port-offset", own_offset(NODES_MAX)]
         with contextlib.chdir(folder):
-            up = UpProcess(folder / "data", *options, variables=PATIENT_NODES)
+            up = UpProcess(
+                folder / "data", *options, variables=PATIENT_NODES | (variables or {})
+            )
         self.ring = self.stack.enter_context(up)
 
     def free_port(self) -> int:
