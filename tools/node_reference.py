@@ -22,6 +22,7 @@ These are the settings of a node, with their defaults. [Settings of a node](conf
 METRICS_HEAD = """# All metrics
 
 Every node exports these at `/metrics` ([how to scrape them](http.md#metrics)). Names in braces are the metric's labels.
+Names that end in `_total` are counters, those in `_duration_seconds` histograms, and all others gauges.
 """
 
 
@@ -51,16 +52,18 @@ def pages() -> dict[str, str]:
         for name, default, meaning in settings(default_text())
     ]
     metric_rows = [
-        row(f"`{name}{{{each.label}}}`" if each.label else f"`{name}`", each.kind, each.meaning)
+        row(f"`{name}{{{each.label}}}`" if each.label else f"`{name}`", each.meaning)
         for name, each in METRICS.items()
     ]
 
-    def page(head: str, columns: tuple[str, str, str], rows: list[str]) -> str:
-        return "\n".join([head, NOTICE, "", row(*columns), "|---|---|---|", *rows, ""])
+    def page(head: str, columns: tuple[str, ...], rows: list[str]) -> str:
+        return "\n".join(
+            [head, NOTICE, "", row(*columns), "|---" * len(columns) + "|", *rows, ""]
+        )
 
     return {
         "settings.md": page(SETTINGS_HEAD, ("Setting", "Default", "Meaning"), setting_rows),
-        "metrics.md": page(METRICS_HEAD, ("Metric", "Type", "Meaning"), metric_rows),
+        "metrics.md": page(METRICS_HEAD, ("Metric", "Meaning"), metric_rows),
     }
 
 
