@@ -23,7 +23,7 @@ from tools.disk_storm import DiskStorm, disk_storm
 
 pytestmark = pytest.mark.sim
 
-SEEDS = (0, 1, 2)
+SEEDS = (0, 1, 2, 44)  # In the last, a leader whose store is damaged refuses a write.
 
 
 class DiskStory(Story, DiskStorm):

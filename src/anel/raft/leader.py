@@ -30,7 +30,7 @@ from typing import NamedTuple
 from anel.coordinator.fault import fault
 from anel.data.mutation import TABLE_SIZE
 from anel.env import NodeId
-from anel.errors import AnelError, InvalidRequest, Locked
+from anel.errors import AnelError, CorruptData, InvalidRequest, Locked, StorageError
 from anel.internode.messages import MessageType
 from anel.limits import (
     FRAME_BYTES_MAX,
@@ -348,7 +348,10 @@ class Leader:
                 self.requeue(peer, request)
         elif host.store.found_corrupt:
             self._queue.appendleft((peer, request))
-            raise error
+            if isinstance(error, StorageError):
+                raise error
+            # Only this error makes the node start over. Any other would end its process.
+            raise CorruptData("a program has failed on a damaged store") from error
         else:
             host.fail(peer, request, fault(error))
 
