@@ -84,7 +84,7 @@ RULES = {
     "curl .*": Rule(r"\g<0> --fail-with-body"),
     "FORGETS_NUMBERS=1 .*": Rule(exit_code=1),
     # A name in the text, and no whole command.
-    "anel (explore|init)": Rule(r".venv/bin/\g<0> --help"),
+    "anel (explore|init|node)": Rule(r".venv/bin/\g<0> --help"),
     "anel chaos( --exec)?": Rule(".venv/bin/anel chaos --help"),
 }
 
