@@ -177,7 +177,7 @@ def test_batches_behind_a_failed_one_get_a_retriable_error(ring, wire, monkeypat
     assert wire.produce(topic, sent[0])["base_offset"] == 0
     for failed in (1, 2):
         with monkeypatch.context() as patch:
-            patch.setattr(broker_of(ring).logs, "_execute", time_out)
+            patch.setattr(broker_of(ring).appends, "_execute", time_out)
             assert wire.produce(topic, sent[failed])["error_code"] == Code.REQUEST_TIMED_OUT
         behind = {wire.produce(topic, each)["error_code"] for each in sent[failed + 1 :]}
         assert behind == {Code.REQUEST_TIMED_OUT}
@@ -190,7 +190,9 @@ def test_a_producer_that_gives_up_on_a_failed_batch_is_told_of_the_gap(ring, wir
     sent = [batch(b"x", producer=(3, 0, sequence)) for sequence in range(3)]
     wire.produce(topic, sent[0])
     with monkeypatch.context() as patch:
-        patch.setattr(broker_of(ring).logs, "_execute", lambda *call: call[2](NotReady("no")))
+        patch.setattr(
+            broker_of(ring).appends, "_execute", lambda *call: call[2](NotReady("no"))
+        )
         wire.produce(topic, sent[1])
     codes = [wire.produce(topic, sent[2])["error_code"] for _ in range(2)]
     assert codes == [Code.REQUEST_TIMED_OUT, Code.OUT_OF_ORDER_SEQUENCE_NUMBER]

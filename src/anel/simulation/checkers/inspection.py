@@ -43,6 +43,7 @@ BOUNDED = {
     "versions": "as the states of a member",
     "undo": "what the simulated disk has not synced, which it does each second",
     "sums": "by SPANS_KEPT_MAX",
+    "trend": "the free space of the last half hour",
     "leaves": "by leaves of a table",
     "looked": "by leaves of a table",
     "blocks": "by leaves of a table",
