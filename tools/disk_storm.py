@@ -1,9 +1,11 @@
-"""Object storms in which disks fill and empty, while purges and sweeps start early.
+"""Storms in which disks fill and empty, while purges and sweeps start early.
 
 Besides the promises of `ObjectStorm`, a write that is refused for lack of space must have done
-nothing, and a download that outlasts its object must end whole while its lease holds.
+nothing, and a download that outlasts its object must end whole while its lease holds. In the
+storms with CQL clients, logged batches must stay whole although exhausted nodes get no hints.
 
     python -m tools.soak disks --seeds 500
+    python -m tools.soak disk-batches --seeds 500
 
 Source: CORRECTNESS 29 and 31.
 """
@@ -12,6 +14,7 @@ from collections.abc import Awaitable
 from dataclasses import replace
 from functools import partial
 
+from anel.data.consistency import ConsistencyLevel
 from anel.doors.kit.objects.records import Condition
 from anel.doors.kit.objects.store import ObjectStore
 from anel.doors.kit.parts.reader import PartReader
@@ -19,7 +22,9 @@ from anel.errors import NoSpace, RequestFailed
 from anel.files.rows import cut
 from anel.node.node import Node
 from anel.simulation.checkers.sequential import Get
-from anel.simulation.script import Script, with_changes
+from anel.simulation.ring import Machine
+from anel.simulation.script import Script, draw_script, with_changes
+from anel.simulation.scripted import Scripted, ScriptedCql
 from anel.simulation.storms.object_storm import AGE_MS, LEASE_MS, ObjectStorm
 from anel.simulation.world import MS
 
@@ -30,8 +35,8 @@ SPACES = {1 << 30: 3, 2 * HEADROOM: 1, HEADROOM - 1: 2, 0: 3}
 SLOW_DOWNLOAD_MS = 2 * (LEASE_MS + AGE_MS)
 
 
-class DiskStorm(ObjectStorm):
-    """No purge has its turn within a run, so each of them is an early one."""
+class FillingDisks(Scripted):
+    """Fills and empties disks. No purge has its turn within a run, so each is an early one."""
 
     def __init__(self, script: Script) -> None:
         super().__init__(script)
@@ -63,6 +68,20 @@ class DiskStorm(ObjectStorm):
     def _calm(self) -> float:
         self.free_bytes.clear()
         return super()._calm()
+
+
+class BatchStorm(FillingDisks, ScriptedCql):
+    """Every second write is a logged batch."""
+
+    def _change(self, machine: Machine) -> None:
+        if self._random.random() < 0.5:
+            self.cql.batch(machine)
+        else:
+            super()._change(machine)
+
+
+class DiskStorm(FillingDisks, ObjectStorm):
+    """Its clients also download slowly."""
 
     def _client(self) -> None:
         super()._client()
@@ -112,6 +131,13 @@ class DiskStorm(ObjectStorm):
             "no space": self._counts["no space"],
             "purges": max(node.purging.rounds for node in self._nodes),
         }
+
+
+def batch_storm(seed: int) -> BatchStorm:
+    """Draw a storm with CQL clients; one ring in four changes."""
+    script = draw_script(seed, cql=True, duration_ms=DURATION_MS, level=ConsistencyLevel.QUORUM)
+    script = replace(script, options=replace(script.options, anti_entropy=True))
+    return BatchStorm(with_changes(script) if seed % 4 == 3 else script)
 
 
 def disk_storm(seed: int) -> DiskStorm:

@@ -18,7 +18,7 @@ from anel.simulation.storms.service_storm import ServiceVerdict
 from anel.simulation.storms.services import SERVICES
 from anel.simulation.storms.swarm_script import draw_swarm_script
 from tools.backup_storm import backup_storm
-from tools.disk_storm import disk_storm
+from tools.disk_storm import BatchStorm, batch_storm, disk_storm
 from tools.restore_storm import restore_storm
 from tools.script_storm import script_storm
 from tools.soak_state import Counts
@@ -233,6 +233,18 @@ def count_backups(_options: SimOptions, run: Scripted, verdict: Verdict) -> Coun
     return {"changing": run.script.changes, **verdict.counts}
 
 
+def count_batches(_options: SimOptions, run: Scripted, _verdict: Verdict) -> Counts:
+    """Count the logged batches by their end."""
+    assert isinstance(run, BatchStorm)
+    ends = [batch.outcome for batch in run.cql.batches]
+    return {
+        "changing": run.script.changes,
+        "acknowledged": ends.count([True]),
+        "refused": ends.count([False]),
+        "unknown": ends.count([]),
+    }
+
+
 COURSES = {
     "swarm": Course(swarm, count_swarm),
     "chains": Course(chains, count_swarm),
@@ -244,6 +256,7 @@ COURSES = {
     **{name: Course(partial(service, name), count_service) for name in SERVICES},
     "backups": Course(SimOptions, count_backups, backup_storm),
     "disks": Course(SimOptions, count_backups, disk_storm),
+    "disk-batches": Course(SimOptions, count_batches, batch_storm),
     "scripts": Course(SimOptions, count_service, script_storm),
     "restores": Course(SimOptions, count_backups, restore_storm),
     "rounds": Course(rounds, count_rounds),

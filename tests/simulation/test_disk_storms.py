@@ -1,6 +1,6 @@
-"""Objects keep their promises while disks fill and empty, and purges and sweeps start early.
+"""Objects and logged batches keep their promises while disks fill and empty.
 
-`python -m tools.soak disks --seeds 500` plays more.
+`python -m tools.soak disks --seeds 500` plays more, as does the course `disk-batches`.
 """
 
 from collections import Counter
@@ -9,8 +9,11 @@ from functools import partial
 
 import pytest
 
+from anel.coordinator.batch import LoggedBatch
+from anel.coordinator.batch_write import BatchWrite
 from anel.doors.kit.objects import evaluator
 from anel.doors.kit.objects.commands import Delete
+from anel.simulation.script import draw_script
 from anel.simulation.storms.object_storm import LEASE_MS
 from tests.simulation.test_object_storms import (
     ALWAYS,
@@ -19,7 +22,7 @@ from tests.simulation.test_object_storms import (
     copies_renew_nothing,
     object_is_renamed_past_every_scan,
 )
-from tools.disk_storm import DiskStorm, disk_storm
+from tools.disk_storm import BatchStorm, DiskStorm, batch_storm, disk_storm
 
 pytestmark = pytest.mark.sim
 
@@ -43,6 +46,40 @@ def test_storms_keep_every_promise():
         counts.update(verdict.counts)
     for event in ("no space", "downloads", "purges"):
         assert counts[event], event
+
+
+@pytest.mark.parametrize("seed", [2, 6, 7])  # Each leaves parts to anti-entropy.
+def test_logged_batches_stay_whole(seed):
+    assert batch_storm(seed).run().complaints == []
+
+
+class LeftBatches(BatchStorm):
+    """Batches are left to their holders, and then the only replica of some parts is exhausted."""
+
+    def __init__(self):
+        script = draw_script(0, cql=True, nodes=3, duration_ms=1_000, faults=())
+        super().__init__(
+            replace(script, options=replace(script.options, replication=1), steps=())
+        )
+
+    def _change_disks(self):
+        pass
+
+    def _calm(self):
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(LoggedBatch, "_write", lambda _: None)
+            for machine in self.ring.machines:
+                self.cql.batch(machine)
+            self.world.run(100)
+        self.free_bytes[self.ring.machines[0].settings.node] = 0
+        self.world.run(10_000)
+        return super()._calm()
+
+
+def test_a_batch_would_tear_if_it_did_not_wait_for_a_majority(monkeypatch):
+    assert LeftBatches().run().complaints == []
+    monkeypatch.setattr(BatchWrite, "_has_majority", lambda _: True)
+    assert "appeared" in "\n".join(LeftBatches().run().complaints)
 
 
 async def object_is_deleted_during_its_download(run):

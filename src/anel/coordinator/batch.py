@@ -8,7 +8,7 @@
       all refuse it                     Overloaded: nothing was done
       timeout or broken link            WriteTimeout of type BATCH_LOG: it may still be applied
     every mutation has W acks           reply to the client
-    every replica has it or a hint      BATCH_REMOVE; otherwise the holders replay the batch
+    every mutation is delivered         BATCH_REMOVE; otherwise the holders replay the batch
                                         later, as they do if the coordinator dies
 
 An unlogged batch is only a set of writes with one reply. Source: Cassandra's atomic batches.

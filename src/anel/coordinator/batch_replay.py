@@ -1,8 +1,8 @@
 """Replays logged batches that their coordinators did not finish.
 
 Once a second it looks for batches that are older than any coordinator's timeouts, oldest first.
-Mutations of dropped or since truncated tables are skipped. A batch is removed once every replica
-has each mutation or a hint for it; otherwise it is retried later.
+Mutations of dropped or since truncated tables are skipped. A batch is removed once each mutation
+is delivered (`anel.coordinator.batch_write`); otherwise it is retried later.
 
 Mutations keep their original timestamps, so a replay is idempotent and cannot overwrite newer
 writes. Source: Cassandra's `BatchlogManager`; CORRECTNESS 5.
@@ -88,7 +88,7 @@ class BatchReplay:
                 self._batches.put_off(batch)
 
     async def _replay(self, batch: bytes) -> bool:
-        """Write a batch, and return whether every replica has its mutations or hints for them."""
+        """Write a batch, and return whether all its mutations are delivered."""
         try:
             mutations = self._batches.read(batch)
         except StorageError as error:

@@ -1,7 +1,9 @@
 """One mutation of a logged batch: a write that also reports when it has been delivered.
 
 A mutation is delivered once each replica has stored it durably, or has a hint waiting for it. A
-batch leaves the batch log when all of its mutations are delivered (CORRECTNESS 5).
+batch leaves the batch log when all of its mutations are delivered (CORRECTNESS 5). A replica that
+full disks deprive of its hint is left to anti-entropy, once a majority has the mutation
+(CORRECTNESS 31).
 """
 
 from collections.abc import Callable, Sequence
@@ -10,6 +12,7 @@ from typing import NamedTuple, TypeAlias
 from anel.coordinator.services import Services
 from anel.coordinator.write import WriteOperation, Written
 from anel.data.consistency import ConsistencyLevel
+from anel.data.mutation import token_of
 from anel.data.schema.schema import Keyspace
 from anel.env import NodeId
 from anel.internode.messages import Status
@@ -19,7 +22,7 @@ class Delivery(NamedTuple):
     """How far one mutation of a batch was delivered.
 
     Attributes:
-        is_whole: Every replica has the mutation, or a hint is stored for it.
+        is_whole: The mutation is delivered, so the batch log need not keep it.
         has_hints: At least one hint was stored.
         is_here_alone: Hints were stored, and no other node has the mutation yet.
     """
@@ -100,15 +103,33 @@ class BatchWrite(WriteOperation):
         self._ended = True
         self._report_delivery()
 
+    def _is_delivered(self) -> bool:
+        replicas = self._replicas()
+        lacking = [node for node in replicas if node not in self._holders]
+        if not lacking:
+            return bool(replicas)
+        room = self._services.replica.room
+        is_spared = all(room.spares_hint(node, self._mutation) for node in lacking)
+        return is_spared and self._has_majority()
+
+    def _has_majority(self) -> bool:
+        """Return whether a majority has stored the mutation; of both sides, if its range moves."""
+        services = self._services
+        quorum = services.quorums.at(
+            token_of(self._mutation), self._keyspace.replication, ConsistencyLevel.QUORUM
+        )
+        stored = [node for node, has_it in self._holders.items() if has_it]
+        return (
+            quorum.tally(stored, services.ring.token_map.datacenter_of.get) >= quorum.required
+        )
+
     def _report_delivery(self) -> None:
         if not self._told and not self._hints_owed:
             self._told = True
-            replicas = self._replicas()
-            is_delivered = bool(replicas) and all(node in self._holders for node in replicas)
             elsewhere = [node for node in self._holders if node != self._services.self_id]
             self._delivered(
                 Delivery(
-                    is_delivered,
+                    self._is_delivered(),
                     self._has_hints,
                     self._has_hints and not any(self._holders[node] for node in elsewhere),
                 )

@@ -432,7 +432,9 @@ class WriteOperation:
         services = self._services
         services.counters.hints += 1
         services.replica.tracer.note_hint(self._round, node)
-        if self._level is _ANY and not self._answered:
+        may_count = self._level is _ANY and not self._answered
+        # A hint that counts is always kept, so one that full disks should be spared must not count.
+        if may_count and not services.replica.room.spares_hint(node, self._mutation):
             this_round = self._round
 
             def on_kept(kept: bool) -> None:

@@ -5,6 +5,8 @@ from functools import partial
 
 import pytest
 
+from anel.coordinator.batch import LoggedBatch
+from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import TABLE_SIZE
 from anel.doors.resp.acl.users import AclUsers
 from anel.doors.resp.client import RespDoor
@@ -16,6 +18,7 @@ from anel.runtime.admin.disks import disk_warnings, lack_of_space
 from anel.runtime.host.door_backend import DoorBackend
 from anel.security.logins import Logins
 from anel.simulation.ring import Parts
+from anel.simulation.workloads.cql_clients import CREATE, PARTS, CqlClients
 from anel.storage.summary import after
 from anel.storage.syncer import ImmediateSyncer
 from tests.kit.redis_doors import Doors
@@ -163,6 +166,49 @@ def test_an_exhausted_node_gets_its_rows_by_repair_which_warns_once(disks, caplo
     assert 0 < len(warnings) <= 4  # For two pairs of nodes, at either end.
     disks.leave_free(ring, PLENTY, PLENTY, PLENTY)
     assert ring.world.run(30_000, lambda: ring.node(2).rows() == ring.node(0).rows())
+
+
+def batch_writer(ring, level=ConsistencyLevel.QUORUM):
+    cql = CqlClients(ring.ring, level)
+    for text in CREATE:
+        ring.outcome(partial(cql.run, ring.ring.machines[0], text.replace("%d", "3")))
+    return cql
+
+
+def kept_for_others(ring):
+    return [len(ring.node(index).batches) + ring.node(index).hints.count for index in range(3)]
+
+
+@pytest.mark.parametrize("level", [ConsistencyLevel.QUORUM, ConsistencyLevel.ANY])
+@pytest.mark.parametrize("is_replayed", [False, True], ids=["finished", "replayed"])
+def test_logged_batches_do_not_pile_up_for_an_exhausted_node(
+    disks, monkeypatch, level, is_replayed
+):
+    ring = WholeRing(3, rows=0, parts=disks.parts)
+    cql = batch_writer(ring, level)
+    rows = ring.node(2).rows()
+    disks.leave_free(ring, PLENTY, PLENTY, NOTHING)
+    if is_replayed:
+        monkeypatch.setattr(LoggedBatch, "_write", lambda _: None)
+    for machine in ring.ring.machines:
+        cql.batch(machine)
+    ring.world.run(15_000, lambda: False)
+    assert [ring.node(index).rows() - rows for index in range(3)] == [3 * PARTS, 3 * PARTS, 0]
+    assert kept_for_others(ring) == [0, 0, 0]
+    disks.leave_free(ring, PLENTY, PLENTY, PLENTY)
+    assert ring.world.run(30_000, lambda: ring.node(2).rows() == rows + 3 * PARTS)
+
+
+def test_a_logged_batch_stays_until_a_majority_has_room_for_it(disks, monkeypatch):
+    ring = WholeRing(3, rows=0, parts=disks.parts)
+    cql = batch_writer(ring)
+    monkeypatch.setattr(LoggedBatch, "_write", lambda _: None)
+    cql.batch(ring.ring.machines[0])
+    disks.leave_free(ring, PLENTY, NOTHING, NOTHING)
+    ring.world.run(15_000, lambda: False)
+    assert kept_for_others(ring) == [0, 1, 1]
+    disks.leave_free(ring, PLENTY, PLENTY, NOTHING)
+    assert ring.world.run(15_000, lambda: kept_for_others(ring) == [0, 0, 0])
 
 
 def test_a_refused_command_fails_alone_in_its_pipeline(ring, disks):
