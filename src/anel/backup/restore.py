@@ -120,12 +120,13 @@ class Restore:
                 _count_kept(writer, found, Verdict.CHANGED)
         return counts | {name: each.total() for name, each in writer.counts.items()}
 
-    def live_bytes(self) -> int:
-        """Read the tables that the plan covers, and return the size of their live rows."""
+    def live_bytes(self) -> Counter[str]:
+        """Read the tables that the plan covers; return the size of their live rows by keyspace."""
         now_ms = self._link.now_ms()
-        return sum(
-            size_of(living(table, self._backup.records(table), now_ms)) for table in self.tables
-        )
+        sizes: Counter[str] = Counter()
+        for table in self.tables:
+            sizes[table.keyspace] += size_of(living(table, self._backup.records(table), now_ms))
+        return sizes
 
     def remarks(self) -> Counter[Finding]:
         """Return the objects that would have a remark in an empty ring, without asking any."""

@@ -8,7 +8,6 @@ from typing import Any
 
 from anel.backup.copies import Copies, NodeCopy, opened_schema, opened_view
 from anel.cli.failures import CommandFailed
-from anel.config.settings import REPLICATION_DEFAULT_MAX
 from anel.env import NodeId
 from anel.runtime.checkpoint_files import FORMAT, MANIFEST, WITH_CHANGES
 from anel.storage.store_copy import StoreCopy, is_deferred
@@ -21,7 +20,8 @@ class BackupSet(Copies):
         id: Tells this backup from all others, wherever it is read.
         taken_at: When the earliest copy was started.
         is_instant: Whether all copies are of one instant, so that no transaction is torn.
-        stored_bytes: About how much disk one copy of all its rows took.
+        stored_bytes: About how much disk all the nodes of its ring took.
+        member_count: How many nodes that ring had.
 
     Args:
         folder: The backup, one node's copy, or a folder with the backups of several machines.
@@ -45,9 +45,9 @@ class BackupSet(Copies):
         super().__init__(copies)
         self.taken_at: str = min(manifest["taken_at"] for manifest in manifests)
         self.is_instant = is_instant(manifests)
-        members = len(manifests[0].get("members") or manifests)
+        self.member_count = len(manifests[0].get("members") or manifests)
         node_bytes = sum(sum(each["files"].values()) for each in manifests) // len(manifests)
-        self.stored_bytes: int = node_bytes * members // min(members, REPLICATION_DEFAULT_MAX)
+        self.stored_bytes: int = node_bytes * self.member_count
         texts = sorted(json.dumps(manifest, sort_keys=True) for manifest in manifests)
         self.id = sha256("".join(texts).encode()).hexdigest()
 

@@ -139,8 +139,13 @@ def restore(contact: Contact, options: RestoreOptions, *, as_json: bool) -> None
             if not (plan.partial or plan.only):
                 is_resumed = any(each["id"] == plan.id for each in status.get("restores", ()))
                 overlaps = is_resumed or plan.merge or plan.replace
+                copies = {
+                    each.name: min(each.replication_factor, backup.member_count)
+                    for each in source.schema.keyspaces()
+                    if any(table.keyspace == each.name for table in run.tables)
+                }
                 require_room(
-                    status["nodes"], backup.stored_bytes, run.live_bytes, overlaps=overlaps
+                    status, copies, backup.stored_bytes, run.live_bytes, overlaps=overlaps
                 )
             begun = link.begin(Schema())
             is_single = begun.get("is_database_0_single", backup.is_database_0_single)

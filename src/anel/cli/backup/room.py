@@ -1,49 +1,64 @@
 """Refuses a restore for which some node of the ring has no room.
 
-The estimate assumes the default number of copies, spread by the nodes' shares of the tokens.
+The estimate spreads each keyspace's copies by the nodes' shares of the tokens. A keyspace that the
+ring already has keeps its replication, and any other gets the one that it has in the backup.
 
 Source: CORRECTNESS 31; decision 0095.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from anel.cli.failures import CommandFailed
-from anel.config.settings import REPLICATION_DEFAULT_MAX
 from anel.limits import DISK_HEADROOM_BYTES
 from anel.printable import bytes_text
 
 
 def require_room(
-    nodes: list[dict[str, Any]],
+    status: dict[str, Any],
+    copies: Mapping[str, int],
     stored_bytes: int,
-    live_bytes: Callable[[], int],
+    live_bytes: Callable[[], Mapping[str, int]],
     *,
     overlaps: bool,
 ) -> None:
     """Raise CommandFailed if a node could not hold its share of what is restored.
 
     Args:
-        nodes: As the ring's status describes them.
-        stored_bytes: The size of one copy of the whole backup: compressed, but with its garbage.
-        live_bytes: Reads what is restored and returns its size, if the first estimate is too high.
+        status: The status of the ring that is restored into.
+        copies: For each keyspace that is restored, how many copies the backup's ring had.
+        stored_bytes: What all of that ring's nodes stored: compressed, but with its garbage.
+        live_bytes: Reads what is restored, and returns the size of one copy by keyspace. It is
+            called only if the first estimate is too high.
         overlaps: What the ring holds may be part of what is restored, or is replaced by it.
     """
-    if _shortage(nodes, stored_bytes, overlaps=overlaps) and (
-        lack := _shortage(nodes, min(stored_bytes, live_bytes()), overlaps=overlaps)
-    ):
+    present = {each["name"]: each["replication"] for each in status["keyspaces"]}
+
+    def shortage(sizes: Mapping[str, float]) -> str:
+        placed = [(size, present.get(name, copies[name])) for name, size in sizes.items()]
+        return _shortage(status["nodes"], placed, overlaps=overlaps)
+
+    # At worst, all that was stored belongs to the one keyspace that takes the most room.
+    if not any(shortage({name: stored_bytes / count}) for name, count in copies.items()):
+        return
+    live = live_bytes()
+    plain_bytes = sum(size * copies[name] for name, size in live.items())
+    compression = min(1, stored_bytes / max(1, plain_bytes))
+    if lack := shortage({name: size * compression for name, size in live.items()}):
         raise CommandFailed(
             f"nothing was restored: {lack}; add disk space or nodes, or add --partial to try anyway"
         )
 
 
-def _shortage(nodes: list[dict[str, Any]], size_bytes: int, *, overlaps: bool) -> str:
+def _shortage(
+    nodes: list[dict[str, Any]], placed: list[tuple[float, int]], *, overlaps: bool
+) -> str:
+    """Describe the first node that lacks room for data given as (bytes, copies), or return ""."""
     shares = sum(node.get("share", 0) for node in nodes)
     for node in nodes:
         if node.get("free_bytes", -1) >= 0 and node["share"]:  # Earlier releases do not tell.
-            need_bytes = int(
-                size_bytes * min(1, REPLICATION_DEFAULT_MAX * node["share"] / shares)
-            )
+            share = node["share"] / shares
+            need_bytes = int(sum(size * min(1, copies * share) for size, copies in placed))
             freed_bytes = node["disk_bytes" if overlaps else "reclaimable_bytes"]
             room_bytes = max(0, node["free_bytes"] + freed_bytes - DISK_HEADROOM_BYTES)
             if need_bytes > room_bytes:

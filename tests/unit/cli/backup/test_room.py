@@ -13,9 +13,17 @@ def ring(count, room_mib, used_mib=0):
     return [node | space] * count
 
 
-def refusal(nodes, stored_mib=600, live_mib=600, *, overlaps=False):
+def refusal(nodes, stored_mib=1800, *, present=(), overlaps=False, **keyspaces):
+    """Each keyspace is given as its live MiB and its copies in the backup."""
+    keyspaces = keyspaces or {"shop": (600, 3)}
+    status = {
+        "nodes": nodes,
+        "keyspaces": [{"name": name, "replication": copies} for name, copies in present],
+    }
+    copies = {name: copies for name, (_, copies) in keyspaces.items()}
+    live = {name: mib * MIB for name, (mib, _) in keyspaces.items()}
     try:
-        require_room(nodes, stored_mib * MIB, lambda: live_mib * MIB, overlaps=overlaps)
+        require_room(status, copies, stored_mib * MIB, lambda: live, overlaps=overlaps)
     except CommandFailed as error:
         return str(error)
     return ""
@@ -28,8 +36,25 @@ def test_each_node_needs_room_for_its_share(count, need_mib):
 
 
 def test_garbage_takes_no_room_and_compression_saves_some():
-    assert not refusal(ring(3, 101), live_mib=100)
-    assert not refusal(ring(3, 101), stored_mib=100)
+    assert not refusal(ring(3, 101), shop=(100, 3))
+    assert not refusal(ring(3, 101), stored_mib=300)
+
+
+def test_each_keyspace_counts_with_its_own_copies():
+    mixed = {"stored_mib": 900, "logs": (600, 1), "shop": (100, 3)}
+    assert not refusal(ring(3, 301), **mixed)
+    assert "about 300.0 MiB" in refusal(ring(3, 299), **mixed)
+    assert "about 700.0 MiB" in refusal(ring(1, 699), **mixed)
+
+
+def test_a_keyspace_that_the_ring_has_keeps_its_copies():
+    assert not refusal(ring(3, 201), present=[("shop", 1)])
+    assert "about 600.0 MiB" in refusal(ring(3, 599), 600, shop=(600, 1), present=[("shop", 3)])
+
+
+def test_a_backup_that_surely_fits_is_not_read():
+    status = {"nodes": ring(3, 601), "keyspaces": []}
+    require_room(status, {"logs": 1, "shop": 3}, 1800 * MIB, pytest.fail, overlaps=False)
 
 
 def test_what_a_resumed_restore_has_written_counts_as_room():
