@@ -597,8 +597,9 @@ CHECKPOINTS_MAX = 4  # On one node; a further one replaces the oldest.
 
 # Backups to a target (decision 0077).
 BACKUP_CHUNK_BYTES = 1 * MIB  # One message and one object; a growing log repeats its last.
+BACKUP_OWN_CHUNK_BYTES = 256 * KIB  # A value that is worth an object of its own in a target.
 BACKUP_TRANSFERS_MAX = 4  # Chunks under way at once; they share the links with replication.
-BACKUP_LISTED_FILES_MAX = 256  # In one answer; a file has up to 256 chunks of 70 bytes each.
+BACKUP_LISTED_FILES_MAX = 128  # In one answer; a file has up to 2,048 chunks of 70 bytes each.
 BACKUP_LISTINGS_MAX = 4  # Checkpoints that a node hashes at once; then the oldest is given up.
 BACKUP_CALL_MS = 15_000  # For a chunk from another node, whose disk and link may be busy.
 BACKUP_LEASE_S = 3_600  # So long the chunks of a backup whose command has died are spared.

@@ -42,6 +42,7 @@ ASKED_AT_ONCE_MAX = 16
 NO_NODE = "not an Anel node"
 TLS_ONLY = "it accepts TLS only: use anel --ca FILE"
 LOGIN_NEEDED = 401
+_BINARY = "application/octet-stream"
 
 Json: TypeAlias = Any  # The shapes of responses are in anel.doors.http.backend.
 Body: TypeAlias = dict[str, Any]
@@ -191,7 +192,7 @@ def find(contact: str | None, folder: DataFolder) -> Contact:
 def ask(
     address: str, method: str, path: str, *, body: Body | None = None, seconds: float
 ) -> Json:
-    """Send a request to one node and return its JSON response.
+    """Send a request to one node and return its JSON response, or its bytes if it is binary.
 
     Raises:
         OSError, HTTPException: The node is unreachable or does not speak HTTP.
@@ -205,6 +206,8 @@ def ask(
         text = response.read()
     finally:
         connection.close()
+    if response.status < 400 and response.getheader("Content-Type") == _BINARY:
+        return text
     try:
         answer = json.loads(text) if text else {}
     except ValueError as error:

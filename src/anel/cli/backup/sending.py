@@ -15,7 +15,7 @@ from anel.cli.backup.progress import Step
 from anel.cli.backup.repository import Repository
 from anel.cli.backup.retention import Keep
 from anel.cli.backup.target_commands import ARCHIVE_ADVICE, facts_of, pruned_facts, pruned_text
-from anel.cli.contact import Contact, ask, why
+from anel.cli.contact import Contact, Json, ask, why
 from anel.cli.failures import CommandFailed, NoAnswer
 from anel.cli.screen import bytes_text, emit
 from anel.errors import AnelError, NotSupported, RequestFailed
@@ -23,7 +23,7 @@ from anel.errors import AnelError, NotSupported, RequestFailed
 _ANSWER_S = 60.0  # Longer than a node waits for another, or tries to take an instant.
 _TRIES_MAX = 4  # For one read. A node that has restarted has lost its checkpoint anyway.
 _PAUSE_S = 0.5
-_POLL_S = 0.05
+_POLL_S, _POLL_S_MAX = 0.05, 1.0
 
 
 def send(contact: Contact, repository: Repository, keep: Keep | None, *, as_json: bool) -> None:
@@ -86,15 +86,17 @@ class _Ring:
                 f"the node at {self._address} runs an earlier release than this command; "
                 "upgrade all nodes, or back up their folders without --target"
             )
-        return self.ask("take")
+        return dict(self.ask("take"))
 
     def files(self, instant: str, nodes: list[str]) -> dict[str, list[Chunk]]:
         """Wait until all nodes have hashed their files; a path begins with its node's id."""
         found: dict[str, dict[str, list[Chunk]]] = {node: {} for node in nodes}
         total_bytes = dict.fromkeys(nodes, 0)
         waiting, step, done_bytes = list(nodes), Step("hashing"), 0
+        poll_s = _POLL_S
         while waiting:
-            time.sleep(_POLL_S)
+            time.sleep(poll_s)
+            poll_s = min(_POLL_S_MAX, 1.25 * poll_s)
             for node in list(waiting):
                 page = self._insist(
                     "list",
@@ -102,6 +104,7 @@ class _Ring:
                     instant=instant,
                     skip=len(found[node]),
                     knows_encryption=True,
+                    knows_sizes=True,
                 )
                 files = msgspec.convert(page["files"], dict[str, list[Chunk]])
                 found[node] |= files
@@ -115,20 +118,26 @@ class _Ring:
     def read(self, instant: str, piece: Piece) -> bytes:
         node, _, path = piece.path.partition("/")
         answer = self._insist(
-            "read", node=node, instant=instant, path=path, offset=piece.offset
+            "read",
+            node=node,
+            instant=instant,
+            path=path,
+            offset=piece.offset,
+            size=piece.chunk.size,
+            is_raw=True,
         )
-        return b64decode(answer["data"])
+        return answer if isinstance(answer, bytes) else b64decode(answer["data"])
 
-    def ask(self, do: str, **fields: object) -> dict[str, Any]:
+    def ask(self, do: str, **fields: object) -> Json:
         body = {"do": do, **fields}
         try:
-            return dict(ask(self._address, "POST", "/backup", body=body, seconds=_ANSWER_S))
+            return ask(self._address, "POST", "/backup", body=body, seconds=_ANSWER_S)
         except (OSError, HTTPException) as error:
             raise NoAnswer(
                 f"the node at {self._address} stopped answering ({why(error)})"
             ) from error
 
-    def _insist(self, do: str, **fields: object) -> dict[str, Any]:
+    def _insist(self, do: str, **fields: object) -> Json:
         for _ in range(_TRIES_MAX - 1):
             with suppress(RequestFailed, NoAnswer):
                 return self.ask(do, **fields)

@@ -18,10 +18,11 @@ from typing import Annotated, Protocol, TypeAlias
 
 import msgspec
 
+from anel.data.bucket_rows import BYTES
 from anel.doors.http.failure import failure
 from anel.doors.kit.http import Respond, Response
 from anel.errors import AnelError, NotSupported
-from anel.limits import BACKUP_TEXT_CHARS_MAX
+from anel.limits import BACKUP_CHUNK_BYTES, BACKUP_TEXT_CHARS_MAX
 from anel.printable import duration_text
 
 _NodeId = Annotated[str, msgspec.Meta(pattern=r"^[0-9a-f]{32}\Z")]
@@ -40,21 +41,29 @@ class ListFiles(msgspec.Struct, tag_field="do", tag="list"):
     Attributes:
         knows_encryption: Whether the command would recognise an encrypted target. It is False if
             the command, or the node that forwards the request, is of release 0.4.
+        knows_sizes: Whether each `Read` will name its chunk's size, which is False likewise.
     """
 
     node: _NodeId
     instant: _Name
     skip: _Count = 0
     knows_encryption: bool = False
+    knows_sizes: bool = False
 
 
 class Read(msgspec.Struct, tag_field="do", tag="read"):
-    """Asks for one chunk of a file."""
+    """Asks for one chunk of a file.
+
+    Attributes:
+        is_raw: Answer with the bytes themselves. Release 0.4 ignores this, and sends JSON.
+    """
 
     node: _NodeId
     instant: _Name
     path: _Path
     offset: _Count
+    size: Annotated[int, msgspec.Meta(gt=0, lt=2 * BACKUP_CHUNK_BYTES)] = BACKUP_CHUNK_BYTES
+    is_raw: bool = False
 
 
 class Drop(msgspec.Struct, tag_field="do", tag="drop"):
@@ -143,6 +152,8 @@ def backup(port: BackupPort | None, body: bytes, respond: Respond) -> None:
     def done(outcome: object) -> None:
         if isinstance(outcome, AnelError):
             respond(failure(outcome))
+        elif isinstance(outcome, Data) and isinstance(order, Read) and order.is_raw:
+            respond(Response(outcome.data, BYTES))
         else:
             respond(Response(msgspec.json.encode(outcome)))
 

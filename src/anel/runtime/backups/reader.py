@@ -1,11 +1,13 @@
 """Lists and reads the files of this node's checkpoints, and hashes them in a thread."""
 
 import threading
+from collections.abc import Callable, Iterator
 from hashlib import sha256
 from pathlib import Path
 
-from anel.doors.http.backup import Data, Listing
-from anel.limits import BACKUP_CHUNK_BYTES, BACKUP_LISTED_FILES_MAX, BACKUP_LISTINGS_MAX
+from anel.doors.http.backup import Data, ListFiles, Listing, Read
+from anel.limits import BACKUP_LISTED_FILES_MAX, BACKUP_LISTINGS_MAX
+from anel.runtime.backups.chunking import equal_sizes, sizes_by_value
 from anel.runtime.checkpoint_files import checkpoint_folder
 
 
@@ -15,8 +17,8 @@ class _Hashing:
     Only that thread appends to `files`.
     """
 
-    def __init__(self, folder: Path) -> None:
-        self._folder = folder
+    def __init__(self, folder: Path, sizes_of: Callable[[Path], Iterator[int]]) -> None:
+        self._folder, self._sizes_of = folder, sizes_of
         self.files: list[tuple[str, list[tuple[str, int]]]] = []
         self.total_bytes = 0
         self.error: OSError | None = None
@@ -30,7 +32,7 @@ class _Hashing:
             for path in paths:
                 chunks = []
                 with path.open("rb") as file:
-                    while data := file.read(BACKUP_CHUNK_BYTES):
+                    for data in map(file.read, self._sizes_of(path)):
                         if self.is_abandoned:
                             return
                         chunks.append((sha256(data).hexdigest(), len(data)))
@@ -51,11 +53,13 @@ class CheckpointReader:
         self._data = data
         self._hashings: dict[str, _Hashing] = {}
 
-    def listing(self, instant: str, skip: int) -> Listing:
+    def listing(self, order: ListFiles) -> Listing:
+        instant, skip = order.instant, order.skip
         if instant not in self._hashings:
             if len(self._hashings) == BACKUP_LISTINGS_MAX:
                 self._hashings.pop(next(iter(self._hashings))).is_abandoned = True
-            self._hashings[instant] = _Hashing(checkpoint_folder(self._data, instant))
+            sizes_of = sizes_by_value if order.knows_sizes else equal_sizes
+            self._hashings[instant] = _Hashing(checkpoint_folder(self._data, instant), sizes_of)
         hashing = self._hashings[instant]
         if hashing.error is not None:
             raise hashing.error
@@ -66,10 +70,10 @@ class CheckpointReader:
             del self._hashings[instant]  # A repeated request hashes again.
         return Listing(dict(files), hashing.total_bytes, is_complete)
 
-    def read(self, instant: str, path: str, offset: int) -> Data:
-        with (checkpoint_folder(self._data, instant) / path).open("rb") as file:
-            file.seek(offset)
-            return Data(file.read(BACKUP_CHUNK_BYTES))
+    def read(self, order: Read) -> Data:
+        with (checkpoint_folder(self._data, order.instant) / order.path).open("rb") as file:
+            file.seek(order.offset)
+            return Data(file.read(order.size))
 
     def close(self) -> None:
         for hashing in self._hashings.values():

@@ -82,8 +82,8 @@ class BackupService:
             return "encrypts its backups, so it gives no files to a command or a node of release 0.4"
         try:
             if isinstance(order, ListFiles):
-                return self._reader.listing(order.instant, order.skip)
-            return self._reader.read(order.instant, order.path, order.offset)
+                return self._reader.listing(order)
+            return self._reader.read(order)
         except FileNotFoundError:
             return "has lost its checkpoint, as it does when it restarts"
         except OSError as error:
