@@ -1,18 +1,21 @@
-"""Release 0.4 deletes nothing in a target that it does not understand, and leaks nothing to it."""
+"""Release 0.4 shares targets with this one; in those that it does not understand it does no harm."""
 
 import os
 import subprocess
 import sys
+from random import Random
 
 import pytest
+import redis
 
 from anel.cli.backup.repository import open_repository
 from anel.cli.backup.retention import Keep
 from anel.cli.backup.targets import open_target
+from anel.limits import MIB
 from anel.testing import cluster
 from tests.kit.s3 import BUCKET, VARIABLES, s3_server
 from tests.kit.targets import KEY, add
-from tests.process.kit.up_process import REAL, environment
+from tests.process.kit.up_process import REAL, anel, environment
 from tests.process.kit.waiting import HANG_SECONDS
 from tests.promises.old_release import RELEASE_0_4, sources
 from tests.promises.ring import Ring
@@ -103,3 +106,24 @@ def test_an_old_backup_of_an_encrypting_ring_writes_nothing_to_a_bucket(
         done = old_anel("backup", *options, "--data", ring.data)
     assert "encrypts its backups, so it gives no files" in done.stderr
     assert objects_in(place, s3) == before
+
+
+@pytest.mark.parametrize("old", ["command", "nodes", "restore"])
+def test_large_values_pass_between_the_releases(old_anel, tmp_path, old):
+    def new_anel(*words):
+        return anel(*map(str, words))
+
+    values = {b"%d" % size: Random(size).randbytes(size) for size in (MIB // 3, MIB, 3 * MIB)}
+    release = sources(tmp_path / "old", RELEASE_0_4) if old == "nodes" else None
+    with Ring(tmp_path / "data", 1, sources=release, has_roles=False) as ring:
+        redis.Redis(*ring.clients().address("resp")).mset(values)
+    with Ring(ring.data, 1, sources=release, has_roles=False):  # Its log is now a blob file.
+        backup = old_anel if old == "command" else new_anel
+        done = backup("backup", "--target", tmp_path / "t", "--data", ring.data)
+        assert done.returncode == 0, done.stderr
+    with cluster(1) as ring, redis.Redis(*ring.nodes[0].address("resp")) as door:
+        restore = old_anel if old == "restore" else new_anel
+        contact = "{}:{}".format(*ring.nodes[0].address("http"))
+        done = restore("restore", tmp_path / "t", "--contact", contact)
+        assert done.returncode == 0, done.stderr
+        assert door.mget(values) == list(values.values())

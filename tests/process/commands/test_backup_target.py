@@ -109,6 +109,20 @@ def test_a_ring_comes_back_from_s3_and_a_second_backup_sends_only_what_changed(s
         assert door.mget(values) == list(values.values())
 
 
+def test_a_large_value_is_sent_once_for_all_replicas(tmp_path):
+    with cluster(3) as ring, redis.Redis(*ring.nodes[0].address("resp")) as door:
+        for node in ring.nodes:  # Each restart ends that node's blob file at another value.
+            for _ in range(3):
+                door.set(os.urandom(8), os.urandom(1_000_000))
+            node.stop()
+            node.start()
+        for node in ring.nodes[:2]:
+            node.stop()
+            node.start()
+        made = run("backup", "--contact", http_of(ring.nodes[1]), "--target", tmp_path / "t")
+    assert 9_000_000 < made["sent_bytes"] < made["bytes"] * 0.6
+
+
 def test_an_encrypted_target_gives_back_the_last_backup_before_a_time(tmp_path, monkeypatch):
     monkeypatch.setenv("TZ", "America/Sao_Paulo")
     (tmp_path / "key").write_text(KEY)
