@@ -29,6 +29,7 @@ from anel.backup.objects import (
     Finding,
     Kind,
     Large,
+    Positions,
     Reader,
     Small,
     Source,
@@ -243,22 +244,26 @@ class Restore:
             logs_in, positions_in = (
                 name.partition(".")[0] for name in (kind.tables[0], positions.table)
             )
-            if positions_in in replaced and logs_in not in replaced:
-                lost = (each.log for each in positions.find(self._reader))
-                is_separated = any(log.startswith(kind.logs) for log in lost)
-            elif logs_in in replaced and positions_in not in replaced and not kind.has_ids:
-                has_logs = any(kind.find(self._reader, None)) or not self._are_empty(
-                    {kind.tables[0]}
-                )
-                is_separated = has_logs and not self._are_empty({positions.table})
-            else:
+            if (logs_in in replaced) == (positions_in in replaced):
                 continue
-            if is_separated:
+            separates = self._keeps_positions if logs_in in replaced else self._brings_positions
+            if separates(kind, positions):
                 raise CommandFailed(
                     f"nothing was restored, because readers keep in {positions_in} how far they "
                     f"have read each {kind.noun} of {logs_in}; replace both keyspaces, or add "
                     "--partial and set those positions anew"
                 )
+
+    def _brings_positions(self, kind: Kind, positions: Positions) -> bool:
+        """Return whether the backup has positions in logs of a kind."""
+        return any(each.log.startswith(kind.logs) for each in positions.find(self._reader))
+
+    def _keeps_positions(self, kind: Kind, positions: Positions) -> bool:
+        """Return whether the ring has positions that would count for the backup's logs."""
+        if kind.has_ids:
+            return False
+        has_logs = any(kind.find(self._reader, None)) or not self._are_empty({kind.tables[0]})
+        return has_logs and not self._are_empty({positions.table})
 
     def _refuse_hidden(self, verdicts: Iterable[Finding], why: str) -> None:
         if lines := self.hidden(verdicts):
