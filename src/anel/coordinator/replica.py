@@ -152,7 +152,7 @@ class Replica:
         self.has_tombstones = store.has_tombstones
         self._fenced = self.fences.standing
         self.bounds = self._bounds = PurgeBounds(clock)
-        self.room = Room(ring, schema)
+        self.room = Room(ring, schema, store)
         self._env = env
         self.store = store
         self._ring = ring
@@ -324,11 +324,10 @@ class Replica:
             mutation, origin, truncated_at, done
         ):
             return
-        if self.room.turns_away(mutation):
-            done(Status.DISK_FAILED, None)
-            return
-        self.mutations += 1
         try:
+            if self.room.turns_away(mutation, is_new=origin == _CLIENT):
+                raise DiskFailed("this node takes only deletions")
+            self.mutations += 1
             dominant = store.apply(mutation, origin == _CLIENT)
         except (InvalidRequest, CorruptData, DiskFailed, Overloaded) as error:
             done(_REFUSED[type(error)], None)

@@ -7,13 +7,16 @@ Source: CORRECTNESS 31; decision 0095.
 """
 
 from collections.abc import Sequence
+from itertools import groupby
 
 from anel.coordinator.ports import RingPort, SchemaPort
 from anel.data import mutation
-from anel.data.growth import only_deletes
+from anel.data.growth import only_deletes, taking_no_room
 from anel.data.schema.schema import FILES, KAFKA, S3
 from anel.env import NodeId
 from anel.files.rows import LISTS
+from anel.limits import PURGE_TOMBSTONES_MAX, RANGE_BYTES_MAX
+from anel.storage.store import Record, Store
 
 # These hold the leases and marks without which no deleted part is swept.
 _LISTS_OF_PARTS = ((FILES, LISTS), (S3, LISTS))
@@ -27,16 +30,18 @@ class Room:
             always is, callers need not ask anything else.
         exhausted: Those of them that take only deletions.
         dead: The nodes that are down.
-        is_exhausted: Whether this node is exhausted.
+        lacks_room: Whether this node is full or exhausted.
+        is_exhausted: Whether it is exhausted.
     """
 
-    def __init__(self, ring: RingPort, schema: SchemaPort) -> None:
+    def __init__(self, ring: RingPort, schema: SchemaPort, store: Store) -> None:
+        self._store = store
         self._ring = ring
         self._schema = schema
         self.full: list[NodeId] = []
         self.exhausted: list[NodeId] = []
         self.dead: list[NodeId] = []
-        self.is_exhausted = False
+        self.lacks_room = self.is_exhausted = False
 
     def are_full(self, replicas: Sequence[NodeId]) -> bool:
         """Return whether full disks leave these replicas without a majority that has room."""
@@ -74,13 +79,45 @@ class Room:
             return False
         return self.is_full(mutation.decode(change).prefix) and self._adds_data(change)
 
-    def turns_away(self, change: bytes) -> bool:
-        """Return whether this replica has no room for a plain mutation."""
-        return self.is_exhausted and self._adds_data(change)
+    def turns_away(self, change: bytes, *, is_new: bool) -> bool:
+        """Return whether this replica has no room for a plain mutation.
+
+        Args:
+            is_new: It comes from a client, so reading the store would hardly change the answer.
+        """
+        if not (self.is_exhausted and self._adds_data(change)):
+            return False
+        if is_new:
+            return True
+        _, prefix, rows = mutation.decode(change)
+        return len(self.admitted([(prefix + suffix, value) for suffix, value in rows])) < len(
+            rows
+        )
+
+    def admitted(self, records: list[Record]) -> list[Record]:
+        """Return those of some records, grouped by partition, for which this replica has room.
+
+        An exhausted replica takes deletions, and also the small rows that they cover: until it has
+        those, it differs from the others and holds up the purge.
+        """
+        if not self.is_exhausted:
+            return records
+        by_prefix = groupby(records, key=lambda record: mutation.prefix_of_key(record[0]))
+        return [
+            each for prefix, some in by_prefix for each in self._admitted(prefix, list(some))
+        ]
+
+    def _admitted(self, prefix: bytes, records: list[Record]) -> list[Record]:
+        if self._lists_parts(prefix[: mutation.TABLE_SIZE]):
+            return records
+        store, end = self._store, prefix + mutation.STATIC
+        tombstones = store.page(prefix, end, PURGE_TOMBSTONES_MAX, RANGE_BYTES_MAX).records
+        taken = list(taking_no_room(prefix, [*tombstones, *records], store.get))
+        return taken[len(tombstones) :]
 
     def spares_hint(self, node: NodeId, change: bytes) -> bool:
         """Return whether a hint would only take up space, which no deletion could free."""
-        return (self.is_exhausted or node in self.exhausted) and self._adds_data(change)
+        return (self.lacks_room or node in self.exhausted) and self._adds_data(change)
 
     def _lack_majority(self, replicas: Sequence[NodeId], without: list[NodeId]) -> bool:
         able = sum(node not in without and node not in self.dead for node in replicas)
@@ -95,7 +132,9 @@ class Room:
 
     def _adds_data(self, change: bytes) -> bool:
         """Return whether a plain mutation does more than delete data or prepare its deletion."""
-        table = self._schema.table_by_id(mutation.table_of(change))
-        if table is not None and (table.keyspace, table.name) in _LISTS_OF_PARTS:
-            return False
-        return not only_deletes(mutation.decode(change).records)
+        is_list = self._lists_parts(mutation.table_of(change))
+        return not (is_list or only_deletes(mutation.decode(change).records))
+
+    def _lists_parts(self, table_id: bytes) -> bool:
+        table = self._schema.table_by_id(table_id)
+        return table is not None and (table.keyspace, table.name) in _LISTS_OF_PARTS

@@ -3,9 +3,10 @@
 Source: CORRECTNESS 31; decision 0095.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from anel.data import row
+from anel.data.covers import Covers
 from anel.data.mutation import FIRST_ROW_KIND
 from anel.limits import SMALL_WRITE_BYTES_MAX
 
@@ -48,15 +49,38 @@ def adds_data(records: Iterable[_Record], read: Callable[[bytes], bytes]) -> boo
 def only_deletes(records: Iterable[_Record]) -> bool:
     """Return whether (suffix, value) pairs hold no live data, and no large deleted value."""
     rows = [(suffix, value) for suffix, value in records if suffix[0] >= FIRST_ROW_KIND]
-    return not any(
-        _live_bytes(suffix, value)
-        or any(len(entry.value) > SMALL_WRITE_BYTES_MAX for entry in row.decode(value))
-        for suffix, value in rows
-    )
+    return not any(_live_bytes(suffix, value) or _is_large(value) for suffix, value in rows)
 
 
-def _live_bytes(suffix: bytes, value: bytes) -> int:
-    exists, cells = row.live(row.decode(value), now_ms=0)
+def taking_no_room(
+    prefix: bytes, records: Sequence[_Record], read: Callable[[bytes], bytes | None]
+) -> Iterator[_Record]:
+    """Yield the deletions, the small deleted rows, and the rows that a replica has already.
+
+    Args:
+        records: Of one partition, with whole keys, including the tombstones that cover its rows.
+        read: Returns the replica's row with a key, or None.
+    """
+    size = len(prefix)
+    covers = Covers((key[size:], value) for key, value in records if key[size] < FIRST_ROW_KIND)
+    for key, value in records:
+        if not only_deletes([(suffix := key[size:], value)]):
+            stored = read(key) or b""
+            merged = row.merge(stored, value)
+            is_live = _live_bytes(suffix, merged, covers.over(suffix)) > 0
+            if merged != stored and (is_live or _is_large(value)):
+                continue
+        yield key, value
+
+
+def _is_large(value: bytes) -> bool:
+    return any(len(entry.value) > SMALL_WRITE_BYTES_MAX for entry in row.decode(value))
+
+
+def _live_bytes(suffix: bytes, value: bytes, covered_to: int | None = None) -> int:
+    exists, cells = row.live(
+        row.decode(value), 0, covered_to
+    )  # At the time 0 nothing has expired.
     if not exists:
         return 0
     return len(suffix) + sum(len(cell.path) + len(cell.value) for cell in cells.values())

@@ -135,7 +135,9 @@ class DiskSpace:
     def wanted_purge(self) -> int:
         """Return the latest time up to which any node asks for a purge."""
         known = (self.of(each.node) for each in self._membership.endpoints())
-        return max((space.purge_wanted for space in known if space), default=0)
+        wishes = (space.purge_wanted for space in known if space)
+        now_us = self._env.wall_us()  # The wish of a wrong clock must not hide the others.
+        return max((wish for wish in wishes if wish <= now_us), default=0)
 
     # ------------------------------------------------------------------ measuring
 
@@ -231,6 +233,7 @@ class DiskSpace:
         room.full = full
         room.exhausted = [node for node in room.full if levels[node] >= Level.EXHAUSTED]
         room.dead = [each.node for each in endpoints if not each.is_alive]
+        room.lacks_room = self._level >= Level.FULL
         room.is_exhausted = self._level is Level.EXHAUSTED
 
     # ------------------------------------------------------------------ reclaiming
@@ -253,7 +256,8 @@ class DiskSpace:
         return b""
 
     def _want_purge(self, instant: int) -> None:
-        self._purge_wanted = max(self._purge_wanted, instant)
+        if not instant <= self._purge_wanted <= self._env.wall_us():
+            self._purge_wanted = instant
         self.refresh()
 
     @property
@@ -286,8 +290,10 @@ class DiskSpace:
     async def _collect(self, scan: GarbageScan) -> None:
         """Ask for a purge if it is worth it, and compact once much was removed."""
         is_pressing = self._is_pressing
+        if self._ordered_at > self._env.wall_us():  # The clock was set back.
+            self.reclaim()
         instant = self._env.wall_us() - (LAG_US if is_pressing else GARBAGE_AGE_MS * 1_000)
-        garbage = self._garbage = await scan.estimate(instant)
+        garbage = self._garbage = await scan.estimate(instant, is_thorough=is_pressing)
         rows = sum(self._store.summary(table).rows for table in self._store.tables())
         # Of no more than a fiftieth of the headroom it is not worth the work, even on a full disk.
         worth_bytes = self.headroom_bytes(self._used_bytes) // 50
@@ -299,7 +305,8 @@ class DiskSpace:
         freed_bytes = (
             self._purging.removed_bytes - self._removed_bytes + self._store.erased_bytes()
         )
-        if self._room.full and garbage.size_bytes >= worth_bytes:
+        # An exhausted node takes no large deleted value, so a single one would hold up the purge.
+        if self._room.exhausted or (self._room.full and garbage.size_bytes >= worth_bytes):
             freed_bytes += await scan.erase()
         is_order_done = 0 < self._ordered_at <= self._services.bounds.dropped_to
         if freed_bytes >= worth_bytes // 2 or is_order_done:

@@ -312,7 +312,7 @@ class NodeParts:
             is_fenced=self.replica.fences.is_fenced,
             place=self.schema.placement_of,
             bounds=self.replica.bounds,
-            has_no_room_for=self.replica.room.turns_away,
+            admitted=self.replica.room.admitted,
             bytes_per_s=settings.repair_bytes_per_s,
         )
         self.hint_replay = HintReplay(repair, self.hints)
@@ -345,6 +345,7 @@ class NodeParts:
             wanted=lambda: self.disk_space.wanted_purge(),
         )
         self.disk_space = DiskSpace(repair, settings, self.replica.room, self.purging)
+        self.disk_space.when_urgent.append(self.hint_replay.sift)
         self.debt = DebtGauge(
             env,
             self.store,

@@ -35,8 +35,7 @@ from typing import NamedTuple, TypeAlias
 
 import msgspec
 
-from anel.data.growth import only_deletes
-from anel.data.mutation import KEY_TOKEN, TABLE_SIZE, suffix_in
+from anel.data.mutation import KEY_TOKEN, TABLE_SIZE
 from anel.env import NodeId
 from anel.errors import CorruptData
 from anel.internode.messages import MessageType
@@ -445,12 +444,12 @@ class SnapshotReceiver:
                 # sender may hold this reply. It must not name rows that could be lost.
                 host.batch.when_synced(lambda: _send(host, peer, packed))
         elif kind == ROWS:
-            records = list(_records_in(body))
+            sent = list(_records_in(body))
             if host.room.is_exhausted:
-                wanted = [each for each in records if host.store.get(each[0]) != each[1]]
-                records = [each for each in wanted if _is_deletion(*each)]
-                if len(records) < len(wanted):
-                    self._transfers[key] = transfer = transfer._replace(is_partial=True)
+                sent = [each for each in sent if host.store.get(each[0]) != each[1]]
+            records = host.room.admitted(sent)
+            if len(records) < len(sent):
+                self._transfers[key] = transfer = transfer._replace(is_partial=True)
             if self._merge(records):
                 if first_key := body[_FIRST_KEY_AT : _FIRST_KEY_AT + KEY_TOKEN.stop]:
                     leaf = max(transfer.leaf, leaf_of(first_key))
@@ -529,10 +528,6 @@ def _install(member: Member, peer: NodeId, term: int, end: SnapshotMeta) -> None
 
 def _send(host: GroupHost, peer: NodeId, packed: bytes) -> None:
     host.env.send(peer, packed)
-
-
-def _is_deletion(key: bytes, value: bytes) -> bool:
-    return only_deletes([(suffix_in(key), value)])
 
 
 def _records_in(page: bytes) -> Iterator[Record]:

@@ -357,16 +357,17 @@ class AntiEntropy:
         read_bytes: dict[int, int] = {}  # By leaf, averaged over each span.
         for span in runs_of(leaves):
             before = exchange.read_bytes
-            if not await exchange.reconcile(span):
-                if self._stopped.get(turn.key) != exchange.failure:  # A full disk lasts.
-                    self._stopped[turn.key] = exchange.failure
-                    _log.warning(
-                        "repair with %s stopped: %s", short(turn.peer), exchange.failure
-                    )
-                return False
-            run = range(span[0], span[1] + 1)
-            self.repaired_leaves += len(run)
-            read_bytes |= dict.fromkeys(run, (exchange.read_bytes - before) // len(run))
+            if await exchange.reconcile(span):
+                run = range(span[0], span[1] + 1)
+                self.repaired_leaves += len(run)
+                read_bytes |= dict.fromkeys(run, (exchange.read_bytes - before) // len(run))
+            elif not exchange.lacks_room:
+                break
+        if exchange.failure:
+            if self._stopped.get(turn.key) != exchange.failure:  # A full disk lasts.
+                self._stopped[turn.key] = exchange.failure
+                _log.warning("repair with %s stopped: %s", short(turn.peer), exchange.failure)
+            return False
         self.differing[turn.peer] = 0
         self._rest(turn, read_bytes)
         return True

@@ -16,6 +16,7 @@ from collections.abc import Iterator, Sequence
 from enum import Enum
 
 from anel.data.covers import newest_over
+from anel.data.growth import taking_no_room
 from anel.data.mutation import (
     FIRST_ROW_KIND,
     STATIC,
@@ -79,9 +80,6 @@ class Exchange:
     Args:
         table: The table as it was when its leaves were compared.
         way: The direction in which rows are copied.
-
-    Attributes:
-        failure: Why `reconcile` failed, or "" if it has not.
     """
 
     def __init__(
@@ -102,8 +100,18 @@ class Exchange:
         self._slices = Slices(services.env, services.pace)
         self._finder = Finder(services, peer, table)
         self._read_at = 0
-        self._lacks_room = False
-        self.failure = ""
+        self._has_left_out = self._is_peer_full = False
+        self._obstacle = ""
+
+    @property
+    def failure(self) -> str:
+        """Why `reconcile` failed, or "" if it has not."""
+        return self._obstacle or ("a disk is full" if self._has_left_out else "")
+
+    @property
+    def lacks_room(self) -> bool:
+        """Whether it has only left out rows, so that it can still exchange later deletions."""
+        return self._has_left_out and not self._obstacle
 
     @property
     def read_bytes(self) -> int:
@@ -111,16 +119,14 @@ class Exchange:
         return self._finder.read_bytes
 
     async def reconcile(self, span: Span) -> bool:
-        """Make the leaves of a span equal. On failure, set `failure` and return False."""
+        """Make the leaves of a span equal. Return False if there is a `failure`."""
         start = leaf_bounds(self._table.id, span[0])[0]
         end = leaf_bounds(self._table.id, span[1])[1]
         try:
-            while start < end and not self.failure:
+            while start < end and not self._obstacle:
                 start = await self._reconcile_page(start, end)
         except (StorageError, Overloaded) as error:
-            self.failure = str(error)
-        if self._lacks_room:
-            self.failure = self.failure or "the disk is full"
+            self._fail(str(error))
         return not self.failure
 
     async def _reconcile_page(self, start: bytes, end: bytes) -> bytes:
@@ -157,35 +163,46 @@ class Exchange:
             await self._slices.breathe()
             if not (self._is_current() and self._is_held(self._services.node, group)):
                 return
+            taken = self._services.admitted(group)
+            self._has_left_out |= len(taken) < len(group)
+            if not taken:
+                continue
             try:
-                mutation = _mutation(self._table.truncated_at + 1, group)
-                if self._services.has_no_room_for(mutation):
-                    self._lacks_room = True  # The deletions after it are still wanted.
-                    continue
-                self._services.store.apply(mutation, False)
+                self._services.store.apply(
+                    _mutation(self._table.truncated_at + 1, taken), False
+                )
             except InvalidRequest:
-                self._totals.refused += len(group)
+                self._totals.refused += len(taken)
             else:
-                self._totals.pulled += len(group)
+                self._totals.pulled += len(taken)
 
     async def _push(self, records: Sequence[Record]) -> None:
         groups = list(_groups(records))
         for first in range(0, len(groups), _PUSHES_IN_FLIGHT):
             window = groups[first : first + _PUSHES_IN_FLIGHT]
-            mutations = [
-                _mutation(self._table.truncated_at + 1, self._with_covers(group))
-                for group in window
-            ]
-            await self._account(sum(len(mutation) for mutation in mutations))
-            if not (
-                self._is_current() and all(self._is_held(self._peer, group) for group in window)
-            ):
+            if not self._is_peer_full:
+                await self._push_window(window)
+            if self._is_peer_full and not self._obstacle:
+                await self._push_window([*filter(None, map(self._deletions_in, window))])
+            if self._obstacle:
                 return
+
+    async def _push_window(self, window: list[list[Record]]) -> None:
+        mutations = [
+            _mutation(self._table.truncated_at + 1, self._with_covers(group))
+            for group in window
+        ]
+        await self._account(sum(len(mutation) for mutation in mutations))
+        if self._is_current() and all(self._is_held(self._peer, group) for group in window):
             answers = [self._send(mutation) for mutation in mutations]
             for group, answer in zip(window, answers, strict=True):
                 self._pushed(group, await answer)
-            if self.failure:
-                return
+
+    def _deletions_in(self, group: list[Record]) -> list[Record]:
+        """Return those records of one partition that even an exhausted replica takes."""
+        prefix = prefix_of_key(group[0][0])
+        taken = dict(taking_no_room(prefix, self._with_covers(group), lambda _: None))
+        return [record for record in group if record[0] in taken]
 
     def _with_covers(self, group: list[Record]) -> list[Record]:
         """Add the tombstones that cover these rows of one partition."""
@@ -214,6 +231,8 @@ class Exchange:
             self._totals.pushed += len(group)
         elif status is Status.TOO_LARGE:
             self._totals.refused += len(group)
+        elif status is Status.DISK_FAILED:
+            self._has_left_out = self._is_peer_full = True
         else:
             answer = "nothing" if status is None else status.name
             self._fail(f"the peer answered {answer} to a repair")
@@ -252,7 +271,7 @@ class Exchange:
         return True
 
     def _fail(self, reason: str) -> bytes:
-        self.failure = reason
+        self._obstacle = reason
         return b"\xff"  # Sorts after all keys, which ends the caller's loop.
 
 

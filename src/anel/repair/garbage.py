@@ -7,6 +7,7 @@ Source: CORRECTNESS 1, 4 and 31; decision 0095.
 """
 
 from collections.abc import Iterable, Iterator
+from itertools import islice
 from typing import NamedTuple
 
 from anel.data.covers import Covers
@@ -22,7 +23,7 @@ from anel.repair.services import RepairServices, RepairTable
 from anel.storage.store import Record
 from anel.storage.summary import leaf_bounds
 
-_SAMPLED_LEAVES = 64  # Of each table; one page of each is read.
+_SAMPLED_LEAVES = 64  # Of each table.
 _PAGE = 100, 256 * KIB  # In records and bytes: about a millisecond.
 
 
@@ -55,6 +56,37 @@ class _Partitions:
                 self._tombstones.append((suffix, value))
 
 
+class _Tally:
+    """Adds up what a purge up to an instant would remove from the pages of one leaf.
+
+    Attributes:
+        read: How many records it has seen.
+    """
+
+    def __init__(self, instant: int, expiry: RowExpiry | None) -> None:
+        self._instant, self._expiry = instant, expiry
+        life_of = expiry and expiry.life_of
+        self._lives = ElementLives(instant, life_of) if life_of else None
+        self._partitions = _Partitions()
+        self.read = self.rows = self.size_bytes = 0
+
+    def add(self, records: list[Record]) -> None:
+        self.read += len(records)
+        for key, value, covered in self._partitions.rows(records):
+            left = purged(value, self._instant, covered)
+            if (
+                left
+                and self._expiry is not None
+                and self._expiry.has_ended(left, self._instant)
+            ):
+                left = b""
+            suffix = key[len(prefix_of_key(key)) :]
+            if self._lives is not None and self._lives.is_left_over(suffix, value, left):
+                left = b""
+            self.rows += not left
+            self.size_bytes += len(value) - len(left) + (0 if left else len(key))
+
+
 class GarbageScan:
     """Reads the leaves of a node's store that may hold garbage, in time slices.
 
@@ -71,19 +103,25 @@ class GarbageScan:
         self._slice_ns = self._env.now_ns()
         self.busy_ns = 0
 
-    async def estimate(self, instant: int) -> Garbage:
-        """Estimate from a sample of leaves what a purge up to `instant` would remove."""
+    async def estimate(self, instant: int, *, is_thorough: bool) -> Garbage:
+        """Estimate from a sample of leaves what a purge up to `instant` would remove.
+
+        Args:
+            is_thorough: Read all of each leaf. Its first page says little about a large partition.
+        """
         rows = size_bytes = 0.0
         for table in self._services.tables.all():
             summary = self._store.summary(table.id)
             leaves = summary.purgeable_leaves()
             sample = leaves[:: len(leaves) // _SAMPLED_LEAVES + 1]
             for leaf in sample:
+                found = _Tally(instant, table.row_expiry)
                 await self._breathe()
-                records = self._store.page(*leaf_bounds(table.id, leaf), *_PAGE).records
+                for records in islice(self._pages(table, leaf), None if is_thorough else 1):
+                    found.add(records)
+                    await self._breathe()
                 [in_leaf] = summary.records_between(leaf, leaf + 1)
-                weight = len(leaves) / len(sample) * in_leaf / max(1, len(records))
-                found = _garbage_in(records, instant, table.row_expiry)
+                weight = len(leaves) / len(sample) * in_leaf / max(1, found.read)
                 rows += weight * found.rows
                 size_bytes += weight * found.size_bytes
             await self._breathe()
@@ -94,6 +132,7 @@ class GarbageScan:
         saved = 0
         for table in self._services.tables.all():
             for leaf in self._store.summary(table.id).purgeable_leaves():
+                await self._breathe()
                 saved += await self._erase_leaf(table, leaf)
         return saved
 
@@ -101,24 +140,30 @@ class GarbageScan:
         store, bounds = self._store, self._services.bounds
         summary, fence = store.summary(table.id), bounds.fence
         partitions, saved = _Partitions(), 0
-        start, end = leaf_bounds(table.id, leaf)
-        while True:
-            await self._breathe()
+        for records in self._pages(table, leaf):
             # A purge or a truncation may have removed the tombstones of earlier pages.
             is_outdated = bounds.fence != fence or store.summary(table.id) is not summary
             if is_outdated or bounds.is_dropping:
-                return saved
-            page = store.page(start, end, *_PAGE)
+                break
             changes = {
                 key: (value, left)
-                for key, value, covered in partitions.rows(page.records)
+                for key, value, covered in partitions.rows(records)
                 if (left := erased(value, covered)) != value
             }
             if changes:
                 store.write_rows(changes, ())
                 saved += sum(len(old) - len(new) for old, new in changes.values())
+            await self._breathe()
+        return saved
+
+    def _pages(self, table: RepairTable, leaf: int) -> Iterator[list[Record]]:
+        """Yield a leaf's records. Each page is read when it is asked for."""
+        start, end = leaf_bounds(table.id, leaf)
+        while True:
+            page = self._store.page(start, end, *_PAGE)
+            yield page.records
             if not page.more:
-                return saved
+                return
             start = page.records[-1][0] + b"\0"
 
     async def _breathe(self) -> None:
@@ -126,20 +171,3 @@ class GarbageScan:
             self.busy_ns += spent_ns
             await pause(self._env, PAUSE_MS)
             self._slice_ns = self._env.now_ns()
-
-
-def _garbage_in(records: list[Record], instant: int, expiry: RowExpiry | None) -> Garbage:
-    life_of = expiry and expiry.life_of
-    lives = ElementLives(instant, life_of) if life_of else None
-    rows = size_bytes = 0
-    for key, value, covered in _Partitions().rows(records):
-        left = purged(value, instant, covered)
-        if left and expiry is not None and expiry.has_ended(left, instant):
-            left = b""
-        if lives is not None and lives.is_left_over(
-            key[len(prefix_of_key(key)) :], value, left
-        ):
-            left = b""
-        rows += not left
-        size_bytes += len(value) - len(left) + (0 if left else len(key))
-    return Garbage(rows, size_bytes)

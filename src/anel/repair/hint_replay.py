@@ -6,15 +6,17 @@
         TOO_OLD         the target has already purged past its timestamp: delete it
         TOO_LARGE       the row there would grow beyond its bound, and always will: delete it
         UNKNOWN_TABLE   the schema has not arrived there yet: keep it, go on with the next
+        no room there   delete it if a majority acknowledges it instead; go on with the next
         anything else, no answer, no link: keep it, stop here, begin again after a pause
     for a node that is no longer a replica, or has left the ring:
         a hint becomes one for each current replica
 
-Source: Dynamo (SOSP 2007), section 4.6; CORRECTNESS 5 and 12.
+Source: Dynamo (SOSP 2007), section 4.6; CORRECTNESS 5, 12 and 31.
 """
 
 import logging
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import partial
 
 from anel.data.mutation import issued_of, table_of, token_of
@@ -36,7 +38,8 @@ class HintReplay:
 
     Attributes:
         replayed: Hints that their target has acknowledged since the start.
-        discarded: Hints whose table was dropped or truncated, or that are too large or too old.
+        discarded: Hints whose table was dropped or truncated, that are too large or too old, or
+            for which disks are too full.
         kept_back: Delivery attempts that failed, after which the hint was kept for a retry.
         complaint: The last error in reading hints, or "" if there has been none.
     """
@@ -47,6 +50,8 @@ class HintReplay:
         self._hints = hints
         self._flows: dict[NodeId, Flow] = {}
         self._timer: Timer | None = None
+        self._must_sift = False
+        self._unsifted: set[NodeId] = set()
         self.replayed = 0
         self.discarded = 0
         self.kept_back = 0
@@ -70,22 +75,36 @@ class HintReplay:
         if self._timer is not None:
             self._begin(node)
 
+    def sift(self) -> None:
+        """Soon free the space of hints for nodes that are down, if this node lacks room."""
+        self._must_sift = True
+
     def _look(self) -> None:
         self._timer = self._env.set_timer(PAUSE_MS, self._look)
         members = self._services.ring.token_map.nodes
+        if self._must_sift and self._hints.is_loaded:
+            self._must_sift, self._unsifted = False, set(self._hints.targets())
         for node in self._hints.targets():
-            if node in members:
+            if node in self._unsifted and self._is_idle(node):
+                self._unsifted.remove(node)
+                self._flows[node] = Flow(
+                    self._env, partial(self._sift, node), partial(self._end, node)
+                )
+            elif node in members:
                 self._begin(node)
             elif self._hints.kept_for(node) and node not in self._flows:
                 self._flows[node] = Flow(
                     self._env, partial(self._hand_on, node), partial(self._end, node)
                 )
 
+    def _is_idle(self, node: NodeId) -> bool:
+        """Return whether a node has hints, and nothing is working on them."""
+        hints = self._hints
+        return hints.is_loaded and hints.kept_for(node) > 0 and node not in self._flows
+
     def _begin(self, node: NodeId) -> None:
         if (
-            self._hints.is_loaded
-            and self._hints.kept_for(node)
-            and node not in self._flows
+            self._is_idle(node)
             and self._services.membership.is_alive(node)
             and not self._services.membership.is_recovering(node)  # Its acks would not count.
         ):
@@ -114,6 +133,53 @@ class HintReplay:
             await self._services.pace.take(sum(len(hint.mutation) for hint in wanted))
             if ring.epoch != epoch or not await self._send_window(node, wanted):
                 return  # The next attempt starts again with the oldest hint.
+
+    async def _sift(self, node: NodeId) -> None:
+        slices = Slices(self._env)
+        after, discarded = b"", self.discarded
+        while not self._services.membership.is_alive(node) and (
+            hints := self._read(node, after)
+        ):
+            after = hints[-1].name
+            await self._leave_to_repair(node, hints)
+            await slices.breathe()
+        if self.discarded > discarded:
+            self._services.store.compact()
+
+    async def _leave_to_repair(self, node: NodeId, hints: list[Hint]) -> None:
+        """Delete the hints that full disks should be spared, once a majority acknowledges them.
+
+        Until then a hint may be the only copy of a write, or of a part of a logged batch.
+        """
+        ring = self._services.ring
+        spared = [hint for hint in hints if self._hints.is_spared(node, hint.mutation)]
+        await self._services.pace.take(sum(len(hint.mutation) for hint in spared))
+        if ring.token_map.is_moving:
+            return
+        epoch = ring.epoch
+        asked = [
+            (hint, *self._ask_others(node, hint)) for hint in self._without_void(node, spared)
+        ]
+        for hint, needed, answers in asked:
+            statuses = [await answer for answer in answers]
+            if statuses.count(Status.OK) >= needed and ring.epoch == epoch:
+                self.discarded += 1
+                self._remove(node, hint)
+
+    def _ask_others(self, node: NodeId, hint: Hint) -> tuple[int, list[Signal[Status | None]]]:
+        """Write a hint to its other replicas; return how many of their answers must be OK."""
+        services = self._services
+        table = services.tables.get(table_of(hint.mutation))
+        if table is None:
+            return 1, []
+        replicas = services.ring.token_map.replicas(token_of(hint.mutation), table.replication)
+        needed = len(replicas) // 2 + 1
+        if services.node in replicas and not services.store.recovering:
+            with suppress(StorageError, Overloaded, InvalidRequest):  # Then it does not count.
+                services.store.apply(hint.mutation, looks=False)  # Logged before the deletion.
+                needed -= 1
+        others = (each for each in replicas if each not in (node, services.node))
+        return needed, [self._send(each, hint) for each in others]
 
     async def _hand_on(self, node: NodeId) -> None:
         """Redirect the hints of a node that has left to the current replicas."""
@@ -186,7 +252,7 @@ class HintReplay:
 
     async def _send_window(self, node: NodeId, hints: list[Hint]) -> bool:
         answers = [self._send(node, hint) for hint in hints]
-        goes_on = True
+        goes_on, turned_away = True, []
         for hint, answer in zip(hints, answers, strict=True):
             status = await answer
             if status is Status.OK:
@@ -195,11 +261,16 @@ class HintReplay:
             elif status in (Status.TOO_LARGE, Status.TOO_OLD):
                 self.discarded += 1
                 self._remove(node, hint)
+            elif status is Status.DISK_FAILED and self._hints.is_spared(node, hint.mutation):
+                self.kept_back += 1
+                turned_away.append(hint)
             else:
                 self.kept_back += 1
                 goes_on = goes_on and status is Status.UNKNOWN_TABLE
             if status is Status.WRONG_EPOCH:
                 self._services.ring.pull(node)
+        if turned_away:
+            await self._leave_to_repair(node, turned_away)
         return goes_on
 
     def _send(self, node: NodeId, hint: Hint) -> Signal[Status | None]:

@@ -88,7 +88,7 @@ class HintStore:
         self._env = env
         self._store = store
         self._bytes_max = bytes_max
-        self._is_spared = is_spared
+        self.is_spared = is_spared
         self._targets: dict[NodeId, Kept] = {}
         # Above every sequence number of an earlier process, so that names never collide. The
         # wall clock would not do: it may jump back across a restart (seeds 364 and 512).
@@ -122,7 +122,7 @@ class HintStore:
         """
         target = self._target(node)
         is_kept = self.has_room(node, mutation) and (
-            for_any or not self._is_spared(node, mutation)
+            for_any or not self.is_spared(node, mutation)
         )
         if is_kept:
             try:

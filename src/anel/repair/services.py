@@ -19,7 +19,7 @@ from anel.repair.pace import Pace, slice_after
 from anel.repair.purge_bounds import PurgeBounds
 from anel.ring.ring import Ring
 from anel.ring.token_map import Placement
-from anel.storage.store import Store
+from anel.storage.store import Record, Store
 
 T = TypeVar("T")
 
@@ -151,7 +151,7 @@ class RepairServices:
 
     Attributes:
         is_fenced: Returns whether a truncation is blocking a table on this node now.
-        has_no_room_for: Returns whether this node's disk is too full for a mutation.
+        admitted: Returns those of some records for which this node has room.
         place: Returns the placement of a keyspace's replicas.
         bytes_per_s: The bandwidth limit for all of repair, which `pace` enforces.
         has_accepted_loss: Whether the refill of a damaged store uses only the live replicas.
@@ -165,7 +165,7 @@ class RepairServices:
     schema: SchemaSource
     membership: Membership
     is_fenced: Callable[[bytes], bool] = _never
-    has_no_room_for: Callable[[bytes], bool] = _never
+    admitted: Callable[[list[Record]], list[Record]] = list
     place: Callable[[Keyspace], Placement] = _as_defined
     bounds: PurgeBounds = field(default_factory=_no_bounds)
     bytes_per_s: int = ANTI_ENTROPY_BYTES_PER_S

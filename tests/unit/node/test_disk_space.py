@@ -234,6 +234,117 @@ def test_a_logged_batch_stays_until_a_majority_has_room_for_it(disks, monkeypatc
     assert ring.world.run(15_000, lambda: kept_for_others(ring) == [0, 0, 0])
 
 
+class Rows:
+    """A ring of three with a table of wide partitions, which is used through the first node."""
+
+    def __init__(self, disks):
+        self.ring = WholeRing(3, rows=0, parts=disks.parts)
+        self.cql = batch_writer(self.ring)
+
+    def run(self, text, level=None):
+        run = partial(self.cql.run, self.ring.ring.machines[0], text, level=level)
+        outcome = self.ring.outcome(run)
+        assert not isinstance(outcome, Exception), outcome
+        return outcome
+
+    def insert(self, p, c=0, a="small", level=None):
+        self.run(f"INSERT INTO storm.t (p, c, a) VALUES ({p}, {c}, '{a}')", level)
+
+    def on(self, index):
+        node = self.ring.node(index)
+        table = node.schema.table("storm", "t").id
+        return node.store.page(table, after(table), 9_999, 99 * MIB).records
+
+    def reach(self, condition):
+        return self.ring.world.run(90_000, condition)
+
+
+@pytest.fixture
+def rows(disks):
+    return Rows(disks)
+
+
+@pytest.mark.parametrize("deletion", ["p = 1", "p = 1 AND c >= 0", "p = 1 AND c IN (0, 1)"])
+def test_rows_that_an_exhausted_node_missed_are_purged_once_deleted(rows, disks, deletion):
+    disks.leave_free(rows.ring, PLENTY, PLENTY, NOTHING)
+    rows.insert(1, 0)
+    rows.insert(1, 1, "large" * 2_000)
+    rows.run(f"DELETE FROM storm.t WHERE {deletion}")
+    rows.ring.node(0).disk_space.reclaim()
+    assert rows.reach(lambda: not any(map(rows.on, range(3))))
+
+
+@pytest.mark.parametrize("second", [PLENTY, NOTHING], ids=["roomy", "exhausted"])
+def test_repair_brings_an_exhausted_node_the_deletions_beside_rows_that_it_refuses(
+    rows, disks, second, monkeypatch
+):
+    for p in range(20):
+        rows.insert(p, 1)
+    rows.ring.ring.crash(2)
+    monkeypatch.setattr(rows.ring.node(0).hints, "has_room", lambda *_: False)
+    for p in range(20):
+        rows.insert(p, 0)
+        rows.run(f"DELETE FROM storm.t WHERE p = {p} AND c = 1")
+    deletions = set(rows.on(0)[1::2])
+    disks.leave_free(rows.ring, second, second, NOTHING)
+    rows.ring.ring.start(2)
+    assert rows.reach(lambda: set(rows.on(2)) == deletions)
+
+
+def test_quorum_reads_go_on_while_one_exhausted_node_lags_behind_another(rows, disks):
+    disks.leave_free(rows.ring, PLENTY, PLENTY, NOTHING)
+    for p in range(20):
+        rows.insert(p)
+    disks.leave_free(rows.ring, NOTHING, NOTHING, NOTHING)
+    for machine in rows.ring.ring.machines:
+        for p in range(20):
+            read = partial(rows.cql.run, machine, f"SELECT * FROM storm.t WHERE p = {p}")
+            assert not isinstance(rows.ring.outcome(read), Exception)
+    assert not rows.on(2)
+
+
+def test_hints_that_a_node_has_no_room_for_leave_with_a_majoritys_word(rows, disks):
+    rows.ring.ring.crash(2)
+    rows.insert(1)
+    assert rows.reach(lambda: rows.ring.node(0).hints.count == 1)
+    disks.leave_free(rows.ring, PLENTY, PLENTY, NOTHING)
+    rows.ring.ring.start(2)
+    assert rows.reach(lambda: rows.ring.node(0).hints.count == 0)
+    assert not rows.on(2)
+
+
+@pytest.mark.parametrize("down", [(2,), (1, 2)])
+def test_a_full_node_frees_the_hints_for_dead_nodes_that_a_majority_has(rows, disks, down):
+    for index in down:
+        rows.ring.ring.crash(index)
+    rows.insert(1, level=ConsistencyLevel.ONE)
+    hints = rows.ring.node(0).hints
+    assert rows.reach(
+        lambda: hints.count == len(down) == len(rows.ring.node(0).replica.room.dead)
+    )
+    disks.leave_free(rows.ring, FULL)
+    rows.ring.world.run(10_000, lambda: False)
+    assert hints.count == {1: 0, 2: 2}[len(down)]
+
+
+def test_a_full_node_finds_the_deleted_end_of_a_large_partition(rows, disks):
+    for c in range(200):
+        rows.insert(1, c, "x" * (10 if c < 120 else 30_000))
+    rows.ring.ring.crash(2)
+    rows.run("DELETE FROM storm.t WHERE p = 1 AND c >= 120")
+    disks.leave_free(rows.ring, FULL, FULL)
+    assert rows.reach(lambda: sum(len(value) for _, value in rows.on(1)) < 30_000)
+
+
+def test_the_wish_of_a_wrong_clock_hides_no_later_order(rows):
+    rows.ring.ring.skew(1, 86_400_000_000)
+    rows.ring.node(1).disk_space.reclaim()
+    rows.ring.ring.skew(1, 0)
+    rows.run("DELETE FROM storm.t WHERE p = 1")
+    rows.ring.node(2).disk_space.reclaim()
+    assert rows.reach(lambda: not any(map(rows.on, range(3))))
+
+
 def test_a_refused_command_fails_alone_in_its_pipeline(ring, disks):
     disks.leave_free(ring, FULL, FULL, FULL)
     assert ring.ask(0, "LLEN jobs", ["RPUSH", "jobs", "x" * 9_000], "LPOP jobs") == "a"

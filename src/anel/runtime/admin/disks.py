@@ -33,8 +33,8 @@ def lack_of_space(node: Node) -> tuple[str, str] | None:
     if away := [each for each in node.ring.members if not node.membership.is_alive(each)]:
         names = " and ".join(f"node {short(each)}" for each in away)
         remedy = (
-            f"start {names} again, or use `anel remove` if it is lost: deleted rows cannot be "
-            f"purged without it. Then {remedy}"
+            f"start {names} again: deleted rows cannot be purged without it. If it is lost, use "
+            f"`anel replace`, or `anel remove` if the others have room for its data. Then {remedy}"
         )
     return text, remedy
 
