@@ -13,6 +13,7 @@ from anel.coordinator.batch import LoggedBatch
 from anel.coordinator.batch_write import BatchWrite
 from anel.doors.kit.objects import evaluator
 from anel.doors.kit.objects.commands import Delete
+from anel.repair.hint_replay import HintReplay
 from anel.simulation.script import draw_script
 from anel.simulation.storms.object_storm import LEASE_MS
 from tests.simulation.test_object_storms import (
@@ -56,6 +57,8 @@ def test_logged_batches_stay_whole(seed):
 class LeftBatches(BatchStorm):
     """Batches are left to their holders, and then the only replica of some parts is exhausted."""
 
+    held_ms = 100
+
     def __init__(self):
         script = draw_script(0, cql=True, nodes=3, duration_ms=1_000, faults=())
         super().__init__(
@@ -67,19 +70,42 @@ class LeftBatches(BatchStorm):
 
     def _calm(self):
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(LoggedBatch, "_write", lambda _: None)
-            for machine in self.ring.machines:
+            self._hold_back(patch)
+            for machine in 3 * self.ring.machines:
                 self.cql.batch(machine)
-            self.world.run(100)
-        self.free_bytes[self.ring.machines[0].settings.node] = 0
+            self.world.run(self.held_ms)
+            self.free_bytes[self.ring.machines[0].settings.node] = 0
+            self.ring.machines[0].node.disk_space.look()
         self.world.run(10_000)
         return super()._calm()
 
+    def _hold_back(self, patch):
+        patch.setattr(LoggedBatch, "_write", lambda _: None)
 
-def test_a_batch_would_tear_if_it_did_not_wait_for_a_majority(monkeypatch):
-    assert LeftBatches().run().complaints == []
-    monkeypatch.setattr(BatchWrite, "_has_majority", lambda _: True)
-    assert "appeared" in "\n".join(LeftBatches().run().complaints)
+
+class HintedBatches(LeftBatches):
+    """The replica refuses its parts before the others know why, so hints are their only copies."""
+
+    held_ms = 15_000  # Until the batches were replayed, and have left the log.
+
+    def _hold_back(self, patch):
+        patch.setattr(
+            self.ring.machines[0].node.replica.room, "turns_away", lambda *_, **__: True
+        )
+
+
+@pytest.mark.parametrize(
+    ("storm", "bug"),
+    [
+        (LeftBatches, (BatchWrite, "_has_majority", lambda _: True)),
+        (HintedBatches, (HintReplay, "_ask_others", lambda *_: (0, []))),
+    ],
+    ids=["log", "hint"],
+)
+def test_a_batch_would_tear_if_it_did_not_wait_for_a_majority(monkeypatch, storm, bug):
+    assert storm().run().complaints == []
+    monkeypatch.setattr(*bug)
+    assert "appeared" in "\n".join(storm().run().complaints)
 
 
 async def object_is_deleted_during_its_download(run):
