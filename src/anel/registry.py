@@ -358,6 +358,8 @@ register(
         metrics={
             "anel_kafka_produced_records_total": "Records acknowledged to Kafka producers.",
             "anel_kafka_produced_bytes_total": "Bytes of the batches of those records.",
+            "anel_kafka_append_parts_total": "Parts that were written for large Kafka appends, which then skip the rows.",
+            "anel_kafka_append_part_failures_total": "Large Kafka appends that were stored as rows because their part could not be written.",
             "anel_kafka_fetched_bytes_total": "Bytes of the batches sent to Kafka consumers.",
             "anel_kafka_protocol_errors_total": "Kafka connections closed after a protocol error.",
         },

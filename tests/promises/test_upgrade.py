@@ -12,12 +12,14 @@ from cassandra.query import SimpleStatement
 from redis import ResponseError
 
 import anel
+from anel.limits import KAFKA_LARGE_STREAK
 from tests.process.kit.live_ring import PATIENT_NODES
 from tests.process.kit.up_process import REAL, WITH_US, environment
 from tests.process.kit.waiting import wait_until
 from tests.promises.old_release import RELEASE_0_2, RELEASE_0_3, RELEASE_0_4, sources
 from tests.promises.ring import FUNCTIONS, LONG_SESSIONS, Ring, Survival
 from tests.promises.sample import samples
+from tests.promises.samples import kafka
 
 
 @contextmanager
@@ -90,6 +92,21 @@ def check_paging_and_views(ring, upgraded, *, is_last):
                 sessions[upgraded].execute(create)
 
 
+def check_large_appends(ring, upgraded):
+    """Large appends stay rows until the last node is upgraded, and every node reads them."""
+    with ring.clients(upgraded) as clients:
+        topic = kafka.wire(clients).create(f"large-{upgraded}")
+        if upgraded == ring.members[-1]:
+            wait_until(partial(kafka.appends_parts, clients, topic))
+        else:
+            assert not kafka.appends_parts(clients, topic)
+        written = kafka.checksums(clients, topic)
+    assert len(written) > KAFKA_LARGE_STREAK
+    for node in ring.members:
+        with ring.clients(node) as clients:
+            assert kafka.checksums(clients, topic) == written
+
+
 def upgrade(ring, chosen, after_each):
     """Upgrade the nodes in turn; return what survived each step."""
     steps = []
@@ -134,7 +151,7 @@ def upgrade_from(commit, chosen, folder, **variables):
     ) as ring:
         ring.write(chosen)
         restored = restore_backup_of(ring, chosen, folder)
-        return Upgrade(restored, upgrade(ring, chosen, lambda node: None))
+        return Upgrade(restored, upgrade(ring, chosen, partial(check_large_appends, ring)))
 
 
 @pytest.fixture(scope="module")

@@ -13,6 +13,7 @@ from anel.data.schema.schema import KAFKA
 from anel.doors.kafka.logs import appends, keeper, moving, parts, upkeep
 from anel.doors.kafka.logs.keeper import Keeper
 from anel.doors.kafka.logs.parts import LogParts
+from anel.errors import Overloaded
 from anel.flow import Flow, Signal
 from anel.simulation.workloads.client_flows import Try
 from tests.process.kit.evidence import by_length
@@ -211,6 +212,19 @@ def test_a_story_ends_well(story, monkeypatch):
 def test_a_planted_bug_is_caught(story, plant, complaint, monkeypatch):
     plant(monkeypatch)
     assert complaint in "\n".join(PartsStory(story, monkeypatch).run().complaints)
+
+
+def test_an_append_whose_part_fails_is_kept_as_rows_and_reported(monkeypatch, caplog):
+    counted = []
+
+    async def fail(_original, self, *_):
+        counted.append(self._counts)
+        raise Overloaded("no room")
+
+    wrap(monkeypatch, appends.Appends, "_write_part", fail)
+    assert PartsStory(append_as_parts, monkeypatch).run().complaints == []
+    assert counted[-1]["anel_kafka_append_part_failures_total"] == len(counted) == 4
+    assert "since their part failed" in caplog.text
 
 
 def test_a_part_is_on_a_quorum_of_disks_even_if_no_other_write_waits_for_that(monkeypatch):

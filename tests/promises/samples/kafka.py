@@ -1,17 +1,21 @@
 """Kafka's data. The usual clients retry and go to other nodes, so these use a bare connection."""
 
 import json
+import re
+import zlib
 from contextlib import contextmanager, suppress
 from types import MappingProxyType
 
 from cassandra import Unauthorized
 
+import anel
 from anel.doors.kafka.apis.acls import CREATE_ACLS, DELETE_ACLS, DESCRIBE_ACLS
 from anel.doors.kafka.apis.configs import DESCRIBE_CONFIGS, TOPIC
 from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.groups.apis import OFFSET_DELETE
 from anel.doors.kafka.logs import batches
 from anel.doors.kafka.logs.records import ZSTD
+from anel.limits import KAFKA_LARGE_BYTES, KAFKA_LARGE_STREAK
 from tests.kit.kafka import Wire, checked, records_in
 from tests.kit.kafka_groups import Consumer, Member, Producer, position, read_committed
 from tests.process.kit.waiting import wait_until
@@ -126,6 +130,51 @@ class LongLog(Sample):
             read_committed(kafka, self.name, 5),
             kafka.list_offset(self.name, 2_001)["offset"],
         )
+
+
+class LargeAppends(Sample):
+    """Large batches that were written as parts at once, behind deleted ones and before a row.
+
+    While a node runs an earlier release, they are appended as rows.
+    """
+
+    name = "kafka-large-appends"
+
+    def write(self, clients):
+        kafka = wire(clients)
+        kafka.create(self.name, retention_ms=-1)
+        append_streak(clients, self.name)
+        nodes = json.loads(clients.http("GET", "/status").body)["nodes"]
+        if all(node["release"] == anel.__version__ for node in nodes):
+            wait_until(lambda: appends_parts(clients, self.name))
+        kafka.append(self.name, (_SECRET, b"small"))
+        checked(kafka.delete_records(self.name, 2))
+
+    def change(self, clients, number):
+        append_streak(clients, self.name, number)
+
+    def read(self, clients):
+        return checksums(clients, self.name)
+
+
+def append_streak(clients, topic, number=0):
+    """Append so many large batches in a row that the last one may become a part."""
+    for index in range(KAFKA_LARGE_STREAK + 1):
+        value = (b"%d-%d" % (number, index)).ljust(KAFKA_LARGE_BYTES)
+        wire(clients).append(topic, (_SECRET, value))
+
+
+def appends_parts(clients, topic):
+    """Append a streak, and return whether the clients' node has ever written one as a part."""
+    append_streak(clients, topic)
+    metrics = clients.http("GET", "/metrics").body.decode()
+    return bool(re.search(r"^anel_kafka_append_parts_total\S* [1-9]", metrics, re.MULTILINE))
+
+
+def checksums(clients, topic):
+    return [
+        (each.offset, each.key, zlib.crc32(each.value)) for each in wire(clients).read(topic)
+    ]
 
 
 class Group(Sample):
@@ -325,6 +374,7 @@ SAMPLES = [
     Topic(),
     CompactedTopic(),
     LongLog(),
+    LargeAppends(),
     Group(),
     ConsumerGroup(),
     Transactions(),

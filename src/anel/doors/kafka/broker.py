@@ -72,13 +72,13 @@ class Broker:
         self.tables = TableTopics(self.ring, self.news)
         self.topics = Catalog(self.ring, self.news, host.draw, self.tables)
         self.logs = Logs(self.ring, self.news, self.tables)
-        self.appends = Appends(self.ring, self.news)
+        self.counts = Counter[str]()
+        self.appends = Appends(self.ring, self.news, self.counts)
         self.fetch_sessions = FetchSessions(host.draw, backend.now_ns)
         self.news.watches.listeners.append(self.fetch_sessions.on_news)
         self.groups = Groups(self.ring, self.news.notify)
         self.transactions = Coordinator(self.ring, self.news.notify)
         self.handlers: dict[int, Handler] = {}
-        self.counts = Counter[str]()
         self._last_refusal = ""
 
     def cluster(self) -> Cluster:

@@ -58,7 +58,7 @@ def committed_records(reply: Reply, offset: int) -> Iterator[tuple[records.Recor
 
 
 class Logs:
-    """Runs clients' other commands than appends from this node; a log's key is `Topic.log_key`."""
+    """Runs this node's commands on logs, except appends. A log's key is `Topic.log_key`."""
 
     def __init__(self, ring: Ring, news: News, tables: TableTopics) -> None:
         self._tables = tables

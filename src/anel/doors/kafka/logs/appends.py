@@ -11,6 +11,7 @@ If they get others, the log keeps them as rows, and the part is deleted like any
 Source: CORRECTNESS 27; decision 0089.
 """
 
+import logging
 from collections import Counter
 from collections.abc import Sequence
 from functools import partial
@@ -29,18 +30,25 @@ from anel.errors import AnelError
 from anel.flow import Signal
 from anel.limits import KAFKA_LARGE_BYTES, KAFKA_LARGE_STREAK, KAFKA_PARTITIONS_MAX
 
+_log = logging.getLogger("anel.kafka")
+
 _RESERVE = Reserve(1, needs_no_rows=True)
-_MOVES_MAX = (
-    2  # Before one program; with one, the rows of the largest batches would never shrink.
-)
+# How often older rows are moved into parts before an append. One move may take out no more than the
+# largest append adds, so it takes two to catch up.
+_MOVES_MAX = 2
 
 
 class Appends:
-    """Runs clients' appends from this node; a log's key is `Topic.log_key`."""
+    """Runs clients' appends from this node; a log's key is `Topic.log_key`.
 
-    def __init__(self, ring: Ring, news: News) -> None:
+    Args:
+        counts: The door's counters, by metric.
+    """
+
+    def __init__(self, ring: Ring, news: News, counts: Counter[str]) -> None:
         self._ring = ring
         self._news = news
+        self._counts = counts
         self._batcher = KeyBatcher[bytes, Append](ring.backend.post)
         self._streaks = Counter[bytes]()  # How many large programs in a row each log has taken.
 
@@ -59,7 +67,7 @@ class Appends:
         streak = self._streaks.pop(key, 0)
         if self._are_large(appends):
             spawn(partial(self._run_large, key, appends, streak), done)
-        else:
+        else:  # By a callback, since a flow would add about 8 us of CPU to each small append.
             program = log_program(self._ring.backend, key, appends)
             self._ring.submit(*program, partial(self._on_appended, key, done))
 
@@ -88,7 +96,11 @@ class Appends:
         if streak >= KAFKA_LARGE_STREAK:
             try:
                 program += await self._write_part(key, appends)
-            except (AnelError, KafkaError):  # The rows will do, or fail with their own error.
+            except (AnelError, KafkaError) as error:
+                _log.warning(
+                    "large batches are appended as rows, since their part failed: %s", error
+                )
+                self._counts["anel_kafka_append_part_failures_total"] += 1
                 streak = 0
         try:
             answer = await self._ring.run(*log_program(self._ring.backend, key, program))
@@ -118,6 +130,7 @@ class Appends:
             end += batches.header_of(each.batch).last_offset_delta + 1
         data, (name,) = b"".join(pieces), reply.reserved
         await keeper.parts.write(key, [(name, data)])
+        self._counts["anel_kafka_append_parts_total"] += 1
         return [MoveAppended(replace(parts.describe(data, end - 1, 0, ()), name=name))]
 
 
