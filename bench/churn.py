@@ -43,22 +43,34 @@ def aws_client(server: Server, service: str) -> Any:
     return boto3.client(service, "us-east-1", endpoint_url=f"http://{host}:{port}", **keys)
 
 
+def create_table(dynamodb: Any, name: str, id_type: str) -> None:
+    """Create a DynamoDB table whose key is the attribute `id`."""
+    dynamodb.create_table(
+        TableName=name,
+        BillingMode="PAY_PER_REQUEST",
+        KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "id", "AttributeType": id_type}],
+    )
+
+
+def create_topic(
+    server: Server, name: str, settings: dict[str, str]
+) -> tuple[AdminClient, Producer]:
+    """Create a topic with one partition, and return clients for it."""
+    kafka: dict[str, Any] = {"bootstrap.servers": "{}:{}".format(*server.kafka[0])}
+    admin = AdminClient(kafka)
+    admin.create_topics([NewTopic(name, 1, config=settings)])[name].result()
+    return admin, Producer(kafka)
+
+
 def prepare(server: Server) -> Callable[[int], None]:
     """Create what the clients use, and return the function that runs one round."""
     sqs, s3, dynamodb = (aws_client(server, name) for name in ("sqs", "s3", "dynamodb"))
     queue = sqs.create_queue(QueueName="churn")["QueueUrl"]
     s3.create_bucket(Bucket="churn")
-    dynamodb.create_table(
-        TableName="churn",
-        BillingMode="PAY_PER_REQUEST",
-        KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
-        AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
-    )
+    create_table(dynamodb, "churn", "S")
     keys = redis.Redis(*server.addresses[0])
-    kafka: dict[str, Any] = {"bootstrap.servers": "{}:{}".format(*server.kafka[0])}
-    admin, producer = AdminClient(kafka), Producer(kafka)
-    topic = NewTopic("churn", 1, config={"retention.ms": str(1_000 * LIFE_S)})
-    admin.create_topics([topic])["churn"].result()
+    _, producer = create_topic(server, "churn", {"retention.ms": str(1_000 * LIFE_S)})
 
     def run(number: int) -> None:
         value = os.urandom(500).hex()

@@ -17,11 +17,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import redis
-from confluent_kafka import Producer, TopicPartition
-from confluent_kafka.admin import AdminClient
-from confluent_kafka.cimpl import NewTopic
+from confluent_kafka import TopicPartition
 
-from bench.churn import MIB, aws_client, folder_mib
+from bench.churn import MIB, aws_client, create_table, create_topic, folder_mib
 from bench.servers import Server, ring
 
 FREED_SHARE = 0.9
@@ -40,16 +38,9 @@ class Kind(NamedTuple):
 def kinds(server: Server) -> list[Kind]:
     s3, dynamodb = aws_client(server, "s3"), aws_client(server, "dynamodb")
     s3.create_bucket(Bucket="doomed")
-    dynamodb.create_table(
-        TableName="doomed",
-        BillingMode="PAY_PER_REQUEST",
-        KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
-        AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "N"}],
-    )
+    create_table(dynamodb, "doomed", "N")
     keys = redis.Redis(*server.addresses[0])
-    kafka: dict[str, Any] = {"bootstrap.servers": "{}:{}".format(*server.kafka[0])}
-    admin, producer = AdminClient(kafka), Producer(kafka)
-    admin.create_topics([NewTopic("doomed", 1)])["doomed"].result()
+    admin, producer = create_topic(server, "doomed", {})
     trimmed = 0
 
     def produce(_: int, value: bytes) -> None:

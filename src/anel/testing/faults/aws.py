@@ -37,7 +37,7 @@ Serve: TypeAlias = Callable[[Intercepted], Awaitable[Json]]
 
 
 def intercept(door: AwsDoor, serve: Serve) -> None:
-    """Let `serve` answer all requests of a door."""
+    """Route every request of a door to `serve`."""
     door.services = {
         api: _Interceptor(door, api, service, serve) for api, service in door.services.items()
     }

@@ -13,7 +13,7 @@ Serve: TypeAlias = Callable[[Handler, Call, Message], Awaitable[Message | None]]
 
 
 def intercept(broker: Broker, serve: Serve) -> None:
-    """Let `serve` answer all requests of a broker; it is given the handler that would have."""
+    """Route every request of a broker to `serve`, together with its usual handler."""
     broker.handlers = {
         key: handler._replace(run=partial(serve, handler))
         for key, handler in broker.handlers.items()
