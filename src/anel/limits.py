@@ -141,7 +141,6 @@ DISK_RESERVE_BYTES_MAX = 32 * MIB  # For a start, which rewrites a commit log of
 DISK_QUOTA_BYTES_MIN = 160 * MIB  # Below it a new node would soon be short of space.
 DISK_FULL_SOON_S = 6 * 3_600  # Filling sooner is a warning: time enough to add a node.
 SMALL_WRITE_BYTES_MAX = 4 * KIB  # The bookkeeping of a job, which full disks still take.
-CELERY_KEY_BYTES_MAX = 4 * MIB  # On exhausted disks: thousands of usual messages in flight.
 GARBAGE_SHARE_MAX = 1 / 4  # Of a store's bytes or rows; more deleted data starts a purge,
 GARBAGE_BYTES_MIN = 16 * MIB  # if it is at least this much
 GARBAGE_ROWS_MIN = 5_000  # or this many rows, which slow a scan noticeably,

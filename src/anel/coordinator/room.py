@@ -45,17 +45,17 @@ class Room:
 
     def are_full(self, replicas: Sequence[NodeId]) -> bool:
         """Return whether full disks leave these replicas without a majority that has room."""
-        return self._lack_majority(replicas, self.full)
+        roomy = sum(node not in self.full and node not in self.dead for node in replicas)
+        return 2 * roomy <= len(replicas) and any(node in self.full for node in replicas)
 
     def is_full(self, prefix: bytes) -> bool:
         """Return whether a partition takes no new data."""
-        return bool(self.full) and self.are_full(self._replicas_of(prefix))
-
-    def takes_only_deletions(self, prefix: bytes) -> bool:
-        """Return whether every majority of a partition's live replicas has an exhausted one."""
-        return bool(self.exhausted) and self._lack_majority(
-            self._replicas_of(prefix), self.exhausted
-        )
+        table = self._schema.table_by_id(prefix[: mutation.TABLE_SIZE]) if self.full else None
+        keyspace = None if table is None else self._schema.keyspace(table.keyspace)
+        if keyspace is None:
+            return False
+        token = mutation.token_of_key(prefix)
+        return self.are_full(self._ring.replicas(token, keyspace.replication))
 
     def stands_aside(self, node: NodeId, members: Sequence[NodeId]) -> bool:
         """Return whether a member is exhausted, and its Raft group can commit without it."""
@@ -118,17 +118,6 @@ class Room:
     def spares_hint(self, node: NodeId, change: bytes) -> bool:
         """Return whether a hint would only take up space, which no deletion could free."""
         return (self.lacks_room or node in self.exhausted) and self._adds_data(change)
-
-    def _lack_majority(self, replicas: Sequence[NodeId], without: list[NodeId]) -> bool:
-        able = sum(node not in without and node not in self.dead for node in replicas)
-        return 2 * able <= len(replicas) and any(node in without for node in replicas)
-
-    def _replicas_of(self, prefix: bytes) -> Sequence[NodeId]:
-        table = self._schema.table_by_id(prefix[: mutation.TABLE_SIZE])
-        keyspace = None if table is None else self._schema.keyspace(table.keyspace)
-        if keyspace is None:
-            return ()
-        return self._ring.replicas(mutation.token_of_key(prefix), keyspace.replication)
 
     def _adds_data(self, change: bytes) -> bool:
         """Return whether a plain mutation does more than delete data or prepare its deletion."""

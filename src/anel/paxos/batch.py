@@ -125,14 +125,13 @@ class Instant(NamedTuple):
         now_ms: The wall clock.
         own_since: Rows with a timestamp from here on were written by this process, so their
             expiry times need no allowance for clock skew.
-        is_full, is_exhausted: As in `Moment`.
+        is_full: As in `Moment`.
     """
 
     timestamp: int
     now_ms: int
     own_since: int
     is_full: bool = False
-    is_exhausted: bool = False
 
 
 def evaluate(
@@ -172,13 +171,7 @@ def evaluate(
             outcome = evaluators[program.language](
                 program.payload,
                 rows,
-                Moment(
-                    instant.timestamp + index,
-                    instant.now_ms,
-                    skew_ms,
-                    instant.is_full,
-                    instant.is_exhausted,
-                ),
+                Moment(instant.timestamp + index, instant.now_ms, skew_ms, instant.is_full),
             )
             if isinstance(rows, Rows):
                 after.learn(rows, [rows.items()])

@@ -360,9 +360,8 @@ class Proposer:
 
     def _evaluate(self, batch: Batch, view: PartitionView, stamp: int) -> Evaluated:
         now_ms = self._services.env.wall_us() // 1000
-        room = self._services.replica.room
-        shortage = room.is_full(self._prefix), room.takes_only_deletions(self._prefix)
-        instant = Instant(stamp, now_ms, self._own_changes_since(), *shortage)
+        is_full = self._services.replica.room.is_full(self._prefix)
+        instant = Instant(stamp, now_ms, self._own_changes_since(), is_full)
         return evaluate(batch, view, self._context.evaluators, instant)
 
     # ------------------------------------------------------------------ the fast path

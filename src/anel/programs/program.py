@@ -145,14 +145,12 @@ class Moment(NamedTuple):
             node set them itself.
         is_full: The partition's replicas have no room, so a program that would add data must raise
             NoSpace (`anel.programs.growth`).
-        is_exhausted: They are full, and only deletions can still reach a majority of them.
     """
 
     timestamp: int
     now_ms: int
     skew_ms: int
     is_full: bool = False
-    is_exhausted: bool = False
 
     def has_passed(self, expire_at_ms: int) -> bool:
         """Return whether an expiry time has passed on every node's clock (CORRECTNESS 18).

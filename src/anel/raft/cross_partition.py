@@ -116,13 +116,13 @@ class GroupEvaluation(Evaluation):
         """
         evaluator = self._host.evaluators[program.language]
         is_full = self._lacks_room(program)
-        is_exhausted = is_full and self._host.room.takes_only_deletions(program.prefix)
         # Few programs meet an expiry so close that the skew matters, so it is assumed at first.
         skew_ms = CLOCK_DRIFT_MS_MAX if program.writes else 0
         while True:
-            moment = Moment(stamp, self._now_ms, skew_ms, is_full, is_exhausted)
             try:
-                outcome = evaluator(program.payload, partitions, moment)
+                outcome = evaluator(
+                    program.payload, partitions, Moment(stamp, self._now_ms, skew_ms, is_full)
+                )
             except (UnsureError, UnreadyError):
                 if skew_ms and not self._has_older_rows(partitions):
                     skew_ms = 0

@@ -280,14 +280,13 @@ class Evaluation:
                     if oldest is not None and oldest < own_since:
                         skew_ms = CLOCK_DRIFT_MS_MAX
         evaluator = host.evaluators[language]
-        is_exhausted = is_full and host.room.takes_only_deletions(prefix)
         while True:
             # A row may be stamped in the future, by a restore or by a client's own timestamp.
             if rows.newest >= stamp:
                 stamp = rows.newest + 1
             try:
                 outcome = evaluator(
-                    payload, rows, Moment(stamp, self._now_ms, skew_ms, is_full, is_exhausted)
+                    payload, rows, Moment(stamp, self._now_ms, skew_ms, is_full)
                 )
             except UnreadyError:  # A script goes on with these rows, and cannot be suspended.
                 rows.pause = host.keep_alive

@@ -147,9 +147,8 @@ class Unreplicated:
             )
             stamp = max(now_us, view.newest(batch.suffixes) + 1, table.truncated_at + 1)
             wall_ms = context.services.env.wall_us() // 1000
-            room = context.services.replica.room
-            shortage = room.is_full(prefix), room.takes_only_deletions(prefix)
-            instant = Instant(stamp, wall_ms, self._own_changes_since(table, now_us), *shortage)
+            is_full = context.services.replica.room.is_full(prefix)
+            instant = Instant(stamp, wall_ms, self._own_changes_since(table, now_us), is_full)
             rows_of = partial(HeldRows, self._acceptor.store, prefix)
             evaluated = evaluate(batch, view, context.evaluators, instant, rows_of)
             if evaluated.newest:

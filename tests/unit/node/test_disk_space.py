@@ -12,7 +12,7 @@ from anel.doors.resp.acl.users import AclUsers
 from anel.doors.resp.client import RespDoor
 from anel.doors.resp.commands.command_table import BY_NAME
 from anel.errors import InvalidRequest
-from anel.limits import CELERY_KEY_BYTES_MAX, DISK_HEADROOM_BYTES, LEAVES, MIB
+from anel.limits import DISK_HEADROOM_BYTES, LEAVES, MIB
 from anel.node.disk_space import Level
 from anel.runtime.admin.disks import disk_warnings, lack_of_space
 from anel.runtime.host.door_backend import DoorBackend
@@ -94,26 +94,6 @@ def test_full_disks_refuse_growth_and_nothing_else_until_there_is_room(ring, dis
     assert ring.ask(0, "SET new value") == "OK"
 
 
-@pytest.mark.parametrize("database", [0, 1])
-def test_exhausted_disks_take_a_celery_workers_writes_but_no_flood(ring, disks, database):
-    def store(tag, message, prefix=""):
-        index, unacked = f"{prefix}unacked_index", f"{prefix}unacked"
-        commands = "MULTI", f"ZADD {index} 1 {tag}", ["HSET", unacked, tag, message], "EXEC"
-        return "OOM Q12" not in str(ring.ask(0, f"SELECT {database}", *commands))
-
-    disks.leave_free(ring, FULL, FULL, NOTHING)
-    assert store("tag", "message", prefix="app:")
-    disks.leave_free(ring, FULL, NOTHING, NOTHING)
-    assert not store("other", "message", prefix="app:")
-    assert is_refused(ring, "SADD _kombu.binding.flood queue")
-    assert ring.ask(0, "SADD _kombu.binding.celery.pidbox worker") == "1"
-    assert ring.ask(0, "SET unacked_mutex token NX EX 300") == "OK"
-    large = "x" * (CELERY_KEY_BYTES_MAX * 2 // 7)
-    assert [store(f"tag{n}", large) for n in range(4)] == [True, True, True, False]
-    assert ring.ask(0, f"SELECT {database}", "HDEL unacked tag0") == "1"
-    assert store("tag3", large)
-
-
 def test_a_value_too_large_for_the_headroom_is_refused_before_it_is_logged(ring, monkeypatch):
     for number in range(3):
         monkeypatch.setattr(ring.node(number).store, "has_room", lambda size: size < 4 * MIB)
@@ -171,9 +151,6 @@ def test_a_ring_that_agrees_by_rounds_refuses_growth_too(disks, copies):
         assert call(b"SET %d value NX" % key).startswith(b"-OOM Q12")
         assert call(b"SET %d value" % key).startswith(b"-OOM Q12")
         assert call(b"EXISTS %d" % key) == b":0\r\n"
-    assert call(b"SET app:unacked_mutex token NX") == b"+OK\r\n"
-    disks.leave_free(ring, NOTHING, NOTHING, NOTHING)
-    assert call(b"SET other:unacked_mutex token NX").startswith(b"-OOM Q12")
     assert call(b"DEL kept") == b":1\r\n"
     disks.leave_free(ring, PLENTY, PLENTY, PLENTY)
     assert call(b"SET new value NX") == b"+OK\r\n"

@@ -86,7 +86,7 @@ async def _attempt(
             for answer in answers:
                 rows.add(answer, elapsed_ms)
             fetches = rows.next_pages()
-        rows.is_full, rows.is_exhausted = locks.is_full, locks.is_exhausted
+        rows.is_full = locks.is_full
         result = await _evaluate(backend, payload, rows)
         if not rows.is_complete:
             continue

@@ -172,12 +172,6 @@ class Locks:
         room = self._transactions.room
         return bool(room.full) and any(map(room.is_full, self.held))
 
-    @property
-    def is_exhausted(self) -> bool:
-        """Whether one of the locked partitions takes only deletions."""
-        room = self._transactions.room
-        return bool(room.exhausted) and any(map(room.takes_only_deletions, self.held))
-
     def step_for(self, partition: _Partition, wounded: Attempt | None = None) -> Step:
         """Return the step that runs a partition's programs under this attempt's lock."""
         if partition.prefix in self.held:

@@ -120,7 +120,7 @@ def _run(
         raise rehearse(run_script, execution, reads)
     outcome = execution.outcome()
     if moment.is_full:
-        full_disks.judge(decoded.commands, outcome.records, rows, moment)
+        full_disks.judge(decoded.commands, outcome.records, rows)
     return outcome
 
 

@@ -207,7 +207,7 @@ class FetchedRows(Rows):
         now_ms: The transaction's time, until a leader reports a later one.
 
     Attributes:
-        is_full, is_exhausted: As in `Moment`, for any partition of the transaction.
+        is_full: Whether a partition of the transaction has no room for new data.
         lacks_listing: Whether the last run needed the list of all keys before it was fetched;
             see `add_listing`.
     """
@@ -221,7 +221,6 @@ class FetchedRows(Rows):
         "_now_ms",
         "_timestamp",
         "_unfinished",
-        "is_exhausted",
         "is_full",
         "lacks_listing",
     )
@@ -235,12 +234,12 @@ class FetchedRows(Rows):
         self._bytes = self._expected = 0
         self._unfinished: list[Range] = []  # The ranges that need more than one page.
         self._listing: dict[bytes, Head] | None = None
-        self.lacks_listing = self.is_full = self.is_exhausted = False
+        self.lacks_listing = self.is_full = False
 
     @property
     def moment(self) -> Moment:
         """The transaction's time. It advances only if it must, so reruns behave alike."""
-        return Moment(self._timestamp, self._now_ms, 0, self.is_full, self.is_exhausted)
+        return Moment(self._timestamp, self._now_ms, 0, self.is_full)
 
     @property
     def is_complete(self) -> bool:
