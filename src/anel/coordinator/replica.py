@@ -325,7 +325,7 @@ class Replica:
         ):
             return
         try:
-            if self.room.turns_away(mutation, is_new=origin == _CLIENT):
+            if self.room.turns_away(mutation):
                 raise DiskFailed("this node takes only deletions")
             self.mutations += 1
             dominant = store.apply(mutation, origin == _CLIENT)

@@ -79,20 +79,16 @@ class Room:
             return False
         return self.is_full(mutation.decode(change).prefix) and self._adds_data(change)
 
-    def turns_away(self, change: bytes, *, is_new: bool) -> bool:
+    def turns_away(self, change: bytes) -> bool:
         """Return whether this replica has no room for a plain mutation.
 
-        Args:
-            is_new: It comes from a client, so reading the store would hardly change the answer.
+        Stored tombstones need not be read, since repair sends rows with those that cover them.
         """
         if not (self.is_exhausted and self._adds_data(change)):
             return False
-        if is_new:
-            return True
         _, prefix, rows = mutation.decode(change)
-        return len(self.admitted([(prefix + suffix, value) for suffix, value in rows])) < len(
-            rows
-        )
+        records = [(prefix + suffix, value) for suffix, value in rows]
+        return len(list(taking_no_room(prefix, records, self._store.get))) < len(records)
 
     def admitted(self, records: list[Record]) -> list[Record]:
         """Return those of some records, grouped by partition, for which this replica has room.

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from anel.data import row
 from anel.data.covers import Covers
-from anel.data.mutation import FIRST_ROW_KIND
+from anel.data.mutation import FIRST_ROW_KIND, ROW
 from anel.limits import SMALL_WRITE_BYTES_MAX
 
 _Record = tuple[bytes, bytes]
@@ -62,7 +62,9 @@ def taking_no_room(
         read: Returns the replica's row with a key, or None.
     """
     size = len(prefix)
-    covers = Covers((key[size:], value) for key, value in records if key[size] < FIRST_ROW_KIND)
+    tombstones = ((key[size:], value) for key, value in records if key[size] < FIRST_ROW_KIND)
+    rows = [key[size + 1 :] for key, _ in records if key[size : size + 1] == ROW] or [b""]
+    covers = Covers(tombstones, min(rows), max(rows))
     for key, value in records:
         if not only_deletes([(suffix := key[size:], value)]):
             stored = read(key) or b""

@@ -306,7 +306,8 @@ class DiskSpace:
             self._purging.removed_bytes - self._removed_bytes + self._store.erased_bytes()
         )
         # An exhausted node takes no large deleted value, so a single one would hold up the purge.
-        if self._room.exhausted or (self._room.full and garbage.size_bytes >= worth_bytes):
+        is_worth = bool(self._ordered_at) or garbage.size_bytes >= worth_bytes
+        if self._room.exhausted or (self._room.full and is_worth):
             freed_bytes += await scan.erase()
         is_order_done = 0 < self._ordered_at <= self._services.bounds.dropped_to
         if freed_bytes >= worth_bytes // 2 or is_order_done:

@@ -158,23 +158,21 @@ class Exchange:
         self._totals.refused += 1
         return False
 
-    async def _pull(self, records: Sequence[Record]) -> None:
-        for group in _groups(records):
+    async def _pull(self, records: list[Record]) -> None:
+        taken = self._services.admitted(records)
+        self._has_left_out |= len(taken) < len(records)
+        for group in _groups(taken):
             await self._slices.breathe()
             if not (self._is_current() and self._is_held(self._services.node, group)):
                 return
-            taken = self._services.admitted(group)
-            self._has_left_out |= len(taken) < len(group)
-            if not taken:
-                continue
             try:
                 self._services.store.apply(
-                    _mutation(self._table.truncated_at + 1, taken), False
+                    _mutation(self._table.truncated_at + 1, group), False
                 )
             except InvalidRequest:
-                self._totals.refused += len(taken)
+                self._totals.refused += len(group)
             else:
-                self._totals.pulled += len(taken)
+                self._totals.pulled += len(group)
 
     async def _push(self, records: Sequence[Record]) -> None:
         groups = list(_groups(records))

@@ -24,6 +24,7 @@ from anel.storage.store import Record
 from anel.storage.summary import leaf_bounds
 
 _SAMPLED_LEAVES = 64  # Of each table.
+_PAGES_MAX = 100  # Of one leaf.
 _PAGE = 100, 256 * KIB  # In records and bytes: about a millisecond.
 
 
@@ -107,7 +108,7 @@ class GarbageScan:
         """Estimate from a sample of leaves what a purge up to `instant` would remove.
 
         Args:
-            is_thorough: Read all of each leaf. Its first page says little about a large partition.
+            is_thorough: Read many pages of each leaf. The first says little about a large partition.
         """
         rows = size_bytes = 0.0
         for table in self._services.tables.all():
@@ -117,7 +118,9 @@ class GarbageScan:
             for leaf in sample:
                 found = _Tally(instant, table.row_expiry)
                 await self._breathe()
-                for records in islice(self._pages(table, leaf), None if is_thorough else 1):
+                for records in islice(
+                    self._pages(table, leaf), _PAGES_MAX if is_thorough else 1
+                ):
                     found.add(records)
                     await self._breathe()
                 [in_leaf] = summary.records_between(leaf, leaf + 1)

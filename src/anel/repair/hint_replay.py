@@ -22,7 +22,7 @@ from functools import partial
 from anel.data.mutation import issued_of, table_of, token_of
 from anel.env import NodeId, Timer, short
 from anel.errors import InvalidRequest, Overloaded, StorageError
-from anel.flow import Flow, Signal
+from anel.flow import Flow, Signal, pause
 from anel.internode.messages import Origin, Status, pack_mutate
 from anel.limits import HINT_REPLAY_IN_FLIGHT, WRITE_TIMEOUT_MS
 from anel.repair.hint_store import Hint, HintStore
@@ -153,10 +153,10 @@ class HintReplay:
         """
         ring = self._services.ring
         spared = [hint for hint in hints if self._hints.is_spared(node, hint.mutation)]
-        await self._services.pace.take(sum(len(hint.mutation) for hint in spared))
-        if ring.token_map.is_moving:
+        if not spared or ring.token_map.is_moving:
             return
         epoch = ring.epoch
+        await self._services.pace.take(sum(len(hint.mutation) for hint in spared))
         asked = [
             (hint, *self._ask_others(node, hint)) for hint in self._without_void(node, spared)
         ]
@@ -174,7 +174,11 @@ class HintReplay:
             return 1, []
         replicas = services.ring.token_map.replicas(token_of(hint.mutation), table.replication)
         needed = len(replicas) // 2 + 1
-        if services.node in replicas and not services.store.recovering:
+        if (
+            services.node in replicas
+            and services.bounds.is_known
+            and not services.store.recovering
+        ):
             with suppress(StorageError, Overloaded, InvalidRequest):  # Then it does not count.
                 services.store.apply(hint.mutation, looks=False)  # Logged before the deletion.
                 needed -= 1
@@ -218,7 +222,13 @@ class HintReplay:
             return False  # This hint is the only copy of an acknowledged write.
         for replica in replicas:
             if replica != services.node:
-                self._hints.keep(replica, hint.mutation, for_any=hint.is_for_any, done=None)
+                self._hints.keep(
+                    replica,
+                    hint.mutation,
+                    for_any=hint.is_for_any,
+                    done=None,
+                    is_passed_on=True,
+                )
         return True
 
     def _read(self, node: NodeId, after: bytes) -> list[Hint]:
@@ -243,8 +253,10 @@ class HintReplay:
                 yield hint
 
     def _is_void(self, mutation: bytes) -> bool:
-        """Whether a mutation's table was dropped, or truncated after it was issued."""
-        tables = self._services.tables
+        """Whether a mutation's table was dropped, or truncated or purged after it was issued."""
+        tables, bounds = self._services.tables, self._services.bounds
+        if bounds.is_known and mutation < bounds.key:
+            return True
         table = tables.get(table_of(mutation))
         if table is None:
             return tables.is_dropped(table_of(mutation))
@@ -269,8 +281,10 @@ class HintReplay:
                 goes_on = goes_on and status is Status.UNKNOWN_TABLE
             if status is Status.WRONG_EPOCH:
                 self._services.ring.pull(node)
-        if turned_away:
-            await self._leave_to_repair(node, turned_away)
+        discarded = self.discarded
+        await self._leave_to_repair(node, turned_away)
+        if self.discarded - discarded < len(turned_away):
+            await pause(self._env, PAUSE_MS)  # These will be sent again and again.
         return goes_on
 
     def _send(self, node: NodeId, hint: Hint) -> Signal[Status | None]:

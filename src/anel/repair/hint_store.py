@@ -112,6 +112,7 @@ class HintStore:
         *,
         for_any: bool,
         done: Callable[[bool], None] | None,
+        is_passed_on: bool = False,
     ) -> None:
         """Store a mutation until `node` can accept it.
 
@@ -119,10 +120,11 @@ class HintStore:
             for_any: Whether the hint alone satisfies the client's consistency level (ANY).
             done: Gets True once the hint is stored (with `for_any`, once it is durable), or
                 False if it was dropped because of the limit or a disk error.
+            is_passed_on: It replaces a stored hint, so it is kept even if disks are full.
         """
         target = self._target(node)
         is_kept = self.has_room(node, mutation) and (
-            for_any or not self.is_spared(node, mutation)
+            for_any or is_passed_on or not self.is_spared(node, mutation)
         )
         if is_kept:
             try:

@@ -6,13 +6,14 @@ from functools import partial
 import pytest
 
 from anel.coordinator.batch import LoggedBatch
+from anel.data import mutation, row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import TABLE_SIZE
 from anel.doors.resp.acl.users import AclUsers
 from anel.doors.resp.client import RespDoor
 from anel.doors.resp.commands.command_table import BY_NAME
 from anel.errors import InvalidRequest
-from anel.limits import DISK_HEADROOM_BYTES, LEAVES, MIB
+from anel.limits import DISK_HEADROOM_BYTES, HINT_REPLAY_IN_FLIGHT, LEAVES, MIB
 from anel.node.disk_space import Level
 from anel.runtime.admin.disks import disk_warnings, lack_of_space
 from anel.runtime.host.door_backend import DoorBackend
@@ -302,6 +303,35 @@ def test_a_full_node_frees_the_hints_for_dead_nodes_that_a_majority_has(rows, di
     disks.leave_free(rows.ring, FULL)
     rows.ring.world.run(10_000, lambda: False)
     assert hints.count == {1: 0, 2: 2}[len(down)]
+
+
+def test_hints_that_nobody_can_take_are_sent_no_faster_for_being_many(rows, disks):
+    rows.ring.ring.crash(1)
+    rows.ring.ring.crash(2)
+    for p in range(5 * HINT_REPLAY_IN_FLIGHT):
+        rows.insert(p, level=ConsistencyLevel.ONE)
+    disks.leave_free(rows.ring, PLENTY, PLENTY, NOTHING)
+    rows.ring.ring.start(2)
+    rows.ring.world.run(20_000, lambda: False)
+    assert 0 < rows.ring.node(0).hint_replay.kept_back <= 25 * HINT_REPLAY_IN_FLIGHT
+    disks.leave_free(rows.ring, PLENTY, PLENTY, PLENTY)
+    assert rows.reach(lambda: not rows.ring.node(0).hints.kept_for(rows.ring.ids[2]))
+
+
+def test_a_hint_from_before_a_purge_brings_no_row_back(rows, disks):
+    rows.insert(1)
+    [(key, value)] = rows.on(0)
+    prefix = mutation.prefix_of_key(key)
+    late = mutation.one_row(row.stamp_of(value), prefix, key[len(prefix) :], value)
+    rows.run("DELETE FROM storm.t WHERE p = 1")
+    rows.ring.node(0).disk_space.reclaim()
+    assert rows.reach(lambda: not any(map(rows.on, range(3))))
+    rows.ring.ring.crash(2)
+    rows.ring.node(0).hints.keep(rows.ring.ids[2], late, for_any=True, done=None)
+    assert rows.reach(lambda: bool(rows.ring.node(0).replica.room.dead))
+    disks.leave_free(rows.ring, FULL)
+    assert rows.reach(lambda: not rows.ring.node(0).hints.count)
+    assert not rows.on(0)
 
 
 def test_a_full_node_finds_the_deleted_end_of_a_large_partition(rows, disks):

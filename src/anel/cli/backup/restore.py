@@ -133,19 +133,23 @@ def restore(contact: Contact, options: RestoreOptions, *, as_json: bool) -> None
                 verdicts = run.remarks()
             answer["tables"] = {name: {"rows": rows} for name, rows in run.count_rows().items()}
         else:
-            status = contact.get(
-                "/status"
-            )  # Fails at once if no ring runs; the link would wait.
+            # This fails at once if no ring runs; the link would wait.
+            status = contact.get("/status")
             if not (plan.partial or plan.only):
                 is_resumed = any(each["id"] == plan.id for each in status.get("restores", ()))
                 overlaps = is_resumed or plan.merge or plan.replace
                 copies = {
-                    each.name: min(each.replication_factor, backup.member_count)
+                    each.name: each.replication_factor
                     for each in source.schema.keyspaces()
                     if any(table.keyspace == each.name for table in run.tables)
                 }
                 require_room(
-                    status, copies, backup.stored_bytes, run.live_bytes, overlaps=overlaps
+                    status,
+                    copies,
+                    backup.stored_bytes,
+                    run.live_bytes,
+                    members=backup.member_count,
+                    overlaps=overlaps,
                 )
             begun = link.begin(Schema())
             is_single = begun.get("is_database_0_single", backup.is_database_0_single)

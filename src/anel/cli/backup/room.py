@@ -20,16 +20,18 @@ def require_room(
     stored_bytes: int,
     live_bytes: Callable[[], Mapping[str, int]],
     *,
+    members: int,
     overlaps: bool,
 ) -> None:
     """Raise CommandFailed if a node could not hold its share of what is restored.
 
     Args:
         status: The status of the ring that is restored into.
-        copies: For each keyspace that is restored, how many copies the backup's ring had.
-        stored_bytes: What all of that ring's nodes stored: compressed, but with its garbage.
+        copies: For each keyspace that is restored, its replication factor in the backup.
+        stored_bytes: What all nodes of the backup's ring stored: compressed, but with its garbage.
         live_bytes: Reads what is restored, and returns the size of one copy by keyspace. It is
             called only if the first estimate is too high.
+        members: How many nodes that ring had, and so how many copies at most.
         overlaps: What the ring holds may be part of what is restored, or is replaced by it.
     """
     present = {each["name"]: each["replication"] for each in status["keyspaces"]}
@@ -38,11 +40,12 @@ def require_room(
         placed = [(size, present.get(name, copies[name])) for name, size in sizes.items()]
         return _shortage(status["nodes"], placed, overlaps=overlaps)
 
+    held = {name: min(count, members) for name, count in copies.items()}
     # At worst, all that was stored belongs to the one keyspace that takes the most room.
-    if not any(shortage({name: stored_bytes / count}) for name, count in copies.items()):
+    if not any(shortage({name: stored_bytes / count}) for name, count in held.items()):
         return
     live = live_bytes()
-    plain_bytes = sum(size * copies[name] for name, size in live.items())
+    plain_bytes = sum(size * held[name] for name, size in live.items())
     compression = min(1, stored_bytes / max(1, plain_bytes))
     if lack := shortage({name: size * compression for name, size in live.items()}):
         raise CommandFailed(

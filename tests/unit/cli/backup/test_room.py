@@ -13,7 +13,7 @@ def ring(count, room_mib, used_mib=0):
     return [node | space] * count
 
 
-def refusal(nodes, stored_mib=1800, *, present=(), overlaps=False, **keyspaces):
+def refusal(nodes, stored_mib=1800, *, present=(), members=3, overlaps=False, **keyspaces):
     """Each keyspace is given as its live MiB and its copies in the backup."""
     keyspaces = keyspaces or {"shop": (600, 3)}
     status = {
@@ -23,7 +23,9 @@ def refusal(nodes, stored_mib=1800, *, present=(), overlaps=False, **keyspaces):
     copies = {name: copies for name, (_, copies) in keyspaces.items()}
     live = {name: mib * MIB for name, (mib, _) in keyspaces.items()}
     try:
-        require_room(status, copies, stored_mib * MIB, lambda: live, overlaps=overlaps)
+        require_room(
+            status, copies, stored_mib * MIB, lambda: live, members=members, overlaps=overlaps
+        )
     except CommandFailed as error:
         return str(error)
     return ""
@@ -52,9 +54,15 @@ def test_a_keyspace_that_the_ring_has_keeps_its_copies():
     assert "about 600.0 MiB" in refusal(ring(3, 599), 600, shop=(600, 1), present=[("shop", 3)])
 
 
+def test_a_larger_ring_makes_the_copies_that_a_single_node_could_not():
+    assert "about 600.0 MiB" in refusal(ring(3, 599), 600, members=1)
+
+
 def test_a_backup_that_surely_fits_is_not_read():
     status = {"nodes": ring(3, 601), "keyspaces": []}
-    require_room(status, {"logs": 1, "shop": 3}, 1800 * MIB, pytest.fail, overlaps=False)
+    require_room(
+        status, {"logs": 1, "shop": 3}, 1800 * MIB, pytest.fail, members=3, overlaps=False
+    )
 
 
 def test_what_a_resumed_restore_has_written_counts_as_room():
