@@ -10,9 +10,14 @@ scripts finish while it drains. The process exits when the node closes its socke
 
     node  -> here   Job
     here  -> node   (CALL, words)      the node replies, in RESP2 until SETRESP
+                    (DEFERRED, words, place)   the same without a reply; see below
                     (TEXT,)            the node replies with the script, to be compiled once
                     (LOG, level, text)
                     (DONE, reply)      as bytes for the client
+
+A round trip costs more than most commands. So a `redis.call` is deferred if the script neither uses
+its reply nor could catch its error, and it travels with the next message. If it fails, the node
+takes that error for the script's reply, runs no later command, and answers each with b"".
 """
 
 import gc
@@ -31,13 +36,18 @@ import msgspec
 from lupa.lua51 import LuaMemoryError, LuaRuntime
 
 from anel.limits import RESP_REQUEST_BYTES_MAX, RESP_SCRIPT_COMPILED_BYTES_MAX
-from anel.runtime.lua.frames import CALL, DONE, LOG, SETRESP, SIZE, TEXT, Job, framed
+from anel.runtime.lua.bytecode import lines_using_results
+from anel.runtime.lua.frames import CALL, DEFERRED, DONE, LOG, SETRESP, SIZE, TEXT, Job, framed
 from anel.system.alarms import TimeLimit
 from anel.system.children import ignore_stop_signals
 from anel.system.in_child import inherited_socket
 
 _LOGGED_MAX = 100  # Log lines per script.
 _LINE_BYTES_MAX = 1_024
+_DEFERRED_MAX = 32  # The node runs them in one callback.
+_DEFERRED_BYTES_MAX = 1 << 16
+_READ_BYTES = 1 << 16
+_WAIT_S = 86_400
 _LEFT_BYTES_MAX = 4 << 20
 _HELD_PER_TEXT_BYTE = 4  # A compiled script, and the garbage that Lua allows for it.
 _HERE = Path(__file__).parent
@@ -102,23 +112,47 @@ class Node:
 
     def __init__(self, link: socket.socket) -> None:
         self._link = link
-        self._file = link.makefile("rb")
+        # With a timeout, Python waits in `poll`. Linux wakes a process that waits in `recv` also
+        # when the node reads its message, which doubles the context switches.
+        link.settimeout(_WAIT_S)
+        self._output = bytearray()
+        self._deferred = 0
 
     def take(self) -> bytes:
         """Receive a message, or exit if the node has closed the socket."""
-        head = self._file.read(SIZE.size)
-        if len(head) < SIZE.size:
-            os._exit(0)
-        return self._file.read(SIZE.unpack(head)[0])
+        data = bytearray()  # The node sends one message at a time.
+        while len(data) < SIZE.size or len(data) < SIZE.size + SIZE.unpack_from(data)[0]:
+            try:
+                more = self._link.recv(_READ_BYTES)
+            except TimeoutError:
+                continue
+            except OSError:
+                more = b""
+            if not more:
+                os._exit(0)
+            data += more
+        return bytes(memoryview(data)[SIZE.size :])
 
     def give(self, *message: object) -> None:
+        """Send a message, after the deferred commands."""
+        self._output += framed(msgspec.msgpack.encode(message))
         try:
-            self._link.sendall(framed(msgspec.msgpack.encode(message)))
+            self._link.sendall(self._output)
         except OSError:
             os._exit(0)
+        self._output.clear()
+        self._deferred = 0
 
-    def call(self, *words: bytes) -> bytes:
-        """Have the node run a command, and return the reply."""
+    def call(self, words: list[bytes], place: bytes | None = None) -> bytes | None:
+        """Have the node run a command; return the reply, or None if the command was deferred.
+
+        Args:
+            place: Given if it may be deferred: where the script calls it, for an error's text.
+        """
+        if place and self._deferred < _DEFERRED_MAX and len(self._output) < _DEFERRED_BYTES_MAX:
+            self._output += framed(msgspec.msgpack.encode((DEFERRED, words, place)))
+            self._deferred += 1
+            return None
         self.give(CALL, words)
         return self.take()
 
@@ -165,8 +199,9 @@ class Interpreter:
         functions = lua.table_from(
             {
                 # A table, since Lua unpacks no more than some 8,000 values.
-                b"call": lambda words: node.call(*_bounded(words.values())),
-                b"setresp": lambda version: node.call(SETRESP, b"%d" % version),
+                b"call": lambda words, place: node.call([*_bounded(words.values())], place),
+                b"setresp": lambda version: node.call([SETRESP, b"%d" % version]),
+                b"lines_using_results": lines_using_results,
                 b"text": self._text,
                 b"seed": lambda: int.from_bytes(os.urandom(4)),
                 b"log": self._log,

@@ -7,7 +7,7 @@ import msgspec
 from anel.limits import RESP_SCRIPT_S_MAX
 
 SIZE = Struct(">I")
-CALL, LOG, DONE, TEXT = range(4)
+CALL, LOG, DONE, TEXT, DEFERRED = range(5)
 SETRESP = b"anel.setresp"  # The command of `redis.setresp`; see `doors.resp.programs.scripts`.
 
 

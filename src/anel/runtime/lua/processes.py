@@ -6,7 +6,7 @@ import socket
 import sys
 from collections import deque
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -14,7 +14,7 @@ from anel.doors.resp.client import REDIS_VERSION
 from anel.doors.resp.programs.scripts import Script
 from anel.errors import AnelError, InternalError, InvalidRequest, Overloaded
 from anel.limits import RESP_SCRIPT_BYTES_MAX, RESP_SCRIPTS_WAITING_MAX
-from anel.runtime.lua.frames import CALL, LOG, SIZE, TEXT, Job, framed
+from anel.runtime.lua.frames import CALL, DEFERRED, LOG, SIZE, TEXT, Job, framed
 from anel.system.alarms import OUT_OF_CPU, OUT_OF_TIME
 from anel.system.children import start_helper
 
@@ -41,6 +41,7 @@ class _Process:
         self._loop = loop
         self._idle = idle
         self._task: _Task | None = None
+        self._failure = b""  # The script's reply, once a deferred command has failed.
         self._input = bytearray()
         self._output = bytearray()
         self.is_over = False
@@ -59,7 +60,7 @@ class _Process:
         loop.add_reader(self._link, self._readable)
 
     def run(self, task: _Task) -> None:
-        self._task = task
+        self._task, self._failure = task, b""
         self._send(msgspec.msgpack.encode(task.job))
 
     def _send(self, message: bytes) -> None:
@@ -102,21 +103,24 @@ class _Process:
             del self._input[:end]
             self._take(message)
 
-    def _take(self, message: list[object]) -> None:
+    def _take(self, message: list[Any]) -> None:
         task = self._task
         assert task is not None
         match message:
             case [kind, words] if kind == CALL:
-                assert isinstance(words, list)
-                self._send(task.call(words))
+                self._send(b"" if self._failure else task.call(words))
+            case [kind, words, place] if kind == DEFERRED:
+                if not self._failure and (reply := task.call(words)).startswith(b"-"):
+                    self._failure = reply[:-2].partition(b"\0")[0] + place + b"\r\n"
             case [kind, int(level), bytes(text)] if kind == LOG:
-                log.log(_LEVELS[level], "%s", text.decode("utf-8", "backslashreplace"))
+                if not self._failure:
+                    log.log(_LEVELS[level], "%s", text.decode("utf-8", "backslashreplace"))
             case [kind] if kind == TEXT:
                 self._send(task.text)
             case [_, bytes(reply)]:
                 self._task = None
                 self._idle(self)
-                task.done(reply)
+                task.done(self._failure or reply)
             case _:
                 raise AssertionError("unexpected message from a script's process")
 
@@ -125,7 +129,9 @@ class _Process:
         self.close()
         self._idle(self)
         status = self._popen.returncode
-        if task is not None and status in (OUT_OF_CPU, OUT_OF_TIME):
+        if task is not None and self._failure:
+            task.done(self._failure)
+        elif task is not None and status in (OUT_OF_CPU, OUT_OF_TIME):
             job = task.job
             seconds = job.seconds if status == OUT_OF_CPU else job.seconds_in_all
             task.done(

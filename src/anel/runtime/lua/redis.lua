@@ -12,7 +12,9 @@ local pcall, xpcall, loadstring, setfenv, setmetatable = pcall, xpcall, loadstri
 local rawget, rawset, unpack, next = rawget, rawset, unpack, next
 
 -- Of the script that runs.
-local chunk_name
+local chunk_name, script_name
+local used_lines  -- For each of its lines, a zero byte if no call there has its result used.
+local catchers  -- How many calls of pcall, xpcall and coroutine.resume are under way.
 local null  -- How its client's version of the protocol writes nothing.
 local is_resp3  -- Its client speaks version 3.
 local calls_resp3  -- It has called redis.setresp(3).
@@ -135,6 +137,21 @@ local function located(failure)
   return failure
 end
 
+local function place_of(line)
+  return format(" script: %s, on @%s:%s.", script_name, chunk_name, tostring(line))
+end
+
+local function leave_catcher(...)
+  catchers = catchers - 1
+  return ...
+end
+
+-- Calls a function that catches errors. No command is deferred meanwhile.
+local function catching(catcher, ...)
+  catchers = catchers + 1
+  return leave_catcher(catcher(...))
+end
+
 -- Scripts see what redis.call raises as text.
 local function seen(is_done, ...)
   local failure = (...)
@@ -152,7 +169,8 @@ local redis = {
   REDIS_VERSION = version, REDIS_VERSION_NUM = 0x07000F,
 }
 
-local function call(...)
+-- With a `place` the command may be deferred (see child.py), and then nothing is returned.
+local function call(place, ...)
   local count, words = select("#", ...), {...}
   if count == 0 then
     return {err = "ERR Please specify at least one argument for this redis lib call"}
@@ -165,17 +183,21 @@ local function call(...)
       return {err = "ERR Lua redis lib command arguments must be strings or integers"}
     end
   end
-  return (reply_at(native.call(words), 1))
+  local reply = native.call(words, place)
+  if reply == "" then error("an earlier command has failed") end
+  return reply and (reply_at(reply, 1))
 end
 
 function redis.call(...)
-  local reply = call(...)
+  local caller = catchers == 0 and getinfo(2, "l")
+  local line = caller and caller.currentline or 0  -- A C function or a tail call has -1.
+  local reply = call(line > 0 and byte(used_lines, line) == 0 and place_of(line) or nil, ...)
   if type(reply) == "table" and reply.err then error(reply) end
   return reply
 end
 
 function redis.pcall(...)
-  return call(...)
+  return call(nil, ...)
 end
 
 function redis.error_reply(...)
@@ -320,10 +342,13 @@ function shared.unpack(list, first, last)
   return unpack(list, first, last)
 end
 
-function shared.pcall(...) return seen(pcall(...)) end
+local resume = coroutine.resume
+function coroutine.resume(...) return catching(resume, ...) end
+
+function shared.pcall(...) return seen(catching(pcall, ...)) end
 
 function shared.xpcall(run, handler)
-  return xpcall(run, function(failure)
+  return catching(xpcall, run, function(failure)
     local _, text = seen(false, failure)
     return handler(text)
   end)
@@ -345,6 +370,7 @@ local function fill(globals)
   local function load_text(text, name)
     local found, failure = compile(tostring(text), name or tostring(text))
     if not found then return nil, failure end
+    used_lines = ""  -- This code has lines of its own.
     return setfenv(found, globals)
   end
 
@@ -405,6 +431,8 @@ end
 -- run, so it carries nothing from one run to the next.
 local compiled = {user_script = {}, user_function = {}}
 
+local DEFERRING_BYTES_MAX = 2 ^ 18  -- Reading a longer script's bytecode would take too long.
+
 local function find_compiled(digest)
   local found = compiled[chunk_name][digest]
   if found then return found end
@@ -414,6 +442,7 @@ local function find_compiled(digest)
   if not run then return nil, failure end
   -- A tail call leaves no trace of its line.
   found = {run = run, tail_line = find(text, "\n", 1, true) and "?" or 1}
+  found.used_lines = #text > DEFERRING_BYTES_MAX and "" or native.lines_using_results(string.dump(run))
   compiled[chunk_name][digest] = found
   return found
 end
@@ -435,6 +464,7 @@ return function(job)
   end
   local run = script.run
   last_run, native.tail_line = run, script.tail_line
+  script_name, used_lines, catchers = function_name or digest, script.used_lines, 0
   native.json_settings = nil
   null, is_resp3, calls_resp3, high = clients_null, clients_null == "_\r\n", false, nil
   local globals = setmetatable(function_name and {} or {KEYS = keys, ARGV = arguments}, strict)
@@ -452,9 +482,7 @@ return function(job)
   local is_done, result = xpcall(run, located)
   if not is_done then
     local line = type(result) == "table" and (field(result, "line", "number") or field(result, "line", "string"))
-    local name = function_name or digest
-    local place = format(" script: %s, on @%s:%s.", name, chunk_name, tostring(line or native.tail_line))
-    return "-" .. reason_of(result) .. place .. "\r\n"
+    return "-" .. reason_of(result) .. place_of(line or native.tail_line) .. "\r\n"
   end
   local parts = {}
   put_reply(parts, result, 0)

@@ -53,6 +53,94 @@ def test_scripts_call_the_node(running: Running) -> None:
     assert running.called == [[b"X", b"k", b"a", b"1.5"]]
 
 
+def count_replies(running: Running, monkeypatch) -> list[bytes]:
+    """Return a list that collects what the node sends to a process which knows the script."""
+    (process,) = running.processes._all
+    sent, real = [], process._send
+    monkeypatch.setattr(process, "_send", lambda reply: sent.append(reply) or real(reply))
+    return sent
+
+
+def test_commands_whose_replies_are_unused_take_no_round_trip(running: Running, monkeypatch):
+    text = b"""
+        local call, flag, number = redis.call, true, 1.5
+        local function push(value)
+          call('PUSH', value)
+        end
+        for at = 1, 3 do push(at) end
+        local count = call('COUNT')
+        call('LAST', count)
+        return count"""
+    assert running.run(text) == [b":4\r\n"]
+    pushes = [[b"PUSH", b"%d" % at] for at in (1, 2, 3)]
+    assert running.called == [*pushes, [b"COUNT"], [b"LAST", b"4"]]
+    sent = count_replies(running, monkeypatch)
+    assert running.run(text) == [b":9\r\n"]
+    assert sent[1:] == [b":9\r\n"]
+
+
+def test_deferred_commands_are_bounded(running: Running, monkeypatch) -> None:
+    text = b"for at = 1, 99 do redis.call('X') end"
+    running.run(text)
+    sent = count_replies(running, monkeypatch)
+    running.run(text)
+    assert sent[1:] == [b":%d\r\n" % (99 + at) for at in (33, 66, 99)]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        b"local function get()\nreturn redis.call('X')\nend\nlocal n = get()\nreturn n",
+        b"local n = redis.call('X') redis.call('Y')\nreturn n",
+        b"local n = redis.call(\n'X'\n)\nreturn n",
+        b"local n = redis\n.call\n'X'\nreturn n",
+        b"for n in redis.call, 'X', 'Y' do\nreturn n\nend",
+        b"local t = {\nredis.call('X')\n}\nreturn t[1]",
+        b"local n = ('X'):gsub('X', redis.call)\nreturn n + 0",
+        b"\nreturn loadstring('local n = redis.call(1) return n', '=user_script')()",
+    ],
+)
+def test_a_reply_reaches_a_script_however_it_is_used(running: Running, text) -> None:
+    assert running.run(text) == [b":1\r\n"]
+
+
+def fail_on_bad(running: Running) -> None:
+    real = running.call
+    running.call = lambda words: b"-ERR bad\r\n" if words == [b"BAD"] else real(words)
+
+
+@pytest.mark.parametrize(
+    "rest",
+    [
+        b"return 1",
+        b"redis.call('AFTER')",
+        b"error('another')",
+        b"pcall(redis.call, 'AFTER')\nreturn 1",
+        b"repeat until not redis.pcall('AFTER')",
+        b"redis.log(redis.LOG_WARNING, 'after')",
+        b"redis.log(0, 'after')\nwhile true do end",
+    ],
+)
+def test_a_deferred_command_that_fails_ends_its_script(running: Running, rest, caplog) -> None:
+    fail_on_bad(running)
+    text = b"redis.call('BEFORE')\nredis.call('BAD')\n" + rest
+    assert running.run(text) == [
+        b"-ERR bad script: %b, on @user_script:2.\r\n" % digest_of(text)
+    ]
+    assert running.called == [[b"BEFORE"]]
+    assert "after" not in caplog.text
+    assert running.run(b"return redis.call('X')") == [b":2\r\n"]
+
+
+@pytest.mark.parametrize(
+    "catch", [b"pcall(bad)", b"xpcall(bad, type)", b"coroutine.resume(coroutine.create(bad))"]
+)
+def test_a_script_catches_the_error_of_an_unused_reply(running: Running, catch) -> None:
+    fail_on_bad(running)
+    text = b"local function bad()\nredis.call('BAD')\nend\nreturn %b and 1 or 2" % catch
+    assert running.run(text) == [b":2\r\n"]
+
+
 def test_more_scripts_than_processes(running: Running) -> None:
     assert running.run(*[b"return %d" % at for at in range(9)]) == [
         b":%d\r\n" % at for at in range(9)
@@ -112,7 +200,7 @@ def test_a_reply_that_does_not_fit_is_a_memory_error(running: Running) -> None:
     size = 13 * MIB  # Each call keeps two copies, so the third reply passes the limit.
     running.call = lambda words: b"$%d\r\n%b\r\n" % (size, words[1] * size)
     (refusal,) = running.run(
-        b"collectgarbage('stop') for at = 1, 9 do redis.call('GET', at) end"
+        b"collectgarbage('stop') for at = 1, 9 do local _ = redis.call('GET', at) end"
     )
     assert isinstance(refusal, bytes)
     assert b"memory" in refusal
