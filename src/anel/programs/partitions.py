@@ -69,7 +69,11 @@ class Partitions(Rows):
         return rows
 
     def _read(self, suffix: bytes) -> bytes:
-        return self.partition(self.prefix_of(suffix), (suffix,)).read(suffix)
+        rows = self.opened.get(prefix := self.prefix_of(suffix))
+        if rows is None:
+            rows = self.partition(prefix)
+        raw = rows[suffix] = rows._read(suffix)  # The caller counts it.
+        return raw
 
     def _scan(
         self, start: bytes, end: bytes, backward: bool, bytes_max: int

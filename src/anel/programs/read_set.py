@@ -8,20 +8,15 @@ has since been inserted into it is noticed.
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import NamedTuple
+from typing import TypeAlias
 
 from anel.data.row import stamp_of
 from anel.limits import PROGRAM_ROWS_BYTES_MAX
 from anel.programs.rows import Rows
 from anel.storage.store import Record
 
-
-class Reread(NamedTuple):
-    """One row as it was read, and as it is now."""
-
-    suffix: bytes
-    before: bytes
-    after: bytes
+Reread: TypeAlias = tuple[bytes, bytes, bytes]
+"""A row's suffix, the row as it was read, and the row as it is now."""
 
 
 @dataclass(slots=True)
@@ -39,22 +34,16 @@ class ReadSet(Rows):
     Deleted rows do not count against a program's limit, so ranges have a limit of their own here.
     """
 
-    __slots__ = ("_scanned_bytes", "_scans", "_source")
-
     def __init__(self, source: Rows) -> None:
         Rows.__init__(self, source)
         self._source = source
         self._scans: list[_Scan] = []
         self._scanned_bytes = 0
-
-    def step(self, count: int = 1) -> None:
-        self._source.step(count)
+        # One call less for each row.
+        self.step, self._read = source.step, source._read  # type: ignore[method-assign]
 
     def expect(self, count: int, row_bytes_min: int) -> None:
         self._source.expect(count, row_bytes_min)
-
-    def _read(self, suffix: bytes) -> bytes:
-        return self._source._read(suffix)
 
     def _scan(
         self, start: bytes, end: bytes, backward: bool, bytes_max: int
@@ -78,7 +67,7 @@ class ReadSet(Rows):
         rereads = []
         for suffix, before in self.items():
             rows.step()
-            rereads.append(Reread(suffix, before, rows.read(suffix)))
+            rereads.append((suffix, before, rows.read(suffix)))
         for scan in self._scans:
             found = rows._scan(scan.start, scan.end, scan.backward, 0)
             for suffix, before in scan.found:
@@ -86,7 +75,7 @@ class ReadSet(Rows):
                 now = next(found, None)
                 if now is None or now[0] != suffix:
                     return None
-                rereads.append(Reread(suffix, before, after := now[1]))
+                rereads.append((suffix, before, after := now[1]))
                 if after and after != before:
                     rows.newest = max(rows.newest, stamp_of(after))
             if scan.is_exhausted and any(islice(found, 1)):

@@ -154,10 +154,9 @@ def plan_of(
     by_tag: dict[bytes, list[int]] = {}
     for at, key in enumerate(keys):
         by_tag.setdefault(database.tag_of(key), []).append(at)
-    if spread is Spread.WHOLE and len(by_tag) > 1:
-        return Plan(
-            (Part(ACROSS_TAGS, list(dict.fromkeys(keys)), words),), writes, spread, keys
-        )
+        if spread is Spread.WHOLE and len(by_tag) > 1:
+            whole = Part(ACROSS_TAGS, list(dict.fromkeys(keys)), words)
+            return Plan((whole,), writes, spread, keys)
     if len(by_tag) == 1:
         (tag,) = by_tag
         once = list(dict.fromkeys(keys))

@@ -30,13 +30,14 @@ def lane_of(client: Client, keys: Sequence[bytes]) -> Lane | None:
     """Return the lane of a script on these keys, or None if the ring cannot run batches."""
     if not client.door.has_script_batches:
         return None
-    tags = list(dict.fromkeys(map(client.database.tag_of, keys or (b"",))))
-    if len(tags) == 1:
-        place = tags[0], b""
+    tags = map(client.database.tag_of, keys or (b"",))
+    first = next(tags)
+    if all(tag == first for tag in tags):
+        place = first, b""
     elif client.backend.transactions.share_a_group(client.table.id, None):
         place = ACROSS_TAGS, b""  # The leader runs all such scripts one at a time.
     else:
-        place = ACROSS_TAGS, tags[0]
+        place = ACROSS_TAGS, first
     rights = b"" if client.guard is None else client.guard.rights
     return Lane(client.database.number, client.protocol, rights, *place)
 

@@ -158,6 +158,8 @@ class FakeProgramRunner:
             assert evaluator(program.payload, rows, moment) == outcome
         assert program.writes or not outcome.records
         for suffix, value in outcome.records:
-            assert suffix in rows
+            assert suffix in rows or not rows.read(
+                suffix
+            )  # It must be newer than what it covers.
             node.merge(program.prefix + suffix, value)
         done(outcome.answer)

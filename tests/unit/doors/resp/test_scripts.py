@@ -2,6 +2,8 @@
 
 import pytest
 
+from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.databases import SPREAD
 from anel.doors.resp.layout import ordered_key
 from anel.doors.resp.programs import key_view
 from anel.doors.resp.server.script_texts import digest_of
@@ -337,3 +339,12 @@ def test_a_set_that_a_script_sorts_by_a_constant_is_sorted(client) -> None:
     client.send(b"SADD s c a b")
     reply = run(client, "return redis.call('SORT', 's', 'BY', 'nosort')")
     assert reply == b"*3\r\n$1\r\na\r\n$1\r\nb\r\n$1\r\nc\r\n"
+
+
+def test_a_command_that_scripts_run_unplanned_has_that_plan():
+    unplanned = [command for command in BY_NAME.values() if command.step]
+    assert len(unplanned) > 100
+    for command in unplanned:
+        words = [command.name.upper().encode(), b"key", *[b"1"] * (command.words_min - 2)]
+        (part,) = command.plan(words, SPREAD).parts
+        assert (part.words, part.keys) == ([command.step, *words[1:]], [b"key"]), command.name

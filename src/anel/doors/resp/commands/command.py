@@ -173,6 +173,8 @@ class Command:
             follow the scripts of the same lane at once (`script_batches.py`).
         needs_libraries: Waits until the node's copy of the function libraries is valid.
         plan: Splits the command into programs; None if it does not run as programs.
+        step: Set if its plan is only this step, with the same arguments, of which the first is
+            its only key. Scripts then run it without planning.
         resolve: Rewrites the arguments before planning, to add what only the client's node
             knows, such as the text of a script that is named by its digest.
         find_keys: Finds the keys if `keys` cannot describe their positions.
@@ -193,6 +195,7 @@ class Command:
     complexity: str = "O(1)"
     subcommands: "tuple[Command, ...]" = ()
     plan: MakePlan | None = None
+    step: bytes = b""
     resolve: Resolve | None = None
     find_keys: Callable[[list[bytes]], list[bytes]] | None = None
     note: str = ""

@@ -72,6 +72,7 @@ def data_command(
         complexity=complexity,
         is_barrier="blocking" in flags,
         plan=plan,
+        step=encoded if keys is ONE_KEY else b"",
         note=note,
         is_batched=is_batched,
     )

@@ -30,12 +30,14 @@ class Elements:
     Args:
         rows: The rows of the partition.
         life: The timestamp at which the key was created.
+        is_new: Whether this program began that life, so that none of its elements is stored.
     """
 
-    __slots__ = ("_changes", "_ordered", "_rows", "_start", "life")
+    __slots__ = ("_changes", "_is_new", "_ordered", "_rows", "_start", "life")
 
-    def __init__(self, rows: Rows, key: bytes, life: int) -> None:
+    def __init__(self, rows: Rows, key: bytes, life: int, *, is_new: bool) -> None:
         self._rows = rows
+        self._is_new = is_new
         self._start = life_start(key, life)
         self._changes: dict[bytes, Element | None] = {}
         self._ordered: list[bytes] = []  # The sorted keys of `_changes` as of the last scan.
@@ -50,7 +52,7 @@ class Elements:
         suffix = self._suffix(kind, name)
         if suffix in self._changes:
             return self._changes[suffix]
-        return element_of(self._rows.read(suffix))
+        return None if self._is_new else element_of(self._rows.read(suffix))
 
     def expect(self, count: int) -> None:
         """Announce how many elements a command is about to read; see `Rows.expect`."""
@@ -147,10 +149,11 @@ class Elements:
         suffixes = iter(changes)
         while some := list(islice(suffixes, _AT_ONCE)):
             rows.step(len(some))
-            rows.overwrite(some)
+            if not self._is_new:
+                rows.overwrite(some)
             for suffix in some:
                 if (element := changes[suffix]) is not None:
                     yield suffix, element_row(element, timestamp)
                 # Otherwise this program created it and deleted it.
-                elif rows.may_be_live(suffix):
+                elif not self._is_new and rows.may_be_live(suffix):
                     yield suffix, (deletion := deletion or deletion_row(timestamp))

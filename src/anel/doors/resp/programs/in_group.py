@@ -35,10 +35,11 @@ class KeyPartitions:
         self._by_key: dict[bytes, bytes] = {}
 
     def __call__(self, suffix: bytes) -> bytes:
-        key = decode_bytes(suffix, 1)[0]
-        prefix = self._by_key.get(key)
+        encoded_key = suffix[: suffix.index(b"\0\0")]
+        prefix = self._by_key.get(encoded_key)
         if prefix is None:
-            prefix = self._by_key[key] = prefix_of_tag(self._table, tag_of(key))
+            tag = tag_of(decode_bytes(suffix, 1)[0])
+            prefix = self._by_key[encoded_key] = prefix_of_tag(self._table, tag)
         return prefix
 
 

@@ -203,7 +203,11 @@ class KeyView:
         if found is None:
             if not isinstance(self._rows, Rows):
                 raise needs_groups("lists, hashes, sets, sorted sets and streams")
-            found = self._lives[key, life] = Elements(self._rows, self._stored(key), life)
+            # Elements are stored together with their head, which is never older than its life.
+            head = self._known(key).raw
+            is_new = life == self._moment.timestamp and (not head or row.stamp_of(head) < life)
+            found = Elements(self._rows, self._stored(key), life, is_new=is_new)
+            self._lives[key, life] = found
         return found
 
     def keys(self, cursor: int = 0) -> Iterator[tuple[int, bytes, Head]]:

@@ -23,7 +23,7 @@ from anel.doors.resp.acl.rules import CommandNames, Selector
 from anel.doors.resp.commands.command import Command
 from anel.doors.resp.commands.command_table import BY_NAME, TABLE
 from anel.doors.resp.databases import database_of
-from anel.doors.resp.layout import check_keys
+from anel.doors.resp.layout import SHORT_KEY_BYTES, check_keys
 from anel.doors.resp.plan import tags_differ
 from anel.doors.resp.programs.changes import Change
 from anel.doors.resp.programs.key_view import KeyView
@@ -154,7 +154,13 @@ class _Running:
             if words[0] == SETRESP:
                 return self._step(words)
             command = TABLE.by_word.get(words[0]) or TABLE.find(words)
-            return self._refusal(command, words) or self._run(command, words)
+            if refusal := self._refusal(command, words):
+                return refusal
+            if command.step and self._takes_any_key and len(words[1]) <= SHORT_KEY_BYTES:
+                return self._step(
+                    [command.step, *words[1:]]
+                )  # Nine in ten of a queue's commands.
+            return self._run(command, words)
         except AnelError as reason:
             return failure(reason)
 
@@ -169,10 +175,10 @@ class _Running:
             return _READ_ONLY
         if command.name in _PUBLISH and words[1] in SENTINEL_CHANNELS:
             return RESERVED_CHANNEL
-        denial = None if self._guard is None else self._guard.denial(words)
-        if denial is not None:
-            return _DENIALS[denial.reason]
-        return None if self._guard is None else self._guard.sort_refusal(words)
+        if self._guard is None:
+            return None
+        denial = self._guard.denial(words)
+        return self._guard.sort_refusal(words) if denial is None else _DENIALS[denial.reason]
 
     def _run(self, command: Command, words: list[bytes]) -> bytes:
         name = command.name
