@@ -104,7 +104,8 @@ class Ledger:
         self._synced_ns: int | None = None
         self._folder_mtime_ns = -1
         self._manifest = -1
-        self._manifest_path = folder
+        # Every sync looks at both, and `Path.stat` takes three more calls than `os.stat`.
+        self._folder_name = self._manifest_name = str(folder)
         self._manifest_size = -1
 
     def sync(self) -> None:
@@ -140,16 +141,16 @@ class Ledger:
 
     def _look_at_manifest(self) -> None:
         # A new manifest changes the folder; reading CURRENT each time would cost too much.
-        mtime_ns = self._folder.stat().st_mtime_ns
+        mtime_ns = os.stat(self._folder_name).st_mtime_ns
         if mtime_ns != self._folder_mtime_ns:
             self._folder_mtime_ns = mtime_ns
             self._manifest = manifest_in_use(self._folder)
-            self._manifest_path = manifest_path(self._folder, self._manifest)
+            self._manifest_name = str(manifest_path(self._folder, self._manifest))
         try:
-            size = self._manifest_path.stat().st_size
+            size = os.stat(self._manifest_name).st_size
             if size != self._manifest_size and self._synced_ns is not None:
                 # Otherwise a power loss could leave it shorter than the ledger says.
-                sync_file(self._manifest_path)
+                sync_file(Path(self._manifest_name))
             self._manifest_size = size
         except FileNotFoundError:  # It was just replaced; the next sync looks again.
             self._folder_mtime_ns = -1

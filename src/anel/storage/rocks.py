@@ -102,7 +102,7 @@ class RocksStore(RecordStore):
         self._garbage_share = _GARBAGE_SHARE
         self._to_compact: deque[Callable[[], None]] = deque()
         self.freed = FreedRanges(_COMPACTED_BYTES)
-        self._folder = folder
+        self._folder, self._live = folder, str(folder.live)
         self._ledger = opened.ledger
         self.database: Rdict = opened.database
         self._states: Rdict = opened.database.get_column_family(STATES_FAMILY)
@@ -233,7 +233,7 @@ class RocksStore(RecordStore):
     def free_bytes(self) -> int:
         """Return the free space of the store's disk."""
         with suppress(FileNotFoundError):  # If the folder was removed, the next flush says so.
-            self._free_bytes = shutil.disk_usage(self._folder.live).free
+            self._free_bytes = shutil.disk_usage(self._live).free
         return self._free_bytes
 
     def has_room(self, size_bytes: int) -> bool:
@@ -494,7 +494,7 @@ class RocksStore(RecordStore):
 
     def write(self, records: Changes, states: Changes, *, is_patient: bool = True) -> None:
         if records or not is_patient:
-            self._guard.charge(_size_of(records) + _size_of(states))
+            self._guard.charge(_size_of([*records, *states]))
         batch = WriteBatch(True)  # Raw mode; rocksdict takes it by position.
         for key, value in records:
             if value is None:
