@@ -45,7 +45,6 @@ from anel.system.in_child import inherited_socket
 _LOGGED_MAX = 100  # Log lines per script.
 _LINE_BYTES_MAX = 1_024
 _DEFERRED_MAX = 32  # The node runs them in one callback.
-_DEFERRED_BYTES_MAX = 1 << 16
 _READ_BYTES = 1 << 16
 _WAIT_S = 86_400
 _LEFT_BYTES_MAX = 4 << 20
@@ -115,6 +114,7 @@ class Node:
         # With a timeout, Python waits in `poll`. Linux wakes a process that waits in `recv` also
         # when the node reads its message, which doubles the context switches.
         link.settimeout(_WAIT_S)
+        self._buffer = memoryview(bytearray(_READ_BYTES))
         self._output = bytearray()
         self._deferred = 0
 
@@ -123,14 +123,14 @@ class Node:
         data = bytearray()  # The node sends one message at a time.
         while len(data) < SIZE.size or len(data) < SIZE.size + SIZE.unpack_from(data)[0]:
             try:
-                more = self._link.recv(_READ_BYTES)
+                count = self._link.recv_into(self._buffer)
             except TimeoutError:
                 continue
             except OSError:
-                more = b""
-            if not more:
+                count = 0
+            if not count:
                 os._exit(0)
-            data += more
+            data += self._buffer[:count]
         return bytes(memoryview(data)[SIZE.size :])
 
     def give(self, *message: object) -> None:
@@ -143,13 +143,13 @@ class Node:
         self._output.clear()
         self._deferred = 0
 
-    def call(self, words: list[bytes], place: bytes | None = None) -> bytes | None:
+    def call(self, place: bytes | None, *words: bytes) -> bytes | None:
         """Have the node run a command; return the reply, or None if the command was deferred.
 
         Args:
             place: Given if it may be deferred: where the script calls it, for an error's text.
         """
-        if place and self._deferred < _DEFERRED_MAX and len(self._output) < _DEFERRED_BYTES_MAX:
+        if place and self._deferred < _DEFERRED_MAX:
             self._output += framed(msgspec.msgpack.encode((DEFERRED, words, place)))
             self._deferred += 1
             return None
@@ -198,9 +198,10 @@ class Interpreter:
         self._restore_limit = partial(lua.set_max_memory, job.memory)
         functions = lua.table_from(
             {
+                b"call": node.call,
                 # A table, since Lua unpacks no more than some 8,000 values.
-                b"call": lambda words, place: node.call([*_bounded(words.values())], place),
-                b"setresp": lambda version: node.call([SETRESP, b"%d" % version]),
+                b"call_long": lambda words: node.call(None, *_bounded(words.values())),
+                b"setresp": lambda version: node.call(None, SETRESP, b"%d" % version),
                 b"lines_using_results": lines_using_results,
                 b"text": self._text,
                 b"seed": lambda: int.from_bytes(os.urandom(4)),

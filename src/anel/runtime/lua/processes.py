@@ -19,7 +19,7 @@ from anel.system.alarms import OUT_OF_CPU, OUT_OF_TIME
 from anel.system.children import start_helper
 
 _PROCESSES = 2  # With two, one slow script does not block the scripts of other partitions.
-_READ_BYTES = 1 << 16  # A larger buffer is mapped anew for each read.
+_READ_BYTES = 1 << 16
 _LEVELS = (logging.DEBUG, logging.DEBUG, logging.INFO, logging.WARNING)
 
 log = logging.getLogger("anel.script")
@@ -42,6 +42,7 @@ class _Process:
         self._idle = idle
         self._task: _Task | None = None
         self._failure = b""  # The script's reply, once a deferred command has failed.
+        self._buffer = memoryview(bytearray(_READ_BYTES))
         self._input = bytearray()
         self._output = bytearray()
         self.is_over = False
@@ -86,15 +87,15 @@ class _Process:
 
     def _readable(self) -> None:
         try:
-            data = self._link.recv(_READ_BYTES)
+            count = self._link.recv_into(self._buffer)
         except BlockingIOError:
             return
         except OSError:
-            data = b""
-        if not data:
+            count = 0
+        if not count:
             self._ended()
             return
-        self._input += data
+        self._input += self._buffer[:count]
         while len(self._input) >= SIZE.size and not self.is_over:
             end = SIZE.size + SIZE.unpack_from(self._input)[0]
             if len(self._input) < end:

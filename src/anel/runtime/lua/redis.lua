@@ -169,9 +169,11 @@ local redis = {
   REDIS_VERSION = version, REDIS_VERSION_NUM = 0x07000F,
 }
 
--- With a `place` the command may be deferred (see child.py), and then nothing is returned.
+local SHORT_WORDS_MAX, SHORT_BYTES_MAX = 255, 2 ^ 14
+
+-- With a `place` a short command may be deferred (see child.py), and then nothing is returned.
 local function call(place, ...)
-  local count, words = select("#", ...), {...}
+  local count, words, size = select("#", ...), {...}, 0
   if count == 0 then
     return {err = "ERR Please specify at least one argument for this redis lib call"}
   end
@@ -182,8 +184,14 @@ local function call(place, ...)
     elseif type(word) ~= "string" then
       return {err = "ERR Lua redis lib command arguments must be strings or integers"}
     end
+    size = size + #words[index]
   end
-  local reply = native.call(words, place)
+  local reply
+  if count <= SHORT_WORDS_MAX and size <= SHORT_BYTES_MAX then
+    reply = native.call(place, unpack(words))
+  else
+    reply = native.call_long(words)
+  end
   if reply == "" then error("an earlier command has failed") end
   return reply and (reply_at(reply, 1))
 end

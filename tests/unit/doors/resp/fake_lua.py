@@ -53,8 +53,8 @@ class Interpreters:
         self.meanwhile(self.runs)
         done(self.aborts.get(self.runs, reply))
 
-    def call(self, words: list[bytes], place: bytes | None = None) -> bytes:
-        return self._call(words)
+    def call(self, place: bytes | None, *words: bytes) -> bytes:
+        return self._call(list(words))
 
     def text(self) -> bytes:
         self.compilations += 1
