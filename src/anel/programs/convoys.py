@@ -18,6 +18,7 @@ Source: CORRECTNESS 16; decision 0096.
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import islice
 from typing import Generic, Protocol, TypeAlias, TypeVar
 
 from anel.coordinator.fault import guarded
@@ -33,6 +34,9 @@ _NS = 1_000_000
 
 class Draft(Protocol[T_contra]):
     """The rows as they will be if the convoy's programs commit."""
+
+    def may_join(self, request: T_contra, /) -> bool:
+        """Return whether a waiting program is of the convoy's kind, without evaluating it."""
 
     def add(self, request: T_contra, payload: bytes, /) -> bool:
         """Add the changes of a prepared program; return False if they cannot be foreseen."""
@@ -100,7 +104,7 @@ class Convoys(Generic[T]):
             return
         convoy.prepared.append((convoy.running, payload))
         if (
-            convoy.passed < len(convoy.waiting)
+            any(map(convoy.draft.may_join, islice(convoy.waiting, convoy.passed, None)))
             and self._env.now_ns() < convoy.closes_ns
             and isinstance(payload, bytes)
             and convoy.draft.add(convoy.running, payload)

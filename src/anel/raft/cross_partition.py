@@ -188,6 +188,11 @@ class GroupDraft:
         # The keys that a script creates are named by its stamp, so no other program may get it.
         member.host.clock.advance_to(stamp)
 
+    def may_join(self, waiter: tuple[NodeId, ClientRequest]) -> bool:
+        request, program = waiter[1], waiter[1].program
+        # A retry may be in the log already.
+        return not request.is_retry and (program.language, program.scope) == self._kind
+
     def add(self, waiter: tuple[NodeId, ClientRequest], payload: bytes) -> bool:
         request = waiter[1]
         try:
@@ -201,12 +206,10 @@ class GroupDraft:
         return True
 
     def slow_work_of(self, waiter: tuple[NodeId, ClientRequest]) -> UnreadyError | None:
-        request, program = waiter[1], waiter[1].program
-        # A retry may be in the log already.
-        if request.is_retry or (program.language, program.scope) != self._kind:
+        if not self.may_join(waiter):
             return None
         try:
-            self._evaluate(request)
+            self._evaluate(waiter[1])
         except UnreadyError as unready:
             return unready
         except Exception:  # noqa: BLE001 - The leader will hit the same error and report it.

@@ -281,7 +281,8 @@ class Leader:
                     host.fail(peer, request, _too_large())
                     continue
                 for _, _, changed, some in own:
-                    evaluation.keep(changed, some)
+                    if queue:
+                        evaluation.keep(changed, some)
                     if len(some) > FEW_ROWS:
                         host.keep_alive()
                 if self.lock_queue.waiting:

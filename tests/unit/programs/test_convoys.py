@@ -24,6 +24,9 @@ class Leader:
     def post(self, callback):
         callback()
 
+    def may_join(self, request):
+        return request != "another kind"
+
     def add(self, request, payload):
         self.drafted.append(request)
         return True
@@ -44,6 +47,12 @@ def test_scripts_run_one_at_a_time_and_other_writes_wait_for_all():
     leader.finish("s2")
     assert leader.released == [([("s1", b"ran"), ("s2", b"ran")], ["write"])]
     assert not leader.convoys.hold(SCOPE, "later")
+
+
+def test_no_draft_is_made_if_no_program_can_join():
+    leader = Leader("s1", "another kind")
+    leader.finish("s1")
+    assert (leader.drafted, leader.released) == ([], [([("s1", b"ran")], ["another kind"])])
 
 
 def test_other_partitions_do_not_wait():
