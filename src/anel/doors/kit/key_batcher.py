@@ -13,9 +13,10 @@ Source: CORRECTNESS 19 and decision 0042.
 
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Sequence
-from dataclasses import dataclass
 from itertools import islice
 from typing import Generic, TypeAlias, TypeVar
+
+import msgspec
 
 from anel.coordinator.fault import fault
 from anel.coordinator.tracing import Trace, Tracer
@@ -36,8 +37,7 @@ Execute: TypeAlias = Callable[[K, Sequence[P], BatchDone], None]
 """Runs the payloads of a batch on a key, normally as one program."""
 
 
-@dataclass(slots=True)
-class Request(Generic[P]):
+class Request(msgspec.Struct, Generic[P]):
     """One request on a key.
 
     Attributes:

@@ -74,10 +74,12 @@ class WriteEffects:
         for event, key, ends_ms in changes:
             if event[:1] in MESSAGES.values():
                 door.calls.ask(lambda _: None, "publish", event[0], key, event[1:])
-                continue
-            door.events.changed(database, event, key, by=None if self._is_shared else client)
-            if ends_ms:
-                door.events.expires(database, key, ends_ms)
+            elif door.events.are_wanted:
+                door.events.changed(
+                    database, event, key, by=None if self._is_shared else client
+                )
+                if ends_ms:
+                    door.events.expires(database, key, ends_ms)
 
     def _invalidate_caches(self) -> None:
         events = self._client.door.events

@@ -45,7 +45,7 @@ class Execution:
         """
         view, tells = self.view, self.payload.flags & Flag.TELLS
         for words in self.payload.commands[len(self.replies) :]:
-            if self._is_too_large():
+            if self.reply_bytes > RESP_ANSWER_BYTES_MAX:
                 break
             if words[0] == SCRIPT:
                 return True
@@ -68,14 +68,11 @@ class Execution:
         self.reply_bytes += len(reply)
         self._changes += events
 
-    def _is_too_large(self) -> bool:
-        return self.reply_bytes > RESP_ANSWER_BYTES_MAX and self.payload.kind != Kind.COMMAND
-
     def outcome(self) -> Outcome:
         """Return the answer and the writes of the commands that have been executed."""
-        if self._is_too_large():
-            return Outcome(TOO_LARGE)
         payload, rows = self.payload, self._rows
+        if self.reply_bytes > RESP_ANSWER_BYTES_MAX and payload.kind is not Kind.COMMAND:
+            return Outcome(TOO_LARGE)
         answer = self.replies[0] if payload.kind is Kind.COMMAND else framed(self.replies)
         if payload.flags & Flag.TELLS:
             answer = told(answer, self._changes)

@@ -8,15 +8,18 @@ Source: CORRECTNESS 19; decision 0071.
 """
 
 from collections.abc import Mapping
+from functools import lru_cache, partial
 
 from anel.data.clustering import decode_bytes
 from anel.data.redis_rows import tag_of
-from anel.doors.resp.layout import prefix_of_tag
+from anel.doors.resp.layout import SHORT_KEY_BYTES, prefix_of_tag
 from anel.doors.resp.programs import evaluator
 from anel.doors.resp.programs.payload import OTHER_TAGS, Flag, with_flag
 from anel.doors.resp.programs.scripts import RunScript
 from anel.programs.partitions import REFUSED, Partitions
 from anel.programs.program import Language, Moment, Outcome, Program
+
+_KEY_END = b"\0\0"  # Zeros within a key are escaped.
 
 
 def program_in_group(table: bytes, key: bytes, payload: bytes, *, writes: bool) -> Program:
@@ -27,20 +30,17 @@ def program_in_group(table: bytes, key: bytes, payload: bytes, *, writes: bool) 
     )
 
 
-class KeyPartitions:
-    """Maps a row's suffix to the store prefix of its partition, with a cache by key."""
+def _prefix_of_row(table: bytes, suffix: bytes) -> bytes:
+    """Return the store prefix of a row's partition. A queue's scripts ask for the same few keys."""
+    start = suffix[: suffix.index(_KEY_END) + len(_KEY_END)]
+    return (_cached_prefix if len(start) <= SHORT_KEY_BYTES else _prefix)(table, start)
 
-    def __init__(self, table: bytes) -> None:
-        self._table = table
-        self._by_key: dict[bytes, bytes] = {}
 
-    def __call__(self, suffix: bytes) -> bytes:
-        encoded_key = suffix[: suffix.index(b"\0\0")]
-        prefix = self._by_key.get(encoded_key)
-        if prefix is None:
-            tag = tag_of(decode_bytes(suffix, 1)[0])
-            prefix = self._by_key[encoded_key] = prefix_of_tag(self._table, tag)
-        return prefix
+def _prefix(table: bytes, suffix: bytes) -> bytes:
+    return prefix_of_tag(table, tag_of(decode_bytes(suffix, 1)[0]))
+
+
+_cached_prefix = lru_cache(maxsize=512)(_prefix)  # About 1 MiB at most.
 
 
 def evaluate(
@@ -51,7 +51,7 @@ def evaluate(
 ) -> Outcome:
     """Evaluate a program; see `evaluator.evaluate`."""
     assert isinstance(rows, Partitions)
-    rows.prefix_of = prefix_of = KeyPartitions(rows.table)
+    rows.prefix_of = prefix_of = partial(_prefix_of_row, rows.table)
     answer, records = evaluator.run_commands(payload, rows, moment, run_script)
     if answer == OTHER_TAGS:
         return Outcome(REFUSED)

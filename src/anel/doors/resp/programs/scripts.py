@@ -31,6 +31,7 @@ T = TypeVar("T")
 SCRIPT, RAN = b"anel.script", b"anel.ran"
 SETRESP = b"anel.setresp"  # A pseudo-command that sets the RESP version of later replies.
 _STEPS_PER_COMMAND = 4
+_UNHASHED_BYTES_MAX = 1 << 16
 
 Question: TypeAlias = tuple[bytes, ...]
 """A command about the server that a script calls, such as INFO or PUBSUB, as its words."""
@@ -136,6 +137,7 @@ class Commands:
         self._view = view
         self._chance = chance
         self._replies = sha256()
+        self._unhashed = bytearray()  # Hashing many short replies at once costs less.
         self.done: list[tuple[bytes, ...]] = []
         self.changes: list[Change] = []
         self._before = view.protocol, view.now_ms, view.chance
@@ -152,7 +154,12 @@ class Commands:
     @property
     def replies(self) -> bytes:
         """The digest of all replies."""
+        self._hash()
         return self._replies.digest()
+
+    def _hash(self) -> None:
+        self._replies.update(self._unhashed)
+        self._unhashed.clear()
 
     def run(self, words: Sequence[bytes]) -> bytes:
         """Run the script's next command, and return its reply."""
@@ -164,8 +171,9 @@ class Commands:
         view.chance = self._chance + len(self.done)
         view.step(_STEPS_PER_COMMAND)
         reply = run_step(view, words)
-        self._replies.update(b"%d " % len(reply))
-        self._replies.update(reply)
+        self._unhashed += b"%d %b" % (len(reply), reply)
+        if len(self._unhashed) > _UNHASHED_BYTES_MAX:
+            self._hash()
         if (view.touches or words[0] in MESSAGES) and not reply.startswith(b"-"):
             self.changes += changes(words, view.touches)
         view.touches.clear()
