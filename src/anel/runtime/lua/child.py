@@ -17,7 +17,8 @@ scripts finish while it drains. The process exits when the node closes its socke
 
 A round trip costs more than most commands. So a `redis.call` is deferred if the script neither uses
 its reply nor could catch its error, and it travels with the next message. If it fails, the node
-takes that error for the script's reply, runs no later command, and answers each with b"".
+takes that error for the script's reply, and runs no later command. It answers the next one with
+b"", and ends this process if the script goes on calling.
 """
 
 import gc
@@ -44,7 +45,7 @@ from anel.system.in_child import inherited_socket
 
 _LOGGED_MAX = 100  # Log lines per script.
 _LINE_BYTES_MAX = 1_024
-_DEFERRED_MAX = 32  # The node runs them in one callback.
+_DEFERRED_MAX = 32  # Before the script must wait for the node.
 _READ_BYTES = 1 << 16
 _WAIT_S = 86_400
 _LEFT_BYTES_MAX = 4 << 20

@@ -4,6 +4,7 @@ import asyncio
 import logging
 import socket
 import sys
+import time
 from collections import deque
 from collections.abc import Callable
 from typing import Any, NamedTuple
@@ -13,7 +14,7 @@ import msgspec
 from anel.doors.resp.client import REDIS_VERSION
 from anel.doors.resp.programs.scripts import Script
 from anel.errors import AnelError, InternalError, InvalidRequest, Overloaded
-from anel.limits import RESP_SCRIPT_BYTES_MAX, RESP_SCRIPTS_WAITING_MAX
+from anel.limits import RESP_SCRIPT_BYTES_MAX, RESP_SCRIPTS_WAITING_MAX, SLICE_NS_MAX
 from anel.runtime.lua.frames import CALL, DEFERRED, LOG, SIZE, TEXT, Job, framed
 from anel.system.alarms import OUT_OF_CPU, OUT_OF_TIME
 from anel.system.children import start_helper
@@ -42,6 +43,8 @@ class _Process:
         self._idle = idle
         self._task: _Task | None = None
         self._failure = b""  # The script's reply, once a deferred command has failed.
+        self._was_told = False  # Of that failure, which the script should not survive.
+        self._deadline_s = 0.0
         self._buffer = memoryview(bytearray(_READ_BYTES))
         self._input = bytearray()
         self._output = bytearray()
@@ -61,7 +64,8 @@ class _Process:
         loop.add_reader(self._link, self._readable)
 
     def run(self, task: _Task) -> None:
-        self._task, self._failure = task, b""
+        self._task, self._failure, self._was_told = task, b"", False
+        self._deadline_s = time.monotonic() + task.job.seconds_in_all
         self._send(msgspec.msgpack.encode(task.job))
 
     def _send(self, message: bytes) -> None:
@@ -96,7 +100,15 @@ class _Process:
             self._ended()
             return
         self._input += self._buffer[:count]
+        self._take_input()
+
+    def _take_input(self) -> None:
+        """Take the messages that have arrived, in slices, since deferred commands come together."""
+        until_ns = time.monotonic_ns() + SLICE_NS_MAX
         while len(self._input) >= SIZE.size and not self.is_over:
+            if time.monotonic_ns() > until_ns:
+                self._loop.call_soon(self._resume)
+                return
             end = SIZE.size + SIZE.unpack_from(self._input)[0]
             if len(self._input) < end:
                 return
@@ -104,12 +116,24 @@ class _Process:
             del self._input[:end]
             self._take(message)
 
+    def _resume(self) -> None:
+        # The process stops its own timer before it sends its last commands.
+        if self._task is not None and time.monotonic() > self._deadline_s:
+            self._ended(OUT_OF_TIME)
+        else:
+            self._take_input()
+
     def _take(self, message: list[Any]) -> None:
         task = self._task
         assert task is not None
         match message:
-            case [kind, words] if kind == CALL:
-                self._send(b"" if self._failure else task.call(words))
+            case [kind, words] if kind == CALL and not self._failure:
+                self._send(task.call(words))
+            case [kind, _] if kind == CALL and self._was_told:
+                self._ended()
+            case [kind, _] if kind == CALL:
+                self._was_told = True
+                self._send(b"")
             case [kind, words, place] if kind == DEFERRED:
                 if not self._failure and (reply := task.call(words)).startswith(b"-"):
                     self._failure = reply[:-2].partition(b"\0")[0] + place + b"\r\n"
@@ -125,11 +149,12 @@ class _Process:
             case _:
                 raise AssertionError("unexpected message from a script's process")
 
-    def _ended(self) -> None:
+    def _ended(self, status: int | None = None) -> None:
+        """End the process and its script; by default, its exit status tells why."""
         task, self._task = self._task, None
         self.close()
         self._idle(self)
-        status = self._popen.returncode
+        status = status or self._popen.returncode
         if task is not None and self._failure:
             task.done(self._failure)
         elif task is not None and status in (OUT_OF_CPU, OUT_OF_TIME):

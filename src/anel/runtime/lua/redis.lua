@@ -9,12 +9,12 @@ local byte, sub, find, format, gsub = string.byte, string.sub, string.find, stri
 local concat, floor, getinfo = table.concat, math.floor, debug.getinfo
 local type, tostring, tonumber, select, error = type, tostring, tonumber, select, error
 local pcall, xpcall, loadstring, setfenv, setmetatable = pcall, xpcall, loadstring, setfenv, setmetatable
-local rawget, rawset, unpack, next = rawget, rawset, unpack, next
+local rawget, rawset, unpack, next, running = rawget, rawset, unpack, next, coroutine.running
 
 -- Of the script that runs.
 local chunk_name, script_name
 local used_lines  -- For each of its lines, a zero byte if no call there has its result used.
-local catchers  -- How many calls of pcall, xpcall and coroutine.resume are under way.
+local catchers  -- How many calls of pcall and xpcall are under way.
 local null  -- How its client's version of the protocol writes nothing.
 local is_resp3  -- Its client speaks version 3.
 local calls_resp3  -- It has called redis.setresp(3).
@@ -146,12 +146,6 @@ local function leave_catcher(...)
   return ...
 end
 
--- Calls a function that catches errors. No command is deferred meanwhile.
-local function catching(catcher, ...)
-  catchers = catchers + 1
-  return leave_catcher(catcher(...))
-end
-
 -- Scripts see what redis.call raises as text.
 local function seen(is_done, ...)
   local failure = (...)
@@ -197,7 +191,7 @@ local function call(place, ...)
 end
 
 function redis.call(...)
-  local caller = catchers == 0 and getinfo(2, "l")
+  local caller = catchers == 0 and not running() and getinfo(2, "l")
   local line = caller and caller.currentline or 0  -- A C function or a tail call has -1.
   local reply = call(line > 0 and byte(used_lines, line) == 0 and place_of(line) or nil, ...)
   if type(reply) == "table" and reply.err then error(reply) end
@@ -350,16 +344,17 @@ function shared.unpack(list, first, last)
   return unpack(list, first, last)
 end
 
-local resume = coroutine.resume
-function coroutine.resume(...) return catching(resume, ...) end
-
-function shared.pcall(...) return seen(catching(pcall, ...)) end
+function shared.pcall(...)
+  catchers = catchers + 1
+  return seen(leave_catcher(pcall(...)))
+end
 
 function shared.xpcall(run, handler)
-  return catching(xpcall, run, function(failure)
+  catchers = catchers + 1
+  return leave_catcher(xpcall(run, function(failure)
     local _, text = seen(false, failure)
     return handler(text)
-  end)
+  end))
 end
 
 local strict = {

@@ -2,6 +2,7 @@
 
 import asyncio
 import socket
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -117,6 +118,7 @@ def fail_on_bad(running: Running) -> None:
         b"error('another')",
         b"pcall(redis.call, 'AFTER')\nreturn 1",
         b"repeat until not redis.pcall('AFTER')",
+        b"repeat until pcall(redis.call, 'AFTER')",
         b"redis.log(redis.LOG_WARNING, 'after')",
         b"redis.log(0, 'after')\nwhile true do end",
     ],
@@ -257,3 +259,29 @@ def test_a_script_is_refused_if_no_process_can_start(running: Running, monkeypat
         (refusal,) = running.run(b"return 1")
     assert isinstance(refusal, Overloaded)
     assert running.run(b"return 3") == [b":3\r\n"]
+
+
+def test_the_line_of_an_error_in_a_coroutine_is_that_of_its_caller(running: Running) -> None:
+    fail_on_bad(running)
+    (reply,) = running.run(b"local f = coroutine.wrap(function()\nredis.call('BAD')\nend)\nf()")
+    assert reply.endswith(b"@user_script:4.\r\n")
+
+
+def test_slow_deferred_commands_yield_the_loop_and_obey_the_time_limit(
+    running: Running,
+) -> None:
+    events = []
+
+    def slow(_):
+        events.append("command")
+        running.loop.call_soon(events.append, "other work")
+        time.sleep(0.002)
+        if events.count("command") == 3:
+            (process,) = running.processes._all
+            process._deadline_s = 0
+        return b"+OK\r\n"
+
+    running.call = slow
+    (refusal,) = running.run(b"for at = 1, 30 do redis.call('SLOW') end")
+    assert "took longer than 20 s" in refusal.text
+    assert events == 3 * ["command", "other work"]
