@@ -1,8 +1,8 @@
 """Runs the Python loads of `bench.applications`, with sixteen jobs or requests at once.
 
-    python -m bench.application_load 'an RQ job' PORT WARM_UP COUNT
+    echo 100 | python -m bench.application_load 'an RQ job' PORT
 
-It prints a line after each of the two runs. Every result is checked.
+It runs as many as each line of its input says, and then prints that line. Every result is checked.
 """
 
 import logging
@@ -135,11 +135,11 @@ LOADS: dict[str, Callable[[int], AbstractContextManager[Run]]] = {
 
 
 def main() -> None:
-    what, port, *counts = sys.argv[1:]
+    what, port = sys.argv[1:]
     with LOADS[what](int(port)) as run:
-        for count in counts:
+        for count in sys.stdin:
             run(int(count))
-            os.write(1, b"%b\n" % count.encode())  # Celery redirects sys.stdout.
+            os.write(1, count.encode())  # Celery redirects sys.stdout.
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """What a job of a queue library costs the servers: this checkout, release 0.4 and redis-server.
 
-The three run side by side and take turns under the same load, which goes to each ring's leader.
+The three run side by side under the same load, which goes to each ring's leader. They take many
+short turns, since a shared machine's speed changes by more than they differ.
 The libraries are installed into the run's folder, in the versions that the tests use.
 """
 
@@ -9,8 +10,9 @@ import os
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterator
-from contextlib import ExitStack
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -20,10 +22,10 @@ from bench.servers import ROOT, Server, metric, redis_server, ring
 
 RELEASE_0_4 = "7092583a"
 BULLMQ = "a BullMQ job"
-LOADS = {  # How many of each are run for each of `--seconds`.
+LOADS = {  # How many of each are run in one turn.
     BULLMQ: 160,
     "a Celery task": 32,
-    "an RQ job": 32,
+    "an RQ job": 96,
     "a rate limiter's request": 400,
     "a one-line script": 600,
     "INCR": 3_000,
@@ -31,12 +33,13 @@ LOADS = {  # How many of each are run for each of `--seconds`.
     "GET": 3_000,
 }
 _WARM_UP = 32
+_SETTLE_S = 5  # A new ring may still move its leader.
 _LOAD_S_MAX = 600
 _CLIENTS = ROOT / "tests" / "clients"
 
 
 def applications(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
-    """Yield the server CPU of each load, with sixteen at once, from its cheapest round."""
+    """Yield the server CPU of each load, with sixteen at once, as the mean of its turns."""
     libraries = folder / "libraries"
     loads = _install(libraries)
     earlier = unpack(RELEASE_0_4, folder)
@@ -47,15 +50,28 @@ def applications(folder: Path, options: argparse.Namespace) -> Iterator[dict[str
             servers["earlier_cpu_us"] = stack.enter_context(release)
         if (peer := stack.enter_context(redis_server(folder))) is not None:
             servers["peer_cpu_us"] = peer
+        time.sleep(_SETTLE_S)
+        turns = max(1, round(options.seconds * options.rounds))
         for what in loads:
-            count = max(round(LOADS[what] * options.seconds), _WARM_UP)
-            rounds = [
-                {name: cost_us(each, what, count, libraries) for name, each in servers.items()}
-                for _ in range(options.rounds)
-            ]
-            yield {"what": what} | {
-                name: min(each[name] for each in rounds) for name in servers
-            }
+            yield {"what": what} | _in_turns(servers, what, turns, libraries)
+
+
+def _in_turns(
+    servers: dict[str, Server], what: str, turns: int, libraries: Path
+) -> dict[str, float]:
+    """Return the CPU that one job costs all of each server's processes, Lua's included."""
+    used_s = dict.fromkeys(servers, 0.0)
+    with ExitStack() as stack:
+        runs = {
+            name: stack.enter_context(_load(each, what, libraries))
+            for name, each in servers.items()
+        }
+        for turn in range(turns):
+            for name in sorted(servers, reverse=turn % 2 == 1):
+                before_s = cpu_s(with_children(servers[name].pids))
+                runs[name](LOADS[what])
+                used_s[name] += cpu_s(with_children(servers[name].pids)) - before_s
+    return {name: each / (turns * LOADS[what]) * 1e6 for name, each in used_s.items()}
 
 
 def _install(folder: Path) -> list[str]:
@@ -74,28 +90,29 @@ def _install(folder: Path) -> list[str]:
     return list(LOADS)
 
 
-def cost_us(server: Server, what: str, count: int, libraries: Path) -> float:
-    """Return the CPU that one of `count` costs all of a server's processes, Lua's included.
-
-    The load prints a line when it has warmed up, and another when it has checked its results.
-    """
-    arguments = [str(_leaders_port(server)), str(_WARM_UP), str(count)]
-    command = [sys.executable, "-m", "bench.application_load", what, *arguments]
+@contextmanager
+def _load(server: Server, what: str, libraries: Path) -> Iterator[Callable[[int], None]]:
+    """Start a load and warm it up; yield a function that runs so many jobs."""
+    command = [sys.executable, "-m", "bench.application_load", what]
     if what == BULLMQ:
-        command = ["node", str(libraries / "bullmq.mjs"), *arguments]
-    environment = os.environ | {"PYTHONPATH": str(libraries)}
+        command = ["node", str(libraries / "bullmq.mjs")]
     with subprocess.Popen(
-        ["timeout", "--foreground", str(_LOAD_S_MAX), *command],
+        ["timeout", "--foreground", str(_LOAD_S_MAX), *command, str(_leaders_port(server))],
         cwd=ROOT,
-        env=environment,
+        env=os.environ | {"PYTHONPATH": str(libraries)},
+        stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
+        text=True,
     ) as load:
-        assert load.stdout is not None
-        used_s = [cpu_s(with_children(server.pids)) for _ in load.stdout]
-    if load.returncode:
-        raise RuntimeError(f"the load of {what} has failed on {server.name}")
-    before_s, after_s = used_s
-    return (after_s - before_s) / count * 1e6
+
+        def run(count: int) -> None:
+            assert load.stdout is not None
+            print(count, file=load.stdin, flush=True)
+            if not load.stdout.readline():
+                raise RuntimeError(f"the load of {what} has failed on {server.name}")
+
+        run(_WARM_UP)
+        yield run
 
 
 def _leaders_port(server: Server) -> int:

@@ -1,10 +1,11 @@
 // Adds and works off BullMQ jobs, sixteen at once, with the library's default settings.
-//     node bullmq.mjs PORT WARM_UP COUNT
-// It prints a line after each of the two runs.
+//     echo 100 | node bullmq.mjs PORT
+// It runs as many as each line of its input says, and then prints that line.
 import assert from "node:assert/strict";
+import { createInterface } from "node:readline";
 import { Queue, Worker } from "bullmq";
 
-const [port, ...counts] = process.argv.slice(2).map(Number);
+const port = Number(process.argv[2]);
 const AT_ONCE = 16;
 const connection = { host: "127.0.0.1", port, maxRetriesPerRequest: null };
 const name = `bench${process.pid}`;
@@ -23,8 +24,8 @@ async function addUntil(end) {
   }
 }
 
-for (const count of counts) {
-  const end = next + count;
+for await (const count of createInterface({ input: process.stdin })) {
+  const end = next + Number(count);
   await Promise.all(Array.from({ length: AT_ONCE }, () => addUntil(end)));
   console.log(count);
 }
