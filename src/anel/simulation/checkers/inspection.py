@@ -42,6 +42,7 @@ BOUNDED = {
     "states": "what the disk keeps; of a member, bounded by STATES_MAX",
     "versions": "as the states of a member",
     "undo": "what the simulated disk has not synced, which it does each second",
+    "syncing_keys": "the writes of the sync that is running, such as the last of a purge",
     "sums": "by SPANS_KEPT_MAX",
     "trend": "the free space of the last half hour",
     "leaves": "by leaves of a table",
