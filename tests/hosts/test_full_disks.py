@@ -208,6 +208,7 @@ def test_a_full_node_outlives_the_writes_that_it_still_takes(data, size_bytes):
 @pytest.mark.parametrize("rows", [10, 30_000])
 def test_a_node_with_small_rows_starts_on_a_disk_that_was_filled(data, rows):
     with started(data, 1) as up:
+        assert (data / "node0" / "reserve").stat().st_size
         with redis_at(up) as client:
             for first in range(0, rows, 10):
                 client.mset(

@@ -366,6 +366,7 @@ class NodeServer:
         self._password_threads = ThreadPool(env, PASSWORD_THREADS, "anel-password")
         self._vector_thread = ThreadPool(env, 1, "anel-vectors")
         self.store = store = self._disk.open(env, identity)
+        self._keep_reserve()  # Before the first write is acknowledged.
         if store.damage:
             log.error("store damaged: %s", store.damage)
         doors = tuple(
@@ -702,13 +703,16 @@ class NodeServer:
         if self._logins is not None:
             yield from login_measures(self._logins)
 
+    def _keep_reserve(self) -> None:
+        if self._reserve is not None and isinstance(self.store, RocksStore):
+            self._reserve.adjust(self.store.free_bytes(), self.store.disk_bytes)
+
     def _look(self) -> None:
         if self._cpu_wait is not None:
             self._cpu_wait.sample()
         if self._node is not None:
             self._overload.look(self._node.membership)
-        if self._reserve is not None and isinstance(self.store, RocksStore):
-            self._reserve.adjust(self.store.free_bytes(), self.store.disk_bytes)
+        self._keep_reserve()
         if self._node is not None and self._node.is_ready:
             self._node.disk_space.look()
         store = self.store
