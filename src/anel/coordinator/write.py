@@ -433,7 +433,7 @@ class WriteOperation:
         services.counters.hints += 1
         services.replica.tracer.note_hint(self._round, node)
         may_count = self._level is _ANY and not self._answered
-        # A hint that counts is always kept, so one that full disks should be spared must not count.
+        # Hints that count for ANY are always stored, so a hint that full disks skip cannot count.
         if may_count and not services.replica.room.spares_hint(node, self._mutation):
             this_round = self._round
 

@@ -80,9 +80,8 @@ def _is_large(value: bytes) -> bool:
 
 
 def _live_bytes(suffix: bytes, value: bytes, covered_to: int | None = None) -> int:
-    exists, cells = row.live(
-        row.decode(value), 0, covered_to
-    )  # At the time 0 nothing has expired.
+    # At the time 0 nothing has expired.
+    exists, cells = row.live(row.decode(value), 0, covered_to)
     if not exists:
         return 0
     return len(suffix) + sum(len(cell.path) + len(cell.value) for cell in cells.values())

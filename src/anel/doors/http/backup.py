@@ -41,7 +41,7 @@ class ListFiles(msgspec.Struct, tag_field="do", tag="list"):
     Attributes:
         knows_encryption: Whether the command would recognise an encrypted target. It is False if
             the command, or the node that forwards the request, is of release 0.4.
-        knows_sizes: Whether each `Read` will name its chunk's size, which is False likewise.
+        knows_sizes: Whether each `Read` will name its chunk's size. Release 0.4 names none.
     """
 
     node: _NodeId

@@ -145,10 +145,10 @@ class Node:
         self._deferred = 0
 
     def call(self, place: bytes | None, *words: bytes) -> bytes | None:
-        """Have the node run a command; return the reply, or None if the command was deferred.
+        """Send a command to the node and return its reply, or None if it was deferred.
 
         Args:
-            place: Given if it may be deferred: where the script calls it, for an error's text.
+            place: The call's location, for error messages; None if it must not be deferred.
         """
         if place and self._deferred < _DEFERRED_MAX:
             self._output += framed(msgspec.msgpack.encode((DEFERRED, words, place)))

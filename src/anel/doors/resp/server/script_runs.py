@@ -156,10 +156,9 @@ class _Running:
             command = TABLE.by_word.get(words[0]) or TABLE.find(words)
             if refusal := self._refusal(command, words):
                 return refusal
+            # Nine in ten of a queue's commands need no plan.
             if command.step and self._takes_any_key and len(words[1]) <= SHORT_KEY_BYTES:
-                return self._step(
-                    [command.step, *words[1:]]
-                )  # Nine in ten of a queue's commands.
+                return self._step([command.step, *words[1:]])
             return self._run(command, words)
         except AnelError as reason:
             return failure(reason)
