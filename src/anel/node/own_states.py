@@ -53,6 +53,7 @@ class Feature(IntEnum):
     RESTORE_CLAIMS = 31  # Restores claim objects, and keep their progress in the ring.
     SHORT_LEASES = 32  # Requests renew their leases on parts; dropped streams are erased.
     APPENDED_PARTS = 33  # Kafka's large batches are written as parts at once.
+    RELEASE_0_6 = 34  # The messages and stored forms that release 0.6 adds.
 
 
 def level_of(settings: NodeSettings) -> int:
