@@ -10,12 +10,11 @@ then restarts with the same addresses, and the store comes up empty, `recovering
 
 import asyncio
 import logging
-import socket
-from collections.abc import Callable, Coroutine, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from pathlib import Path
 from random import Random
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from anel import __version__
 from anel.config import FunctionConfig, NodeConfig, parse_address
@@ -26,7 +25,7 @@ from anel.doors.kit.door import OpenDoor
 from anel.doors.resp.server.script_runs import ScriptRunner
 from anel.doors.resp.server.script_texts import ScriptTexts
 from anel.env import Address, address_text, short
-from anel.errors import ConfigurationError, CorruptData, NotReady
+from anel.errors import ConfigurationError, CorruptData
 from anel.internode.handshake import Hello
 from anel.node.node import Node
 from anel.registry import DOORS, INTERNODE
@@ -56,16 +55,16 @@ from anel.runtime.machine import THIS_MACHINE, Machine
 from anel.runtime.net.certificates import Certificates, Guard, NodeGuard
 from anel.runtime.net.client_quota import ClientQuota
 from anel.runtime.net.listener import Listener
+from anel.runtime.net.ports import Ports, vital_task
 from anel.runtime.net.reached import reached
 from anel.runtime.net.seeds import find_members
-from anel.runtime.net.sockets import address_of
 from anel.runtime.net.transport import Transport
 from anel.runtime.net.wiretap import Wiretap
 from anel.runtime.open_files import clients_max
 from anel.runtime.own_store import OwnStore, StoreKind
 from anel.runtime.reserve import Reserve
 from anel.runtime.siblings import Siblings
-from anel.runtime.threads import PASSWORD_THREADS, ThreadPool, is_loaded, load
+from anel.runtime.threads import PASSWORD_THREADS, ThreadPool, load
 from anel.runtime.upkeep import Upkeep
 from anel.runtime.usage import usage
 from anel.security.encryption import EncryptionKeys
@@ -80,9 +79,6 @@ if TYPE_CHECKING:
 log = logging.getLogger("anel.server")
 
 WAITS_MS = 1_000  # If startup takes longer, the HTTP port opens to report why.
-_REBINDS_MAX = 100
-_REBIND_PAUSE_S = 0.005
-_OPENING_PAUSE_S = 0.02
 _PROPOSING_S = 0.02
 _FUNCTIONS_DRAIN_S = 2.0  # A call that takes longer is killed, and repeated by another node.
 _FUNCTIONS = "anel.runtime.functions.hosting"
@@ -130,7 +126,9 @@ class NodeServer:
         siblings: Siblings | None = None,
     ) -> None:
         self.config = config
-        self.addresses: dict[str, Address] = {}
+        self.ports = Ports(loop, self._listener_of, self._guard_of, self._fatal)
+        self.addresses = self.ports.addresses
+        self.listeners = self.ports.listeners
         self.reached: dict[str, Address] = {}
         self.failure: BaseException | None = None
         self.env: RuntimeEnv | None = None
@@ -162,16 +160,11 @@ class NodeServer:
         self._backups: BackupService | None = None
         self._orders: asyncio.Server | None = None
         self._backends: list[DoorBackend] = []
-        self._is_draining = False
         self._readiness: Readiness | None = None
         self._identity: Identity | None = None
         self._certificates: Certificates | None = None
-        self.listeners: dict[str, Listener] = {}
         self._overload = OverloadWatch(self.listeners, loop.time)
-        self._bound: dict[str, socket.socket] = {}
         self._opening: asyncio.Task[None] | None = None
-        self._unused_ports: dict[str, int] = {}  # Descriptors of doors that open on first use.
-        self._late_openings: list[asyncio.Task[None]] = []
         self._logins: Logins | None = None
         self._activity: Activity | None = None
         self._encryption = EncryptionKeys()
@@ -231,13 +224,14 @@ class NodeServer:
         """Start the node; return False if the store found and recorded corruption."""
         self._started_ns = self._machine.now_ns()
         self._is_serving.clear()
-        self._is_draining = False
         self._process = self._machine.draw(8)
         try:
-            await self._bind()
+            await self.ports.bind(self.config, self._machine)
+            self.reached = await reached(self._loop, self.config, self.addresses)
             node = self._build()
             assert self.transport is not None
-            await self.transport.start(node, self._bound.pop(INTERNODE), self._disk.log_buffer)
+            internode = self.ports.bound.pop(INTERNODE)
+            await self.transport.start(node, internode, self._disk.log_buffer)
             node.start()
             find_members(self.config, node, self.transport)
         except BaseException as error:
@@ -262,7 +256,7 @@ class NodeServer:
                 await self._is_serving.wait()
 
     def _takes_requests(self) -> bool:
-        return self.is_serving and not self._is_draining
+        return self.is_serving and not self.ports.is_draining
 
     def depart(self, departure: Departure) -> None:
         """Record how the node left its ring, and wake the callers of `serving`."""
@@ -276,7 +270,7 @@ class NodeServer:
             True if no request was cut off.
         """
         await self._drain_functions()  # First, since their handlers are clients of this node.
-        self._is_draining = True
+        self.ports.is_draining = True
         for backend in self._backends:
             backend.ready = False
         if self._node is not None:
@@ -331,28 +325,6 @@ class NodeServer:
             self.env.resume()
 
     # Starting.
-
-    async def _bind(self) -> None:
-        for door in (INTERNODE, *DOORS):
-            wanted = self.config.address(door)
-            if wanted is None:
-                continue
-            former = self.addresses.get(door)
-            if former is None:
-                self._bound[door] = self._machine.bind(f"listen.{door}", wanted)
-            else:
-                self._bound[door] = await self._bind_again(door, former)
-            self.addresses[door] = address_of(self._bound[door])
-        self.reached = await reached(self._loop, self.config, self.addresses)
-
-    async def _bind_again(self, door: str, former: Address) -> socket.socket:
-        """Bind the node's previous address, retrying until the loop has released it."""
-        for _ in range(_REBINDS_MAX):
-            try:
-                return self._machine.bind(f"listen.{door}", former)
-            except ConfigurationError:
-                await asyncio.sleep(_REBIND_PAUSE_S)
-        return self._machine.bind(f"listen.{door}", former)
 
     def _build(self) -> Node:
         config, loop, machine = self.config, self._loop, self._machine
@@ -497,7 +469,7 @@ class NodeServer:
             node,
             DoorBackend(node, env, self._logins),
             self.config.cluster_name,
-            is_ready=lambda: node.is_ready and not self._is_draining,
+            is_ready=lambda: node.is_ready and not self.ports.is_draining,
             waits_for=readiness.lacks,
             lag_ms=lambda: upkeep.lag_ms,
             own_measures=self._own_measures,
@@ -516,7 +488,7 @@ class NodeServer:
             names=self._names(),
             admin=admin,
             siblings=self._siblings,
-            reach_door=self._reach_door,
+            reach_door=self.ports.reach_door,
             activity=self._activity,
             draw=self._machine.draw,
         )
@@ -524,33 +496,20 @@ class NodeServer:
     def _open_doors(self) -> None:
         if self.departure is not None:
             return  # The node has already learnt that it is no longer in its ring.
-        self._open(self._open_each_door(self._opening))
+        self._opening = vital_task(self._loop, self._open_each_door(self._opening), self._fatal)
 
     def _tell_that_it_waits(self) -> None:
         """Open the HTTP door before the node is ready.
 
         Monitors can then see what the node is waiting for, instead of taking it to be hung.
         """
-        if self._opening is None and self.departure is None and "http" in self._bound:
-            self._open(self._open_door("http"))
-
-    def _open(self, opening: Coroutine[Any, Any, None]) -> None:
-        self._opening = self._loop.create_task(opening)
-        self._opening.add_done_callback(self._ended)
-
-    def _ended(self, task: asyncio.Task[None]) -> None:
-        """Treat an exception in one of the node's own tasks as fatal."""
-        error = None if task.cancelled() else task.exception()
-        if error is not None:
-            self._fatal(error)
+        if self._opening is None and self.departure is None and "http" in self.ports.bound:
+            self._opening = vital_task(self._loop, self.ports.open("http"), self._fatal)
 
     async def _open_each_door(self, earlier: asyncio.Task[None] | None) -> None:
         if earlier is not None:
             await earlier
-        for taken in list(self._bound.values())[1:]:
-            # A node counts as ready once its first door answers, so clients of the later doors
-            # must wait in the backlog rather than be refused.
-            taken.listen()
+        self.ports.queue_clients()
         if self._store_kind == "rocks" and HAS_UNIX_SOCKETS:
             assert self._logins is not None
             orders = RoleOrders(
@@ -564,11 +523,7 @@ class NodeServer:
             self._orders = await orders.serve(
                 self._loop, self._data, self._checkpoints.take_order
             )
-        for name in list(self._bound):
-            if DOORS[name].is_optional and not is_loaded(DOORS[name].modules):
-                self._open_on_first_use(name)
-            else:
-                await self._open_door(name)
+        await self.ports.open_all()
         if self.config.functions:
             await load(self._loop, [_FUNCTIONS])
             from anel.runtime.functions.hosting import start_functions
@@ -587,7 +542,7 @@ class NodeServer:
         """Open the doors that `functions` need, and return the node's function runner."""
         from anel.functions.runner import Runner
 
-        await self.open_now(door for function in functions for door in function.doors)
+        await self.ports.open_now(door for function in functions for door in function.doors)
         if self.functions is None:
             assert self.env is not None
             assert self._logins is not None
@@ -598,48 +553,9 @@ class NodeServer:
             self.functions = Runner(backend, self.sources, own, self._name, self._machine.draw)
         return self.functions
 
-    async def open_now(self, doors: Iterable[str]) -> None:
-        """Open some doors without waiting for their first clients."""
-        for name in doors:
-            if name in self._unused_ports:
-                self._open_late(name)
-        await asyncio.gather(*self._late_openings)
-
-    def _open_on_first_use(self, name: str) -> None:
-        """Import and open a door when a client connects; the client waits in the backlog."""
-        self._bound[name].listen()
-        self._unused_ports[name] = self._bound[name].fileno()
-        self._loop.add_reader(self._unused_ports[name], self._open_late, name)
-
-    def _open_late(self, name: str) -> None:
-        self._loop.remove_reader(self._unused_ports.pop(name))
-        if not self._is_draining:
-            self._late_openings.append(task := self._loop.create_task(self._open_door(name)))
-            task.add_done_callback(self._ended)
-
-    def _reach_door(self, name: str, module: str, done: Callable[[Any], None]) -> None:
-        """Implement `anel.doors.http.backend.InspectedHost.reach_door`."""
-
-        async def reach() -> None:
-            while name not in self.listeners and not self._is_draining:
-                if name in self._unused_ports:
-                    self._open_late(name)
-                await asyncio.sleep(_OPENING_PAUSE_S)
-            await load(self._loop, [module])
-            self._late_openings.remove(task)
-            if name in self.listeners:
-                done(self.listeners[name].door.shared)
-            else:
-                done(NotReady("the node is stopping; use another node"))
-
-        self._late_openings.append(task := self._loop.create_task(reach()))
-        task.add_done_callback(self._ended)
-
-    async def _open_door(self, name: str) -> None:
-        door, taken = DOORS[name], self._bound[name]
-        await load(self._loop, door.modules)
+    async def _listener_of(self, name: str) -> Listener:
         assert self._make_host is not None
-        opened: OpenDoor = door.open(self._make_host(opens=partial(self._admit, name)))
+        opened: OpenDoor = DOORS[name].open(self._make_host(opens=partial(self._admit, name)))
         self.stand_between(name, opened.shared)
         opened = self.adapt_door(name, opened)
         self.sources[name] = opened.sources
@@ -647,13 +563,7 @@ class NodeServer:
             assert isinstance(opened.shared, StatusDoor)
             await self._siblings.serve(opened.shared.answer_sibling)
         assert self._quota is not None
-        self.listeners[name] = listener = Listener(
-            self._loop, name, opened, self._quota, self._disk.log_buffer
-        )
-        try:
-            await listener.start(self._bound.pop(name, taken), self._guard_of(name))
-        except OSError as error:
-            self._fatal(error)
+        return Listener(self._loop, name, opened, self._quota, self._disk.log_buffer)
 
     def _names(self) -> list[str]:
         """Return the node's host names, from its settings and its certificate."""
@@ -721,8 +631,7 @@ class NodeServer:
                 "store damaged: %s; restarting, then recovering from the other replicas",
                 store.damage,
             )
-            self._restarting = self._loop.create_task(self._start_over())
-            self._restarting.add_done_callback(self._ended)
+            self._restarting = vital_task(self._loop, self._start_over(), self._fatal)
 
     async def _start_over(self) -> None:
         self.kill()
@@ -746,21 +655,12 @@ class NodeServer:
         if self._opening is not None:
             self._opening.cancel()
             self._opening = None
-        while self._unused_ports:
-            self._loop.remove_reader(self._unused_ports.popitem()[1])
-        while self._late_openings:
-            self._late_openings.pop().cancel()
         if self.functions is not None:
             self.functions.close()
             self.functions = None
         self.sources.clear()
-        for door in self.listeners.values():
-            door.abort()
-        self.listeners.clear()
+        self.ports.close()
         self._backends.clear()
-        for taken in self._bound.values():
-            taken.close()
-        self._bound.clear()
         if self._certificates is not None:
             self._certificates.close()
             self._certificates = None

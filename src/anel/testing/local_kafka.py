@@ -139,7 +139,7 @@ class LocalKafka(FreshRing):
         server = self._majority()[0].server
 
         async def on_the_loop() -> T:
-            await server.open_now(["kafka"])
+            await server.ports.open_now(["kafka"])
             broker, ended = server.sources["kafka"], asyncio.Future[T]()
             assert isinstance(broker, Broker)
 
