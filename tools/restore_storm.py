@@ -26,7 +26,7 @@ from unittest.mock import patch
 from anel.backup import rows
 from anel.backup.copies import Copies, NodeCopy, opened_schema, opened_view
 from anel.backup.restore import Plan, discard
-from anel.backup.runs import RingJournal, Run, runs_in
+from anel.backup.runs import Journal, Run, runs_in
 from anel.errors import AnelError, CommandFailed, NoSpace, RequestFailed
 from anel.node.own_states import Feature
 from anel.simulation.checkers.history import HistoryChecker
@@ -235,7 +235,7 @@ class RestoreStorm(ServiceStorm):
         plan = backup.plan._replace(what=str(None), merge=True, partial=True)
         restore(backup.copies, plan, self._link)
         for run in self._unfinished():
-            if found := RingJournal(self._link).load(run.id):
+            if found := Journal(self._link).load(run.id):
                 discard(self._link, found)
         self.world.run(_SETTLE_MS)
         complaints = [f"the restore {run.id} has not ended" for run in self._unfinished()]

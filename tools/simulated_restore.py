@@ -10,7 +10,6 @@ import msgspec
 from anel.backup.copies import Copies
 from anel.backup.link import Link
 from anel.backup.restore import Plan, Restore
-from anel.backup.runs import RingJournal
 from anel.cli.contact import refusal_of
 from anel.doors.http.failure import failure
 from anel.doors.http.restore import restore as answer
@@ -69,4 +68,4 @@ def plan_for(name: str, taken_ms: int) -> Plan:
 
 
 def restore(backup: Copies, plan: Plan, link: Link) -> None:
-    Restore(backup, plan, link, lambda _: None).run(RingJournal(link))
+    Restore(backup, plan, link, lambda _: None).run()

@@ -591,7 +591,6 @@ CHECKPOINT_WORK_MS_MAX = 300_000  # To link or to sync a node's files.
 CHECKPOINT_KEPT_MS = (
     86_400_000  # A slow upload has a day; meanwhile old files take up the disk.
 )
-RESTORE_HOLD_MS = 600_000  # So long the `anel restore` of release 0.4 may delay expiry.
 CHECKPOINTS_MAX = 4  # On one node; a further one replaces the oldest.
 
 # Backups to a target (decision 0077).

@@ -172,7 +172,7 @@ class Claims:
             return
         guard = _Guard(self._link, place, what)
         while not guard.write(Claim()):
-            pass  # The failed try has read the claim.
+            pass  # A failed write reads the present claim, so that the next one replaces it.
         guard.wipe()
         guard.advance(None)
 

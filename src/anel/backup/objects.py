@@ -169,8 +169,8 @@ class Contents(NamedTuple):
     """What an attempt writes, in this order.
 
     Attributes:
-        parts: Immutable rows of a plain table. Each `raw` is the key of the partition from which
-            the backup's row is read.
+        parts: Where to write immutable rows of a plain table. They are large, so `Row.raw` holds
+            no row here, but the partition key under which the backup has that row.
         rows: Yields the rows of the root's own partition after a suffix.
         positions: What refers to places in the object.
         published: The root, then the other rows of its partition that are written with it.

@@ -39,7 +39,7 @@ from anel.backup.objects import (
     position_tables,
 )
 from anel.backup.rows import is_restored, living, name_of, size_of
-from anel.backup.runs import Claimed, Journal, RingJournal, Run
+from anel.backup.runs import Claimed, Journal, Run
 from anel.backup.tables import TableCopy
 from anel.backup.writer import OUTCOMES, Writer
 from anel.data.schema.schema import OWNERS, REDIS, RESTORES, Schema, Table
@@ -99,8 +99,8 @@ class Restore:
         self._backup, self._plan, self._link, self._tell = backup, plan, link, tell
         taken_ms = int(datetime.fromisoformat(plan.taken_at).timestamp() * 1000)
         self._reader = Reader(backup, taken_ms, link.now_ms())
-        self._writer = Writer(link, self._reader, self._on_count, has_swaps=True)
-        self._journal: Journal = RingJournal(link)
+        self._writer = Writer(link, self._reader, self._on_count)
+        self._journal = Journal(link)
         self._run = Run(plan.id, plan.taken_at, plan.what, link.now_ms())
         self._positions = {each.table for each in position_tables()}
         self._kinds, self.tables = _chosen(backup, plan)
@@ -115,7 +115,7 @@ class Restore:
         counts = dict.fromkeys(map(name_of, self.tables), 0)
         if self._plan.only is None:
             return {name_of(table): self._count(table) for table in self.tables}
-        writer = Writer(self._link, self._reader, lambda _: None, has_swaps=True)
+        writer = Writer(self._link, self._reader, lambda _: None)
         for kind in self._kinds:
             for found in kind.find(self._reader, self._plan.only):
                 _count_kept(writer, found, Verdict.CHANGED)
@@ -155,18 +155,13 @@ class Restore:
                     verdicts[kind.finding(each, self._judge(each, raw, schema))] += 1
         return verdicts
 
-    def run(self, fallback: Journal) -> dict[str, dict[str, int]]:
+    def run(self) -> dict[str, dict[str, int]]:
         """Restore the backup, and return what became of each table's rows.
-
-        Args:
-            fallback: Keeps the progress while some node runs a release without claims.
 
         Raises:
             CommandFailed: Nothing was restored, or not everything.
             AnelError: The ring refused or did not answer; another run resumes this one.
         """
-        if not self._link.begin(Schema()).get("has_claims"):
-            self._journal, self._writer.has_swaps = fallback, False
         earlier = None if self._plan.replace else self._journal.load(self._plan.id)
         self._refuse(is_resumed=earlier is not None)
         if self._plan.replace:
@@ -223,11 +218,6 @@ class Restore:
         by_row = {name for door in DOORS.values() for name in door.merged_by_row}
         for table in filter(is_restored, self.tables):
             name = name_of(table)
-            if name in self._declared and not self._writer.has_swaps:
-                raise CommandFailed(
-                    f"{name} cannot be merged into this ring while some of its nodes run release "
-                    "0.4 or older; upgrade them, or choose other keyspaces with --keyspace"
-                )
             is_built_in = table.keyspace in OWNERS and table.keyspace != REDIS
             if is_built_in and name not in self._declared | by_row:
                 raise CommandFailed(
@@ -321,10 +311,7 @@ class Restore:
                 run.cursors.pop(name, None)
         if earlier is not None:
             self._tell(f"resuming the restore {run.id}")
-            if self._writer.has_swaps:
-                run.is_exact = False  # Clients may have used the ring since.
-            else:
-                run.cursors = {}  # A ring that was wiped and founded again may have its old ids.
+            run.is_exact = False  # Clients may have used the ring since.
         run.lives = lives
         self._reader.is_exact = run.is_exact
         self._save()
@@ -367,14 +354,6 @@ class Restore:
 
     def _restore_large(self, kind: Kind, found: Large) -> tuple[Verdict, bool]:
         run, root = self._run, found.root
-        if not self._writer.has_swaps:
-            attempt = Attempt(run.began_ms * 1000, run.is_exact)
-            self._writer.put_unclaimed(root, found.contents(attempt))
-            # A client may have created another object of that name meanwhile.
-            verdict = found.judge(root, self._writer.read([root])[0], self._link.now_ms())
-            if verdict is Verdict.OTHER:
-                return verdict, False
-            return Verdict.ABSENT, run.is_exact
         claimed = Claimed(kind.noun, found.name, root.key, found.claim)
         if run.claimed is not None and run.claimed != claimed:
             _discard_claim(self._link, run.id, run.claimed)  # The journal holds only one.
@@ -420,7 +399,7 @@ def discard(link: Link, run: Run) -> None:
     """End a restore that was abandoned. What it has published stays."""
     if run.claimed is not None:
         _discard_claim(link, run.id, run.claimed)
-    RingJournal(link).end(run.id)
+    Journal(link).end(run.id)
 
 
 def _discard_claim(link: Link, run: str, claimed: Claimed) -> None:

@@ -3,7 +3,7 @@
 The ring keeps them, so that any machine can resume a restore, and `anel status` can show it.
 """
 
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 
 import msgspec
 
@@ -55,18 +55,8 @@ class Run(msgspec.Struct):
     claimed: Claimed | None = None
 
 
-class Journal(Protocol):
-    """Keeps the progress of restores."""
-
-    def load(self, id_: str) -> Run | None: ...
-
-    def save(self, run: Run) -> None: ...
-
-    def end(self, id_: str) -> None: ...
-
-
-class RingJournal:
-    """The `Journal` in a ring whose nodes all have `Feature.RESTORE_CLAIMS`."""
+class Journal:
+    """Keeps the progress of restores in the ring."""
 
     def __init__(self, link: Link) -> None:
         self._link = link

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
 
 from anel.backup.link import Link
-from anel.backup.objects import Contents, Reader, Row, Small, Verdict
+from anel.backup.objects import Reader, Row, Small, Verdict
 from anel.backup.rows import batches, partition_prefix
 from anel.errors import CommandFailed
 from anel.files.rows import LISTS, MARK_NUMBER, PARTS, cells_of, list_suffix
@@ -36,18 +36,14 @@ class Writer:
     """Writes rows of a backup into a ring.
 
     Attributes:
-        has_swaps: All nodes have `Feature.RESTORE_CLAIMS`. Otherwise rows are written where
-            they are absent, each root last, which is right only for tables that were empty.
         counts: By table, how many rows had each of the `OUTCOMES`.
 
     Args:
         on_count: Is called with a table's name whenever some of its rows are counted.
     """
 
-    def __init__(
-        self, link: Link, reader: Reader, on_count: Callable[[str], None], *, has_swaps: bool
-    ) -> None:
-        self.link, self.reader, self.has_swaps = link, reader, has_swaps
+    def __init__(self, link: Link, reader: Reader, on_count: Callable[[str], None]) -> None:
+        self.link, self.reader = link, reader
         self.counts: dict[str, Counter[str]] = defaultdict(Counter)
         self._on_count = on_count
 
@@ -76,18 +72,6 @@ class Writer:
         if raw := self.reader.row(part.table, part.raw, part.suffix):
             self.put(part.table, [(partition_prefix(part.key) + part.suffix, raw)], is_new=True)
 
-    def put_unclaimed(self, root: Row, contents: Contents) -> None:
-        """Write a large object into a ring that has no swaps."""
-        for part in contents.parts:
-            self.put_part(part)
-        for each in contents.partitions:
-            self._put_absent(each.table, each.key, each.rows(b""))
-            self._put_absent(each.table, each.key, [each.head])
-        self._put_absent(root.table, root.key, contents.rows(b""))
-        self.insert(contents.positions)
-        self._put_absent(root.table, root.key, sorted(contents.published))
-        self.insert(contents.listings)
-
     def read(self, roots: Iterable[Row]) -> list[bytes]:
         """Return the ring's raw rows in some places."""
         wanted = ((each.table, partition_prefix(each.key) + each.suffix) for each in roots)
@@ -104,9 +88,8 @@ class Writer:
         Args:
             confirm: Is called between reading the ring's rows and replacing them.
         """
-        insert = self._swap_in if self.has_swaps else self._put_in
         for group in _groups(objects):
-            for each, verdict in insert(group, confirm):
+            for each, verdict in self._swap_in(group, confirm):
                 on_verdict(each, verdict)
 
     def count_small(self, found: Small, verdict: Verdict) -> None:
@@ -153,27 +136,6 @@ class Writer:
             f"{objects[0].name} kept changing while it was being restored; run the same command "
             "again"
         )
-
-    def _put_in(
-        self, objects: list[Small], _: Callable[[], None]
-    ) -> Iterator[tuple[Small, Verdict]]:
-        for each, raw in zip(objects, self.read(each.root for each in objects), strict=True):
-            verdict = each.judge(each.root, raw, self.link.now_ms())
-            if verdict is Verdict.ABSENT:
-                if self._put_bytes([each]) == _LAPSED:
-                    raise CommandFailed(
-                        f"the restore stood still for too long while it sent {each.name}; run "
-                        "the same command again"
-                    )
-                for key, rows in reversed(_by_partition(each.rows)):
-                    self._put_absent(each.root.table, key, sorted(rows))
-            else:
-                self.count_small(each, verdict)
-            yield each, verdict
-
-    def _put_absent(self, table: str, key: bytes, rows: Iterable[Record]) -> None:
-        prefix = partition_prefix(key)
-        self.put(table, ((prefix + suffix, raw) for suffix, raw in rows if raw))
 
     def _put_bytes(self, objects: Sequence[Small]) -> int:
         """Write the lists and parts of objects; return until when they may be named, or 0."""

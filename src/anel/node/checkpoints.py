@@ -29,7 +29,7 @@ import msgspec
 
 from anel.coordinator.services import Services
 from anel.env import NodeId, Timer, short
-from anel.errors import AnelError, BackupFailed, DiskFailed, NotReady, NotSupported
+from anel.errors import AnelError, BackupFailed, DiskFailed, NotReady
 from anel.flow import Flow, Signal, pause
 from anel.internode.messages import REPLY, MessageType, body_of, pack_control, request_of
 from anel.internode.poll import Poll, body
@@ -260,25 +260,15 @@ class Participant:
 
 
 class Checkpoints:
-    """Coordinates the checkpoints of all nodes.
-
-    Args:
-        older: Lists the members whose release takes no checkpoints.
-    """
+    """Coordinates the checkpoints of all nodes."""
 
     def __init__(
-        self,
-        services: Services,
-        store: Store,
-        ring: Ring,
-        schema: SchemaBook,
-        older: Callable[[], list[NodeId]],
+        self, services: Services, store: Store, ring: Ring, schema: SchemaBook
     ) -> None:
         self._services = services
         self._env = services.env
         self._ring = ring
         self._schema = schema
-        self._older = older
         self.participant = Participant(services, store, ring, schema)
 
     def take(
@@ -294,13 +284,6 @@ class Checkpoints:
         """
         if not self._ring.is_formed:
             done(NotReady("the node has not joined a ring yet: there is nothing to back up"))
-        elif older := self._older():
-            done(
-                NotSupported(
-                    f"nodes {_named(older)} run a release that cannot take checkpoints of one "
-                    "instant; upgrade them"
-                )
-            )
         else:
             Flow(self._env, partial(self._take, done, stopped, must_be_whole=must_be_whole))
 

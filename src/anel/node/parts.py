@@ -57,7 +57,7 @@ from anel.programs.program import Evaluator, Language, nothing
 from anel.programs.runner import ProgramRunner
 from anel.programs.single_copy import SingleCopy
 from anel.programs.sorted_reads import SortedReads
-from anel.programs.sweeper import HOLD, Sweeper
+from anel.programs.sweeper import Sweeper
 from anel.programs.transactions import bundles, steps
 from anel.programs.transactions.coordinator import Transactions
 from anel.raft.engine import RaftEngine
@@ -322,11 +322,7 @@ class NodeParts:
         self.refill = Refill(repair, self.acceptor_refill, self.groups.is_in_place)
         self.lagging = Lagging(self.acceptor)
         self.checkpoints = Checkpoints(
-            self.coordinator.services,
-            self.store,
-            self.ring,
-            self.schema,
-            older=partial(self._without, Feature.CHECKPOINTS),
+            self.coordinator.services, self.store, self.ring, self.schema
         )
         self.purging = Purging(
             repair,
@@ -453,7 +449,6 @@ class NodeParts:
         self.membership.when_up.append(self.schema.came_back)
         self.membership.when_changed.append(self.disk_space.on_gossip)
         self.door_calls.answerers[RECLAIM] = self.disk_space.on_reclaim
-        self.door_calls.answerers[HOLD] = self.sweeper.on_hold
         self.acceptor.systems[LOG_TABLE_ID] = self.log
         self.log.appliers[EntryKind.SCHEMA] = self.schema
         self.log.appliers[EntryKind.RING] = self.ring_changes

@@ -8,19 +8,16 @@ If a clock was ahead and has been corrected, the due times that it set are too l
 amount. The ring's timestamps never go back, so they stay ahead of the wall clocks for a while.
 During that time the sweeper also handles the rows that are due according to the timestamps.
 
-It skips the partitions that a restore has claimed. The `anel restore` of release 0.4 claims nothing,
-and suspends the handlers of whole keyspaces instead.
+It skips the partitions that a restore has claimed.
 
 Source: decisions 0046, 0051 and 0076.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import TypeAlias
-
-import msgspec
 
 from anel.coordinator.fault import guarded
 from anel.data import row
@@ -31,7 +28,7 @@ from anel.data.timestamp import HybridClock
 from anel.derived.due_index import NEVER_MS, DueIndex, time_in, time_key
 from anel.derived.indexes import Indexes
 from anel.derived.sorted_index import SortedRange
-from anel.env import Callback, Env, NodeId, Timer
+from anel.env import Callback, Env, Timer
 from anel.errors import CorruptData
 from anel.limits import DUE_ROWS_RUNNING_MAX
 from anel.programs.claims import CLAIM, is_claim
@@ -43,7 +40,6 @@ from anel.storage.store import Store
 DueHandler: TypeAlias = Callable[[Table, bytes, bytes, Callback], None]
 """Takes a due row's table, store key and raw value, and calls back when it has ended."""
 
-HOLD = "hold-sweeper"  # Between nodes: never change.
 RETRY_MS = 100  # Between two passes over an index that still has overdue rows.
 _PAGE = 64  # Entries read in one turn: well under a millisecond.
 _TURN_MS = 2  # Between the turns of one pass, so that clients go first.
@@ -95,7 +91,6 @@ class Sweeper:
         self._ahead: dict[DueIndex, bytes] = {}  # Where `_look_ahead` continues.
         self._ahead_ns = 0
         self._running: dict[tuple[str, bytes], None] = {}
-        self._held_until_ns: dict[str, int] = {}  # By keyspace.
         self._timer: Timer | None = None
         self._timer_ns = 0
         self.handled = 0
@@ -111,23 +106,6 @@ class Sweeper:
         self._handler_of = None
         if self._timer is not None:
             self._timer.cancel()
-
-    def hold(self, keyspaces: Iterable[str], lasts_ms: int) -> None:
-        """Suspend the keyspaces' handlers for `lasts_ms`; 0 resumes them.
-
-        Transactions' locks and records are still recovered meanwhile.
-        """
-        now_ns = self._env.now_ns()
-        holds = self._held_until_ns | dict.fromkeys(keyspaces, now_ns + lasts_ms * 1_000_000)
-        self._held_until_ns = {name: at_ns for name, at_ns in holds.items() if at_ns > now_ns}
-
-    def is_held(self, keyspace: str) -> bool:
-        return self._held_until_ns.get(keyspace, 0) > self._env.now_ns()
-
-    def on_hold(self, peer: NodeId, call: bytes) -> bytes:
-        """Answer the door call HOLD, which has the arguments of `hold`."""
-        self.hold(*msgspec.msgpack.decode(call, type=tuple[list[str], int]))
-        return b""
 
     @property
     def is_idle(self) -> bool:
@@ -229,13 +207,12 @@ class Sweeper:
 
     def _handle(self, handler: str, table: Table, key: bytes) -> None:
         value = self._store.get(key) or b""
-        is_held = self._held_until_ns.get(table.keyspace, 0) > self._env.now_ns()
-        if table.keyspace in (
-            AWS,
-            KAFKA,
-        ):  # In a user's table, that suffix may be a user's row.
-            is_held |= is_claim(self._store.get(prefix_of_key(key) + CLAIM) or b"")
-        if is_held and not is_lock_or_record(key, value):
+        if (
+            table.keyspace
+            in (AWS, KAFKA)  # In a user's table, that suffix may be a user's row.
+            and is_claim(self._store.get(prefix_of_key(key) + CLAIM) or b"")
+            and not is_lock_or_record(key, value)
+        ):
             return
         self.handled += 1
         self._running[handler, key] = None

@@ -6,7 +6,6 @@ from io import StringIO
 
 import pytest
 
-from anel.backup.writer import Writer
 from anel.cli.backup import restore as under_test
 from anel.cli.backup.backup import backup
 from anel.cli.backup.restore import RestoreOptions
@@ -233,33 +232,7 @@ def test_a_topic_that_is_created_during_the_restore_fails_it(
     assert "the Kafka topic events was created again" in capsys.readouterr().err
 
 
-def test_a_topic_that_is_created_during_a_restore_without_claims_fails_it(
-    site, backups, monkeypatch, capsys
-):
-    begin, put_unclaimed = RestoreLink.begin, Writer.put_unclaimed
-
-    def interfere(writer, root, contents):
-        if root.table.startswith("anel_kafka."):
-            site.kafka.describe("events", creates=True)
-        put_unclaimed(writer, root, contents)
-
-    monkeypatch.setattr(
-        RestoreLink, "begin", lambda *given: begin(*given) | {"has_claims": False}
-    )
-    monkeypatch.setattr(Writer, "put_unclaimed", interfere)
-    with pytest.raises(CommandFailed, match="the restore is incomplete"):
-        site.restore(backups[0], replace=True)
-    assert "the Kafka topic events was created again" in capsys.readouterr().err
-
-
-@pytest.mark.parametrize("has_claims", [True, False])
-def test_a_file_whose_lease_lapses_while_it_is_sent_gets_no_name(
-    site, backups, monkeypatch, has_claims
-):
-    begin = RestoreLink.begin
-    monkeypatch.setattr(
-        RestoreLink, "begin", lambda *given: begin(*given) | {"has_claims": has_claims}
-    )
+def test_a_file_whose_lease_lapses_while_it_is_sent_gets_no_name(site, backups, monkeypatch):
     monkeypatch.setattr("anel.backup.writer.PART_LEASE_MS", 0)
     with pytest.raises(CommandFailed, match="run the same command again"):
         site.restore(backups[0], "anel_files", replace=True)

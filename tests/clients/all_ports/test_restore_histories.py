@@ -315,21 +315,6 @@ def test_a_check_says_what_would_become_of_each_object(site, backups):
     assert site.schema() == before
 
 
-def test_a_ring_without_claims_takes_a_whole_backup_but_no_merge(site, backups, monkeypatch):
-    begin = RestoreLink.begin
-    monkeypatch.setattr(
-        RestoreLink, "begin", lambda *given: begin(*given) | {"has_claims": False}
-    )
-    monkeypatch.delattr("anel.backup.link.Link.swap")
-    site.restore(backups[1])
-    assert site.records() == site.messages() == NEW
-    with pytest.raises(CommandFailed, match="cannot be merged into this ring while some"):
-        site.restore(backups[0], merge=True)
-    site.restore(backups[0], replace=True)
-    assert site.records() == site.messages() == OLD
-    assert Member(site.kafka, "early").committed("events")["committed_offset"] == 1
-
-
 @pytest.mark.parametrize("end", [b"", partition_prefix(b"b") + log_rows.HEAD])
 def test_a_scan_stays_in_one_partition(site, backups, end):
     site.restore(backups[0], only=TOPIC)

@@ -5,10 +5,9 @@ from functools import partial
 import pytest
 
 from anel.data.consistency import ConsistencyLevel
-from anel.errors import BackupFailed, DiskFailed, NotSupported
+from anel.errors import BackupFailed, DiskFailed
 from anel.limits import BACKUP_PAUSE_MS_MAX, CHECKPOINTS_MAX
 from anel.node.checkpoints import ATTEMPTS, Instant, Order, State, Step
-from anel.node.own_states import Feature
 from anel.simulation.ring import Parts
 from anel.storage.memory import MemoryStore
 from tests.kit.ring import WholeRing
@@ -178,15 +177,6 @@ def test_a_disk_that_refuses_fails_the_backup_and_pauses_nobody_for_long():
     ring.files(1).when_taken = refuse
     assert "no space left" in ring.take().text
     ring.write(b"k")
-
-
-def test_a_node_of_an_earlier_release_is_named():
-    ring = Ring()
-    ring.ring.own_settings = lambda _: {"feature_level": Feature.QUIET_GROUPS}
-    ring.ring.crash(2)
-    ring.ring.start(2)
-    ring.world.run(5_000)
-    assert isinstance(ring.take(), NotSupported)
 
 
 def test_checkpoints_that_nobody_drops_are_bounded_and_ids_name_no_other_folder():

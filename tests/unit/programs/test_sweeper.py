@@ -2,13 +2,9 @@
 
 import pytest
 
-from anel.doors.http.restore import Hold
 from anel.limits import DUE_ROWS_RUNNING_MAX
-from anel.runtime.admin.restoring import Restoring
 from tests.kit import bank as door
 from tests.kit.bank import BONUS, Bank
-
-HOLD_MS = 6_000
 
 
 def handled(bank):
@@ -60,20 +56,3 @@ def test_rows_whose_handler_fails_starve_no_others(monkeypatch):
     bank.world.run(6_000)
     assert bank.balance(accounts[-1]) == BONUS
     assert not bank.node(0).sweeper.is_idle
-
-
-@pytest.mark.parametrize("is_ended", [True, False])
-def test_due_rows_wait_on_all_nodes_while_their_keyspace_is_restored(monkeypatch, is_ended):
-    monkeypatch.setattr("anel.runtime.admin.restoring.RESTORE_HOLD_MS", HOLD_MS)
-    bank = Bank(monkeypatch)
-    for account in range(6):
-        bank.wait(bank.single(0, account, "promise", 3_000))
-    node = bank.node(0)
-    keyspaces = [keyspace.name for keyspace in node.schema.keyspaces()]
-    Restoring(node).hold(Hold(keyspaces), lambda _: None)
-    bank.world.run(5_000)
-    assert handled(bank) == 0
-    if is_ended:
-        Restoring(node).hold(Hold(keyspaces, is_over=True), lambda _: None)
-    bank.world.run(500 if is_ended else HOLD_MS)
-    assert [bank.balance(account) for account in range(6)] == [BONUS] * 6

@@ -34,7 +34,7 @@ from anel.cli.screen import bytes_text, emit
 from anel.config import OPERATOR_SOCKET
 from anel.data.schema.schema import Schema
 from anel.env import NodeId
-from anel.errors import AnelError, DiskFailed, NotSupported
+from anel.errors import AnelError, DiskFailed
 from anel.limits import CHECKPOINT_WORK_MS_MAX
 from anel.node.checkpoints import Instant
 from anel.repair.purging import META as PURGE_META
@@ -255,8 +255,6 @@ def take_instant(node_folder: Path, stopped: Collection[str] = ()) -> Instant:
         raise CommandFailed(f"the node in {node_folder} does not answer: {error}") from error
     if "error" not in answer:
         return msgspec.convert(answer, Instant)
-    if answer["error"]["code"] == NotSupported.code:
-        raise _NoInstantError(_OLDER)
     message = answer["error"]["message"]
     if any(os.strerror(number) in message for number in (errno.ENOSPC, errno.EDQUOT)):
         raise _NoInstantError(_FULL)  # Copying writes only to the backup's own disk.

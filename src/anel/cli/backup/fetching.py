@@ -39,7 +39,7 @@ def local_backup(
 ) -> Iterator[LocalBackup]:
     """Yield the backup in the folder `place`, or a copy that is fetched from that target.
 
-    The copy is kept if the restore fails, or if it holds the progress of another one.
+    The copy is kept if the restore fails.
 
     Args:
         which: The backup's name, or the time before which it is the last; None for the newest.
@@ -66,10 +66,7 @@ def local_backup(
         tell_person(f"fetching {what} into {folder}")
         copy.fetch(entry.files)
         yield LocalBackup(folder)
-    if any(folder.glob("restoring-*.json")):
-        tell_person(f"{folder} is kept, because an interrupted restore can continue from it")
-    else:
-        shutil.rmtree(folder)
+    shutil.rmtree(folder)
 
 
 class _Copy:

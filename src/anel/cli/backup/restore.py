@@ -14,7 +14,7 @@ from anel.backup.link import Link
 from anel.backup.objects import Finding, Source, Verdict, Wanted
 from anel.backup.restore import Plan, Restore, discard, listed
 from anel.backup.rows import living, name_of
-from anel.backup.runs import RingJournal, Run
+from anel.backup.runs import Journal
 from anel.backup.writer import OUTCOMES
 from anel.cli.backup.backup_set import BackupSet
 from anel.cli.backup.restore_link import RestoreLink
@@ -31,7 +31,6 @@ from anel.errors import AnelError
 from anel.limits import RESTORE_GETS_MAX
 from anel.printable import printable
 from anel.security.role import Role
-from anel.storage.folder import write_durably
 
 _MAY_BE_TORN = (
     "warning: this backup is not one instant: transactions that ran while it was taken may be "
@@ -69,33 +68,6 @@ class RestoreOptions(NamedTuple):
     replace: bool = False
     only: Wanted | Keys | None = None
     fetch: Callable[[Path], None] | None = None
-
-
-class FileJournal:
-    """The `Journal` for a ring with nodes of release 0.4: a file in the backup's folder."""
-
-    def __init__(self, folder: Path, ring_id: str) -> None:
-        self._folder, self._ring_id = folder, ring_id
-        self._is_refused = False
-
-    def load(self, id_: str) -> Run | None:
-        path = self._path(id_)
-        return msgspec.json.decode(path.read_bytes(), type=Run) if path.exists() else None
-
-    def save(self, run: Run) -> None:
-        try:
-            write_durably(self._path(run.id), msgspec.json.encode(run).decode())
-        except OSError as error:
-            if not self._is_refused:
-                _tell(f"{error}: if this restore is interrupted, begin again with --replace")
-            self._is_refused = True
-
-    def end(self, id_: str) -> None:
-        if self._path(id_).exists():
-            self._path(id_).unlink()
-
-    def _path(self, id_: str) -> Path:
-        return self._folder / f"restoring-{self._ring_id[:16]}-{id_}.json"
 
 
 def restore(contact: Contact, options: RestoreOptions, *, as_json: bool) -> None:
@@ -151,11 +123,10 @@ def restore(contact: Contact, options: RestoreOptions, *, as_json: bool) -> None
                     members=backup.member_count,
                     overlaps=overlaps,
                 )
-            begun = link.begin(Schema())
-            is_single = begun.get("is_database_0_single", backup.is_database_0_single)
+            is_single = link.begin(Schema())["is_database_0_single"]
             if keys and is_single != backup.is_database_0_single:
                 _refuse_database_0(source, keys, link, is_single=is_single)
-            answer["tables"] = run.run(FileJournal(options.backup, begun["ring_id"]))
+            answer["tables"] = run.run()
             verdicts = run.verdicts
             for text in scripts:
                 link.put_script(text)
@@ -175,7 +146,7 @@ def discard_restore(contact: Contact, id_: str, *, as_json: bool) -> None:
     """End an unfinished restore, and remove the object that it was writing."""
     contact.get("/status")
     with closing(RestoreLink(contact.own_addresses())) as link:
-        if (run := RingJournal(link).load(id_)) is None:
+        if (run := Journal(link).load(id_)) is None:
             raise CommandFailed(
                 f"the ring has no unfinished restore {printable(id_)}; `anel status` shows them"
             )

@@ -18,7 +18,7 @@ PATIENCE_S = 60.0
 _ANSWER_S = 30.0
 _PAUSE_S = 0.2
 _PAUSE_S_MAX = 3.0
-_UNKNOWN = ("at `$.do`", "unknown field `is_new`")  # How an earlier release's refusals end.
+_UNKNOWN = "at `$.do`"  # How an earlier release's refusal of a new request ends.
 
 
 class RestoreLink(Link):

@@ -1,7 +1,6 @@
 """`anel backup --target`: sends a checkpoint of every node to a target, through one node."""
 
 import time
-from base64 import b64decode
 from contextlib import suppress
 from datetime import UTC, datetime
 from http.client import HTTPException
@@ -18,7 +17,7 @@ from anel.cli.backup.target_commands import ARCHIVE_ADVICE, facts_of, pruned_fac
 from anel.cli.contact import Contact, Json, ask, why
 from anel.cli.failures import CommandFailed, NoAnswer
 from anel.cli.screen import bytes_text, emit
-from anel.errors import AnelError, NotSupported, RequestFailed
+from anel.errors import AnelError, RequestFailed
 
 _ANSWER_S = 60.0  # Longer than a node waits for another, or tries to take an instant.
 _TRIES_MAX = 4  # For one read. A node that has restarted has lost its checkpoint anyway.
@@ -81,11 +80,6 @@ class _Ring:
         self._address = contact.answered
 
     def take(self) -> dict[str, Any]:
-        if "backup" not in self.status:
-            raise NotSupported(
-                f"the node at {self._address} runs an earlier release than this command; "
-                "upgrade all nodes, or back up their folders without --target"
-            )
         return dict(self.ask("take"))
 
     def files(self, instant: str, nodes: list[str]) -> dict[str, list[Chunk]]:
@@ -126,7 +120,8 @@ class _Ring:
             size=piece.chunk.size,
             is_raw=True,
         )
-        return answer if isinstance(answer, bytes) else b64decode(answer["data"])
+        assert isinstance(answer, bytes)
+        return answer
 
     def ask(self, do: str, **fields: object) -> Json:
         body = {"do": do, **fields}

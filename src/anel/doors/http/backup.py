@@ -39,9 +39,8 @@ class ListFiles(msgspec.Struct, tag_field="do", tag="list"):
     """Asks for the checkpoint files that a node has hashed so far, skipping the first `skip`.
 
     Attributes:
-        knows_encryption: Whether the command would recognise an encrypted target. It is False if
-            the command, or the node that forwards the request, is of release 0.4.
-        knows_sizes: Whether each `Read` will name its chunk's size. Release 0.4 names none.
+        knows_encryption, knows_sizes: Whether the command would recognise an encrypted target, and
+            names the size in each `Read`. The command of release 0.4 does neither, and is refused.
     """
 
     node: _NodeId
@@ -55,7 +54,7 @@ class Read(msgspec.Struct, tag_field="do", tag="read"):
     """Asks for one chunk of a file.
 
     Attributes:
-        is_raw: Answer with the bytes themselves. Release 0.4 ignores this, and sends JSON.
+        is_raw: Answer with the bytes themselves, and not with JSON.
     """
 
     node: _NodeId

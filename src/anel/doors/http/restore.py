@@ -9,7 +9,6 @@
     {"do": "swap", "swaps": [["anel_aws.queues", BASE64, SWAP], ...]} -> Results
     {"do": "schema"}                                                  -> Values
     {"do": "empty", "table": "shop.orders"}                           -> Outcome
-    {"do": "hold", "keyspaces": ["anel_kafka"], "is_over": false}     -> Outcome
     {"do": "roles", "roles": BASE64}                                  -> Outcome
     {"do": "script", "text": BASE64}                                  -> Outcome
 
@@ -103,16 +102,6 @@ class Empty(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", tag="emp
     table: str
 
 
-class Hold(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", tag="hold"):
-    """Asks to pause background work on keyspaces (`anel.programs.sweeper`).
-
-    With `is_over`, it asks to resume that work. Only the command of release 0.4 sends it.
-    """
-
-    keyspaces: list[str]
-    is_over: bool = False
-
-
 class PutRoles(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", tag="roles"):
     """Asks to restore a backup's roles, encoded as `anel.metadata.roles` stores them."""
 
@@ -140,13 +129,13 @@ class TableFacts(msgspec.Struct):
 class Begun(msgspec.Struct):
     """The reply to `begin`: the ring's id, its tables by full name, and database 0's mode.
 
-    `has_claims` says that all nodes can run swaps.
+    The command of release 0.5 uses swaps only if it reads `has_claims`.
     """
 
     ring_id: str
     tables: dict[str, TableFacts]
     is_database_0_single: bool = False
-    has_claims: bool = False
+    has_claims: bool = True
 
 
 class Outcome(msgspec.Struct):
@@ -226,9 +215,6 @@ class RestorePort(Protocol):
     def empty(self, name: str, done: Callable[[Outcome | AnelError], None]) -> None:
         """Truncate KEYSPACE.TABLE."""
 
-    def hold(self, hold: Hold, done: Callable[[Outcome | AnelError], None]) -> None:
-        """Begin, renew or end the pause of background work (`Hold`) on all live nodes."""
-
     def put_roles(
         self, roles: bytes, by: Actor, done: Callable[[Outcome | AnelError], None]
     ) -> None:
@@ -238,9 +224,7 @@ class RestorePort(Protocol):
         """Load a script on all living nodes."""
 
 
-_Body: TypeAlias = (
-    Begin | Put | Get | Scan | Swaps | GetSchema | Empty | Hold | PutRoles | PutScript
-)
+_Body: TypeAlias = Begin | Put | Get | Scan | Swaps | GetSchema | Empty | PutRoles | PutScript
 
 
 def restore(
@@ -275,8 +259,6 @@ def restore(
             done(port.schema())
         case Empty(table):
             port.empty(table, done)
-        case Hold():
-            port.hold(asked, done)
         case PutRoles(roles):
             port.put_roles(roles, by, done)
         case PutScript(text):

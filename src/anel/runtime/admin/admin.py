@@ -132,8 +132,7 @@ class NodeAdmin:
         DroppedStreams(backend).start()
 
     def _sweep(self, store: PartStore, in_use: Callable[[], Awaitable[VersionFilter]]) -> None:
-        is_held = partial(self._node.sweeper.is_held, store.keyspace)
-        sweeper = Sweeper(store, in_use, is_held=is_held)
+        sweeper = Sweeper(store, in_use)
         self._node.disk_space.when_urgent.append(sweeper.hurry)
         sweeper.start()
 

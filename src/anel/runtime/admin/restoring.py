@@ -47,13 +47,12 @@ from anel.data.mutation import (
     suffix_in,
     token_of_key,
 )
-from anel.data.schema.schema import FILES, OWNERS, RESTORES, S3, Schema, Table, decode
+from anel.data.schema.schema import FILES, OWNERS, RESTORES, Schema, Table, decode
 from anel.data.schema.schema import encode as encode_schema
 from anel.data.token import murmur3_token
 from anel.doors.http.restore import (
     Begun,
     Get,
-    Hold,
     Outcome,
     Page,
     Put,
@@ -68,7 +67,6 @@ from anel.doors.http.restore import (
 from anel.doors.kit.parts.sweeper import MARK
 from anel.doors.kit.peer_calls import SELF
 from anel.doors.resp.server.script_texts import digest_of
-from anel.env import short
 from anel.errors import (
     AnelError,
     CorruptData,
@@ -79,14 +77,12 @@ from anel.errors import (
     UnknownTable,
 )
 from anel.files.rows import LISTS
-from anel.limits import PROGRAM_ROWS_MAX, RANGE_RECORDS_MAX, RESTORE_HOLD_MS
+from anel.limits import PROGRAM_ROWS_MAX, RANGE_RECORDS_MAX
 from anel.node.node import Node
-from anel.node.own_states import Feature
 from anel.programs import restore as absent_rows
 from anel.programs.claims import Swap, Swapped
 from anel.programs.program import Language, Program
 from anel.programs.restore_keys import Keys, Obstacle, RestoredKeys
-from anel.programs.sweeper import HOLD
 from anel.security.audit import Actor
 from anel.security.role import Role
 from anel.security.roles import Changes
@@ -110,8 +106,6 @@ class Restoring:
             may_hold: The tables (KEYSPACE.TABLE) that need not be empty, or "*" for all.
         """
         wanted = decode(schema)
-        if wanted.keyspace(S3) is not None:
-            self._check_releases(Feature.OBJECTS, "S3's buckets")
 
         def made(error: AnelError | None) -> None:
             if error is not None and not isinstance(error, Unconfirmed):
@@ -149,7 +143,6 @@ class Restoring:
                 for table in tables
             },
             self._node.ring.view.is_database_0_single,
-            self._node.history.all_support(Feature.RESTORE_CLAIMS),
         )
 
     def _look(self, tables: list[Table], done: Callable[[AnelError | None], None]) -> None:
@@ -263,11 +256,9 @@ class Restoring:
 
         Raises:
             UnknownTable: There is no such table.
-            InvalidRequest: A swap is malformed, or some node could not run it.
+            InvalidRequest: A swap is malformed.
         """
         node, name = self._node, swaps.swaps[0][0]
-        if not node.history.all_support(Feature.RESTORE_CLAIMS):
-            raise InvalidRequest("some nodes run a release that cannot restore whole objects")
         if name == f"{RESTORES}.{runs.RUNS}" and self._find(name) is None:
             node.schema.found_tables(RESTORES, {runs.RUNS: runs.DEFINITION})
         programs = [
@@ -323,13 +314,6 @@ class Restoring:
             self._existing(name), lambda error: done(error or Outcome())
         )
 
-    def hold(self, hold: Hold, done: Callable[[Outcome | AnelError], None]) -> None:
-        """Pause or resume the sweepers of some keyspaces on all live nodes, for a restore."""
-        lasts_ms = 0 if hold.is_over else RESTORE_HOLD_MS
-        self._node.sweeper.hold(hold.keyspaces, lasts_ms)
-        call = msgspec.msgpack.encode((hold.keyspaces, lasts_ms))
-        self._node.door_calls.ask(HOLD, call, lambda _: done(Outcome()))
-
     def _find(self, name: str) -> Table | None:
         keyspace, _, table = name.partition(".")
         return self._node.schema.table(keyspace, table)
@@ -382,11 +366,6 @@ class Restoring:
         *,
         is_new: bool,
     ) -> None:
-        if is_new and not self._node.history.all_support(Feature.LOG_PARTS):
-            raise InvalidRequest(
-                f"some nodes run a release that cannot read {table.keyspace}.{table.name}; "
-                "upgrade them, then run the same command again"
-            )
         issued = self._node.clock.now()
 
         def stamped(suffix: bytes, raw: bytes) -> bytes:
@@ -448,7 +427,6 @@ class Restoring:
         put: Put,
         done: Callable[[Outcome | AnelError], None],
     ) -> None:
-        self._check_releases(Feature.RESTORE_KEYS, "Redis keys whole")
         issued = self._node.clock.now()
         life, follows = issued, b""
         if put.staged is not None:
@@ -482,15 +460,6 @@ class Restoring:
             done(_refusal(obstacle) if obstacle else outcome)
 
         self._run([(table, program) for program in programs], ended)
-
-    def _check_releases(self, feature: Feature, what: str) -> None:
-        node = self._node
-        older = node.history.lacking(feature, node.membership.live_peers())
-        if older:
-            raise InvalidRequest(
-                f"nodes {', '.join(map(short, older))} run a release that cannot restore {what}; "
-                "upgrade them, then run the same command again"
-            )
 
     def _run(
         self,

@@ -22,20 +22,13 @@ _HEADER_BYTES, _FOOTER_BYTES = 30, 32
 _RECORD = Struct("<QQ16x")
 
 
-def equal_sizes(path: Path) -> Iterator[int]:
-    """Yield the sizes of the only chunks that release 0.4 can ask for."""
-    count, rest = divmod(path.stat().st_size, BACKUP_CHUNK_BYTES)
-    yield from repeat(BACKUP_CHUNK_BYTES, count)
-    if rest:
-        yield rest
-
-
-def sizes_by_value(path: Path) -> Iterator[int]:
+def chunk_sizes(path: Path) -> Iterator[int]:
     """Yield the sizes of a file's chunks, each less than twice `BACKUP_CHUNK_BYTES`."""
-    if path.suffix != ".blob":
-        yield from equal_sizes(path)
-        return
     file_bytes = path.stat().st_size
+    if path.suffix != ".blob":
+        for start in range(0, file_bytes, BACKUP_CHUNK_BYTES):
+            yield min(BACKUP_CHUNK_BYTES, file_bytes - start)
+        return
     for start, end in pairwise(sorted({0, *_large_records(path, file_bytes), file_bytes})):
         # The last chunk takes the rest, since the record of a part is just over one chunk.
         count = max(0, (end - start) // BACKUP_CHUNK_BYTES - 1)

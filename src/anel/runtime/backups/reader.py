@@ -1,13 +1,12 @@
 """Lists and reads the files of this node's checkpoints, and hashes them in a thread."""
 
 import threading
-from collections.abc import Callable, Iterator
 from hashlib import sha256
 from pathlib import Path
 
 from anel.doors.http.backup import Data, ListFiles, Listing, Read
 from anel.limits import BACKUP_LISTED_FILES_MAX, BACKUP_LISTINGS_MAX
-from anel.runtime.backups.chunking import equal_sizes, sizes_by_value
+from anel.runtime.backups.chunking import chunk_sizes
 from anel.runtime.checkpoint_files import checkpoint_folder
 
 
@@ -17,8 +16,8 @@ class _Hashing:
     Only that thread appends to `files`.
     """
 
-    def __init__(self, folder: Path, sizes_of: Callable[[Path], Iterator[int]]) -> None:
-        self._folder, self._sizes_of = folder, sizes_of
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
         self.files: list[tuple[str, list[tuple[str, int]]]] = []
         self.total_bytes = 0
         self.error: OSError | None = None
@@ -32,7 +31,7 @@ class _Hashing:
             for path in paths:
                 chunks = []
                 with path.open("rb") as file:
-                    for data in map(file.read, self._sizes_of(path)):
+                    for data in map(file.read, chunk_sizes(path)):
                         if self.is_abandoned:
                             return
                         chunks.append((sha256(data).hexdigest(), len(data)))
@@ -58,8 +57,7 @@ class CheckpointReader:
         if instant not in self._hashings:
             if len(self._hashings) == BACKUP_LISTINGS_MAX:
                 self._hashings.pop(next(iter(self._hashings))).is_abandoned = True
-            sizes_of = sizes_by_value if order.knows_sizes else equal_sizes
-            self._hashings[instant] = _Hashing(checkpoint_folder(self._data, instant), sizes_of)
+            self._hashings[instant] = _Hashing(checkpoint_folder(self._data, instant))
         hashing = self._hashings[instant]
         if hashing.error is not None:
             raise hashing.error

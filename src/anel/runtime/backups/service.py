@@ -29,7 +29,6 @@ class BackupService:
 
     def __init__(self, node: Node, config: NodeConfig) -> None:
         self._node = node
-        self._is_encrypting = bool(config.backup.key_file)
         self._reader = CheckpointReader(Path(config.data))
         self._schedule = Schedule(node, config.backup, partial(BackupProcess, config))
         self.report = self._schedule.report
@@ -77,9 +76,8 @@ class BackupService:
         return msgspec.msgpack.encode(self._answer(order))
 
     def _answer(self, order: ListFiles | Read) -> _Answer:
-        if isinstance(order, ListFiles) and self._is_encrypting and not order.knows_encryption:
-            # Nothing in a bucket can stop release 0.4 from writing plain text to it.
-            return "encrypts its backups, so it gives no files to a command or a node of release 0.4"
+        if isinstance(order, ListFiles) and not (order.knows_encryption and order.knows_sizes):
+            return "gives no files to the command of release 0.4; use a later one"
         try:
             if isinstance(order, ListFiles):
                 return self._reader.listing(order)

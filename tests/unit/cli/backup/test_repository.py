@@ -14,7 +14,6 @@ import pytest
 
 from anel.cli.backup import repository as under_test
 from anel.cli.backup.entries import Entry, seal
-from anel.cli.backup.fetching import local_backup
 from anel.cli.backup.repository import Repository
 from anel.cli.backup.retention import Keep
 from anel.cli.backup.stored import Listed, UnreadableError
@@ -240,15 +239,6 @@ def test_a_prune_spares_the_new_backup_although_others_are_dated_later(root):
         add(Watched(root), name, name.encode())
     assert Repository(Watched(root)).prune(Keep(1), spared="1").removed == ["8"]
     assert content(root, "1") == b"1"
-
-
-def test_a_fetched_copy_stays_while_it_holds_the_progress_of_a_restore(root):
-    add(Watched(root), "1", b"a")
-    with local_backup(str(root)) as (folder, _):
-        (progress := folder / "restoring-ab.json").write_text("{}")
-    with local_backup(str(root)):
-        progress.unlink()
-    assert not folder.exists()
 
 
 def test_a_folder_ignores_the_deletion_of_an_object_whose_folder_is_missing(root):

@@ -118,17 +118,6 @@ def test_the_same_backup_resumes_from_another_folder(ring, backup, tmp_path, cap
         restore(ring, options(tmp_path / "elsewhere"), as_json=True)
 
 
-def test_a_restore_resumes_in_a_ring_without_claims(ring, backup, monkeypatch):
-    begin = RestoreLink.begin
-    monkeypatch.setattr(
-        RestoreLink, "begin", lambda *given: begin(*given) | {"has_claims": False}
-    )
-    ring.interrupt(backup, 2)
-    assert (len(list(backup.glob("restoring-*"))), ring.restores()) == (1, [])
-    restore(ring, options(backup), as_json=True)
-    assert (ring.rows(), list(backup.glob("restoring-*"))) == ([ROWS, 1], [])
-
-
 def test_a_table_emptied_in_between_begins_anew(ring, backup):
     ring.interrupt(backup, 2)
     with closing(RestoreLink(ring.addresses)) as link:

@@ -99,7 +99,6 @@ class Sweeper:
     Args:
         in_use: Scans the owner's rows for the versions that they refer to.
         age_ms: How long an unused version is kept; longer than the store's lease.
-        is_held: Returns whether a restore has asked for a pause.
     """
 
     def __init__(
@@ -107,12 +106,10 @@ class Sweeper:
         store: PartStore,
         in_use: Callable[[], Awaitable[Container[bytes]]],
         age_ms: int = FILE_UNNAMED_MS,
-        is_held: Callable[[], bool] = bool,
     ) -> None:
         self._store = store
         self._in_use = in_use
         self._age_ms = age_ms
-        self._is_held = is_held
         self._timer: Timer | None = None  # None while it sweeps.
         self._has_garbage = False
 
@@ -127,7 +124,7 @@ class Sweeper:
 
     def _on_timer(self) -> None:
         backend, self._timer = self._store.backend, None
-        if is_first_alive(backend) and self._store.table(LISTS) and not self._is_held():
+        if is_first_alive(backend) and self._store.table(LISTS):
             spawn(self.sweep, partial(self._on_swept, backend.now_ns()))
         else:
             self.start()
