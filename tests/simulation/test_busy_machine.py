@@ -63,4 +63,3 @@ def test_a_new_ring_has_every_feature_before_any_gossip(monkeypatch) -> None:
         node.membership.own
     ]
     assert all(node.history.lacking(feature, members) == [] for feature in Feature)
-    assert node.door_calls.reach_all()

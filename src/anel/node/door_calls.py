@@ -8,8 +8,6 @@ from anel.internode.messages import REPLY, MessageType, body_of, pack_control, r
 from anel.internode.poll import Poll, body
 from anel.internode.requests import Requests
 from anel.membership.membership import Membership
-from anel.node.own_states import Feature
-from anel.node.ring_history import RingHistory
 
 # A live node replies within a round trip. An unreachable one delays each call by this long,
 # until the failure detector declares it dead.
@@ -27,13 +25,10 @@ class DoorCalls:
         answerers: The handler for incoming calls, by the door's name.
     """
 
-    def __init__(
-        self, env: Env, requests: Requests, membership: Membership, history: RingHistory
-    ) -> None:
+    def __init__(self, env: Env, requests: Requests, membership: Membership) -> None:
         self._env = env
         self._requests = requests
         self._membership = membership
-        self._history = history
         self.timeout_ms = TIMEOUT_MS
         self.answerers: dict[str, Answerer] = {}
 
@@ -41,7 +36,7 @@ class DoorCalls:
         self, door: str, question: bytes, done: Callable[[dict[NodeId, bytes]], None]
     ) -> None:
         """Call all live peers; `done` receives the replies that arrived within `timeout_ms`."""
-        peers = self._peers()
+        peers = self._membership.live_peers()
         if not peers:
             done({})
             return
@@ -80,11 +75,6 @@ class DoorCalls:
         for peer in peers:
             self._env.send(peer, message)
 
-    def reach_all(self) -> bool:
-        """Return whether all live peers run a release with `Feature.DOOR_CALLS`."""
-        peers = self._membership.live_peers()
-        return not self._history.lacking(Feature.DOOR_CALLS, peers)
-
     def count_peers(self) -> int:
         """Return the number of other members, dead or alive."""
         return len(self._membership.endpoints()) - 1
@@ -97,11 +87,6 @@ class DoorCalls:
         request = request_of(message)
         if request != _NOBODY_WAITS:
             self._env.send(peer, pack_control(MessageType.DOOR | REPLY, request, answer))
-
-    def _peers(self) -> list[NodeId]:
-        peers = self._membership.live_peers()
-        older = self._history.lacking(Feature.DOOR_CALLS, peers)
-        return [peer for peer in peers if peer not in older] if older else peers
 
 
 class SharedTraces:

@@ -215,7 +215,7 @@ class NodeParts:
             lacking_order=partial(self._without, Feature.ORDERED_CREATIONS),
         )
         self.traces = SharedTraces(env, self.requests, self.membership)
-        self.door_calls = DoorCalls(env, self.requests, self.membership, self.history)
+        self.door_calls = DoorCalls(env, self.requests, self.membership)
 
     def _serve_requests(self) -> None:
         env, store, settings = self.env, self.store, self.settings

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 import pytest
 
 from anel.env import NodeId
-from anel.node.own_states import Feature
 from tests.kit.ring import WholeRing
 
 
@@ -48,12 +47,8 @@ def test_all_others_are_asked_and_told() -> None:
     assert choir.heard == [b"who"] * 2 + [b"news"] * 2
 
 
-def test_who_is_dead_or_of_an_earlier_release_is_not_asked() -> None:
+def test_a_dead_node_is_not_asked() -> None:
     choir = Choir()
     choir.town.ring.crash(2)
     assert choir.ask("echo") == [b"WHO"]
-    peer = choir.nodes[0].membership.endpoint(choir.nodes[1].settings.node)
-    assert peer is not None
-    peer.states["level"] = Feature.DOOR_CALLS - 1
-    assert choir.ask("echo") == []
     assert choir.nodes[1].malformed == 0

@@ -89,7 +89,7 @@ def functions_text(reports: list[dict[str, Any]], now_s: float) -> str:
     for report in reports:
         if report["waiting_for"]:
             notes.append((report["name"], f"waits for {report['waiting_for']}"))
-        if events := report.get("events"):  # A node of 0.3 does not report them.
+        if events := report["events"]:
             notes.append((report["name"], f"asynchronous invocations that wait: {events:,}"))
         if report["last_error"]:
             age = duration_text(max(0.0, now_s - report["last_error_ms"] / 1_000))

@@ -89,7 +89,7 @@ def dry_run_without(
 
 
 def _announce(contact: Contact, question: Node, say: Say) -> None:
-    # The request that follows reports a refusal, and a node of release 0.3 makes no plans.
+    # The request that follows reports a refusal.
     with suppress(InvalidRequest, NotReady):
         say(f"this moves {_plan_text(contact.change('POST', '/ring-plan', question))}")
 
@@ -242,10 +242,9 @@ def _have_out(
             looker.until_dead(node["id"])  # `anel up` knows it before the other nodes do.
     asked = Contact(others, "start another node of the ring first")
     _announce(asked, {"do": do, "nodes": ids}, say)
-    whom = {"node": ids[0]} if len(ids) == 1 else {"nodes": ids}  # Release 0.3 takes only one.
     while True:
         try:
-            asked.change("POST", "/ring", {"do": do, **whom})
+            asked.change("POST", "/ring", {"do": do, "nodes": ids})
         except NotReady as reason:  # The request is idempotent, so it is safe to retry.
             looker.say(str(reason))
             time.sleep(LOOK_SECONDS)

@@ -56,7 +56,6 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
     owns = {own.get("node"): own for own in (report, *answers.values())}
     report["debt"] = sum_of_debts([own["debt"] for own in owns.values() if own.get("debt")])
     report["chord"] = _added([own["chord"] for own in owns.values() if own.get("chord")])
-    # Nodes of earlier releases report no problems.
     problems = dict.fromkeys(line for own in owns.values() for line in own.get("problems", ()))
     report["clock_lead_seconds"] = max(
         own.get("clock_lead_seconds", 0) for own in owns.values()
@@ -309,7 +308,7 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
     if report.get("backup"):
         pairs.append(("backup", _backup(report["backup"])))
     pairs += (("restore", _restore(each)) for each in report.get("restores", ()))
-    if report.get("log"):  # Nodes of earlier releases do not report this.
+    if report.get("log"):
         pairs.append(("ring log", str(report["log"])))
     damage = [
         f"node {short_name(node) or node['id'][:8]}: {node['damage']}"
@@ -402,7 +401,7 @@ def _place(node: dict[str, Any]) -> tuple[str, int, str, int]:
 
 def _share(node: dict[str, Any]) -> str:
     """Format a node's share of the ring, and its capacity unless that is 1."""
-    capacity = node.get("capacity", 1.0)  # Nodes of earlier releases do not report this.
+    capacity = node.get("capacity", 1.0)
     weighted = f" (capacity {capacity:g})" if capacity != 1 else ""
     return share_text(node["share"]) + weighted
 

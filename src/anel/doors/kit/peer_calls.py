@@ -30,9 +30,6 @@ class DoorCalls(Protocol):
     def tell(self, door: str, news: bytes, peers: Iterable[NodeId]) -> None:
         """Send a one-way message to some nodes."""
 
-    def reach_all(self) -> bool:
-        """Return whether every live node runs a release that understands these messages."""
-
     def count_peers(self) -> int:
         """Count the other members of the ring, dead or alive."""
 
@@ -46,7 +43,6 @@ class PeerCalls:
         functions: The handlers that other nodes may call, by name. Each takes the caller's node
             id and then the arguments. Names and arguments are a wire format, so they must keep
             their meaning across releases. A call to an unknown name is ignored.
-        reach_all: See `DoorCalls.reach_all`.
         count_peers: See `DoorCalls.count_peers`.
     """
 
@@ -54,7 +50,6 @@ class PeerCalls:
         self.door = door
         self._calls = calls
         self.functions: dict[str, Callable[..., Any]] = {}
-        self.reach_all = calls.reach_all
         self.count_peers = calls.count_peers
         calls.answerers[door] = self._answer
 

@@ -16,7 +16,7 @@ from collections.abc import Callable, Sequence
 from anel.doors.kit.fanout import Done
 from anel.doors.kit.key_batcher import BatchDone, Request
 from anel.doors.resp.client import BatchedCommand, BatchKey, Client, Operation
-from anel.doors.resp.layout import SHORT_KEY_BYTES, check_keys, check_written
+from anel.doors.resp.layout import SHORT_KEY_BYTES, check_keys
 from anel.doors.resp.plan import Part, Plan
 from anel.doors.resp.programs.payload import one_command, replies_of, transaction
 from anel.doors.resp.running import PartRun, start_program
@@ -32,7 +32,6 @@ def run_batched(name: bytes, client: Client, words: list[bytes]) -> bytes | Oper
     key = words[1]
     if len(key) > SHORT_KEY_BYTES:
         check_keys([key])
-        check_written([key], client.backend)
     operation = PartRun(client)
     _submit(client, key, [name, *words[1:]], operation.done)
     return operation.reply or operation

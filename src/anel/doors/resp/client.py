@@ -267,13 +267,8 @@ class RespDoor:
 
     @property
     def has_transactions(self) -> bool:
-        """Whether the ring can run transactions across hash tags: all nodes honour locks."""
-        return self.backend.uses_raft and self.backend.all_nodes_support("REDIS_TRANSACTIONS")
-
-    @property
-    def has_script_batches(self) -> bool:
-        """Whether all nodes take scripts in batches and by their digests."""
-        return self.backend.uses_raft and self.backend.all_nodes_support("SCRIPT_BATCHES")
+        """Whether the ring runs transactions across hash tags; one with Paxos rounds does not."""
+        return self.backend.uses_raft
 
     @property
     def has_atomic_pipelines(self) -> bool:

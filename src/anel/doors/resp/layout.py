@@ -31,7 +31,6 @@ from anel.data.mutation import ROW, prefix_of, prefix_of_key
 from anel.data.redis_rows import KEY_EXPIRY, TYPE, VALUE, tag_of
 from anel.data.row_expiry import EXPIRE_AT, EXPIRY, LATER, LATER_EXPIRY
 from anel.data.token import TOKEN_BIAS, murmur3_token
-from anel.doors.kit.backend import Backend, check_long
 from anel.errors import InvalidRequest
 from anel.limits import PARTITION_KEY_BYTES_MAX
 
@@ -161,17 +160,6 @@ def check_keys(keys: Iterable[bytes]) -> None:
     for key in keys:
         if len(key) > SHORT_KEY_BYTES:
             place(b"", key)
-
-
-def check_written(keys: Iterable[bytes], backend: Backend) -> None:
-    """Refuse to write keys that are too long for a node of an earlier release.
-
-    Raises:
-        InvalidRequest: The ring has such a node, and a key is too long for it.
-    """
-    for key in keys:
-        if len(key) > SHORT_KEY_BYTES:
-            check_long(sum(map(len, place(bytes(16), key))), backend)
 
 
 def key_of(store_key: bytes) -> bytes | None:

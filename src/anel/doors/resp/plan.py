@@ -237,7 +237,7 @@ def tags_differ(what: str) -> InvalidRequest:
     """Return the error for keys of several hash tags on a ring without transactions."""
     return InvalidRequest(
         f"{what}: all keys must have the same hash tag, such as {{user1}}name and {{user1}}mail, "
-        "until the ring agrees by Raft groups and all its nodes are upgraded; "
+        "until the ring agrees by Raft groups; "
         "or use a database from 1 to 15 (redis://host/1), where any keys can be combined"
     )
 

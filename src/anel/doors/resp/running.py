@@ -5,7 +5,6 @@ from functools import partial
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.kit.fanout import Done, Fanout, Start
 from anel.doors.resp.client import Client, Operation
-from anel.doors.resp.layout import check_written
 from anel.doors.resp.local_strings import read_string, write_string
 from anel.doors.resp.plan import ACROSS_TAGS, MakePlan, Part, Plan, Spread, tags_differ
 from anel.doors.resp.programs.payload import one_command, replies_of, transaction
@@ -34,13 +33,11 @@ def run_planned(make_plan: MakePlan, client: Client, words: list[bytes]) -> byte
 
 
 def check_plan(client: Client, plan: Plan) -> None:
-    """Refuse a command that an older node of the ring could not run.
+    """Refuse a command that needs a transaction, if the ring has none.
 
     Raises:
-        InvalidRequest: A key is too long for that node, or it does not support transactions.
+        InvalidRequest: The keys have several hash tags, and the ring agrees by Paxos rounds.
     """
-    if plan.writes:
-        check_written(plan.keys, client.backend)
     if plan.is_across_tags and not client.door.has_transactions:
         name = plan.parts[0].words[0]
         is_script = name in (SCRIPT, b"eval", b"evalsha")

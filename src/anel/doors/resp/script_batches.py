@@ -28,7 +28,7 @@ _KEY_BYTES = KEY_BATCH_BYTES_MAX // RESP_PROGRAM_KEYS_MAX  # So a batch's keys f
 
 def lane_of(client: Client, keys: Sequence[bytes]) -> Lane | None:
     """Return the lane of a script on these keys, or None if the ring cannot run batches."""
-    if not client.door.has_script_batches:
+    if not client.backend.uses_raft:
         return None
     tags = map(client.database.tag_of, keys or (b"",))
     first = next(tags)

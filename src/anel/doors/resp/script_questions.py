@@ -48,8 +48,7 @@ def run_scripts(
         else:
             done(result)
 
-    has_texts = not client.door.has_script_batches
-    submit(payload if has_texts else _with_scripts(read(payload), text=None), on_result)
+    submit(_with_scripts(read(payload), text=None), on_result)
 
 
 def _with_scripts(payload: Payload, **fields: object) -> bytes:
@@ -67,7 +66,7 @@ async def _run_with_answers(
     decoded = read(payload)
     scripts = sum(words[0] == SCRIPT for words in decoded.commands)
     answers: dict[Question, bytes] = {}
-    texts: dict[str, None] = {"text": None} if client.door.has_script_batches else {}
+    texts: dict[str, None] = {"text": None}
     for _ in range(RESP_SCRIPT_QUESTION_ROUNDS_MAX + scripts):
         questions = msgspec.msgpack.decode(result[len(QUESTIONS) :], type=list[Question])
         if questions == [TEXT_QUESTION]:

@@ -186,7 +186,7 @@ def ask_key_count(client: Client, done: Callable[[int | None], None]) -> None:
         return
 
     def answered(answer: bytes | AnelError) -> None:
-        # A node of release 0.2 answers with an error. Other errors will show in the scan.
+        # An error will show in the scan.
         done(int(answer[1:]) if isinstance(answer, bytes) and answer[:1] == b":" else None)
 
     payload = one_command([b"anel.dbsize"], protocol=client.protocol, is_read=True)

@@ -193,7 +193,7 @@ class Execution(Operation):
             self._run_each()
         elif not door.has_transactions and self._may_split:
             self._run_each("old_ring")
-        elif not door.has_transactions:  # A node of an earlier release has joined since MULTI.
+        elif not door.has_transactions:
             self.fail(tags_differ("a transaction"))
         elif not door.has_atomic_pipelines and self._may_split:
             self._run_each("pipeline")

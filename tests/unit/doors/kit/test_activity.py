@@ -45,7 +45,7 @@ class World:
 
 
 class Calls:
-    reach_all = count_peers = None
+    count_peers = None
 
     def __init__(self, world, name):
         self.world, self.name, self.answerers = world, name, {}

@@ -57,7 +57,6 @@ class FakeDoorCalls:
     def __init__(self) -> None:
         self.answerers: dict[str, Callable[[NodeId, bytes], bytes]] = {}
         self.ring = [self]
-        self.is_beside_old = False
 
     def join(self, ring: "FakeDoorCalls") -> None:
         ring.ring.append(self)
@@ -73,9 +72,6 @@ class FakeDoorCalls:
         for peer in peers:
             self._call(door, news, int(peer))
 
-    def reach_all(self) -> bool:
-        return not self.is_beside_old
-
     def count_peers(self) -> int:
         return len(self.ring) - 1
 
@@ -85,16 +81,13 @@ class FakeDoorCalls:
 
 
 class FakeNode:
-    """A `Backend` of one node, with time that the test moves.
-
-    It has no transactions across hash tags, like a ring that is being upgraded.
-    """
+    """A `Backend` of one node, with time that the test moves."""
 
     def __init__(self, passwords: Passwords = "off") -> None:
         self.logins = Logins(self, Roles(), self, passwords=passwords, cost=Cost(log2_n=4))
         self.ready = True
         self.is_slow = False
-        self.is_beside_old = False  # Another node runs an earlier release.
+        self.is_beside_old = False  # Another node runs the previous release.
         self.failure: AnelError | None = None
         self.rows: dict[bytes, bytes] = {}
         self.sorted_keys: list[bytes] = []
@@ -139,7 +132,7 @@ class FakeNode:
         return {place.node: place.is_up for place in self.places("resp")}
 
     def all_nodes_support(self, feature: str) -> bool:
-        return not self.is_beside_old and feature != "REDIS_TRANSACTIONS"
+        return not self.is_beside_old
 
     def table(self, keyspace: str, name: str) -> schema.Table | None:
         return self.redis if (keyspace, name) == ("redis", "data") else self.founded.get(name)
@@ -285,9 +278,17 @@ class FakeNode:
         self.do(lambda: done(None))
 
 
+class DoorWithoutTransactions(RespDoor):
+    """A `FakeNode` has no transactions across hash tags, like a ring with Paxos rounds."""
+
+    has_transactions = False
+
+
 def open_door(node: FakeNode, **options: Any) -> RespDoor:
     """Make the door of a node."""
-    return RespDoor(node, AclUsers(node.logins, BY_NAME, node.random.randbytes), **options)
+    return DoorWithoutTransactions(
+        node, AclUsers(node.logins, BY_NAME, node.random.randbytes), **options
+    )
 
 
 class FakeConnection:

@@ -131,12 +131,6 @@ def test_on_full_disks_a_script_that_deletes_makes_no_room_for_its_neighbour(cli
     assert [line[:4] for line in replies.splitlines()] == [b":0", b"-OOM", b":1"]
 
 
-def test_beside_an_earlier_release_scripts_run_singly_and_carry_their_text(client):
-    client.node.is_beside_old = True
-    assert pipeline(client, *[script()] * 5) == (counts(1, 5), 5)
-    assert all(COUNT in each.payload for each in client.node.programs.programs)
-
-
 def test_without_a_conflict_no_command_runs_twice(client, lua, executed):
     client.send(b"MULTI", *[script(), b"INCR n"] * 40)
     assert client.send(b"EXEC") == b"*80\r\n" + counts(1, 80)

@@ -4,7 +4,6 @@ from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.command import DELETE, ONE_KEY, SLOW_READ, WRITE, Keys, Run
 from anel.doors.resp.commands.data_command import container, data_command
 from anel.doors.resp.commands.stream_commands import StreamKeys
-from anel.doors.resp.layout import check_written
 from anel.doors.resp.plan import MakePlan
 from anel.doors.resp.programs.key_view import RefusalError
 from anel.doors.resp.programs.streams.streams import ReadOptions
@@ -26,7 +25,6 @@ def _reading(make_plan: MakePlan) -> Run:
         plan = make_plan(words, client.database)
         if isinstance(plan, bytes):
             return plan
-        check_written(plan.keys, client.backend)
         operation = Blocked(client, words, plan, options.block_ms, options.group)
         operation.begin()
         return operation.reply or operation

@@ -12,7 +12,7 @@ from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.command import FAST_WRITE, ONE_KEY, TWO_KEYS, WRITE, Command
 from anel.doors.resp.commands.data_command import data_command
 from anel.doors.resp.databases import DATABASES, SPREAD, Database, program_on
-from anel.doors.resp.layout import check_keys, check_written
+from anel.doors.resp.layout import check_keys
 from anel.doors.resp.plan import Plan, plan_of
 from anel.doors.resp.programs.keys import SAME_KEY
 from anel.doors.resp.programs.payload import replies_of, transaction
@@ -44,11 +44,9 @@ class _Transfer(Operation):
         """Start the transfer as a transaction; `options` are passed on to RESTORE."""
         client, keys = self.client, (self._source_key, self._target_key)
         check_keys(keys)
-        check_written(keys, client.backend)
         if not client.door.has_transactions:
             raise NotSupported(
-                "moving or copying to another database needs a ring that agrees by Raft groups, "
-                "with every node upgraded"
+                "moving or copying to another database needs a ring that agrees by Raft groups"
             )
         body = partial(self._attempt, options)
         client.backend.transactions.run_stepwise(client.table.id, body, self._end)

@@ -27,7 +27,7 @@ from anel.doors.resp.functions.libraries import (
 )
 from anel.doors.resp.protocol.failure import failure
 from anel.env import Callback, NodeId
-from anel.errors import AnelError, NotReady, NotSupported
+from anel.errors import AnelError, NotReady
 from anel.flow import Signal
 from anel.limits import RESP_LIBRARIES_LEASE_MS
 
@@ -57,13 +57,6 @@ class LibraryCache:
         self.functions: dict[bytes, tuple[Library, Function]] = {}
         self.failure: AnelError | None = None
         calls.functions["libraries_changed"] = self._invalidate
-
-    @property
-    def is_available(self) -> bool:
-        """False until all nodes have been upgraded; the ring has no libraries before that."""
-        backend = self._backend
-        has_table = backend.table(REDIS_SERVER, TABLE) is not None
-        return has_table or backend.all_nodes_support("RESP_FUNCTIONS")
 
     def check_lease(self) -> bool:
         """Return whether the cache is valid, and renew its lease if it is half over."""
@@ -99,8 +92,6 @@ class LibraryCache:
     async def _run(self, request: Request) -> bytes:
         if not self._backend.ready:
             raise NotReady("this node is starting or stopping: retry, or use another node")
-        if not self.is_available:
-            raise NotSupported("functions need this release on all nodes: finish the upgrade")
         table = self._ring.own_table(REDIS_SERVER, TABLE, DEFINITION)
         return await self._ring.run(table, request.program(table.id))
 
@@ -119,11 +110,8 @@ class LibraryCache:
 
     async def _read(self) -> None:
         began_ns, invalidations = self._backend.now_ns(), self._invalidations
-        snapshot = Snapshot(0, ())
-        if self.is_available:
-            answer = await self._run(Request(Verb.READ, version=self._version))
-            snapshot = msgspec.msgpack.decode(answer, type=Snapshot)
-        self._keep(snapshot)
+        answer = await self._run(Request(Verb.READ, version=self._version))
+        self._keep(msgspec.msgpack.decode(answer, type=Snapshot))
         is_current = invalidations == self._invalidations
         self._valid_until_ns = began_ns + _LEASE_NS if is_current else None
 

@@ -174,8 +174,7 @@ async def flush(client: Client, words: list[bytes]) -> bytes:
         return wrong_subcommand(words)
     if len(words) == 3 and words[2].upper() not in {b"ASYNC", b"SYNC"}:
         return error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
-    cache = client.door.libraries
-    return await cache.change(Request(Verb.FLUSH)) if cache.is_available else OK
+    return await client.door.libraries.change(Request(Verb.FLUSH))
 
 
 async def _read(client: Client) -> Sequence[Library]:

@@ -65,9 +65,8 @@ class Script(msgspec.Struct, array_like=True, frozen=True):
         runs: How many earlier runs were discarded.
         function: If set, `text` is a library and this is the function to call in it. With
             `only_compiles`, the reply lists the library's functions instead.
-        answers: The replies to the script's commands about the server, such as INFO. None if
-            the sending node cannot supply such replies.
-        digest: The SHA-1 of the text; empty from a node of release 0.4 or earlier.
+        answers: The replies to the script's commands about the server, such as INFO.
+        digest: The SHA-1 of the text.
     """
 
     text: bytes | None
@@ -80,7 +79,7 @@ class Script(msgspec.Struct, array_like=True, frozen=True):
     rights: bytes = b""
     runs: int = 0
     function: bytes | None = None
-    answers: dict[Question, bytes] | None = None
+    answers: dict[Question, bytes] = {}
     digest: bytes = b""
 
 

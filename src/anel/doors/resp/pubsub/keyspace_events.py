@@ -159,8 +159,7 @@ class KeyspaceEvents:
         self, peer: NodeId, wants: int, set_at: int, classes: str
     ) -> tuple[int, str, int, int]:
         since = told = 0
-        # Accept no registration until every node is known to send notifications.
-        if wants and peer != SELF and self._calls.reach_all():
+        if wants and peer != SELF:
             until_ns = self._backend.now_ns() + _LEASE_NS
             known = self._listeners.get(peer)
             if known is None:
@@ -183,8 +182,7 @@ class KeyspaceEvents:
         wants = self._wants
         for listener in self._listeners.values():
             wants |= listener.wants
-        is_told = bool(wants & Wants.KEYS) or (bool(wants) and bool(self.classes))
-        self.are_wanted = is_told and self._calls.reach_all()
+        self.are_wanted = bool(wants & Wants.KEYS) or (bool(wants) and bool(self.classes))
         if wants and self._timer is None:
             self._timer = self._backend.set_timer(RENEWAL_MS, self._renew)
 
@@ -202,8 +200,6 @@ class KeyspaceEvents:
                 self._wants |= Wants.KEYS
             self._tell(lambda: None)
         self._look()
-        if len(self._tracking) and not self.are_wanted:
-            self._tracking.forget_all()  # A node of an earlier release has joined.
 
     def _on_changed(self, peer: NodeId, database: int, event: bytes, key: bytes) -> None:
         since, count = self._heard.get(peer, (0, 0))

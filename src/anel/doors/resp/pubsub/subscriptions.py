@@ -116,8 +116,6 @@ class Subscriptions:
 
     def publish(self, peer: NodeId, kind: int, channel: bytes, message: bytes) -> int:
         """Deliver what a client published."""
-        if channel in SENTINEL_CHANNELS:  # A node of release 0.4 does not refuse them.
-            return 0
         return self.deliver(Kind(kind), channel, message)
 
     def matching(self, peer: NodeId, kind: int, pattern: bytes) -> list[bytes]:

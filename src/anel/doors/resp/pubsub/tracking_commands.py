@@ -14,7 +14,7 @@ from anel.doors.resp.protocol.reply import OK, bulk, bulks, error, set_of
 from anel.doors.resp.pubsub.keyspace_events import Wants
 from anel.doors.resp.pubsub.tracking import Mode
 from anel.doors.resp.submitting import run_program
-from anel.errors import AnelError, InvalidRequest
+from anel.errors import AnelError
 
 _OTHER_MODE = (
     "ERR You can't switch {} mode{} before disabling tracking for this client, and then "
@@ -62,8 +62,6 @@ def tracking(client: Client, words: list[bytes]) -> bytes | Operation:
             refusal = _conflict(client.tracking, mode)
             if refusal:
                 return error(refusal)
-            if not client.door.calls.reach_all():
-                raise InvalidRequest("keys are tracked only once all nodes run this release")
             operation = _Tracking(client, mode)
             client.door.events.listen(Wants.KEYS, operation.begin)
             return operation.reply or operation

@@ -10,7 +10,7 @@ from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Verbatim, bulk, encode, error
 from anel.doors.resp.pubsub import tracking_commands
 from anel.doors.resp.server.connection import is_name
-from anel.errors import InvalidRequest, NotSupported
+from anel.errors import InvalidRequest
 from anel.limits import RESP_PAUSE_MS_MAX, RESP_REPLY_BYTES_MAX
 
 _TYPES = (b"normal", b"master", b"replica", b"slave", b"pubsub")
@@ -177,8 +177,6 @@ def pause(client: Client, words: list[bytes]) -> bytes | Operation:
         return error("ERR timeout is negative")
     if timeout_ms > RESP_PAUSE_MS_MAX:
         raise InvalidRequest(f"a pause may last at most {RESP_PAUSE_MS_MAX} ms")
-    if not client.backend.all_nodes_support("RESP_FUNCTIONS"):
-        raise NotSupported("CLIENT PAUSE needs this release on all nodes: finish the upgrade")
     return _on_all_nodes(client, "pause", timeout_ms, mode == b"ALL")
 
 

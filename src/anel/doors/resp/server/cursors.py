@@ -9,9 +9,8 @@ A node remembers the exact positions of the cursors that it has returned. Any ot
 the row by scanning from the first token with those 20 bits. That scan reads only a few rows,
 unless many keys share one hash tag.
 
-Nodes of the first release return the 64-bit token at which to continue. So a cursor that has more
-than 53 bits, or matches no row, is read as such a token. A scan may then return keys twice, but
-misses none.
+A cursor that has more than 53 bits, or matches no row, is read as the 64-bit token at which to
+continue. A scan may then return keys twice, but misses none.
 """
 
 from anel.data.mutation import KEY_TOKEN

@@ -154,7 +154,6 @@ def script_of(
         only_compiles,
         b"" if client.guard is None else client.guard.rights,
         function=function,
-        answers={},
         digest=digest or digest_of(text),
     )
 

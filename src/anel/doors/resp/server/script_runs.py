@@ -39,7 +39,7 @@ from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import NULLS, OK, ZERO, bulk, bulks, error
 from anel.doors.resp.pubsub.subscriptions import RESERVED_CHANNEL, SENTINEL_CHANNELS
-from anel.doors.resp.server.script_texts import ScriptTexts, digest_of
+from anel.doors.resp.server.script_texts import ScriptTexts
 from anel.errors import AnelError, InvalidRequest, NotSupported
 from anel.limits import RESP_REQUEST_BYTES_MAX
 
@@ -103,8 +103,7 @@ class ScriptRunner:
     def __call__(
         self, view: KeyView, script: Script, done: Callable[[Run, Sequence[Change]], None]
     ) -> None:
-        digest = script.digest or digest_of(script.text or b"")
-        text = self._text_of(script, digest)
+        text = self._text_of(script)
         if text is None:
             done(Run(script, 0, 0, (), b"", b"", False, (TEXT_QUESTION,)), ())
             return
@@ -115,14 +114,15 @@ class ScriptRunner:
             duration_ms = (self._now_ns() - began_ns) / 1e6
             done(running.end(reply, duration_ms), running.commands.changes)
 
-        whole = replace(script, text=text, digest=digest)
+        whole = replace(script, text=text)
         self._interpreters.run(whole, null, running.call, ended)
 
-    def _text_of(self, script: Script, digest: bytes) -> bytes | None:
+    def _text_of(self, script: Script) -> bytes | None:
+        digest = script.digest
         if script.text is None:
             text = self._loaded.find(digest)
             return self._received.find(digest) if text is None else text
-        if script.digest and not script.only_compiles and digest not in self._loaded:
+        if not script.only_compiles and digest not in self._loaded:
             self._received.add(digest, script.text)
         return script.text
 
@@ -193,15 +193,15 @@ class _Running:
                 return OK
             case "publish" | "spublish":
                 reply = self._step([name.encode(), *words[1:]])
-                if self._script.answers is None or not _uses_receivers(self._text):
+                if not _uses_receivers(self._text):
                     return reply
                 return self._answer((name.encode(), words[1]), ZERO)
-            case "info" | "pubsub" if self._script.answers is not None:
+            case "info" | "pubsub":
                 return self._answer((name.encode(), *words[1:]), _OVER)
             case "scan" | "keys" | "dbsize" | "randomkey" | "flushdb":
                 if not self._takes_any_key:
                     raise NotSupported(
-                        f"{name.upper()} in a script needs this release on all nodes, or a database in one partition, such as 1"
+                        f"{name.upper()} in a script needs Raft groups, or a database in one partition, such as 1"
                     )
                 return self._step([name.encode(), *words[1:]])
             case _:
@@ -222,7 +222,7 @@ class _Running:
 
         If there is none yet, record the question and return the placeholder `meanwhile`.
         """
-        answer = (self._script.answers or {}).get(question)
+        answer = self._script.answers.get(question)
         if answer is None:
             self._questions[question] = None
         return meanwhile if answer is None else answer

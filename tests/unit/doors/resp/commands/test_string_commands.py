@@ -118,9 +118,7 @@ def test_a_key_that_is_too_long_is_refused(client: FakeConnection) -> None:
 
 
 @pytest.mark.parametrize("is_here", [False, True])
-def test_long_keys_wait_until_all_nodes_know_them(
-    client: FakeConnection, is_here: bool
-) -> None:
+def test_long_keys_are_written(client: FakeConnection, is_here: bool) -> None:
     client.node.programs.single_copy.is_here = is_here
     long = b"k" * 40_000  # Stored twice: as the partition's key, and as the row's.
     writes = [
@@ -128,11 +126,5 @@ def test_long_keys_wait_until_all_nodes_know_them(
         [b"MSET", b"a", b"1", long, b"1"],
         [b"SET", long, b"1", b"EX", b"9"],
     ]
-    client.node.is_beside_old = True
-    for words in writes:
-        assert b"until all nodes run this release" in client.send(words)
-        assert b"until all nodes run this release" in client.send(b"MULTI", words, b"EXEC")
-    assert client.send([b"GET", long], b"GET a") == b"$-1\r\n$-1\r\n"
-    client.node.is_beside_old = False
     for words in writes:
         assert client.send(words) == b"+OK\r\n"

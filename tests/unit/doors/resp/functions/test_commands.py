@@ -126,15 +126,6 @@ def test_all_libraries_together_are_bounded(client: FakeConnection) -> None:
     assert [reply[:7] for reply in replies] == [b"$1\r\na\r\n", b"$1\r\nb\r\n", b"-ERR Q3"]
 
 
-def test_a_ring_with_old_nodes_has_no_functions() -> None:
-    client = FakeConnection()
-    serve_scripts(client.node, Interpreters())
-    client.node.is_beside_old = True
-    assert client.send(b"FUNCTION FLUSH", b"FUNCTION LIST") == b"+OK\r\n*0\r\n"
-    assert b"finish the upgrade" in load(client, "early", one="return 1")
-    assert not client.node.founded
-
-
 def test_a_function_has_the_rights_of_its_caller() -> None:
     root = Superuser()
     serve_scripts(root.people.node, Interpreters())

@@ -93,23 +93,6 @@ def test_changes_that_were_lost_empty_the_caches(
     assert reader.take() == b""
 
 
-def test_nothing_is_cached_that_a_node_may_change_silently(ring: list[FakeConnection]) -> None:
-    reader, writer = ring
-    reader.node.door_calls.is_beside_old = True
-    assert reader.send(b"CLIENT TRACKING ON") == (
-        b"-ERR Q3: keys are tracked only once all nodes run this release\r\n"
-    )
-    reader.node.door_calls.is_beside_old = False
-    writer.node.door_calls.is_beside_old = True  # It has just started, and knows nobody yet.
-    assert reader.send(b"CLIENT TRACKING ON", b"GET a") == b"+OK\r\n_\r\n"
-    assert written(ring, b"SET a 1") == b""
-    writer.node.door_calls.is_beside_old = False
-    reader.node.ring_timers(RENEWAL_MS)
-    assert reader.take() == ALL
-    reader.send(b"GET a")
-    assert written(ring, b"SET a 2") == gone(b"a")
-
-
 def test_modes(ring: list[FakeConnection]) -> None:
     reader = ring[0]
     reader.send(b"CLIENT TRACKING ON BCAST PREFIX a PREFIX b")

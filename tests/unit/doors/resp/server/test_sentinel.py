@@ -2,8 +2,7 @@
 
 import pytest
 
-from anel.doors.resp.pubsub.subscriptions import RESERVED_CHANNEL, Kind
-from anel.env import NodeId
+from anel.doors.resp.pubsub.subscriptions import RESERVED_CHANNEL
 from anel.limits import RESP_SENTINEL_TICK_MS
 from tests.kit.redis_doors import Doors
 from tests.unit.doors.resp.fake_node import FakeConnection, FakeNode, open_door
@@ -107,8 +106,6 @@ def test_no_client_publishes_sentinels_events(ring):
     assert client.send(b"PUBLISH +switch-master x") == RESERVED_CHANNEL
     client.send(b"MULTI", b"PUBLISH +switch-master x")
     assert b"reserved" in ring.call(client, b"EXEC")
-    from_release_0_4 = NodeId(b"old"), Kind.CHANNEL, b"+switch-master", b"x"
-    assert ring.doors[0].subscriptions.publish(*from_release_0_4) == 0
     assert not listener.written
     assert ring.ask(client, "PUBLISH +15551234 hello") == "1"
 
