@@ -15,6 +15,7 @@ from anel.doors.kit.objects import evaluator
 from anel.doors.kit.objects.commands import Delete
 from anel.repair.hint_replay import HintReplay
 from anel.simulation.script import draw_script
+from anel.simulation.storms.disk_storm import BatchStorm, DiskStorm, batch_storm, disk_storm
 from anel.simulation.storms.object_storm import LEASE_MS
 from tests.simulation.test_object_storms import (
     ALWAYS,
@@ -23,7 +24,6 @@ from tests.simulation.test_object_storms import (
     copies_renew_nothing,
     object_is_renamed_past_every_scan,
 )
-from tools.disk_storm import BatchStorm, DiskStorm, batch_storm, disk_storm
 
 pytestmark = pytest.mark.sim
 

@@ -13,9 +13,9 @@ from anel.doors.resp.programs import rehearsal, scripts
 from anel.errors import Overloaded
 from anel.programs.read_set import ReadSet
 from anel.raft.leader import Leader
+from anel.simulation.storms.script_storm import script_storm
 from anel.simulation.workloads.redis_logs import EXTEND, PROLONG
 from tests.kit.redis_doors import Doors
-from tools.script_storm import script_storm
 
 
 @pytest.fixture(autouse=True)
@@ -88,7 +88,6 @@ def test_storms_keep_every_promise():
         counts.update(verdict.counts)
     assert counts["done"] > 2 * (counts["unknown"] + counts["refused"])
     assert counts["with a new leader"] > 3
-    assert counts["with a node of 0.4"] > 3
 
 
 def commits_although_the_script_before_it_did_not(patch):

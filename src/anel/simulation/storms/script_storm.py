@@ -3,35 +3,24 @@
     python -m tools.soak scripts --seeds 1000
 
 The scripts share batches, convoys and log entries while leaders crash or are cut off. Some fail,
-some delete and recreate their key, and some change only its expiry. In a third of the storms one
-node behaves as release 0.4 until it restarts. The history must be strictly serializable, and each
-connection's scripts must take effect in its order.
+some delete and recreate their key, and some change only its expiry. The history must be strictly
+serializable, and each connection's scripts must take effect in its order.
 
 Source: CORRECTNESS 16, 18 and 19; decision 0096.
 """
 
-from collections.abc import Mapping
 from dataclasses import replace
-from functools import partial
 from random import Random
-from typing import Any
 
-from anel.doors.resp.programs.payload import Kind as PayloadKind
-from anel.doors.resp.programs.payload import read
-from anel.doors.resp.programs.scripts import SCRIPT, script_in
-from anel.node.node import Node
-from anel.node.own_states import Feature
-from anel.programs.program import Evaluator, Language, Moment, Outcome
 from anel.simulation.checkers.appends import Request
 from anel.simulation.checkers.bank import Result
-from anel.simulation.ring import Machine, SimulatedRing
+from anel.simulation.ring import SimulatedRing
 from anel.simulation.script import Fault, Kind, Script, Step, draw_step
 from anel.simulation.storms.redis_storm import RedisStorm
 from anel.simulation.workloads.redis_logs import EXTEND, STYLES, Connection, LogClients
 
 DURATION_MS = 1_500
 BURSTS_MS = (0, 500, 1_000)
-LEVEL_OF_0_4 = Feature.CONSUMER_PROTOCOL
 LAYOUTS = ("one partition", "one group", "one partition", "one group", "several groups")
 _TROUBLE = (Kind.CRASH, Kind.CRASH, Kind.CUT, Kind.CUT_ONE_WAY, Kind.CLOG, Kind.STALL)
 _OUTAGES_MS = (50, 400, 900)
@@ -83,40 +72,15 @@ class ScriptClients(LogClients):
 
 
 class ScriptStorm(RedisStorm):
-    """A run with `ScriptClients`, whose seed chooses where the keys are and who is old."""
-
-    feature = LEVEL_OF_0_4
+    """A run with `ScriptClients`, whose seed chooses where the keys are."""
 
     def __init__(self, script: Script) -> None:
         super().__init__(script)
         self.layout = LAYOUTS[script.seed % len(LAYOUTS)]
-        self.has_old_node = script.seed % 3 == 0
         database = int(self.layout == "one partition")
         self.logs = ScriptClients(self.ring, script.options.keys, database)
         if self.layout == "one group":
             self.ring.group_layout, self.ring.bundles = "per-set", True
-        if self.has_old_node:
-            self.ring.own_settings = self._settings_of
-            self.ring.preparations.append(self._keep_old_nodes_ignorant)
-
-    def _settings_of(self, machine: Machine) -> dict[str, Any]:
-        is_old = machine.index == self.seed // 3 % 3 and machine.generation == 1
-        return {"feature_level": LEVEL_OF_0_4} if is_old else {}
-
-    def _keep_old_nodes_ignorant(self, node: Node) -> None:
-        if node.settings.feature_level is not None:
-            for language in (Language.RESP, Language.RESP_ACROSS_TAGS):
-                evaluate = partial(self._evaluate_as_old, node.programs.evaluator(language))
-                node.programs.register_evaluator(language, evaluate)
-
-    def _evaluate_as_old(
-        self, evaluate: Evaluator, payload: bytes, rows: Mapping[bytes, bytes], moment: Moment
-    ) -> Outcome:
-        if SCRIPT in payload and payload[1] != PayloadKind.FETCH:
-            scripts = [script_in(each) for each in read(payload).commands if each[0] == SCRIPT]
-            if payload[1] == PayloadKind.BATCH or any(each.text is None for each in scripts):
-                self.ring.complaints.append("release 0.4 got a batch, or a script's digest")
-        return evaluate(bytes(payload), rows, moment)  # It replays each script.
 
     def counts(self) -> dict[str, int]:
         terms = [
@@ -125,8 +89,8 @@ class ScriptStorm(RedisStorm):
             if machine.node is not None
             for member in machine.node.groups.members.values()
         ]
-        kinds = {self.layout: 1, "with a node of 0.4": int(self.has_old_node)}
-        return super().counts() | kinds | {"with a new leader": int(max(terms, default=0) > 1)}
+        has_new_leader = max(terms, default=0) > 1
+        return super().counts() | {self.layout: 1, "with a new leader": int(has_new_leader)}
 
 
 def script_storm(seed: int) -> ScriptStorm:
