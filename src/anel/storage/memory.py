@@ -18,8 +18,9 @@ from typing import NoReturn, TypeAlias
 from anel.data.row import merged
 from anel.errors import CorruptData, DiskFailed, Overloaded
 from anel.storage.commit import Durability, GroupCommit
+from anel.storage.key_spaces import ENTRY_STATE, RECOVERING
 from anel.storage.large_rows import CHANGE_STATE, NUMBER_SIZE
-from anel.storage.records import ENTRY_STATE, RECOVERING, RecordStore
+from anel.storage.records import RecordStore
 from anel.storage.sorted_map import SortedMap
 from anel.storage.store import Changes, Page, Record
 from anel.storage.summary import DIRTY_STATE, LEAF_STATE, after

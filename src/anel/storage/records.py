@@ -1,21 +1,13 @@
 """The logic that both stores share: merging mutations, summaries, durability and paging.
 
-Each store (`memory`, `rocks`) supplies a few operations on two ordered key spaces and inherits
-the rest, so that the simulation runs the production code::
-
-    records    prefix + suffix -> value     one row or deletion each
-    states     m name -> value              the node's named states (`Store`'s `meta`)
-               t, l, d ...                  see anel.storage.summary
-               c ...                        see anel.storage.large_rows
-               x table ...                  index entries derived from records: see `derive`
-               r -> damage                  the store is recovering, and why
+Each store (`memory`, `rocks`) supplies the operations of `anel.storage.key_spaces` and inherits
+the rest, so that the simulation runs the production code.
 
 `apply` has a fast path for nearly every write: one plain row of a known table without tombstone
 records. It takes one get and one put, and builds nothing that is not stored.
 """
 
 import struct
-from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import ClassVar
 
@@ -41,6 +33,7 @@ from anel.errors import CorruptData, DiskFailed
 from anel.limits import ROW_BYTES_MAX
 from anel.storage import visibility
 from anel.storage.commit import GroupCommit
+from anel.storage.key_spaces import META, RECOVERING, KeySpaces, as_states
 from anel.storage.large_rows import CHANGE_STATE, LargeRows, is_large
 from anel.storage.purge import Purge
 from anel.storage.record_forms import by_table, check, look_at
@@ -64,10 +57,6 @@ from anel.storage.summary import (
 )
 from anel.storage.upkeep import SCRUB_PERIOD_S_MAX, SCRUB_RECORDS_PER_S, Upkeep
 
-META = b"m"  # On disk since format 1, like all names of states: never renumber.
-ENTRY_STATE = b"x"
-RECOVERING = b"r"
-
 _STATIC_KIND = STATIC[0]  # The last byte of a static row's key.
 _REMOVED_MAX = 100  # Records in one step, as a purge's: about 1 ms.
 _REMOVED_BYTES_MAX = 256 * 1024
@@ -78,7 +67,7 @@ _SIMPLE_ROW = bytes((row.FORMAT, row.SIMPLE))
 _hash128 = mmh3.hash128
 
 
-class RecordStore(ABC):
+class RecordStore(KeySpaces):
     """Implements `anel.storage.store.Store` over two ordered key spaces of a subclass.
 
     Attributes:
@@ -113,112 +102,12 @@ class RecordStore(ABC):
         self.upkeep = Upkeep(self, self.SCRUB_RECORDS_PER_S, self.SCRUB_PERIOD_S_MAX)
         self._get: Callable[[bytes], bytes | None] = self._read
 
-    # What a subclass supplies.
-
-    @abstractmethod
-    def _read(self, key: bytes) -> bytes | None:
-        """Read one record; callers convert its exceptions with `fault`."""
-
-    def _read_many(self, keys: list[bytes]) -> list[bytes | None]:
-        """Read several records as `_read` does."""
-        return [self._read(key) for key in keys]
-
-    @abstractmethod
-    def _put(self, key: bytes, value: bytes) -> None:
-        """Write one record."""
-
-    @abstractmethod
-    def write(self, records: Changes, states: Changes, *, is_patient: bool = True) -> None:
-        """Write to both key spaces atomically.
-
-        A write of only states waits for a RocksDB stall to end, because such writes are rare
-        and have no client to return an error to. `is_patient=False` makes it fail instead.
-        """
-
-    @abstractmethod
-    def _allow_changes(self) -> None:
-        """Record on disk that this store may hold pending changes of large rows."""
-
-    @abstractmethod
-    def _drop(self, table: bytes, states: Changes) -> None:
-        """Atomically remove a table's records and summary states, and write `states`."""
-
-    @abstractmethod
-    def _erase(self, start: bytes, end: bytes, states: Changes) -> None:
-        """Remove the records with start <= key < end and write states, all or nothing."""
-
-    @abstractmethod
-    def _erase_states(self, start: bytes, end: bytes, states: Changes) -> None:
-        """Remove the states with start <= name < end and write others, all or nothing."""
-
-    @abstractmethod
-    def read_state(self, name: bytes) -> bytes | None:
-        """Read one value from the key space of states, or None if it is absent."""
-
-    @abstractmethod
-    def states(
-        self, start: bytes, end: bytes, count_max: int, bytes_max: int = 1 << 62
-    ) -> list[Record]:
-        """Read states with start <= name < end, in order, until a limit is reached."""
-
-    @abstractmethod
-    def _states_back(self, start: bytes, end: bytes, count_max: int) -> list[Record]:
-        """Read states from the greatest name down."""
-
-    @abstractmethod
-    def scan(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page:
-        """Read a page of records in key order, without their pending changes."""
-
-    @abstractmethod
-    def _scan_back(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page:
-        """Read records from the greatest key down."""
-
-    @abstractmethod
-    def fault(self, error: Exception) -> Exception:
-        """Convert an exception from a read or write to an error of `anel.errors`."""
-
-    def _write_fault(self, error: Exception) -> Exception:
-        """Convert an exception from a write to an error of `anel.errors`."""
-        return self.fault(error)
-
-    @abstractmethod
-    def disk_bytes(self) -> int:
-        """Return how much disk the store takes."""
-
-    def free_bytes(self) -> int | None:
-        """Return the free space of the store's disk, or None if it has no limit."""
-        return None
-
-    def has_room(self, size_bytes: int) -> bool:
-        """Return whether the disk has room for a write that could as well wait."""
-        return True
-
-    def garbage_bytes(self) -> int:
-        """Return how much of `disk_bytes` a compaction is known to free."""
-        return 0
-
-    def erased_bytes(self) -> int:
-        """Return the size of the large rows that were deleted since the last `compact`."""
-        return 0
+    # The `Store` interface.
 
     def compact(self) -> None:
         """Free the space of all removed and overwritten records, in the background."""
         for table in self._tables:
             self.reclaim(table)
-
-    @abstractmethod
-    def fill_disk(self, *, is_full: bool) -> None:
-        """Simulate a full disk, or end that simulation; for tests."""
-
-    @abstractmethod
-    def reclaim(self, table: bytes) -> None:
-        """Reclaim the disk space of a table's removed records, in the background."""
-
-    @abstractmethod
-    def close(self, *, flush: bool = True) -> None:
-        """Close the store and release its files."""
-
-    # The `Store` interface.
 
     def recovered(self) -> None:
         """End the `recovering` state once that is durable; see `Store`."""
@@ -467,27 +356,6 @@ class RecordStore(ABC):
         if summary is not None:
             summary.derive(is_on=derive is not None and not static_only)
 
-    def entries(self, start: bytes, end: bytes, count_max: int) -> list[Record]:
-        """List the index entries with start <= name < end, in order."""
-        found = self.states(ENTRY_STATE + start, ENTRY_STATE + end, count_max)
-        return [(name[1:], value) for name, value in found]
-
-    def entries_back(self, start: bytes, end: bytes, count_max: int) -> list[Record]:
-        """List the index entries with start <= name < end, from the greatest name down."""
-        found = self._states_back(ENTRY_STATE + start, ENTRY_STATE + end, count_max)
-        return [(name[1:], value) for name, value in found]
-
-    def put_entries(self, entries: Changes, changes: Changes) -> None:
-        """Write index entries and named states atomically; see `Store`."""
-        states = _as_states(entries)
-        states += [(META + name, value) for name, value in changes]
-        self.write((), states, is_patient=False)
-
-    def drop_entries(self, prefix: bytes, changes: Changes) -> None:
-        """Remove all index entries that begin with a prefix, and write named states."""
-        start = ENTRY_STATE + prefix
-        self._erase_states(start, after(start), [(META + name, of) for name, of in changes])
-
     def _derived(self, key: bytes, old: bytes, new: bytes) -> Changes:
         """Return the changes of index entries that a record's change implies.
 
@@ -501,7 +369,7 @@ class RecordStore(ABC):
         waiting = self.large.waiting.get(key)
         if waiting is not None:
             parts += [change for _, change in waiting.changes]
-        return _as_states(derive(key, parts, new))
+        return as_states(derive(key, parts, new))
 
     def _report(self, rows: RowChanges) -> None:
         for prefix, observer in list(self.observers.items()):
@@ -536,14 +404,6 @@ class RecordStore(ABC):
     def tables(self) -> list[bytes]:
         """List the tables known here, in order of their ids."""
         return sorted(self._tables)
-
-    def put_meta(self, name: bytes, value: bytes | None) -> None:
-        """Write or delete one named state."""
-        self.write((), ((META + name, value),))
-
-    def put_metas(self, changes: Sequence[tuple[bytes, bytes | None]]) -> None:
-        """Write several named states, all or nothing."""
-        self.write((), [(META + name, value) for name, value in changes])
 
     def apply_with(
         self,
@@ -617,17 +477,6 @@ class RecordStore(ABC):
             self.write((), ((TABLE_STATE + table, b"\x01"),))
             summary = self._tables.setdefault(table, self._new_summary(table))
             summary.has_tombstones = True
-
-    def get_meta(self, name: bytes) -> bytes | None:
-        return self.read_state(META + name)
-
-    def metas(
-        self, prefix: bytes, start: bytes, count_max: int, bytes_max: int = 1 << 62
-    ) -> list[Record]:
-        """List named states that begin with `prefix`, from the name `start` on."""
-        first = META + max(prefix, start)
-        found = self.states(first, after(META + prefix), count_max, bytes_max)
-        return [(name[1:], value) for name, value in found]
 
     def work(self, until_ns: int) -> bool:
         """Do upkeep until this time; return whether more is waiting."""
@@ -714,7 +563,7 @@ class RecordStore(ABC):
         states: list[tuple[bytes, bytes | None]] = [(name, new)]
         derive = self._derives.get(key[:TABLE_SIZE])
         if derive is not None:  # Outdated entries are removed when the row is rewritten.
-            states += _as_states(derive(key, (), new))
+            states += as_states(derive(key, (), new))
         self.write((), states, is_patient=False)
         self.observers.pop(prefix_of_key(key), None)
         self.large.took(name, new, old)
@@ -790,10 +639,6 @@ class RecordStore(ABC):
             fresh = self.commit.fresh
             for key, _, _ in changes:
                 fresh.add(key)
-
-
-def _as_states(entries: Changes) -> list[tuple[bytes, bytes | None]]:
-    return [(ENTRY_STATE + name, value) for name, value in entries]
 
 
 _NOTHING = TableSummary(bytes(TABLE_SIZE))  # Shared by all unknown tables; never written.

@@ -32,10 +32,11 @@ from anel.errors import AnelError, CorruptData, DiskFailed, Overloaded
 from anel.limits import CACHE_BYTES, KIB, LEAVES, MIB, SMALL_WRITE_BYTES_MAX
 from anel.storage.commit import Durability, GroupCommit
 from anel.storage.folder import StoreFolder, size_of
+from anel.storage.key_spaces import ENTRY_STATE
 from anel.storage.large_rows import CHANGE_STATE
 from anel.storage.log_buffer import LogBuffer
 from anel.storage.opening import Opened, damage_in, open_folder, release
-from anel.storage.records import ENTRY_STATE, RecordStore
+from anel.storage.records import RecordStore
 from anel.storage.rocks_options import (
     BLOBS_MOVE,
     BUFFER_BYTES,
