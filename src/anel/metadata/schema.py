@@ -24,18 +24,8 @@ from typing import Protocol
 import msgspec
 
 from anel.data.log_entry import EntryKind
-from anel.data.schema.schema import (
-    RANK_CHOSEN,
-    Schema,
-    Stamp,
-    Table,
-    decode,
-    difference,
-    digest_of,
-    encode,
-    redis_schema,
-    with_own_tables,
-)
+from anel.data.schema.built_in import RANK_CHOSEN, redis_schema, with_own_tables
+from anel.data.schema.schema import Schema, Stamp, Table, decode, difference, digest_of, encode
 from anel.data.schema.schema_bytes import StatesEncoder
 from anel.data.schema.schema_state import TableDefinition
 from anel.env import Env, NodeId, short

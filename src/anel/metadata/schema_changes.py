@@ -12,10 +12,10 @@ from typing import TypeAlias
 
 from anel.data.dynamodb_rows import KEYSPACE as DYNAMODB
 from anel.data.replication import MovingReplication, Replication, simple, target_of
+from anel.data.schema.built_in import RANK_CHOSEN
 from anel.data.schema.keyspace import Table
 from anel.data.schema.schema import (
     OWNERS,
-    RANK_CHOSEN,
     IndexDefinition,
     Keyspace,
     KeyspaceDefinition,

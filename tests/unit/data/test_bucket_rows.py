@@ -20,7 +20,8 @@ from anel.data.bucket_rows import (
     written,
 )
 from anel.data.replication import simple
-from anel.data.schema.schema import BUCKETS, BUCKETS_TABLE, Schema, with_own_tables
+from anel.data.schema.built_in import with_own_tables
+from anel.data.schema.schema import BUCKETS, BUCKETS_TABLE, Schema
 from anel.errors import InvalidRequest
 from anel.limits import VECTOR_NODES_MAX
 

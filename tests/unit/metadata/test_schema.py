@@ -8,8 +8,8 @@ from anel.data import row
 from anel.data.mutation import one_row, prefix_of
 from anel.data.replication import Replication, simple
 from anel.data.schema import schema_view
+from anel.data.schema.built_in import RANK_CHOSEN
 from anel.data.schema.schema import (
-    RANK_CHOSEN,
     REDIS_TABLE_ID,
     Column,
     KeyspaceDefinition,

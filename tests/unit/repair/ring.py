@@ -5,7 +5,8 @@ from functools import partial
 from random import Random
 
 from anel.coordinator.replica import Replica
-from anel.data.schema.schema import Schema, Table, redis_schema
+from anel.data.schema.built_in import redis_schema
+from anel.data.schema.schema import Schema, Table
 from anel.data.timestamp import HybridClock
 from anel.derived.indexes import Indexes
 from anel.internode.messages import MessageType

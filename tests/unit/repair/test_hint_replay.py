@@ -6,7 +6,8 @@ import pytest
 
 from anel.data.mutation import issued_of, token_of
 from anel.data.replication import simple
-from anel.data.schema.schema import REDIS, Schema, redis_schema
+from anel.data.schema.built_in import redis_schema
+from anel.data.schema.schema import REDIS, Schema
 from anel.data.schema.schema_state import KeyspaceDefinition, Stamp, TableDefinition
 from anel.env import NodeId
 from anel.internode.messages import MUTATE, MessageType, Origin, Status, pack_mutate_reply

@@ -13,7 +13,7 @@ from operator import attrgetter
 
 import msgspec
 
-from anel.data.replication import Replication, simple
+from anel.data.replication import Replication
 from anel.data.schema import index_changes, table_changes, type_changes, views
 from anel.data.schema.comparing import changed_names, keyspace_difference
 from anel.data.schema.keyspace import (
@@ -84,8 +84,6 @@ __all__ = [
     "decode",
     "digest_of",
     "encode",
-    "redis_keyspace",
-    "redis_schema",
 ]
 
 AWS = "anel_aws"
@@ -116,7 +114,6 @@ _OWNED = (
     (BUCKETS, BUCKETS_TABLE),
     *((FILES, name) for name in ("lists", "names", "parts", "peers")),
 )
-RANK_CHOSEN = 1 << 40  # Above every epoch, below every clock: see `redis_schema`.
 
 _NAME = re.compile(rf"[A-Za-z0-9_]{{1,{KEYSPACE_NAME_MAX}}}", re.ASCII)
 _KEPT = ("system", "anel_views")  # Reserved prefixes of keyspace names.
@@ -695,37 +692,6 @@ def check_replication(replication: Replication) -> None:
         raise InvalidRequest(f"invalid replication {replication.total}: use 1 to {NODES_MAX}")
 
 
-def redis_schema(replication: int, rank: int = 0) -> Schema:
-    """Return the schema of the Redis door's keyspace, which every node creates by itself.
-
-    Args:
-        rank: The priority of the replication factor in merges: the ring's epoch if it follows
-            the number of nodes, or RANK_CHOSEN if it was configured. An ALTER beats both.
-    """
-    columns = (
-        Column("tag", "blob", "partition"),
-        Column("key", "blob", "clustering"),
-        Column("element", "blob", "clustering"),
-        Column("type", "tinyint"),
-        Column("value", "blob"),
-    )
-    always = Stamp(0, b"")
-    table = TableState(creation=(always, TableDefinition(columns, serial=True)))
-    keyspace = KeyspaceState(
-        creation=(always, KeyspaceDefinition(simple(1))),
-        replication=(Stamp(rank, b""), simple(replication)),
-        tables={REDIS_TABLE: table},
-    )
-    return Schema({REDIS: keyspace})
-
-
-def redis_keyspace(replication: int) -> Keyspace:
-    """Return keyspace `redis` with its table `data`, as every node knows it."""
-    keyspace = redis_schema(replication).keyspace(REDIS)
-    assert keyspace is not None
-    return keyspace
-
-
 def digest_of(encoded: bytes) -> bytes:
     """Return the digest of an encoded schema."""
     return blake2b(encoded, digest_size=16).digest()
@@ -744,36 +710,6 @@ def decode(data: bytes) -> Schema:
         CorruptData: The bytes are not a schema.
     """
     return Schema(*decode_states(data))
-
-
-def with_own_tables(
-    schema: Schema,
-    keyspace: str,
-    tables: Mapping[str, TableDefinition],
-    replication: Replication,
-    rank: int,
-) -> Schema:
-    """Return a schema with these built-in tables added; all nodes get the same result.
-
-    Args:
-        replication: Applies until an ALTER, or until the ring grows.
-        rank: The priority of that replication, as for `redis_schema`.
-    """
-    always = Stamp(0, b"")
-    state = schema.states.get(keyspace, KeyspaceState())
-    if state.creation is None:
-        definition = KeyspaceDefinition(replication)
-        state = msgspec.structs.replace(
-            state, creation=(always, definition), replication=(Stamp(rank, b""), replication)
-        )
-    made = dict(state.tables)
-    for name, definition_of_table in tables.items():
-        known = made.get(name, TableState())
-        if known.creation is None:
-            known = msgspec.structs.replace(known, creation=(always, definition_of_table))
-        made[name] = known
-    state = msgspec.structs.replace(state, tables=made)
-    return Schema({**schema.states, keyspace: state}, schema.created_until)
 
 
 def difference(before: Schema, after: Schema) -> Schema:

@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from anel.data.replication import simple
+from anel.data.schema.built_in import redis_schema
 from anel.data.schema.comparing import changed_names, changed_tables
 from anel.data.schema.schema import (
     IndexDefinition,
@@ -13,7 +14,6 @@ from anel.data.schema.schema import (
     Schema,
     Stamp,
     difference,
-    redis_schema,
 )
 from anel.data.schema.schema_bytes import StatesEncoder
 from anel.errors import RequestRefused

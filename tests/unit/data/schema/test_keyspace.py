@@ -2,8 +2,9 @@
 
 import pytest
 
+from anel.data.schema.built_in import redis_keyspace
 from anel.data.schema.keyspace import Table, quoted
-from anel.data.schema.schema import Column, redis_keyspace
+from anel.data.schema.schema import Column
 
 KEY = Column("k", "int", "partition")
 

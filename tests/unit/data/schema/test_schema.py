@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 
 from anel.data.replication import by_datacenter, simple
 from anel.data.schema import schema_state
+from anel.data.schema.built_in import RANK_CHOSEN, redis_keyspace, redis_schema
 from anel.data.schema.schema import (
-    RANK_CHOSEN,
     REDIS_TABLE_ID,
     Column,
     Keyspace,
@@ -21,8 +21,6 @@ from anel.data.schema.schema import (
     UserType,
     decode,
     encode,
-    redis_keyspace,
-    redis_schema,
 )
 from anel.data.schema.schema_state import (
     KEY_KINDS,

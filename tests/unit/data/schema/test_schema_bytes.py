@@ -3,7 +3,8 @@
 import pytest
 
 from anel.data.replication import by_datacenter, simple
-from anel.data.schema.schema import Schema, decode, encode, redis_schema
+from anel.data.schema.built_in import redis_schema
+from anel.data.schema.schema import Schema, decode, encode
 from anel.data.schema.schema_state import (
     Column,
     DroppedColumn,

@@ -7,6 +7,7 @@ import pytest
 
 from anel.data.replication import simple
 from anel.data.schema import schema as schema_module
+from anel.data.schema.built_in import redis_schema
 from anel.data.schema.keyspace import UserType
 from anel.data.schema.schema import (
     Column,
@@ -16,7 +17,6 @@ from anel.data.schema.schema import (
     TableDefinition,
     difference,
     encode,
-    redis_schema,
 )
 from anel.env import NodeId
 from anel.errors import RequestRefused

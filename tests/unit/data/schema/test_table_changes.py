@@ -3,8 +3,9 @@
 import pytest
 
 from anel.data.replication import simple
+from anel.data.schema.built_in import redis_schema
 from anel.data.schema.keyspace import Table
-from anel.data.schema.schema import Schema, redis_schema
+from anel.data.schema.schema import Schema
 from anel.data.schema.schema_state import (
     Column,
     DroppedColumn,

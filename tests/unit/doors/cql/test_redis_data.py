@@ -11,7 +11,8 @@ from anel.data.clustering import encode_bytes
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, prefix_of
 from anel.data.row import Entry, Kind
-from anel.data.schema.schema import REDIS, REDIS_TABLE_ID, redis_keyspace
+from anel.data.schema.built_in import redis_keyspace
+from anel.data.schema.schema import REDIS, REDIS_TABLE_ID
 from anel.data.token import murmur3_token
 from anel.doors.cql.redis_data import check_write, is_redis_data, shown
 from anel.doors.cql.row_view import RowView

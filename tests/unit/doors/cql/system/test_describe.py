@@ -4,7 +4,8 @@ import pytest
 
 from anel.data.bucket_rows import TABLES
 from anel.data.replication import simple
-from anel.data.schema.schema import BUCKETS, with_own_tables
+from anel.data.schema.built_in import with_own_tables
+from anel.data.schema.schema import BUCKETS
 from anel.data.schema.schema_state import Column
 from anel.doors.cql.call import Rows
 from anel.doors.cql.grammar.cursor import RESERVED

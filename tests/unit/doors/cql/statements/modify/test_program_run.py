@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from anel.data.mutation import PREFIX_HEAD_SIZE
-from anel.data.schema.schema import redis_keyspace
+from anel.data.schema.built_in import redis_keyspace
 from anel.doors.cql.call import UNSET, VOID
 from anel.doors.cql.conditional.payload import decode_payload
 from anel.errors import InvalidRequest
