@@ -47,6 +47,14 @@ def all_errors() -> dict[str, type[AnelError]]:
     return dict(sorted(_codes.items()))
 
 
+def error_of(code: str, message: str) -> AnelError:
+    """Return the error that a node has sent as a code and a message."""
+    kind = _codes.get(code, RequestFailed if code.startswith("X") else RequestRefused)
+    error = AnelError.__new__(kind)
+    error.args = (message.removeprefix(f"{code}: "),)
+    return error
+
+
 class InternalError(AnelError, code="A1"):
     """A bug ended this request, but no other; the node's log has the traceback."""
 

@@ -9,7 +9,7 @@ from anel.backup import claims
 from anel.backup.objects import Attempt
 from anel.backup.restore import Plan
 from anel.programs import claims as swaps
-from tools.restore_storm import backups, restore_storm
+from anel.simulation.storms.restore_storm import backups, restore_storm
 
 pytestmark = pytest.mark.sim
 

@@ -220,6 +220,6 @@ def _append(guard: _Guard, rows: Callable[[bytes], Iterable[Record]], writer: Wr
     """Write the rows that come after a claim's cursor."""
     claim = guard.claim
     assert claim is not None
-    for batch in batches(rows(claim.cursor)):
+    for batch in batches(rows(claim.cursor), guard.link.batch_bytes):
         guard.advance(replace(claim, cursor=batch[-1][0]), batch)
         writer.count(guard.row.table, "written", len(batch))

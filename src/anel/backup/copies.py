@@ -20,7 +20,7 @@ from itertools import chain
 from typing import NamedTuple
 
 from anel.backup.groups import late_rows
-from anel.backup.rows import merged
+from anel.backup.rows import CopiedStore, merged
 from anel.backup.transactions import finished
 from anel.data.log_entry import decode_snapshot
 from anel.data.mutation import STATIC, TABLE_SIZE, decode, prefix_of_key
@@ -45,17 +45,16 @@ from anel.ring.ring_view import RingView
 from anel.ring.ring_view import decode as decode_view
 from anel.ring.token_map import TokenMap
 from anel.storage.store import Record
-from anel.storage.store_copy import StoreCopy
 from anel.storage.summary import after
 
 
-def opened_schema(store: StoreCopy) -> Schema:
+def opened_schema(store: CopiedStore) -> Schema:
     """Read the schema stored in a copy."""
     kept = store.get_meta(SCHEMA_META)
     return Schema() if kept is None else decode_schema(kept)
 
 
-def opened_view(store: StoreCopy) -> RingView:
+def opened_view(store: CopiedStore) -> RingView:
     """Read the ring that a copy's node belonged to."""
     kept = store.get_meta(RING_META)
     if kept is None:
@@ -67,9 +66,13 @@ class NodeCopy(NamedTuple):
     """One node's part of a backup."""
 
     node: NodeId
-    store: StoreCopy
+    store: CopiedStore
     schema: Schema
     view: RingView
+
+    @classmethod
+    def of(cls, node: NodeId, store: CopiedStore) -> "NodeCopy":
+        return cls(node, store, opened_schema(store), opened_view(store))
 
 
 class _Place(NamedTuple):

@@ -13,12 +13,12 @@ from typing import NamedTuple
 
 import msgspec
 
+from anel.backup.rows import CopiedStore
 from anel.data.mutation import stamp_of_record, suffix_in
 from anel.raft.groups import RECORD
 from anel.raft.log import GROUP, state_in
 from anel.raft.messages import ENTRY, items_in, step_in
 from anel.raft.ranges.ownership import Group, Open, RangeOwnership
-from anel.storage.store_copy import StoreCopy
 
 _ID = slice(len(GROUP), len(GROUP) + 8)
 
@@ -45,7 +45,7 @@ class _Log(NamedTuple):
     ownership: RangeOwnership
 
 
-def late_rows(stores: Sequence[StoreCopy]) -> list[LateRow]:
+def late_rows(stores: Sequence[CopiedStore]) -> list[LateRow]:
     """Read the unapplied entries of all groups that have not ended."""
     logs: dict[bytes, list[_Log]] = {}
     majorities: dict[bytes, int] = {}

@@ -13,7 +13,7 @@ import msgspec
 from anel.backup.objects import Row
 from anel.backup.rows import partition_prefix
 from anel.data.schema.schema import Schema, decode, encode
-from anel.limits import RESTORE_GETS_MAX
+from anel.limits import RESTORE_BATCH_BYTES, RESTORE_GETS_MAX
 from anel.programs.claims import Swap, Swapped, version_of
 from anel.storage.store import Record
 
@@ -23,6 +23,7 @@ ALL_TABLES = "*"
 class Link(ABC):
     """A connection to a ring. A subclass supplies the transport and the clock."""
 
+    batch_bytes = RESTORE_BATCH_BYTES  # Of the rows in one request.
     _ahead_ms = 0  # Of the ring's clock.
 
     @abstractmethod

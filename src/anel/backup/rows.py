@@ -11,7 +11,7 @@ Source: CORRECTNESS 8, 14 and 15.
 import heapq
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
-from typing import TypeVar
+from typing import Protocol, TypeVar
 
 import msgspec
 
@@ -30,7 +30,7 @@ from anel.data.mutation import (
 from anel.data.row import Entry
 from anel.data.schema.keyspace import Table
 from anel.data.token import murmur3_token, prefix_of
-from anel.limits import RANGE_RECORDS_MAX, RESTORE_BATCH_BYTES
+from anel.limits import RANGE_RECORDS_MAX
 from anel.programs.transactions.locks import lock_in
 from anel.registry import DOORS
 from anel.storage.store import Record
@@ -40,6 +40,19 @@ T = TypeVar("T")
 _STAMP = 1  # A placeholder timestamp for all entries; the ring replaces it.
 _END_OF_TIME = row.BIAS
 _NOTE = b"\0restore"  # On disk: never change.
+
+
+class CopiedStore(Protocol):
+    """A node's store in a backup: `anel.storage.store_copy.StoreCopy`, or a simulated one."""
+
+    @property
+    def is_recovering(self) -> bool: ...
+
+    def get_meta(self, name: bytes) -> bytes | None: ...
+
+    def metas(self, prefix: bytes) -> Iterator[Record]: ...
+
+    def records(self, start: bytes, end: bytes) -> Iterator[Record]: ...
 
 
 def partition_of(key: bytes) -> bytes:
@@ -72,13 +85,13 @@ def size_of(records: Iterable[Record]) -> int:
 
 
 def batches(
-    records: Iterable[Record], records_max: int = RANGE_RECORDS_MAX
+    records: Iterable[Record], bytes_max: int, records_max: int = RANGE_RECORDS_MAX
 ) -> Iterator[list[Record]]:
     """Cut records into batches that each fit into a request."""
     batch: list[Record] = []
     size = 0
     for key, value in records:
-        if batch and (len(batch) == records_max or size + len(value) > RESTORE_BATCH_BYTES):
+        if batch and (len(batch) == records_max or size + len(value) > bytes_max):
             yield batch
             batch, size = [], 0
         batch.append((key, value))

@@ -8,7 +8,7 @@ from anel.backup.objects import tombstones_before
 from anel.backup.rows import batches, head_key, living, name_of, size_of
 from anel.backup.writer import OUTCOMES, Writer
 from anel.data.schema.keyspace import Table
-from anel.limits import RANGE_RECORDS_MAX, RESTORE_BATCH_BYTES
+from anel.limits import RANGE_RECORDS_MAX
 from anel.storage.store import Record
 
 
@@ -21,6 +21,7 @@ class TableCopy:
         self._writer, self._table, self._name = writer, table, name_of(table)
         self._backup = writer.reader.backup
         self._on_written = on_written
+        self._bytes_max = writer.link.batch_bytes
 
     def copy(self, start: bytes) -> None:
         """Write the rows that come after the key `start`."""
@@ -40,7 +41,7 @@ class TableCopy:
         if self._table.has_elements:
             self._copy_keys(records)
         else:
-            for batch in batches(records):
+            for batch in batches(records, self._bytes_max):
                 self._copy_batch(batch)
         counts = self._writer.counts[self._name]
         counts["skipped"] = read - counts.total()
@@ -51,11 +52,13 @@ class TableCopy:
         size = 0
         for _, rows in groupby(records, key=lambda record: head_key(record[0])):
             head = next(rows)
-            parts = ([head, *part] for part in batches(rows, RANGE_RECORDS_MAX - 1))
+            parts = (
+                [head, *part] for part in batches(rows, self._bytes_max, RANGE_RECORDS_MAX - 1)
+            )
             first, *second = list(islice(parts, 2)) or [[head]]
             is_full = (
                 len(batch) + len(first) > RANGE_RECORDS_MAX
-                or size + size_of(first) > RESTORE_BATCH_BYTES
+                or size + size_of(first) > self._bytes_max
             )
             if batch and (is_full or second):
                 self._copy_batch(batch)

@@ -53,7 +53,7 @@ class Writer:
 
     def put(self, table: str, records: Iterable[Record], **part: object) -> None:
         """Write records as the ring merges rows (`anel.runtime.admin.restoring`)."""
-        for batch in batches(records):
+        for batch in batches(records, self.link.batch_bytes):
             outcome = self.put_batch(table, batch, **part)
             for what in OUTCOMES:
                 self.count(table, what, outcome[what])
@@ -152,10 +152,10 @@ class Writer:
             for key in filter(None, keys)
             for suffix, raw in self.reader.rows(parts, key)
         )
-        for batch in batches(rows):
+        for batch in batches(rows, self.link.batch_bytes):
             self.put(parts, batch, is_new=True)
             if (renewed_ms := now_ms()) > listed_ms + lease_ms // 2:
-                for some in batches(self._lists(lists, versions)):
+                for some in batches(self._lists(lists, versions), self.link.batch_bytes):
                     self.put_batch(lists, some, is_new=True)
                 if now_ms() > listed_ms + lease_ms:
                     return _LAPSED  # No swap succeeds, and the next try sends everything again.

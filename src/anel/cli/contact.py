@@ -23,10 +23,8 @@ from anel.client.tls import context_of
 from anel.errors import (
     AnelError,
     LoginFailed,
-    RequestFailed,
-    RequestRefused,
     TlsNeeded,
-    all_errors,
+    error_of,
 )
 from anel.runtime.process_settings import process_folders
 from anel.supervisors.data_folder import DataFolder
@@ -281,8 +279,4 @@ def why(error: Exception) -> str:
 def refusal_of(answer: Json, fallback: str) -> AnelError:
     """Convert a node's error response to the `AnelError` with the same code."""
     known = answer if isinstance(answer, dict) else {}
-    code, message = str(known.get("code", "")), str(known.get("message", fallback))
-    kind = all_errors().get(code, RequestFailed if code.startswith("X") else RequestRefused)
-    error = AnelError.__new__(kind)
-    error.args = (message.removeprefix(f"{code}: "),)
-    return error
+    return error_of(str(known.get("code", "")), str(known.get("message", fallback)))

@@ -6,7 +6,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from anel.backup.copies import Copies, NodeCopy, opened_schema, opened_view
+from anel.backup.copies import Copies, NodeCopy
 from anel.cli.failures import CommandFailed
 from anel.env import NodeId
 from anel.runtime.checkpoint_files import FORMAT, MANIFEST, WITH_CHANGES
@@ -37,12 +37,9 @@ class BackupSet(Copies):
         if not found:
             raise CommandFailed(f"there is no backup in {folder}: no {MANIFEST} in it")
         manifests = [_manifest(path) for path in found]
-        copies = []
-        for path, manifest in zip(found, manifests, strict=True):
-            store = StoreCopy(path.parent / "db", fetch)
-            node = NodeId(bytes.fromhex(manifest["node_id"]))
-            copies.append(NodeCopy(node, store, opened_schema(store), opened_view(store)))
-        super().__init__(copies)
+        self._stores = [StoreCopy(path.parent / "db", fetch) for path in found]
+        nodes = [NodeId(bytes.fromhex(manifest["node_id"])) for manifest in manifests]
+        super().__init__(list(map(NodeCopy.of, nodes, self._stores)))
         self.taken_at: str = min(manifest["taken_at"] for manifest in manifests)
         self.is_instant = is_instant(manifests)
         self.member_count = len(manifests[0].get("members") or manifests)
@@ -52,8 +49,8 @@ class BackupSet(Copies):
         self.id = sha256("".join(texts).encode()).hexdigest()
 
     def close(self) -> None:
-        for copy in self.copies:
-            copy.store.close()
+        for store in self._stores:
+            store.close()
 
 
 def is_instant(manifests: list[dict[str, Any]]) -> bool:

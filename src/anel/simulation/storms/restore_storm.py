@@ -20,22 +20,21 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
 from random import Random
-from typing import Any, NamedTuple
-from unittest.mock import patch
+from typing import Any, ClassVar, NamedTuple
 
-from anel.backup import rows
-from anel.backup.copies import Copies, NodeCopy, opened_schema, opened_view
+from anel.backup.copies import Copies, NodeCopy
 from anel.backup.restore import Plan, discard
 from anel.backup.runs import Journal, Run, runs_in
 from anel.errors import AnelError, CommandFailed, NoSpace, RequestFailed
 from anel.node.own_states import Feature
 from anel.simulation.checkers.history import HistoryChecker
+from anel.simulation.restores import SimulatedLink, plan_for, restore
 from anel.simulation.script import Fault, Script, Step
 from anel.simulation.scripted import DDL_MS_MAX
+from anel.simulation.storm import Verdict
+from anel.simulation.storms.backup_storm import MemoryCopy
 from anel.simulation.storms.service_storm import ServiceStorm
-from anel.simulation.world import MS
-from tools.backup_storm import MemoryCopy
-from tools.restore_workload import (
+from anel.simulation.workloads.restored_objects import (
     Clients,
     RefusedError,
     S3Object,
@@ -44,7 +43,7 @@ from tools.restore_workload import (
     Topic,
     subjects_of,
 )
-from tools.simulated_restore import SimulatedLink, plan_for, restore
+from anel.simulation.world import MS
 
 DURATION_MS = 3_600
 BATCH_BYTES = 400  # So small that every large object takes several requests.
@@ -60,6 +59,9 @@ class History(NamedTuple):
 
     tokens: dict[str, list[str]]
     offsets: dict[tuple[str, str], int]
+
+    def copy(self) -> "History":
+        return History(dict(self.tokens), dict(self.offsets))
 
 
 class Backup(NamedTuple):
@@ -78,8 +80,8 @@ class RestoreStorm(ServiceStorm):
 
     service = "restores"
     subject = "ring"
-    key_counts = (1,)
-    feature = Feature.RESTORE_CLAIMS
+    key_counts: ClassVar[tuple[int, ...]] = (1,)
+    feature = Feature.RELEASE_0_6
     quiet_ms = 0
 
     def __init__(self, script: Script, **setup: Any) -> None:
@@ -103,7 +105,7 @@ class RestoreStorm(ServiceStorm):
     def go_on_from(self, backup: Backup) -> None:
         restore(backup.copies, backup.plan, self._link)
         self.world.run(DDL_MS_MAX, self.ring.has_one_schema)
-        self.own = History(*map(dict, backup.history))
+        self.own = backup.history.copy()
 
     def write(self, history: str, count: int, subjects: list[Subject], groups: int = 1) -> None:
         """Add tokens to some objects, and let the first groups read the topics to their ends."""
@@ -117,23 +119,26 @@ class RestoreStorm(ServiceStorm):
                 self.own.tokens[each.name] = (
                     tokens[-1:] if isinstance(each, S3Object) else tokens
                 )
-                for group in GROUPS[:groups] if isinstance(each, Topic) else ():
-                    await each.commit(group, len(tokens))
-                    self.own.offsets[each.name, group] = len(tokens)
+                if isinstance(each, Topic):
+                    for group in GROUPS[:groups]:
+                        await each.commit(group, len(tokens))
+                        self.own.offsets[each.name, group] = len(tokens)
 
         self.users.sdk.wait(write_all)
 
     def back_up(self, name: str) -> Backup:
         self.world.run(_SETTLE_MS)
-        stores = [(each.settings.node, MemoryCopy(each.store)) for each in self.ring.machines]
-        copies: Any = [NodeCopy(n, s, opened_schema(s), opened_view(s)) for n, s in stores]
-        plan, history = plan_for(name, self.ring.now_ms()), History(*map(dict, self.own))
+        copies = [
+            NodeCopy.of(each.settings.node, MemoryCopy(each.store))
+            for each in self.ring.machines
+        ]
+        plan, history = plan_for(name, self.ring.now_ms()), self.own.copy()
         return Backup(Copies(copies), plan, history, self.world.now_ns)
 
-    def _run(self):
+    def _run(self) -> Verdict:
         self.world.now_ns = backups()[-1].taken_ns + _AGE_MS * MS
-        with patch.object(rows, "RESTORE_BATCH_BYTES", BATCH_BYTES):
-            return super()._run()
+        self._link.batch_bytes = BATCH_BYTES
+        return super()._run()
 
     def _begin(self) -> None:
         super()._begin()
@@ -235,8 +240,8 @@ class RestoreStorm(ServiceStorm):
         plan = backup.plan._replace(what=str(None), merge=True, partial=True)
         restore(backup.copies, plan, self._link)
         for run in self._unfinished():
-            if found := Journal(self._link).load(run.id):
-                discard(self._link, found)
+            if current := Journal(self._link).load(run.id):
+                discard(self._link, current)
         self.world.run(_SETTLE_MS)
         complaints = [f"the restore {run.id} has not ended" for run in self._unfinished()]
         for each in self.subjects:
@@ -247,8 +252,9 @@ class RestoreStorm(ServiceStorm):
     async def _check(self, subject: Subject) -> list[str]:
         try:
             tokens = await subject.read()
-            groups = GROUPS if isinstance(subject, Topic) else ()
-            offsets = {group: await subject.committed(group) for group in groups}
+            offsets = {}
+            if isinstance(subject, Topic):
+                offsets = {group: await subject.committed(group) for group in GROUPS}
             await subject.append("last")
             await self.users.sdk.sleep(500 if isinstance(subject, Stream) else 0)
             later = await subject.read()
@@ -298,6 +304,7 @@ class _FaultyLink(SimulatedLink):
     def __init__(self, storm: RestoreStorm, requests: int) -> None:
         super().__init__(storm.ring, storm.chance)
         self._storm, self._requests_left = storm, requests
+        self.batch_bytes = BATCH_BYTES
 
     def send(self, body: bytes) -> dict[str, Any]:
         random, figures = self.random, self._storm.figures

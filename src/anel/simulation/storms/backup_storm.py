@@ -14,16 +14,17 @@ from math import inf
 from random import Random
 from typing import Any
 
-from anel.backup.copies import Copies, NodeCopy, opened_schema, opened_view
+from anel.backup.copies import Copies, NodeCopy
+from anel.env import NodeId
 from anel.errors import AnelError, CorruptData, DiskFailed
 from anel.internode.messages import MessageType
 from anel.node.checkpoints import Instant
 from anel.node.node import Node
-from anel.node.own_states import Feature
 from anel.simulation.checkers.bank import Result
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.checkers.kafka import Fate
 from anel.simulation.checkers.sequential import in_backup
+from anel.simulation.restores import SimulatedLink, plan_for, restore
 from anel.simulation.ring import Machine
 from anel.simulation.script import Kind, Script, Step, with_changes
 from anel.simulation.scripted import DDL_MS_MAX
@@ -36,7 +37,7 @@ from anel.simulation.storms.transfer_storm import TransferStorm
 from anel.simulation.world import MS
 from anel.storage.store import Record, Store
 from anel.storage.summary import after
-from tools.simulated_restore import SimulatedLink, plan_for, restore
+from anel.storage.syncer import Done
 
 DURATION_MS = 3_600
 BEGINS_MS = (1_100, 2_600)  # When the first attempt at a backup begins.
@@ -48,11 +49,11 @@ _ALL = 1 << 30
 
 
 class MemoryCopy:
-    """What `anel.storage.store_copy.StoreCopy` is to a store on disk."""
+    """A `CopiedStore` in memory."""
 
     def __init__(self, store: Store) -> None:
         self.is_recovering = store.recovering
-        self._metas = dict(store.metas(b"", b"", _ALL))
+        self._states = dict(store.metas(b"", b"", _ALL))
         self._records = [
             record
             for table in sorted(store.tables())
@@ -60,10 +61,10 @@ class MemoryCopy:
         ]
 
     def get_meta(self, name: bytes) -> bytes | None:
-        return self._metas.get(name)
+        return self._states.get(name)
 
     def metas(self, prefix: bytes) -> Iterator[Record]:
-        return (each for each in self._metas.items() if each[0].startswith(prefix))
+        return (each for each in self._states.items() if each[0].startswith(prefix))
 
     def records(self, start: bytes, end: bytes) -> Iterator[Record]:
         first, last = (bisect_left(self._records, (key,)) for key in (start, end))
@@ -78,20 +79,20 @@ class MemoryCheckpoints:
         self._kept = kept
         self._taken: dict[str, MemoryCopy] = {}
 
-    def prepare(self, id_, done) -> None:
+    def prepare(self, id_: str, done: Done) -> None:
         self._node.env.set_timer(1, partial(done, None))
 
-    def take(self, id_) -> None:
+    def take(self, id_: str) -> None:
         try:
             self._taken[id_] = MemoryCopy(self._node.store)
         except CorruptData as error:
             raise DiskFailed(error.text) from error
 
-    def keep(self, instant, done) -> None:
+    def keep(self, instant: Instant, done: Done) -> None:
         self._kept[instant.id, self._node.settings.node.hex()] = self._taken.pop(instant.id)
         self._node.env.set_timer(5, partial(done, None))
 
-    def drop(self, id_) -> None:
+    def drop(self, id_: str) -> None:
         self._taken.pop(id_, None)
 
 
@@ -101,8 +102,6 @@ class BackedUp(ServiceStorm):
     Attributes:
         backup_began_ns, backup_ended_ns: Of the attempt that succeeded.
     """
-
-    feature = Feature.CHECKPOINTS
 
     def __init__(self, script: Script, **setup: Any) -> None:
         super().__init__(script, **setup)
@@ -150,14 +149,14 @@ class BackedUp(ServiceStorm):
             self._figures["pause ms"] = instant.pause_ms
             self.finish_backup({node: self._kept[instant.id, node] for node in instant.nodes})
 
+        assert machine.node is not None
         machine.node.checkpoints.take(taken)
 
     def finish_backup(self, stores: dict[str, Any]) -> None:
         """Keep the copies by their nodes' ids, unless a restore would refuse them."""
         self._coordinator = None
         copies = [
-            NodeCopy(bytes.fromhex(node), store, opened_schema(store), opened_view(store))
-            for node, store in stores.items()
+            NodeCopy.of(NodeId(bytes.fromhex(node)), store) for node, store in stores.items()
         ]
         backup = Copies(copies) if copies else None
         if backup is not None and not any(map(backup.gap, backup.tables())):
@@ -216,13 +215,13 @@ class BackedUp(ServiceStorm):
 
 
 class BackedUpTransfers(BackedUp, TransferStorm):
-    def judge_restored(self, original):
+    def judge_restored(self, original: Any) -> list[str]:
         self.bank.requests = list(map(original.as_of_backup, original.bank.requests))
         return self.bank.wait(self.bank.audit)
 
 
 class BackedUpDynamoDb(BackedUp, DynamoDbStorm):
-    def judge_restored(self, original):
+    def judge_restored(self, original: Any) -> list[str]:
         self.requests = [
             replace(request, seen={}) if request.result is not Result.DONE else request
             for request in map(original.as_of_backup, original.requests)
@@ -235,7 +234,7 @@ class BackedUpDynamoDb(BackedUp, DynamoDbStorm):
 
 
 class BackedUpKafka(BackedUp, KafkaStorm):
-    def judge_restored(self, original):
+    def judge_restored(self, original: Any) -> list[str]:
         began_ns, history = original.backup_began_ns, original.history
         late = [call for call in original.recorder.calls if not 0 < call.ended_ns < began_ns]
         late_commits = [call.subject for call in late]
@@ -257,7 +256,7 @@ class BackedUpKafka(BackedUp, KafkaStorm):
 class BackedUpQueues(BackedUp, QueueStorm):
     has_functions = False
 
-    def judge_restored(self, original):
+    def judge_restored(self, original: Any) -> list[str]:
         complaints = [complaint for queue in NAMES for complaint in self._empty(queue)]
         return complaints + original.history.lost_by_restore(
             self.history, *original.backup_span
@@ -265,9 +264,7 @@ class BackedUpQueues(BackedUp, QueueStorm):
 
 
 class BackedUpObjects(BackedUp, ObjectStorm):
-    feature = Feature.OBJECTS
-
-    def judge_restored(self, original):
+    def judge_restored(self, original: Any) -> list[str]:
         self.contents = original.contents
         self.history = in_backup(original.history, *original.backup_span)
         return ObjectStorm.judge_history(self, HistoryChecker(self.clients.history))

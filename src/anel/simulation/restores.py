@@ -10,11 +10,10 @@ import msgspec
 from anel.backup.copies import Copies
 from anel.backup.link import Link
 from anel.backup.restore import Plan, Restore
-from anel.cli.contact import refusal_of
 from anel.doors.http.failure import failure
 from anel.doors.http.restore import restore as answer
 from anel.doors.kit.http import Respond, Response
-from anel.errors import AnelError, RequestFailed, StorageError
+from anel.errors import AnelError, RequestFailed, StorageError, error_of
 from anel.runtime.admin.restoring import Restoring
 from anel.simulation.ring import Machine, SimulatedRing
 from anel.simulation.world import MS
@@ -41,7 +40,7 @@ class SimulatedLink(Link):
                 decoded: dict[str, Any] = msgspec.json.decode(responses[0].body)
                 if responses[0].status < 400:
                     return decoded
-                error = refusal_of(decoded, "")
+                error = error_of(decoded["code"], decoded["message"])
                 if not isinstance(error, RequestFailed | StorageError):
                     raise error
             self.ring.world.run(_PAUSE_MS)

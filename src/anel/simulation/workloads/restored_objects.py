@@ -127,7 +127,8 @@ class Queue(Subject):
 
     async def read(self) -> list[str]:
         described = await self._call("GetQueueAttributes", AttributeNames=["All"])
-        counted, tokens = int(described["Attributes"]["ApproximateNumberOfMessages"]), []
+        counted = int(described["Attributes"]["ApproximateNumberOfMessages"])
+        tokens: list[str] = []
         receive = partial(self._call, "ReceiveMessage", MaxNumberOfMessages=10)
         while messages := (await receive()).get("Messages"):
             tokens += (each["Body"] for each in messages)
@@ -168,7 +169,7 @@ class Topic(Subject):
         offset = waited_ms = 0
         while True:
             topics = self._at(index=1, fetch_offset=offset, max_bytes=1 << 20)
-            request = {"max_bytes": 1 << 20, "isolation_level": 1, "topics": topics}
+            request: Message = {"max_bytes": 1 << 20, "isolation_level": 1, "topics": topics}
             (found,) = (await self.clients.kafka(FETCH, **request))["topics"][0]["partitions"]
             values, end = consume(found, offset)
             tokens += values.values()
@@ -220,7 +221,8 @@ class Stream(Subject):
         await self.clients.aws("PutItem", TableName=self.name, Item=item)
 
     async def read(self) -> list[str]:
-        aws, tokens = self.clients.aws, []
+        aws = self.clients.aws
+        tokens: list[str] = []
         arn = (await aws("DescribeTable", TableName=self.name))["Table"]["LatestStreamArn"]
         for shard in (await aws("DescribeStream", StreamArn=arn))["StreamDescription"][
             "Shards"
@@ -238,7 +240,7 @@ class Stream(Subject):
 class S3Object(Subject):
     """It holds only the token that was written last."""
 
-    wanted = Wanted("bucket", BUCKET)
+    wanted: Wanted | None = Wanted("bucket", BUCKET)
 
     async def create(self) -> None:
         with suppress(RefusedError):  # Another key may have created it.
