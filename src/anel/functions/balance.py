@@ -67,9 +67,7 @@ class Balancer:
         loads = self._loads(function)
         own = loads.pop(self.node_id, Load(0, 0))
         busiest = max(loads, key=loads.__getitem__, default="")
-        if not (busiest and loads[busiest].exceeds(own)):
-            return
-        if self._backend.all_nodes_support("SHARD_HANDOVERS"):
+        if busiest and loads[busiest].exceeds(own):
             held = (name for name, it in self.leases[function].items() if it.owner == busiest)
             # A node asks for the same shard until it has it, and other nodes ask for other shards.
             shard = min(held, key=lambda name: murmur3_token(f"{self.node_id}{name}".encode()))

@@ -9,7 +9,6 @@ write another node's name into the document (`anel.functions.balance`).
 
 import msgspec
 
-from anel.data.schema.schema import AWS
 from anel.doors.aws.documents import CHECKPOINTS, Collection, Document
 from anel.env import Timer
 from anel.functions.balance import Balancer
@@ -56,14 +55,9 @@ class ShardFinder(Poller):
         balancer.leases[function.name] = self._leases
 
     async def step(self) -> None:
-        backend = self.backend
         shards = {shard.name: shard for shard in await self.source.shards()}
         self.failures = 0
         self.function.waiting_for = "" if shards else self.source.description
-        if shards and not (
-            backend.table(AWS, CHECKPOINTS) or backend.all_nodes_support("QUEUES")
-        ):
-            shards, self.function.waiting_for = {}, "all nodes to run a release with functions"
         for name in [name for name in self._leases if name not in shards]:
             self._leases.pop(name).close()
         for name, shard in shards.items():

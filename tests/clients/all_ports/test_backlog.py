@@ -3,7 +3,6 @@
 import time
 from itertools import product
 
-import msgspec
 import pytest
 from msgspec.structs import replace
 from prometheus_client.parser import text_string_to_metric_families
@@ -186,11 +185,3 @@ def test_purged_messages_have_no_age() -> None:
     assert queue.search()[::2] == (0, 1)
     queue.send(3)
     assert queue.search()[0] == 3
-
-
-def test_release_0_3_reads_a_search_as_a_plain_description() -> None:
-    class Describe(msgspec.Struct, array_like=True, tag=2):
-        pass
-
-    searching = commands.encode(commands.Describe(7))
-    assert msgspec.msgpack.decode(searching, type=Describe | commands.Purge) == Describe()

@@ -9,7 +9,6 @@ import pytest
 from cassandra import InvalidRequest
 
 from anel import testing
-from anel.runtime.host.door_backend import DoorBackend
 from tests.clients.kit import cql_target
 from tests.kit import aws
 from tests.kit.aws import refused
@@ -93,18 +92,6 @@ def test_a_ring_that_agrees_by_rounds_refuses_and_names_the_way_out():
         refused("anel ring --use-groups"),
     ):
         client.list_tables()
-
-
-def test_tables_are_created_only_once_all_nodes_have_told_a_release_with_dynamodb(
-    db, monkeypatch
-):
-    has_told = iter([False, False])  # As in a ring that has just started.
-    monkeypatch.setattr(DoorBackend, "all_nodes_support", lambda *_: next(has_told, True))
-    table = aws.create_table(db)
-    monkeypatch.setattr(DoorBackend, "all_nodes_support", lambda *_: False)
-    with refused("until all nodes run a release that has it"):
-        aws.create_table(db)
-    db.put_item(TableName=table, Item=KEY)
 
 
 def test_cql_reads_items_and_cannot_change_them(db, aws_ring):

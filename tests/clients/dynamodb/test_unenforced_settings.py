@@ -5,7 +5,6 @@ from contextlib import ExitStack, closing
 import pytest
 
 from anel.config import Aws
-from anel.runtime.host.door_backend import DoorBackend
 from anel.testing import local_ring
 from tests.kit import aws
 from tests.kit.queues import Queue
@@ -65,11 +64,3 @@ def test_by_default_a_node_refuses_them_and_names_its_setting(default_settings, 
         Queue(sqs, SqsManagedSseEnabled="true")
     with aws.refused(setting, "InvalidParameter"):
         sns.create_topic(Name="t", Attributes={"KmsMasterKeyId": "k"})
-
-
-def test_a_table_gets_them_only_once_no_node_would_drop_them(clients, monkeypatch):
-    monkeypatch.setattr(
-        DoorBackend, "all_nodes_support", lambda _, name: name != "AWS_SETTINGS"
-    )
-    with aws.refused("until all nodes run a release that has it"):
-        aws.create_table(clients[0], **ENCRYPTED)

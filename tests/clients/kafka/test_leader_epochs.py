@@ -8,7 +8,6 @@ from anel.doors.kafka.apis.offsets import OFFSET_FOR_LEADER_EPOCH
 from anel.doors.kafka.errors import Code
 from anel.doors.kafka.logs import batches
 from anel.doors.kafka.topics import evaluator
-from anel.runtime.host.door_backend import DoorBackend
 from anel.testing.local_ring import LocalRing
 from tests.kit.kafka import Wire, batch, checked, first_partition, on_partition, patiently
 from tests.process.kit.waiting import wait_until
@@ -75,13 +74,6 @@ def test_a_position_is_valid_whichever_epoch_its_client_knows(ring, wire, change
     for wanted in (0, known):
         answer = ask(OFFSET_FOR_LEADER_EPOCH, wanted_epoch=wanted)
         assert (answer["leader_epoch"], answer["end_offset"]) == (0, 1)
-
-
-def test_the_epoch_is_zero_until_all_nodes_can_serve_a_higher_one(ring, monkeypatch):
-    monkeypatch.setattr(
-        DoorBackend, "all_nodes_support", lambda _, name: name != "LEADER_EPOCHS"
-    )
-    assert agreed(ring.nodes)[1] == 0
 
 
 def test_a_ring_that_has_lost_its_epoch_goes_on_above_it(ring, monkeypatch):

@@ -192,24 +192,11 @@ def test_no_living_broker_is_fenced(wire):
     assert [each["is_fenced"] for each in brokers] == [False] * 3
 
 
-def test_clients_are_told_to_renew_their_epochs_only_once_all_nodes_can(
-    ring, wire, monkeypatch
-):
-
-    def features():
-        wire.socket.sendall(request_frame(API_VERSIONS, 4, {}))
-        response, _ = entity_reader(ApiVersionsResponse)(wire.read_frame(), 4)
-        assert ("transaction.version", 0, 2) in [
-            (each.name, each.min_version, each.max_version)
-            for each in response.supported_features
-        ]
-        levels = {each.name: each.max_version_level for each in response.finalized_features}
-        return levels.get("transaction.version"), response.finalized_features_epoch
-
-    level, epoch = wait_until(lambda: (found := features())[0] and found)
-    backend = ring.nodes[0].server.listeners["kafka"].door.shared.backend
-    monkeypatch.setattr(type(backend), "all_nodes_support", lambda _, name: name == "KAFKA")
-    earlier_level, earlier_epoch = features()
-    assert (level, earlier_level, epoch > earlier_epoch) == (2, None, True)
-    ended = Producer(wire, "early").init().end(commits=False, version=5)
-    assert ended["error_code"] == Code.COORDINATOR_NOT_AVAILABLE
+def test_clients_are_told_to_renew_their_epochs(wire):
+    wire.socket.sendall(request_frame(API_VERSIONS, 4, {}))
+    response, _ = entity_reader(ApiVersionsResponse)(wire.read_frame(), 4)
+    assert ("transaction.version", 0, 2) in [
+        (each.name, each.min_version, each.max_version) for each in response.supported_features
+    ]
+    levels = {each.name: each.max_version_level for each in response.finalized_features}
+    assert levels["transaction.version"] == 2

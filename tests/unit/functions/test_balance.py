@@ -13,7 +13,6 @@ from anel.functions.balance import Balancer
 from anel.functions.function import Result
 from anel.functions.runner import Runner
 from anel.functions.shard_poller import ShardPoller
-from anel.node.own_states import Feature
 from anel.simulation.ring import SimulatedRing
 from anel.simulation.workloads.aws_sdk import Sdk
 from anel.simulation.world import World
@@ -41,7 +40,7 @@ class Handler:
 class Shards:
     """Three nodes, and a table whose stream has some shards."""
 
-    def __init__(self, monkeypatch, shards, feature_level=None):
+    def __init__(self, monkeypatch, shards):
         new_stream = tables.new_stream
         monkeypatch.setattr(
             tables,
@@ -50,7 +49,6 @@ class Shards:
         )
         self.world = World(3)
         self.ring = SimulatedRing(self.world, 3)
-        self.ring.own_settings = lambda it: {"feature_level": feature_level} if it.index else {}
         self.ring.start_all()
         self.world.run(3_000)
         self.sdk, self.runners, self.seen = Sdk(self.ring), {}, {}
@@ -140,11 +138,3 @@ def test_a_shard_that_is_given_to_a_dead_node_comes_back(monkeypatch):
     shards.run_on(1, "f")
     assert shards.world.run(SETTLE_MS, lambda: shards.held() == [1, 0])
     assert shards.world.run(2 * leases.LEASE_MS, lambda: shards.held() == [2, 0])
-
-
-def test_no_shard_moves_beside_an_earlier_release(monkeypatch):
-    shards = Shards(monkeypatch, 4, Feature.SHARD_HANDOVERS - 1)
-    for index in range(2):
-        shards.run_on(index, "f")
-        shards.world.run(SETTLE_MS)
-    assert shards.held() == [4, 0]

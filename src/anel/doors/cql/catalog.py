@@ -87,16 +87,7 @@ class Catalog:
         self._redis_rows = RowView(serial, lambda raw: shown(raw, backend.now_ms()))
         self._dynamodb_rows = RowView(serial, without_bookkeeping)
         self._shapes: dict[bytes, TableShape] = {}
-        self._views_epoch = -1
         self.warnings: dict[str, None] = {}
-
-    def all_nodes_have_views(self) -> bool:
-        """Return whether every node supports `Feature.VIEWS`; True is cached per ring epoch."""
-        if self._views_epoch != self.backend.ring_epoch:
-            if not self.backend.all_nodes_support("VIEWS"):
-                return False
-            self._views_epoch = self.backend.ring_epoch
-        return True
 
     def warn_unportable(self, what: str) -> None:
         """Attach a "Cassandra would refuse" warning to the statement that is being planned."""

@@ -49,10 +49,10 @@ def stored_options(
                 f"{CHANGE_TOPIC} needs a table that was created WITH serial = true: the writes of "
                 "other tables have no order"
             )
-        if not backend.uses_raft or not backend.all_nodes_support("CHANGE_TOPICS"):
+        if not backend.uses_raft:
             raise InvalidRequest(
-                f"{CHANGE_TOPIC} needs a ring that agrees by Raft groups, and all of whose nodes "
-                "run a release that has it; see `anel status`"
+                f"{CHANGE_TOPIC} needs a ring that agrees by Raft groups; switch it with "
+                "`anel ring --use-groups`"
             )
         stream = new_stream(backend, "cql", name, "NEW_AND_OLD_IMAGES")
     elif not is_wanted and stream is not None:

@@ -1,6 +1,5 @@
 """The state that all CQL connections of a node share: catalog, statement caches and events."""
 
-from collections.abc import Container
 from hashlib import md5
 
 from anel.doors.cql.backend import CqlBackend
@@ -73,9 +72,7 @@ class CqlDoor(Catalog):
             self._texts.put((keyspace, text), statement)
         return statement
 
-    def prepare(
-        self, text: str, keyspace: str | None, wanted: Container[bytes] = ()
-    ) -> Statement:
+    def prepare(self, text: str, keyspace: str | None) -> Statement:
         """Plan a statement and cache it for EXECUTE.
 
         Its id is the MD5 of keyspace and text, or of the text alone if the text names the
@@ -83,9 +80,6 @@ class CqlDoor(Catalog):
 
         Args:
             keyspace: The default for unqualified names.
-            wanted: Ids for which this client got an Unprepared error. Drivers refuse a
-                different id when they prepare a statement again, and nodes of earlier releases
-                always include the keyspace in the id.
 
         Raises:
             RequestRefused: The text is not valid CQL, or does not fit the schema.
@@ -94,12 +88,8 @@ class CqlDoor(Catalog):
         statement = self.prepared.get(id_)
         tree = parse(text)[0] if statement is None else statement.tree
         if keyspace is not None and syntax.is_fully_named(tree):
-            of_text = _id_of(text)
-            if of_text in wanted or (
-                id_ not in wanted and self.backend.all_nodes_support("LONG_KEYS")
-            ):
-                keyspace, id_ = None, of_text
-                statement = self.prepared.get(id_)
+            keyspace, id_ = None, _id_of(text)
+            statement = self.prepared.get(id_)
         if statement is None:
             statement = self._planned(text, tree, keyspace, id_)
             self.prepared.put(id_, statement)

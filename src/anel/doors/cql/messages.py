@@ -135,9 +135,8 @@ def prepare(request: Request, flags: int, body: bytes) -> None:
         request.keyspace = reader.string()
     if flags & wire.TRACING:
         request.begin_trace("PREPARE", "Preparing CQL3 query", text)
-    described = request.session.described
-    statement = door.prepare(text, request.keyspace, described.wanted)
-    described.put(statement)
+    statement = door.prepare(text, request.keyspace)
+    request.session.described.put(statement)
     answer = responses.prepared(
         request.version,
         statement.id,

@@ -19,7 +19,6 @@ from anel.errors import InvalidRequest, NotPrepared
 from anel.limits import (
     CQL_ANSWER_BYTES_GUESSED,
     CQL_ANSWER_BYTES_MIN,
-    CQL_IN_FLIGHT_MAX,
     CQL_PREPARED_MAX,
     CQL_STATEMENT_BYTES,
     CQL_WORD_BYTES,
@@ -187,32 +186,19 @@ class Described:
     with the columns from PREPARE whatever the response says, and cassandra-driver learns the
     new metadata id of version 5 only from PREPARE. So clients are made to prepare again, as
     with Cassandra.
-
-    Attributes:
-        wanted: Ids for which the client got an Unprepared error and that it has not prepared
-            since.
     """
 
     def __init__(self) -> None:
         self._known: dict[bytes, Description] = {}
-        self.wanted: dict[bytes, None] = {}
         self.get = self._known.get
 
     def put(self, statement: Statement) -> None:
         """Record the metadata that PREPARE returned."""
         id_ = statement.id
-        self.wanted.pop(id_, None)
         self._known.pop(id_, None)
         self._known[id_] = statement.description
         if len(self._known) > CQL_PREPARED_MAX:
             del self._known[next(iter(self._known))]
-
-    def refused(self, id_: bytes) -> NotPrepared:
-        """Return the Unprepared error for an id, and record that the client got it."""
-        self.wanted[id_] = None
-        if len(self.wanted) > CQL_IN_FLIGHT_MAX:
-            del self.wanted[next(iter(self.wanted))]
-        return not_prepared(id_)
 
     def is_outdated(
         self, statement: Statement, result_id: bytes | None, *, relies: bool

@@ -25,6 +25,7 @@ from anel.doors.cql.prepared import (
     Described,
     Statement,
     check_count,
+    not_prepared,
     spend_values,
     without_password,
 )
@@ -414,14 +415,14 @@ class Request(Call):
         described = self.session.described
         statement = door.prepared.get(id_)
         if statement is None:
-            raise described.refused(id_)
+            raise not_prepared(id_)
         statement.is_used = True
         if statement.epoch != door.epoch:
             door.plan_again(statement)
         if described.get(id_) is not statement.description and described.is_outdated(
             statement, self.result_id, relies=self.skip_metadata and self.version < 5
         ):
-            raise described.refused(id_)
+            raise not_prepared(id_)
         return statement
 
     @property

@@ -44,8 +44,7 @@ class Trace(msgspec.Struct, array_like=True):
         parameters: The consistency level, the page size and the statement's text.
         started_us: Microseconds since the Unix epoch.
         duration_us: None while it runs.
-        role: The client's role; None if a node of release 0.3 served the request, since that
-            release shows traces to everybody.
+        role: The client's role.
     """
 
     id: bytes
@@ -57,7 +56,7 @@ class Trace(msgspec.Struct, array_like=True):
     started_us: int
     duration_us: int | None = None
     events: list[TraceEvent] = []
-    role: str | None = None
+    role: str = ""
 
 
 class Tracer:
@@ -121,7 +120,7 @@ class Traces:
 
     def of(self, role: str) -> list[Trace]:
         """Return the traces that a role may read without a permission on `system_traces`."""
-        return [trace for trace in self if trace.role in (role, None)]
+        return [trace for trace in self if trace.role == role]
 
     def forget_dropped(self, roles: Roles) -> None:
         """Forget the traces of dropped roles, since a later role may have the same name."""

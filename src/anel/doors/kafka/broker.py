@@ -94,7 +94,7 @@ class Broker:
             raise NotReady("the node is stopping; use another node")
         has_tables = self.backend.schema.keyspace(KAFKA) is not None
         try:
-            await self.ring.require("Kafka's protocol", "KAFKA", has_tables=has_tables)
+            self.ring.require_groups("Kafka's protocol", has_tables=has_tables)
         except InvalidRequest as refusal:
             if refusal.text != self._last_refusal:  # Few responses have room for the reason.
                 self._last_refusal = refusal.text

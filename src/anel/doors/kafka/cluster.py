@@ -58,9 +58,6 @@ class Cluster:
         self._backend = backend
         self.lookups = 0
         self._is_up = backend.liveness()
-        # Release 0.3 goes by the order of the ring, and brokers must agree on coordinators.
-        is_current = backend.all_nodes_support("LEADER_EPOCHS")
-        self._nodes_of = backend.leaders if is_current else backend.replicas
         places = backend.places(DOOR)
         numbers = Counter(place.number for place in places)
         self._by_node: dict[NodeId, BrokerPlace] = {}
@@ -130,7 +127,7 @@ class Cluster:
         self.lookups += 1
         token = murmur3_token(key)
         keyspace = self._backend.schema.keyspace(KAFKA)
-        nodes = self._nodes_of(keyspace, token) if keyspace else ()
+        nodes = self._backend.leaders(keyspace, token) if keyspace else ()
         found = [self._by_node[node] for node in nodes if node in self._by_node]
         if self._are_most_down(nodes) and (
             beyond := [each for each in found if not each.is_up]

@@ -20,13 +20,12 @@ from anel.derived.sorted_index import SortedPage, SortedRange
 from anel.doors.kit.peer_calls import DoorCalls
 from anel.doors.kit.schema_port import SchemaPort
 from anel.env import Address, Callback, NodeId, Timer
-from anel.errors import AnelError, InvalidRequest
-from anel.limits import SHORT_KEY_BYTES_MAX
+from anel.errors import AnelError
 from anel.programs.port import ProgramRunnerPort
 from anel.programs.transactions.coordinator import Transactions
 from anel.security.logins import Logins
 
-__all__ = ["Backend", "NodePlace", "Page", "Table", "check_long"]
+__all__ = ["Backend", "NodePlace", "Page", "Table"]
 
 
 class NodePlace(NamedTuple):
@@ -228,7 +227,7 @@ class Backend(Protocol):
         """Return whether every node that owns tokens runs a release with a feature.
 
         Args:
-            feature: The name of a member of `anel.node.own_states.Feature`, such as "FILES".
+            feature: The name of a member of `anel.node.own_states.Feature`, such as "RELEASE_0_6".
         """
 
     @property
@@ -238,18 +237,3 @@ class Backend(Protocol):
     @property
     def is_database_0_single(self) -> bool:
         """All keys of Redis's database 0 are one partition; CQL can write those rows too."""
-
-
-def check_long(size: int, backend: Backend) -> None:
-    """Refuse a long store key until all nodes support such keys.
-
-    An older release would mistake the key for damage to its store.
-
-    Raises:
-        InvalidRequest: The key is too long until all nodes are upgraded.
-    """
-    if size > SHORT_KEY_BYTES_MAX and not backend.all_nodes_support("LONG_KEYS"):
-        raise InvalidRequest(
-            f"Key length of {size} is longer than maximum of {SHORT_KEY_BYTES_MAX} until all "
-            "nodes run this release"
-        )

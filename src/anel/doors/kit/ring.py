@@ -30,15 +30,11 @@ class Ring:
     def __init__(self, backend: Backend) -> None:
         self.backend = backend
 
-    async def require(
-        self, service: str, feature: str, *, has_tables: bool, is_new: bool = False
-    ) -> None:
-        """Refuse a request if some node could not evaluate the programs of its service.
+    def require_groups(self, service: str, *, has_tables: bool) -> None:
+        """Refuse a request if the ring cannot run the programs of its service.
 
         Args:
-            has_tables: This node knows tables of the service. They stay usable while a node is
-                down and its release is unknown.
-            is_new: The request creates something that every node must understand.
+            has_tables: This node knows tables of the service.
         """
         backend = self.backend
         if not backend.uses_raft:
@@ -48,8 +44,6 @@ class Ring:
             )
         if not has_tables and backend.is_recovering:  # SDKs would not retry the other errors.
             raise NotReady("the node has lost its data and is being refilled; retry")
-        if is_new or not has_tables:
-            await self.require_feature(service, feature)
 
     async def require_feature(self, service: str, feature: str) -> None:
         """Refuse a request unless all nodes have a feature; `service` names it for the client."""

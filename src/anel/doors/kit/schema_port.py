@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from typing import Protocol, TypeAlias
 
 from anel.data.replication import Replication
-from anel.data.schema.schema import IndexDefinition, Keyspace, Schema, Stamp, Table
+from anel.data.schema.schema import Keyspace, Schema, Stamp, Table
 from anel.data.schema.schema_state import TableDefinition
 from anel.errors import RequestFailed, RequestRefused
 
@@ -48,9 +48,6 @@ class SchemaPort(Protocol):
         `change` is called again if another change is committed first.
         """
 
-    def change_if_upgraded(self, what: str, change: Change, done: Done) -> None:
-        """Do `change` once all nodes support CQL's views and masks, or else refuse it."""
-
     def create_keyspace(
         self,
         name: str,
@@ -69,8 +66,4 @@ class SchemaPort(Protocol):
         durable_writes: bool | None = None,
         first_copy: bool | None = None,
         done: Done,
-    ) -> None: ...
-
-    def create_index(
-        self, keyspace: str, table: str, name: str, definition: IndexDefinition, *, done: Done
     ) -> None: ...

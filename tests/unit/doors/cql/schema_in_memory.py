@@ -5,7 +5,7 @@ from collections.abc import Callable
 from anel.data.replication import Replication, simple
 from anel.data.schema.keyspace import Keyspace, Table
 from anel.data.schema.schema import KeyspaceDefinition, Schema
-from anel.data.schema.schema_state import IndexDefinition, Stamp
+from anel.data.schema.schema_state import Stamp
 from anel.doors.cql.backend import NodeFacts
 from anel.doors.kit.schema_port import Change, Done
 from anel.env import NodeId
@@ -34,9 +34,6 @@ class SchemaInMemory:
     def table(self, keyspace: str, name: str) -> Table | None:
         present = self.known.get(keyspace)
         return None if present is None else present.table(name)
-
-    def change_if_upgraded(self, what: str, change: Change, done: Done) -> None:
-        self.change(what, change, done)
 
     def create_keyspace(
         self,
@@ -70,15 +67,6 @@ class SchemaInMemory:
                 first_copy=first_copy,
                 durable_writes=durable_writes,
             ),
-            done,
-        )
-
-    def create_index(
-        self, keyspace: str, table: str, name: str, definition: IndexDefinition, *, done: Done
-    ) -> None:
-        self.change(
-            "",
-            lambda schema, at: schema.create_index(keyspace, table, name, definition, at),
             done,
         )
 

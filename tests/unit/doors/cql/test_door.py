@@ -1,7 +1,6 @@
 """The door: statements planned once, and again when the schema changed; shapes of tables."""
 
 from collections.abc import Callable
-from hashlib import md5
 
 import pytest
 
@@ -63,15 +62,6 @@ NAMED = [
 ]
 
 
-class OldRing(FakeNode):
-    """The other nodes run a release that told of no level."""
-
-    is_database_0_single = False
-
-    def all_nodes_support(self, feature: str) -> bool:
-        return False
-
-
 @pytest.mark.parametrize("text", NAMED)
 def test_an_id_does_not_depend_on_use_if_the_tables_are_fully_named(
     planned: Planned, text: str
@@ -81,25 +71,6 @@ def test_an_id_does_not_depend_on_use_if_the_tables_are_fully_named(
     ids = {door.prepare(text, keyspace).id for keyspace in (None, "ks", "other")}
     assert len(ids) == 1
     assert len(door.prepared) == 1
-
-
-@pytest.mark.parametrize("text", NAMED)
-def test_beside_nodes_of_an_earlier_release_ids_are_as_theirs(
-    planned: Planned, text: str
-) -> None:
-    planned(FakePlan())
-    door = CqlDoor(OldRing())
-    assert door.prepare(text, "ks").id == md5(b"ks" + text.encode()).digest()
-    assert door.prepare(text, None).id == md5(text.encode()).digest()
-
-
-def test_a_client_that_prepares_again_gets_the_id_that_it_has(planned: Planned) -> None:
-    planned(FakePlan())
-    text = NAMED[0]
-    old, new = md5(b"ks" + text.encode()).digest(), md5(text.encode()).digest()
-    for node in (FakeNode(), OldRing()):
-        for id_ in (old, new):
-            assert CqlDoor(node).prepare(text, "ks", {id_}).id == id_
 
 
 def test_what_is_no_text_is_refused() -> None:

@@ -76,10 +76,3 @@ def test_no_node_tells_a_duration_before_all_have_the_steps() -> None:
 def test_what_is_no_trace_is_refused() -> None:
     with pytest.raises(msgspec.DecodeError):
         make().take(b"rubbish")
-
-
-def test_a_trace_of_release_0_3_has_no_role_and_its_author_can_read_it() -> None:
-    traces = make()
-    trace = make().begin("127.0.0.1", "QUERY", "x", {}, "ana").trace
-    traces.take(msgspec.msgpack.encode(msgspec.structs.astuple(trace)[:-1]))
-    assert [each.role for each in traces.of("ana")] == [None]

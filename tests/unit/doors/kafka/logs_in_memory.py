@@ -25,7 +25,7 @@ EAGER = {
 class PlainRing:
     """What `LogParts` and `Keeper` need of a ring and its backend: one plain table."""
 
-    ready = has_feature = waits_for_fsync = True
+    ready = waits_for_fsync = True
 
     def __init__(self):
         self.backend = self
@@ -56,9 +56,6 @@ class PlainRing:
 
     async def sleep(self, delay_ms):
         pass
-
-    def all_nodes_support(self, feature):
-        return self.has_feature
 
     def now(self):
         return 1

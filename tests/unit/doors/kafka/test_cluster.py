@@ -10,9 +10,7 @@ from anel.limits import KAFKA_DEAD_BROKER_LISTED_MS
 from tests.kit.nodes import address_of, node_id
 
 
-def cluster_of(
-    down, down_ms=KAFKA_DEAD_BROKER_LISTED_MS, nodes=3, closed=(), ring_epoch=1, is_mixed=False
-):
+def cluster_of(down, down_ms=KAFKA_DEAD_BROKER_LISTED_MS, nodes=3, closed=(), ring_epoch=1):
     """Return node 0's view; nodes 1, 2 and 0 hold every partition, and `closed` are no brokers."""
     places = [
         NodePlace(node_id(n), address_of(n), 0, n not in down, n == 0, n, down_ms * (n in down))
@@ -24,7 +22,6 @@ def cluster_of(
         schema=SimpleNamespace(keyspace=lambda name: SimpleNamespace(replication=3)),
         leaders=lambda keyspace, token: [node_id(n) for n in (1, 2, 0)],
         replicas=lambda keyspace, token: [node_id(n) for n in (2, 0, 1)],
-        all_nodes_support=lambda feature: not is_mixed,
         ring_id=b"ring",
         ring_epoch=ring_epoch,
     )
@@ -38,10 +35,6 @@ def test_a_dead_broker_leads_nothing_and_is_listed_for_a_while(down_ms, listed):
     cluster = cluster_of({1}, down_ms)
     assert [broker.id for broker in cluster.listed] == listed
     assert cluster.leader(b"group").id == 2
-
-
-def test_beside_an_earlier_release_the_primary_leads_as_it_does_there():
-    assert cluster_of((), is_mixed=True).leader(b"group").id == 2
 
 
 def test_a_node_that_is_cut_off_sends_clients_to_the_others():

@@ -19,9 +19,9 @@ def new_log(monkeypatch):
     return lambda **settings: Log(monkeypatch, **settings)
 
 
-def test_retention_removes_batches_of_the_greatest_size(new_log):
+def test_retention_removes_batches_of_the_greatest_size(new_log, monkeypatch):
     log = new_log(retention_ms=HOUR_MS)
-    log.ring.has_feature = False
+    monkeypatch.setattr("anel.doors.kafka.logs.moving.must_move", lambda _: False)
     for _ in range(2):
         log.append(bytes(KAFKA_BATCH_BYTES_MAX - 100))
     log.pass_time(HOUR_MS + 1)

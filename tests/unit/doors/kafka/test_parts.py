@@ -266,18 +266,6 @@ def test_a_deleted_log_goes_only_after_all_its_parts(new_log):
     assert (log.live(), log.due(), log.ring.live()) == ([], {}, [])
 
 
-def test_nothing_moves_until_all_nodes_can_read_parts(new_log):
-    log = new_log()
-    log.ring.has_feature = False
-    fill(log)
-    writes = log.writes
-    log.pass_time(30_000)
-    assert (log.writes, log.ring.rows, head_of(log).moved) == (writes, {}, 0)
-    log.ring.has_feature = True
-    log.pass_time(60_000)
-    assert parts_of(log)
-
-
 def test_batches_of_the_greatest_size_move(new_log):
     log = new_log()
     for size in (3 * MIB, KAFKA_BATCH_BYTES_MAX - 100, KAFKA_BATCH_BYTES_MAX - 100):

@@ -1,5 +1,6 @@
 """Under test: anel.runtime.host.cql_backend: what CQL clients are told of nodes that come and go."""
 
+from anel.node.own_states import Feature
 from anel.runtime.host.cql_backend import CqlNode
 from tests.kit.logins import logins
 from tests.kit.ring import WholeRing
@@ -31,14 +32,14 @@ def test_clients_hear_of_every_node_whose_tokens_have_moved() -> None:
     assert [each for each in told if each[0] != "up"] == [("moved", 1)] * 4
 
 
-def test_a_member_that_tells_no_level_runs_an_earlier_release() -> None:
+def test_a_member_of_the_previous_release_closes_the_gate() -> None:
     town = WholeRing(3, rows=0)
     env = town.ring.machines[0].env
     assert env is not None
     backend = CqlNode(town.node(0), env, "c", logins())
-    assert backend.all_nodes_support("LONG_KEYS")
+    assert backend.all_nodes_support("RELEASE_0_6")
     other = town.node(0).membership.endpoint(town.ring.machines[2].settings.node)
     assert other is not None
-    del other.states["level"]
+    other.states["level"] = Feature.RELEASE_0_6 - 1
     town.node(0).history.update()  # As gossip would have it do.
-    assert not backend.all_nodes_support("LONG_KEYS")
+    assert not backend.all_nodes_support("RELEASE_0_6")

@@ -7,7 +7,6 @@ from anel.data.dynamodb_rows import KEYSPACE
 from anel.doors.aws.dynamodb.catalog import Catalog, not_found, table_name
 from anel.doors.aws.dynamodb.statistics import Statistics
 from anel.doors.aws.dynamodb.table import ItemTable, stored_name
-from anel.doors.aws.errors import ValidationError
 from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json, Structure
 from anel.doors.kit.changes.relay import Relay
@@ -33,14 +32,6 @@ class Context(NamedTuple):
     def managed_table(self, name_or_arn: str, *permissions: Permission) -> ItemTable:
         """Like `table`, for operations on the table itself, whose not-found error names it."""
         return self._find(table_name(name_or_arn), permissions, is_named=True)
-
-    async def allow_unenforced(self, setting: str) -> None:
-        """Refuse a setting that Anel stores but does not enforce, unless that is allowed.
-
-        The operator must have accepted such settings, and all nodes must be able to store them.
-        """
-        self.caller.check_unenforced(setting, ValidationError)
-        await self.ring.require_feature(setting, "AWS_SETTINGS")
 
     async def pause_after(self, size_bytes: int) -> None:
         """Let others run if an item that was just parsed is large (CORRECTNESS 23)."""

@@ -54,8 +54,7 @@ class DynamoDb:
                 f"The DynamoDB operation '{shown(operation)}' is not supported by Anel",
             )
         has_tables = self._ring.backend.schema.keyspace(KEYSPACE) is not None
-        is_new = operation == "CreateTable"
-        await self._ring.require("DynamoDB", "DYNAMODB", has_tables=has_tables, is_new=is_new)
+        self._ring.require_groups("DynamoDB", has_tables=has_tables)
         known.shape.validate(request)
         return await known.run(
             Context(self._ring, self.catalog, self._statistics, self._relay, caller), request

@@ -32,8 +32,6 @@ class TableSettings(msgspec.Struct, frozen=True, omit_defaults=True):
         encryption_key, recovery_days: The KMS key and the period of point-in-time recovery, if
             they are on. They are reported back, and have no effect.
         on_demand_since_ms: When it was last switched to PAY_PER_REQUEST, if it ever was.
-
-    Release 0.3 would drop the last three, so they are set only with `Feature.AWS_SETTINGS`.
     """
 
     name: str

@@ -15,10 +15,6 @@ from anel.env import NodeId
 from anel.errors import NotReady
 from anel.flow import Flow, Signal
 
-FEATURE = (
-    "SHARD_HANDOVERS"  # The release that has it also polls events and answers these calls.
-)
-
 # Between nodes: never change.
 _CALLS, _LIST, _INVOKE, _RUNS, _ENDED = "lambda", "list", "invoke", "runs", "ended"
 _CHECK_EVERY_MS = 1_000  # Whether the other node is still working on a call.
@@ -137,8 +133,7 @@ class Directory:
                 self._calls.ask(on_check, _RUNS, request_id)
 
         self._awaited[request_id] = ended.fire
-        more = [client_context] if client_context else []  # Release 0.4 takes none.
-        self._calls.tell([node], _INVOKE, name, request_id, event, *more)
+        self._calls.tell([node], _INVOKE, name, request_id, event, client_context)
         timer = self._backend.set_timer(_CHECK_EVERY_MS, check)
         try:
             outcome = await ended

@@ -13,13 +13,12 @@ import msgspec
 from anel.data.token import murmur3_token
 from anel.doors.aws.errors import AwsError, NotBuiltError, ValidationError, shown
 from anel.doors.aws.json_body import decode_content
-from anel.doors.aws.lambdas.directory import FEATURE, Directory, Summary
+from anel.doors.aws.lambdas.directory import Directory, Summary
 from anel.doors.aws.lambdas.events import enqueue
 from anel.doors.aws.lambdas.exchange import LATEST
 from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json
 from anel.doors.aws.sqs.broker import Broker
-from anel.doors.kit.peer_calls import SELF
 from anel.env import NodeId
 from anel.limits import FUNCTION_EVENT_BYTES_MAX, FUNCTION_PAYLOAD_BYTES_MAX
 from anel.security.permissions import Kind, Permission
@@ -88,14 +87,10 @@ class Lambda:
         if kind == "DryRun":
             return {"StatusCode": 204}
         if kind == "Event":  # As at AWS, it has no client context.
-            ring = self._broker.ring
-            await self._broker.check_ring("An asynchronous invocation")
-            await ring.require_feature("An asynchronous invocation", FEATURE)
-            await enqueue(ring, self._broker.run, name, request_id, event)
+            self._broker.check_ring("An asynchronous invocation")
+            await enqueue(self._broker.ring, self._broker.run, name, request_id, event)
             return {"StatusCode": 202}
         node = nodes[murmur3_token(request_id.encode()) % len(nodes)]
-        if client_context and node != SELF:
-            await self._broker.ring.require_feature("ClientContext", "PUBLIC_OBJECTS")
         returned = await self._directory.invoke(
             node, name, request_id, event.encode(), client_context
         )

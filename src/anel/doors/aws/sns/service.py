@@ -78,7 +78,7 @@ class Sns:
             raise AwsError("InvalidAction", "SNS takes forms, not JSON")
         known = OPERATIONS[operation]
         _authorize(caller, known, request)
-        await self._broker.check_ring("SNS")
+        self._broker.check_ring("SNS")
         return await known.run(Context(self._broker, caller, self._draw), request)
 
 

@@ -58,7 +58,7 @@ async def depth_of(
         answer = await ring.run(*queue_program(ring, name, [command]))
         reply = commands.decode_reply(commands.decode_replies(answer)[0])
         depth = Depth(reply.description, None) if reply.description else None
-        if depth is None or reply.oldest is None:  # Release 0.3 does not search.
+        if depth is None or reply.oldest is None:
             break
         if start and depth.description.restored_at != restored_at:
             searched.pop(name, None)  # Earlier messages are back.

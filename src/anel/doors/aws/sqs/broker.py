@@ -38,11 +38,11 @@ class Broker:
         self._batcher = KeyBatcher[str, Command](backend.post)
         self.watches = Watches(backend, PeerCalls(CALLS, backend.door_calls), FILLED)
 
-    async def check_ring(self, service: str) -> None:
-        """Refuse a request if some node could not evaluate its programs."""
+    def check_ring(self, service: str) -> None:
+        """Refuse a request if the ring cannot run its programs."""
         table = self.ring.backend.table
         has_tables = bool(table(AWS, QUEUES) or table(AWS, TOPICS))
-        await self.ring.require(service, "QUEUES", has_tables=has_tables)
+        self.ring.require_groups(service, has_tables=has_tables)
 
     async def ask(self, name: str, command: Command) -> Reply:
         """Run a command and its follow-ups.

@@ -220,7 +220,7 @@ class Payload(msgspec.Struct, frozen=True, array_like=True):
         claims: Whether a declared column also reads values written while it was undeclared.
         is_redis: Whether the rows are the Redis door's, which stores expiry in its own cells.
         is_read: Whether the program only returns the stored rows.
-        recording: Set if the table has a change topic; since `Feature.CHANGE_TOPICS`.
+        recording: Set if the table has a change topic.
     """
 
     writes: tuple[Write, ...] = ()

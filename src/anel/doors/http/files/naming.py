@@ -28,7 +28,7 @@ class Change(msgspec.Struct, frozen=True, array_like=True):
         cells: The path's new columns; empty to delete it.
         matching: The current file must have one of these ETags; ANY matches every file.
         absent: The current file must have none of these ETags; with ANY it must not exist.
-        not_after_ms: The end of the lease on the new version, or 0. Release 0.4 ignores it.
+        not_after_ms: The end of the lease on the new version, or 0.
     """
 
     cells: dict[bytes, bytes]

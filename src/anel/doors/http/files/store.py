@@ -21,8 +21,6 @@ class FileStore(PartStore):
 
     def make_tables(self) -> None:
         """Create the tables if they are missing, or raise `NotReady`."""
-        if not self.backend.all_nodes_support("FILES"):
-            raise NotReady("files need all nodes on this release; nothing was done")
         if any(self.table(name) is None for name in TABLES):
             self.backend.schema.found_tables(FILES, TABLES)
         if any(self.table(name) is None for name in TABLES):

@@ -9,7 +9,6 @@ from anel.doors.kafka.errors import Code, KafkaError, kafka_error
 from anel.doors.kafka.topics.catalog import unknown_topic
 from anel.doors.kafka.topics.table_topics import is_table_name
 from anel.doors.kafka.topics.topic import Topic, check_name
-from anel.doors.kafka.transactions import coordinator
 from anel.errors import AnelError, RequestFailed, StorageError
 from anel.limits import (
     KAFKA_DESCRIBED_PARTITIONS_MAX,
@@ -144,11 +143,7 @@ DESCRIBE_TOPIC_PARTITIONS = Api(
             index int32
     """,
 )
-# Kafka's features (KIP-584), each with its level once all nodes have the ring's feature.
-_FEATURES = {
-    "transaction.version": (2, coordinator.FEATURE),
-    "group.version": (1, "CONSUMER_PROTOCOL"),
-}
+_FEATURES = {"transaction.version": 2, "group.version": 1}  # With their levels (KIP-584).
 # In the supported features the lower level comes first, and in the finalized ones the higher.
 _LEVELS = Layout("features []\n name string\n first int16\n second int16", flexible=0)
 _SUPPORTED_SINCE = 4  # Earlier clients reject a feature that is supported from level 0.
@@ -200,12 +195,8 @@ def _feature_tags(call: Call) -> dict[int, bytes]:
         features = [{"name": name, "first": a, "second": b} for name, a, b in levels]
         return b"".join(_LEVELS.encode(0, {"features": features})[:-1])  # The array alone.
 
-    supported = [(name, 0, level) for name, (level, _) in _FEATURES.items()]
-    finalized = [
-        (name, level, level)
-        for name, (level, feature) in _FEATURES.items()
-        if call.broker.backend.all_nodes_support(feature)
-    ]
+    supported = [(name, 0, level) for name, level in _FEATURES.items()]
+    finalized = [(name, level, level) for name, level in _FEATURES.items()]
     epoch = sum(level for _, level, _ in finalized)  # Clients keep the answer with the highest.
     return {
         0: encoded(supported if call.version >= _SUPPORTED_SINCE else []),

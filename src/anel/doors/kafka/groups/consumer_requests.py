@@ -19,7 +19,6 @@ from anel.doors.kafka.groups.commands import (
 from anel.doors.kafka.groups.lookup import role_of, run_with_topics
 from anel.doors.kafka.groups.member_requests import RETRY, require_reader
 from anel.doors.kafka.patterns import check_pattern
-from anel.errors import InvalidRequest
 from anel.limits import KAFKA_GROUP_BYTES_MAX, KAFKA_GROUP_NAME_CHARS_MAX
 from anel.security.permissions import Kind, Permission
 
@@ -28,14 +27,10 @@ _CLASSIC, _CONSUMER = 0, 1
 
 
 async def consumer_heartbeat(call: Call, request: Message) -> Message:
-    broker, config = call.broker, call.broker.config
+    config = call.broker.config
     require_reader(call, request["group_id"])
     _require_visible(call, request["topic_names"] or ())
     _check_heartbeat(call, request)
-    try:
-        await broker.ring.require_feature("group.protocol=consumer", "CONSUMER_PROTOCOL")
-    except InvalidRequest as refusal:
-        raise KafkaError(Code.UNSUPPORTED_VERSION, refusal.text) from None
     reply = await run_with_topics(call, request["group_id"], _heartbeat_command(call, request))
     if reply.error:
         raise KafkaError(reply.error, reply.message)

@@ -85,7 +85,6 @@ class Appends:
             and not any(map(_is_transactional, appends))
             and not policy.compacts  # Each reservation would cancel that of a compaction.
             and backend.waits_for_fsync  # As the write of a part always does.
-            and backend.all_nodes_support("APPENDED_PARTS")
         )
 
     async def _run_large(

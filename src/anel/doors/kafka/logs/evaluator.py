@@ -83,7 +83,7 @@ def _run(log: Log, command: Command) -> Reply:
             moving.forget(log, command.deleted)
             reply = retention.trim(log)
             reply.overdue = transactions.overdue(log)
-            reply.part_work = moving.part_work(log, command)
+            reply.part_work = moving.part_work(log)
             return reply
         case commands.Rewrite():
             retention.rewrite(log, command)

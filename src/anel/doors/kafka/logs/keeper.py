@@ -49,11 +49,10 @@ class Keeper:
         return reply
 
     async def trim(self) -> Reply:
-        may_move = self._ring.backend.all_nodes_support("LOG_PARTS")
         deleted: list[PartName] = []
         while True:
-            reply = await self.ask(commands.Trim(deleted, may_move))
-            work = reply.part_work or PartWork()  # Release 0.3 may lead the log.
+            reply = await self.ask(commands.Trim(deleted))
+            work = reply.part_work or PartWork()
             deleted = await self._delete(work)
             if not deleted and (work.unused or not reply.is_unfinished):
                 return reply

@@ -29,7 +29,6 @@ from anel.doors.kafka.logs.commands import (
     ReplaceParts,
     Reply,
     RowsVersion,
-    Trim,
 )
 from anel.doors.kafka.logs.log import Log
 from anel.doors.kafka.logs.rows import Head, StoredBatch, abort_row, part_row
@@ -41,7 +40,6 @@ from anel.limits import (
     KAFKA_UNUSED_PARTS_MAX,
 )
 
-_UPGRADE_WAIT_MS = 60_000  # Until a log asks again whether all nodes can read parts.
 _WRITE_US = 500_000  # For so long `Trim` leaves a reservation to its writer.
 
 
@@ -181,14 +179,12 @@ def forget(log: Log, deleted: Sequence[PartName]) -> None:
     log.head.unused = [name for name in log.head.unused if name not in deleted]
 
 
-def part_work(log: Log, command: Trim) -> PartWork:
+def part_work(log: Log) -> PartWork:
     head = log.head
     # A log that takes large appends nearly always has a new reservation, whose part is on its way.
     if any(log.rows.timestamp - name.timestamp >= _WRITE_US for name in head.reserved):
         _end_reservations(head)
-    is_held_up = must_move(head) and not command.may_move
-    head.moves_ms = log.now_ms + _UPGRADE_WAIT_MS if is_held_up else 0
-    return PartWork(head.unused, log.rows.timestamp, must_move(head) and command.may_move)
+    return PartWork(head.unused, log.rows.timestamp, must_move(head))
 
 
 def _use(log: Log, written: Sequence[Part]) -> None:

@@ -108,7 +108,7 @@ def next_due_ms(head: Head, now_ms: int) -> int | None:
     if policy.retention_ms >= 0:
         times.append(head.oldest_ms + policy.retention_ms)
     if moving.must_move(head):
-        times.append(head.moves_ms)
+        times.append(0)
     return min(times, default=None)
 
 

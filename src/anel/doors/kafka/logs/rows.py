@@ -102,7 +102,7 @@ class Head(msgspec.Struct, array_like=True):
         next_part: The number of the next reservation.
         reserved, unused: The parts that may be being written, and those that must be deleted.
         rewrites: How often compaction has changed batches in rows.
-        moves_ms: Batches cannot move before this time, because some node could not read parts.
+        moves_ms: Unused; it keeps the place of a field in the stored head.
     """
 
     policy: Policy = Policy()

@@ -148,8 +148,6 @@ class Catalog:
 
     async def leader_epoch(self, fingerprint: bytes) -> int:
         """Return the leader epoch for a `Cluster.fingerprint`; a new one raises the epoch."""
-        if not self._ring.backend.all_nodes_support("LEADER_EPOCHS"):
-            return 0  # Release 0.3 refuses requests that name any other.
         return (await _run(self._ring, evaluator.ClaimEpoch(fingerprint))).epoch
 
     async def _swap(self, old: Topic | None, new: Topic) -> bool:

@@ -30,7 +30,6 @@ from anel.limits import KAFKA_ID_BYTES_MAX, KAFKA_PARTITIONS_AT_ONCE
 from anel.programs.program import Language, Program
 
 TRANSACTIONS = "transactions"
-FEATURE = "TRANSACTION_EPOCHS"
 RETRY = Code.COORDINATOR_NOT_AVAILABLE
 
 
@@ -91,14 +90,12 @@ class Coordinator:
 
     async def end_epoch(self, transactional_id: str, command: record.EndEpoch) -> Producer:
         """Like `end`, and return the id and the epoch of the producer's next transaction."""
-        self._require_feature()
         found = await self._run(transactional_id, command)
         await self._finish(transactional_id, found)
         return found.producer
 
     async def abort(self, transaction: TransactionRef) -> Decision:
         """Abort a transaction as a whole, unless it is decided; return the decision that holds."""
-        self._require_feature()
         await self._ask(transaction.transactional_id, record.Abort(transaction.number))
         decision = await self.decision_on(transaction)
         assert decision is not None
@@ -134,11 +131,6 @@ class Coordinator:
         return (
             await self._groups.run(group_id, group_commands.CloseTransaction(decision))
         ).error
-
-    def _require_feature(self) -> None:
-        # Clients may learn of it from another node first, so they must retry.
-        if not self._ring.backend.all_nodes_support(FEATURE):
-            raise KafkaError(RETRY, "not all nodes run release 0.4 yet")
 
     async def _open_in_log(self, key: bytes, transaction: TransactionRef) -> int:
         return (

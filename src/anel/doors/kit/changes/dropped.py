@@ -44,7 +44,7 @@ class DroppedStreams:
     async def _erase(self, stream: Stream) -> None:
         backend = self._backend
         table = backend.table(AWS, STREAMS)
-        if table and is_first_alive(backend) and backend.all_nodes_support("SHORT_LEASES"):
+        if table and is_first_alive(backend):
             for index in range(stream.shards):
                 if stream.id not in self._streams:  # A restore may have brought it back.
                     await Ring(backend).run(

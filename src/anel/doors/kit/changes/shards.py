@@ -71,7 +71,7 @@ class Clear(msgspec.Struct, frozen=True, array_like=True, tag=2):
 
 
 class Erase(msgspec.Struct, frozen=True, array_like=True, tag=3):
-    """Deletes the records in the shard of a dropped table; since `Feature.SHORT_LEASES`."""
+    """Deletes the records in the shard of a dropped table."""
 
 
 class Records(msgspec.Struct, frozen=True, array_like=True):

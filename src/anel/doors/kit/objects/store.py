@@ -92,7 +92,7 @@ class ObjectStore:
     async def create_bucket(
         self, name: str, region: str = "", documents: dict[str, bytes] | None = None
     ) -> Bucket:
-        await self._table(is_new=True)
+        self._table()
         bare = Bucket(name, self.backend.now_ms(), region)
         bucket = replace(bare, documents=documents or {})
         first, *others = shards_of(name)
@@ -153,13 +153,13 @@ class ObjectStore:
     # Bytes.
 
     async def write(self, data: bytes) -> Content:
-        await self._table()
+        self._table()
         not_after_ms = self.parts.lease_end_ms()
         return _content(await self.parts.put(data), not_after_ms)
 
     async def writer(self, incoming: Incoming) -> PartWriter:
         """Return a consumer for a streamed body; `content_of` gives the result."""
-        await self._table()
+        self._table()
         return PartWriter(self.parts, incoming)
 
     async def content_of(self, writer: PartWriter) -> Content:
@@ -399,14 +399,14 @@ class ObjectStore:
 
     async def run(self, partition: bytes, command: Command, answer: type[T]) -> T:
         """Run a command on one partition, and decode its answer."""
-        table = await self._table()
+        table = self._table()
         return read_answer(
             await self.ring.run(table, _program(table, partition, command)), answer
         )
 
     async def _transact(self, *steps: tuple[bytes, Command]) -> None:
         """Run commands on several partitions, all or none."""
-        table = await self._table()
+        table = self._table()
         home = self.ring.own_table(S3, TRANSACTIONS, TABLES[TRANSACTIONS])
         programs = [_program(table, partition, command) for partition, command in steps]
         run = partial(
@@ -416,13 +416,10 @@ class ObjectStore:
         for answer in answers:
             read_answer(answer, NoneType)
 
-    async def _table(self, *, is_new: bool = False) -> Table:
+    def _table(self) -> Table:
         table = self.parts.table(OBJECTS)
-        if table is None or is_new:
-            await self.ring.require(
-                "S3", "OBJECTS", has_tables=table is not None, is_new=is_new
-            )
         if table is None:
+            self.ring.require_groups("S3", has_tables=False)
             self.backend.schema.found_tables(S3, TABLES)
             table = self.ring.own_table(S3, OBJECTS, TABLES[OBJECTS])
         return table

@@ -62,7 +62,6 @@ from anel.limits import (
 from anel.storage.summary import after
 
 MARK = list_suffix(MARK_NUMBER)
-_FORMER_TERMS_MS = 600_000, 3_600_000  # The lease and the age on which release 0.4 relies.
 # A pause is so many times as long as the sweep before it, if that found garbage or none.
 _BUSY_PAUSE, _IDLE_PAUSE = 10, 50
 
@@ -162,14 +161,11 @@ class Sweeper:
 
     async def _settle(self, batch: dict[bytes, _Unused], began_ms: int) -> None:
         """Mark the versions whose lease has ended, and delete those whose mark is old enough."""
-        store, lease_ms, age_ms = self._store, self._store.lease_ms, self._age_ms
-        if not store.backend.all_nodes_support("SHORT_LEASES"):
-            lease_ms, age_ms = _FORMER_TERMS_MS
-        before_ms = began_ms - age_ms
+        store, before_ms = self._store, began_ms - self._age_ms
         unmarked, abandoned = [], {}
         for version, each in batch.items():
             if each.marked_write != each.last_write:
-                if each.last_write <= (began_ms - lease_ms) * 1000:
+                if each.last_write <= (began_ms - store.lease_ms) * 1000:
                     unmarked.append((version, each.last_write))
             elif each.marked_at <= before_ms * 1000:
                 abandoned[version] = each.parts

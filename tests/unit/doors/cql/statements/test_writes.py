@@ -225,7 +225,7 @@ def test_markers_are_told_in_the_order_of_the_text(bench: WritingBench) -> None:
     assert plan.partition_key_markers == ()
 
 
-def test_long_keys_wait_until_all_nodes_know_them(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_long_keys_and_elements_are_written() -> None:
     bench = WritingBench("CREATE TABLE shop.t (k text PRIMARY KEY, s set<text>)")
     long_element = int_(1) + int_(65_536) + b"s" * 65_536
     writes = [
@@ -235,9 +235,7 @@ def test_long_keys_wait_until_all_nodes_know_them(monkeypatch: pytest.MonkeyPatc
     ]
     for text, value in writes:
         bench.make(text, value)
-    monkeypatch.setattr(bench.node, "all_nodes_support", lambda _: False)
-    for text, value in writes:
-        assert "until all nodes run this release" in bench.refusal(text, value)
+        assert len(bench.node.written[-1]) > 65_535
 
 
 def test_the_partition_and_the_clustering_key_have_65535_bytes_each() -> None:

@@ -17,7 +17,6 @@ from anel.doors.kit.objects.records import (
     Rule,
 )
 from anel.doors.kit.objects.store import ObjectStore
-from anel.errors import InvalidRequest
 from anel.files.rows import PART_BYTES
 from anel.flow import gather
 from tests.unit.doors.kit.objects.site import Site, refused
@@ -98,12 +97,6 @@ def test_an_object_that_arrives_after_the_check_for_emptiness_keeps_its_bucket(
         site.run(site.store.delete_bucket(name))
     assert site.keys(name) == ["k"]
     assert site.run(site.store.list_uploads(name)).entries == [upload]
-
-
-def test_no_bucket_is_created_while_a_node_runs_an_earlier_release(site, monkeypatch):
-    monkeypatch.setattr(site.store.backend, "all_nodes_support", lambda name: name != "OBJECTS")
-    with pytest.raises(InvalidRequest, match="S3 is not available until all nodes"):
-        site.bucket("early")
 
 
 def test_an_object_is_read_whole_and_in_ranges_at_another_node(site):

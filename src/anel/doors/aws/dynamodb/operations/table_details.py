@@ -44,7 +44,7 @@ async def update_continuous_backups(context: Context, request: Json) -> Json:
     name = context.managed_table(request["TableName"], Permission.ALTER).name
     wanted, days = request["PointInTimeRecoverySpecification"], 0
     if wanted["PointInTimeRecoveryEnabled"]:
-        await context.allow_unenforced("Point-in-time recovery")
+        context.caller.check_unenforced("Point-in-time recovery", ValidationError)
         days = wanted.get("RecoveryPeriodInDays", _RECOVERY_DAYS_MAX)
     table = await context.catalog.alter(
         name,

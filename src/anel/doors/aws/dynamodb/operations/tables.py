@@ -71,7 +71,7 @@ async def create_table(context: Context, request: Json) -> Json:
     ]
     definitions.check_indexes(indexes)
     definitions.check_all_used(types, [key, *(index.key for index in indexes)])
-    encryption_key = await _encryption_key(context, request)
+    encryption_key = _encryption_key(context, request)
     stream = _new_stream(context, request)
     settings = TableSettings(
         name=table_name(request["TableName"]),
@@ -104,7 +104,7 @@ async def update_table(context: Context, request: Json) -> Json:
         )
     _check_index_updates(request.get("GlobalSecondaryIndexUpdates", []))
     name = context.managed_table(request["TableName"], Permission.ALTER).name
-    encryption_key, backend = await _encryption_key(context, request), context.ring.backend
+    encryption_key, backend = _encryption_key(context, request), context.ring.backend
     stream, now_ms = _new_stream(context, request), backend.now_ms()
 
     def alter(table: ItemTable) -> tuple[TableSettings, list[IndexSettings]]:
@@ -115,8 +115,7 @@ async def update_table(context: Context, request: Json) -> Json:
             settings = replace(settings, encryption_key=encryption_key)
         if settings == table.settings and indexes == list(table.indexes.values()):
             _refuse_same_throughput(request)
-        is_switched = settings.billing_mode == "PAY_PER_REQUEST" != table.settings.billing_mode
-        if is_switched and backend.all_nodes_support("AWS_SETTINGS"):
+        if settings.billing_mode == "PAY_PER_REQUEST" != table.settings.billing_mode:
             settings = replace(settings, on_demand_since_ms=now_ms)
         return settings, indexes
 
@@ -152,12 +151,12 @@ def _check_built(request: Json) -> None:
             raise NotBuiltError(name)
 
 
-async def _encryption_key(context: Context, request: Json) -> str:
+def _encryption_key(context: Context, request: Json) -> str:
     """Return the KMS key that a request turns on, or ""."""
     wanted = request.get("SSESpecification", {})
     if not wanted.get("Enabled"):
         return ""
-    await context.allow_unenforced("Encryption (SSESpecification)")
+    context.caller.check_unenforced("Encryption (SSESpecification)", ValidationError)
     return wanted.get("KMSMasterKeyId") or "alias/aws/dynamodb"
 
 

@@ -70,7 +70,6 @@ async def configure(
     """Set or delete one of the four documents; `publishes` says that it grants something."""
     if publishes:
         require_right_to_publish(call)
-        await call.store.ring.require_feature("Public access", FEATURE)
 
     async def change(bucket: Bucket) -> None:
         public = None
@@ -88,7 +87,6 @@ async def configure(
 async def prepare_public_object(call: Call) -> None:
     """Refuse an object's public ACL, or see to it that the bucket's shards will honour it."""
     require_right_to_publish(call)
-    await call.store.ring.require_feature("Public access", FEATURE)
 
     async def change(bucket: Bucket) -> None:
         check_allowed(bucket, ACL)

@@ -27,10 +27,8 @@ def asks_for_public(call: Call) -> bool:
     acl = call.headers.get(HEADER) or "private"
     if acl not in _KNOWN:
         raise invalid(f"Unknown canned ACL '{shown(acl)}'; use one of {', '.join(_KNOWN)}")
-    if call.caller.principal is ANYONE:
-        # Everything is as public as an ACL could make it, so none needs to be refused.
-        return acl == _PUBLIC_READ and call.store.backend.all_nodes_support(access.FEATURE)
-    if acl not in (*_PRIVATE, _PUBLIC_READ):
+    # Without passwords everything is as public as an ACL could make it, so none is refused.
+    if call.caller.principal is not ANYONE and acl not in (*_PRIVATE, _PUBLIC_READ):
         raise not_built(f"In a ring with passwords, the ACL '{acl}'")
     return acl == _PUBLIC_READ
 
@@ -69,7 +67,6 @@ async def put_object_acl(call: Call) -> Response:
     store, place = call.store, (call.bucket_name, call.key)
     if is_public := await _is_made_public(call):
         await access.prepare_public_object(call)
-    # Nodes of release 0.4 lack the command, and no object is public while there are any.
     if is_public or (await store.get(*place)).metadata.has_public_acl:
         await store.set_acl(*place, is_public=is_public, cause=call.cause())
     return empty()

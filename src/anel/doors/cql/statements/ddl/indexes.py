@@ -122,13 +122,11 @@ def plan_create_index(
         elif class_name:
             _check_sai(shape, definition)
         change = SchemaChange("UPDATED", "TABLE", keyspace, table)
-        create = partial(schema.create_index, keyspace, table, name, definition)
-        if is_sasi(class_name) or (class_name and isinstance(column.type, VectorType)):
-            create = partial(
-                schema.change_if_upgraded,
-                f"create index on {keyspace}.{table}",
-                lambda schema, at: schema.create_index(keyspace, table, name, definition, at),
-            )
+        create = partial(
+            schema.change,
+            f"create index on {keyspace}.{table}",
+            lambda schema, at: schema.create_index(keyspace, table, name, definition, at),
+        )
         try:
             return await commit(call, change, create, is_lenient=statement.if_not_exists)
         except (

@@ -106,7 +106,6 @@ class _Alteration:
             lambda schema, at: schema.add_columns(
                 table.keyspace, table.name, columns, at
             ).set_masks(table.keyspace, table.name, masks, at),
-            has_masks=bool(masks),
         )
 
     async def _mask(self, change: syntax.AlterMask) -> Result:
@@ -123,19 +122,19 @@ class _Alteration:
         return await self._change(
             "mask",
             lambda schema, at: schema.set_masks(keyspace, table, {spec.name: mask}, at),
-            has_masks=mask is not None,
         )
 
-    async def _change(self, what: str, change: Change, *, has_masks: bool = False) -> Result:
+    async def _change(self, what: str, change: Change) -> Result:
         port, keyspace, name = (
             self._catalog.backend.schema,
             self._table.keyspace,
             self._table.name,
         )
-        start = port.change_if_upgraded if has_masks else port.change
         told = SchemaChange("UPDATED", "TABLE", keyspace, name)
         return await commit(
-            self._call, told, partial(start, f"alter table {keyspace}.{name}: {what}", change)
+            self._call,
+            told,
+            partial(port.change, f"alter table {keyspace}.{name}: {what}", change),
         )
 
     async def _drop(self, change: syntax.DropColumns) -> Result:

@@ -125,9 +125,8 @@ def check_new_id(
         for table in (*keyspace.tables, *(view.table for view in keyspace.views))
         if id_of(table) == options[ID]
     ]
-    if owners or not catalog.backend.all_nodes_support("TABLE_IDS"):
-        reason = f"{owners[0]} has it" if owners else "a node runs an earlier release"
-        warnings.append(f"The table gets a new id instead of the given one: {reason}")
+    if owners:
+        warnings.append(f"The table gets a new id instead of the given one: {owners[0]} has it")
         del options[ID]
 
 

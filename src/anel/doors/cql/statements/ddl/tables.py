@@ -75,11 +75,8 @@ def plan_create_table(
             schema = schema.create_table(keyspace, name, definition, at)
             return schema.set_masks(keyspace, name, masks, at) if masks else schema
 
-        port = catalog.backend.schema
         start = partial(
-            port.change_if_upgraded if masks else port.change,
-            f"create table {keyspace}.{name}",
-            create,
+            catalog.backend.schema.change, f"create table {keyspace}.{name}", create
         )
         return await commit(call, change, start, is_lenient=statement.if_not_exists)
 

@@ -88,7 +88,7 @@ def plan_create_view(
         check_new_id(options, catalog, call.warnings)
         change = SchemaChange("CREATED", "TABLE", keyspace, name)
         start = partial(
-            schema.change_if_upgraded,
+            schema.change,
             f"create materialized view {keyspace}.{name}",
             lambda schema, at: schema.create_view(
                 keyspace, table, name, definition, at

@@ -17,11 +17,9 @@ from anel.data import undeclared
 from anel.data.schema.table_shape import ShapeColumn
 from anel.data.types.composite import UserTypeType
 from anel.data.types.containers import ListType, MapType, SetType
-from anel.data.types.cql_type import CqlType
 from anel.doors.cql.call import UNSET, Value
 from anel.doors.cql.statements.modify.writing import Writing
 from anel.doors.cql.statements.terms import Bound
-from anel.doors.kit.backend import check_long
 from anel.errors import InvalidRequest
 
 _COUNTER_MIN = -(1 << 63)
@@ -87,24 +85,18 @@ def _add_elements(column: ShapeColumn, value: bytes, writing: Writing) -> None:
     match column.type:
         case SetType() as type_:
             for element in type_.unpack(value):
-                writing.cell(name, b"", _path(type_.element, element, writing))
+                writing.cell(name, b"", type_.element.sort_key(element))
         case ListType() as type_:
             writing.append(name, type_.unpack(value))
         case MapType() as type_:
             for key, element in type_.unpack(value):
-                writing.cell(name, element, _path(type_.key, key, writing))
+                writing.cell(name, element, type_.key.sort_key(key))
         case UserTypeType() as type_:
             for index, field in enumerate(type_.unpack(value)):
                 if field is not None:
                     writing.cell(name, field, index.to_bytes(2, "big"))
         case _:
             raise AssertionError(column.type)
-
-
-def _path(type_: CqlType, element: bytes, writing: Writing) -> bytes:
-    path = type_.sort_key(element)
-    check_long(len(path), writing.run.catalog.backend)
-    return path
 
 
 class AddElements(ValueAssignment):
@@ -139,7 +131,7 @@ class RemoveElements(ValueAssignment):
         assert isinstance(type_, ListType)
         if isinstance(value, bytes):
             for element in type_.unpack(value):
-                writing.tombstone(self.column.cell, _path(type_.element, element, writing))
+                writing.tombstone(self.column.cell, type_.element.sort_key(element))
 
 
 class RemoveValues(ValueAssignment):
@@ -165,7 +157,7 @@ class SetEntry(ValueAssignment):
 
     def apply(self, writing: Writing) -> None:
         """Write the entry's cell, or delete it for null."""
-        path = _path(self._key.type, _present(_value(self._key, writing), "map key"), writing)
+        path = self._key.type.sort_key(_present(_value(self._key, writing), "map key"))
         _set_cell(self.column, path, _value(self.bound, writing), writing)
 
 
@@ -259,7 +251,7 @@ class DeleteElement(Assignment):
     def apply(self, writing: Writing) -> None:
         is_set = isinstance(self.column.type, SetType)
         key = _present(_value(self._key, writing), "set element" if is_set else "map key")
-        writing.tombstone(self.column.cell, _path(self._key.type, key, writing))
+        writing.tombstone(self.column.cell, self._key.type.sort_key(key))
 
 
 class DeleteByIndex(Assignment):

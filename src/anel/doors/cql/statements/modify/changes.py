@@ -12,7 +12,6 @@ from anel.data.schema.keyspace import Table
 from anel.data.schema.table_shape import check_key_size
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.redis_data import check_write, is_redis_data
-from anel.doors.kit.backend import check_long
 from anel.errors import InvalidRequest
 from anel.limits import (
     CQL_WRITES_PER_SLICE,
@@ -75,7 +74,7 @@ class Changes:
         deletions[suffix] = deletion if other is None else max(other, deletion)
 
     def _partition(self, table: Table, prefix: bytes, suffix: bytes) -> _Partition:
-        check_key(prefix, suffix, self._catalog)
+        check_key(prefix, suffix)
         partition = self._partitions.get(prefix)
         if partition is None:
             partition = self._partitions[prefix] = _Partition(table)
@@ -118,15 +117,13 @@ class Changes:
                 yield partition.table, encode(issued, prefix, records)
 
 
-def check_key(prefix: bytes, suffix: bytes, catalog: Catalog) -> None:
+def check_key(prefix: bytes, suffix: bytes) -> None:
     """Check the size of a row's or a tombstone's key.
 
     Raises:
         InvalidRequest: It is too long to be stored.
     """
-    size = len(prefix) + len(suffix)
-    check_key_size(size, STORE_KEY_BYTES_MAX)
-    check_long(size, catalog.backend)
+    check_key_size(len(prefix) + len(suffix), STORE_KEY_BYTES_MAX)
 
 
 def check_size(row_size: int, request_size: int) -> None:

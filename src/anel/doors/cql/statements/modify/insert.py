@@ -102,7 +102,7 @@ class Insert(Modification):
         self.is_static = bool(self.statics) and not self.regulars and not has_clustering
         self.updates_statics = bool(self.statics)
         self.updates_regulars = not self.is_static
-        if not self.is_static and not has_short_key(catalog, shape, keys):
+        if not self.is_static and not has_short_key(shape, keys):
             check_given(shape.clustering, keys, "clustering keys")
         self.clustering = [
             keys[column.name] for column in shape.clustering if column.name in keys

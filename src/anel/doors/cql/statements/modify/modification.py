@@ -205,7 +205,7 @@ def writable_shape(
     return shape
 
 
-def has_short_key(catalog: Catalog, shape: TableShape, given: Container[str]) -> bool:
+def has_short_key(shape: TableShape, given: Container[str]) -> bool:
     """Return whether a write gives only the first clustering columns, as compact tables allow.
 
     Raises:
@@ -220,7 +220,7 @@ def has_short_key(catalog: Catalog, shape: TableShape, given: Container[str]) ->
             f'PRIMARY KEY column "{shape.clustering[is_given.index(True, gap)].name}" cannot be '
             f'restricted as preceding column "{shape.clustering[gap].name}" is not restricted'
         )
-    return catalog.all_nodes_have_views()  # Earlier releases cannot read such a row.
+    return True
 
 
 def times_of(

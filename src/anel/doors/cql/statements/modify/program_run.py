@@ -99,7 +99,7 @@ class ProgramRun(Run):
         Raises:
             InvalidRequest: The key is too long to be stored.
         """
-        check_key(prefix, suffix, self.catalog)
+        check_key(prefix, suffix)
         draft = self.drafts.get(prefix)
         if draft is None:
             draft = self.drafts[prefix] = Draft(shape, prefix)

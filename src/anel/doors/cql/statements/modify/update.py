@@ -116,9 +116,7 @@ class Update(ByWhere):
         if not is_about_rows:
             self._check_static("UPDATE")
         missing = where.missing_clustering()
-        is_short = conditions is None and has_short_key(
-            self.catalog, self.shape, where.restricted
-        )
+        is_short = conditions is None and has_short_key(self.shape, where.restricted)
         if (self.regulars or is_about_rows) and missing and not is_short:
             raise InvalidRequest(f"Some clustering keys are missing: {', '.join(missing)}")
 

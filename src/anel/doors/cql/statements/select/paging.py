@@ -7,8 +7,8 @@
 
 Format 2 names the last row that was returned, so any statement on the same table can continue
 after it, as in Cassandra. A state can only narrow the key ranges of its statement, so it grants
-no access. Format 1 is valid for one statement only, and is written while the ring has nodes
-that cannot read format 2.
+no access. Format 1 is valid for one statement only. It is only read, since a client may have kept
+such a state from release 0.2.
 
 Source: native protocol v5, section 8; CORRECTNESS 11.
 """
@@ -65,18 +65,14 @@ class Bookmark(NamedTuple):
     seen: int
 
 
-def encode(state: PagingState | Bookmark, plan: int) -> bytes:
-    """Encode a paging state for the client; `plan` is the plan's 32-bit digest."""
-    if isinstance(state, Bookmark):
-        body = _OF_TABLE.pack(2, state.remaining, state.seen) + state.last
-    else:
-        body = _OF_STATEMENT.pack(1, plan, state.target, state.remaining, state.seen)
-        body += state.key
+def encode(bookmark: Bookmark) -> bytes:
+    """Encode a paging state for the client."""
+    body = _OF_TABLE.pack(2, bookmark.remaining, bookmark.seen) + bookmark.last
     return _CHECKSUM.pack(crc32(body)) + body
 
 
 def decode(data: bytes, plan: int) -> PagingState | Bookmark:
-    """Decode a paging state from a client.
+    """Decode a paging state from a client; `plan` is the 32-bit digest of its statement.
 
     Raises:
         InvalidRequest: The state is damaged, or has format 1 and belongs to another statement.

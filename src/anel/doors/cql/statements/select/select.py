@@ -136,7 +136,7 @@ class Query(NamedTuple):
         reads_statics: Whether static rows must be read.
         gives_statics: Whether a partition with only a static row yields a result row.
         limit, per_partition_limit: None if omitted.
-        digest: A 32-bit hash that identifies the statement in paging states.
+        digest: A 32-bit hash that identifies the statement in paging states of format 1.
         view: The materialized view that it reads, if any.
         nearest: Its ANN ordering, if it has one.
     """
@@ -246,8 +246,6 @@ class SelectPlan:
             limit=UNBOUNDED if query.order.sorts else limit,
             per_partition_limit=per_partition,
             page_size=page_size,
-            digest=query.digest,
-            uses_bookmarks=bool(page_size) and query.catalog.all_nodes_have_views(),
             now_ms=now_ms,
         )
 

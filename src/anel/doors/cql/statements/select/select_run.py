@@ -72,8 +72,6 @@ class Job(NamedTuple):
         limit: LIMIT, or UNBOUNDED.
         per_partition_limit: PER PARTITION LIMIT, or UNBOUNDED.
         page_size: Rows per page; 0 for no paging.
-        digest: Identifies the plan in its paging states.
-        uses_bookmarks: Whether every node reads paging states of format 2.
         now_ms: The time at which expiry is judged.
     """
 
@@ -92,8 +90,6 @@ class Job(NamedTuple):
     limit: int
     per_partition_limit: int
     page_size: int
-    digest: int
-    uses_bookmarks: bool
     now_ms: int
 
 
@@ -115,7 +111,6 @@ class SelectRun:
         "_has_rows",
         "_has_static",
         "_index",
-        "_index_base",
         "_is_over",
         "_is_running",
         "_job",
@@ -145,7 +140,7 @@ class SelectRun:
         self._view = view
         self._sink = sink
         self._ranges = list(job.ranges)
-        self._index = self._index_base = 0
+        self._index = 0
         self._remaining = job.limit
         self._prefix = b""
         self._last = b""  # The key of the last row that the sink took.
@@ -178,7 +173,6 @@ class SelectRun:
         if state.target > len(ranges) or (state.key and state.target == len(ranges)):
             raise InvalidRequest(INVALID)
         self._remaining = min(state.remaining, self._remaining)
-        self._index_base = state.target
         del ranges[: state.target]
         if not state.key:
             return
@@ -194,7 +188,6 @@ class SelectRun:
             ranges[0] = KeyRange(max(start, state.key), end)
         if self._job.reads_statics and state.key[len(prefix) : len(prefix) + 1] > STATIC:
             ranges.insert(0, KeyRange(prefix + STATIC, b""))
-            self._index_base -= 1
         if state.seen:
             try:
                 self._open(prefix)
@@ -345,7 +338,7 @@ class SelectRun:
         key, raw = self._records[self._at]
         if not self._prefix or not key.startswith(self._prefix):
             if self._prefix and not self._close():
-                return self._stop(key)
+                return self._finish(has_more=bool(self._remaining))
             self._open(prefix_of_key(key))
         at = len(self._prefix)
         if key[at] == _STATIC_KIND:
@@ -395,7 +388,7 @@ class SelectRun:
         sink = self._sink
         if sink.is_grouping:
             if sink.is_new_group(self._view):
-                if sink.finish_group() and not self._count(key, is_given=False):
+                if sink.finish_group() and not self._count():
                     return False
                 if self._seen >= self._job.per_partition_limit:
                     return True
@@ -404,29 +397,15 @@ class SelectRun:
             return True
         sink.add(self._view)
         self._last = key
-        return self._count(key, is_given=True)
+        return self._count()
 
-    def _count(self, key: bytes, *, is_given: bool) -> bool:
-        """Count a result row; return False if it was the last of this page.
-
-        Args:
-            key: The key of the current record.
-            is_given: True if the row came from this record, False if it is an earlier group's.
-        """
+    def _count(self) -> bool:
+        """Count a result row; return False if it was the last of this page."""
         self._seen += 1
         self._remaining -= self._remaining != UNBOUNDED
-        if not self._remaining:
-            self._finish(None)
-            return False
-        if not self._is_page_full():
+        if self._remaining and not self._is_page_full():
             return True
-        backward = self._job.backward
-        if is_given and self._at + 1 == len(self._records) and self._resume is None:
-            self._stop_before(self._index + 1)
-        elif is_given:
-            self._stop(key if backward else key + b"\0")
-        else:
-            self._stop(key + b"\0" if backward else key)
+        self._finish(has_more=bool(self._remaining))
         return False
 
     def _is_page_full(self) -> bool:
@@ -458,44 +437,21 @@ class SelectRun:
 
     # ------------------------------------------------------------------ the end
 
-    def _stop(self, key: bytes) -> None:
-        """End the page; the next one starts at `key` in the current range."""
-        if not self._remaining:
-            self._finish(None)
-            return
-        is_inside = bool(self._prefix) and key.startswith(self._prefix)
-        seen = self._seen if is_inside else 0
-        self._finish(PagingState(self._index, key, self._remaining, seen))
-
-    def _stop_before(self, index: int) -> None:
-        """End the page; the next one starts with the range at `index`.
-
-        If there is no such range, the next page is empty, as in Cassandra.
-        """
-        key = b""
-        seen = 0
-        if index < len(self._ranges):
-            start, end = self._ranges[index]
-            key = end or start if self._job.backward else start
-            seen = self._seen if key.startswith(self._prefix) else 0
-        self._finish(PagingState(index, key, self._remaining, seen))
-
     def _end(self) -> None:
         if self._prefix:
             self._close()
         sink = self._sink
         if self._remaining and sink.is_grouping and sink.finish_group():
             self._remaining -= self._remaining != UNBOUNDED
-        if self._remaining and sink.pages and 0 < self._job.page_size <= sink.rows_count:
-            self._stop_before(len(self._ranges))
-        else:
-            self._finish(None)
+        # After a full last page comes an empty one, as in Cassandra.
+        is_page_full = sink.pages and 0 < self._job.page_size <= sink.rows_count
+        self._finish(has_more=bool(self._remaining) and is_page_full)
 
-    def _finish(self, state: PagingState | None) -> None:
+    def _finish(self, *, has_more: bool) -> None:
         self._is_over = True
         sink = self._sink
         paging = None
-        if state is not None and sink.size_bytes > CQL_RESULT_BYTES_MAX:
+        if has_more and sink.size_bytes > CQL_RESULT_BYTES_MAX:
             self._call.done(
                 InvalidRequest(
                     f"The result has more than {CQL_RESULT_BYTES_MAX} bytes; "
@@ -503,11 +459,8 @@ class SelectRun:
                 )
             )
             return
-        if state is not None and self._job.uses_bookmarks:
-            paging = encode(Bookmark(self._last, state.remaining, max(self._seen, 1)), 0)
-        elif state is not None:
-            state = state._replace(target=state.target + self._index_base)
-            paging = encode(state, self._job.digest)
+        if has_more:
+            paging = encode(Bookmark(self._last, self._remaining, max(self._seen, 1)))
         content = sink.content()
         if self._call.trace is not None:
             self._call.trace.event(f"Read {sink.rows_count} rows")

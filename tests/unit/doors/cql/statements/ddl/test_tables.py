@@ -392,12 +392,6 @@ def test_an_id_that_cannot_be_kept_is_warned_of(bench: Bench) -> None:
         "The table gets a new id instead of the given one: shop.cart has it"
     ]
     assert id_of(table(bench, "copy")) != GIVEN
-    bench.node.all_nodes_support = lambda feature: feature != "TABLE_IDS"
-    bench.make("DROP TABLE shop.cart", f"{CART} WITH id = {GIVEN}")
-    assert bench.warnings == [
-        "The table gets a new id instead of the given one: a node runs an earlier release"
-    ]
-    assert table(bench).options == {}
 
 
 @pytest.mark.parametrize("option", ["cdc = true", "read_repair = 'NONE'"])

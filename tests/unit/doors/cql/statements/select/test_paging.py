@@ -1,16 +1,18 @@
 """The paging state: what a node gave is read back, anything else is refused."""
 
+from struct import pack
+from zlib import crc32
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from anel.doors.cql.statements.select.paging import UNBOUNDED, PagingState, decode, encode
+from anel.doors.cql.statements.select.paging import UNBOUNDED, Bookmark, decode, encode
 from anel.errors import InvalidRequest
 from anel.limits import STORE_KEY_BYTES_MAX
 
 states = st.builds(
-    PagingState,
-    st.integers(0, 1 << 31),
+    Bookmark,
     st.binary(max_size=100),
     st.integers(1, UNBOUNDED),
     st.integers(0, 1 << 40),
@@ -18,15 +20,13 @@ states = st.builds(
 
 
 @given(states, st.integers(0, (1 << 32) - 1))
-def test_a_state_comes_back_as_it_was(state: PagingState, plan: int) -> None:
-    assert decode(encode(state, plan), plan) == state
+def test_a_state_comes_back_as_it_was(state: Bookmark, plan: int) -> None:
+    assert decode(encode(state), plan) == state
 
 
 @given(states, st.data())
-def test_a_state_with_one_flipped_bit_is_refused(
-    state: PagingState, data: st.DataObject
-) -> None:
-    good = encode(state, 7)
+def test_a_state_with_one_flipped_bit_is_refused(state: Bookmark, data: st.DataObject) -> None:
+    good = encode(state)
     bit = data.draw(st.integers(0, len(good) * 8 - 1))
     bad = bytearray(good)
     bad[bit // 8] ^= 1 << bit % 8
@@ -41,10 +41,13 @@ def test_bytes_of_a_stranger_are_refused(data: bytes) -> None:
 
 
 def test_the_state_of_another_statement_is_refused() -> None:
+    body = pack(">BIIQQ", 1, 1, 0, 5, 0) + b"key"  # Format 1, of the statement with digest 1.
+    state = pack(">I", crc32(body)) + body
+    assert decode(state, 1).key == b"key"
     with pytest.raises(InvalidRequest):
-        decode(encode(PagingState(0, b"key", 5, 0), 1), 2)
+        decode(state, 2)
 
 
 def test_a_key_longer_than_any_is_refused() -> None:
     with pytest.raises(InvalidRequest):
-        decode(encode(PagingState(0, b"k" * (STORE_KEY_BYTES_MAX + 2), 5, 0), 1), 1)
+        decode(encode(Bookmark(b"k" * (STORE_KEY_BYTES_MAX + 2), 5, 0)), 1)

@@ -239,12 +239,11 @@ def test_a_paging_state_of_another_table_is_refused(client: Client) -> None:
         client.call(client.plan("SELECT * FROM other"), paging_state=state)
 
 
-def test_beside_earlier_releases_states_have_the_format_that_those_read(client: Client) -> None:
-    client.node.ring_epoch += 1
-    client.node.all_nodes_support = lambda feature: feature != "VIEWS"
-    state = state_after(client, "SELECT * FROM t", 2)
-    assert state[4] == 1
-    del client.node.all_nodes_support
+def test_a_state_of_format_1_is_read(client: Client) -> None:
+    state = bytes.fromhex(
+        "b2baf8050185757793000000007fffffffffffffff000000000000000205afab"
+        "31e81236faf516060f49baf689478499982ae4e0cf000400000001040180000001018000000200"
+    )
     rest = client.call(client.plan("SELECT * FROM t"), paging_state=state)
     assert literals(rest) == client.rows("SELECT * FROM t")[2:]
 
