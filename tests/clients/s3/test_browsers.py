@@ -204,6 +204,28 @@ def test_a_form_must_keep_to_its_policy(s3, bucket):
     assert done.headers["location"].startswith(f"{APP}/done?bucket={bucket}&key=key&etag=")
 
 
+def test_a_form_is_refused_for_a_policy_that_s3_refuses(s3, bucket):
+    def code(text):
+        post = {"url": f"{s3.meta.endpoint_url}/{bucket}", "fields": {"key": "key"}}
+        return post_form(post, b"", policy=b64encode(text.encode()).decode()).code
+
+    conditions = f'{{"bucket": "{bucket}"}}, {{"key": "key"}}'
+    good = f'{{"expiration": "2999-01-01T00:00:00.000Z", "conditions": [{conditions}]}}'
+    assert code(good) is None
+    for old, new in (
+        ('"conditions"', '"conditions": [["content-length-range", 1, 2]], "conditions"'),
+        ('"conditions"', '"Conditions": [], "conditions"'),
+        ('"key": "key"', '"key": "other", "key": "key"'),
+        ("}, {", ", "),
+        ("}, {", '}, {"success_action_status": 201}, {'),
+        (".000Z", ""),
+        (".000Z", "+02:00"),
+    ):
+        assert code(good.replace(old, new)) == "InvalidPolicyDocument", new
+    for new in ('["eq", "key", "key"]', '{"key": "key"}, ["starts-with", "$Content-Type", ""]'):
+        assert code(good.replace('{"key": "key"}', new)) == "AccessDenied", new
+
+
 def test_a_stranger_creates_no_tables(anel_aws):
     assert send("GET", f"{anel_aws.url}/bucket/key", headers={"Origin": EVIL}).status == 403
     status = anel_aws.ring.nodes[0].url("http")

@@ -275,6 +275,19 @@ def test_a_block_holds_against_a_policy_that_is_put_at_the_same_time(s3, bucket,
             assert send("GET", f"{url}/key").code == DENIED
 
 
+@pytest.mark.parametrize("acl", [{"ACL": "private"}, {}])
+def test_creating_a_bucket_again_resets_its_acl(closed, s3, bucket, url, acl):
+    s3.create_bucket(Bucket=bucket, ACL="public-read")
+    with aws.refused(code="BucketAlreadyOwnedByYou"):
+        s3.create_bucket(Bucket=bucket, ObjectOwnership="BucketOwnerEnforced")
+    name = f"creator{len(acl)}"
+    with client_with(closed, name, "CREATE") as creator, aws.refused("ALTER", DENIED):
+        creator.create_bucket(Bucket=bucket, **acl)
+    assert send("GET", url).status == 200
+    s3.create_bucket(Bucket=bucket, **acl)
+    assert send("GET", url).code == DENIED
+
+
 def test_any_other_policy_is_refused_by_name(s3, bucket, place, url):
     s3.put_object(**place)
     read = allow("s3:GetObject", f"{bucket}/*")
@@ -296,6 +309,8 @@ def test_any_other_policy_is_refused_by_name(s3, bucket, place, url):
     for text in (
         *("{", "{}", "[" * 5_000, policy(), policy(read | {"Sid": "\ud800"})),
         *(policy(read | {"Efect": "Deny"}), policy(read | {"Action": [1]})),
+        policy(read).replace('"Effect"', '"Effect": "Deny", "Effect"'),
+        policy(read).replace('"Statement"', r'"St\u0061tement": [], "Statement"'),
         *(public_read(f"{bucket}x"), policy(allow("s3:GetObject", bucket))),
     ):
         with aws.refused(code="MalformedPolicy"):

@@ -137,6 +137,18 @@ def test_topics_are_listed_in_pages(sns):
     assert (len(pages), [arn for arn in listed if "many" in arn]) == (2, made)
 
 
+def test_a_policy_with_a_repeated_key_is_refused(sns, sqs, topic):
+    statements = '{"Statement": [{"Effect": "Deny", "Effect": "Allow"}]}'
+    sources = '{"redrivePermission": "denyAll", "redrivePermission": "allowAll"}'
+    with refused("'Effect' twice", "InvalidParameter"):
+        sns.set_topic_attributes(
+            TopicArn=topic, AttributeName="Policy", AttributeValue=statements
+        )
+    for attribute in ({"Policy": statements}, {"RedriveAllowPolicy": sources}):
+        with refused("twice", "InvalidAttributeValue"):
+            Queue(sqs, **attribute)
+
+
 def test_bad_input_and_what_is_not_built_are_refused(sns, sqs, topic):
     with refused("'email' is not supported", "InvalidParameter"):
         sns.subscribe(TopicArn=topic, Protocol="email", Endpoint="ana@example.com")

@@ -6,6 +6,7 @@ dictionaries. Counting them first takes a few passes over the bytes, all in C.
 
 import json
 import re
+from collections import Counter
 from collections.abc import Sequence
 from itertools import count
 from typing import Any
@@ -13,7 +14,7 @@ from typing import Any
 import msgspec
 from msgspec import Raw
 
-from anel.doors.aws.errors import SerializationError, ValidationError
+from anel.doors.aws.errors import SerializationError, ValidationError, shown
 from anel.doors.aws.shapes import Json
 from anel.limits import AWS_JSON_VALUES_MAX, DYNAMODB_JSON_VALUES_MAX
 
@@ -94,6 +95,23 @@ def decode_content(text: str) -> object:
         return msgspec.json.decode(text)
     except (ValueError, RecursionError):
         return None
+
+
+def check_policy_syntax(text: str | bytes) -> None:
+    """Raise ValueError unless a policy is JSON in which no object has a key twice.
+
+    A decoder would keep the last value, and the first may be the one that denies something.
+    """
+    try:
+        json.loads(text, object_pairs_hook=_refuse_repeated_keys)
+    except RecursionError:
+        raise ValueError("it is nested too deeply") from None
+
+
+def _refuse_repeated_keys(members: list[tuple[str, object]]) -> None:
+    for name, times in Counter(name for name, _ in members).items():
+        if times > 1:
+            raise ValueError(f"one object has the key {shown(name)!r} twice")
 
 
 class _Name(str):

@@ -46,9 +46,15 @@ async def create_bucket(call: Call) -> Response:
     try:
         await call.store.create_bucket(name, region, documents)
     except ObjectError as error:
-        # In its first region, S3 lets the owner create a bucket again.
+        # In its first region, S3 lets the owner create a bucket again, and resets its ACL.
         if error.reason != "BucketAlreadyOwnedByYou" or region != _FIRST_REGION:
             raise
+        present = (await call.bucket()).documents
+        if not documents.items() <= present.items():  # These would silently be ignored.
+            raise
+        if ACL in present and not is_public:
+            call.require(Permission.ALTER, name)
+            await acls.set_bucket_acl(call, is_public=False)
     if is_public:
         await acls.set_bucket_acl(call, is_public=True)
     return empty(("Location", f"/{name}"), ("x-amz-bucket-arn", _arn(name)))

@@ -5,7 +5,7 @@ Source: Amazon S3 API Reference, "Browser-based uploads using POST"; RFC 7578.
 
 import re
 from base64 import b64decode
-from datetime import UTC, datetime
+from datetime import datetime
 from html import escape
 from typing import Any
 from urllib.parse import quote
@@ -13,6 +13,7 @@ from urllib.parse import quote
 import msgspec
 
 from anel.doors.aws.errors import shown
+from anel.doors.aws.json_body import check_policy_syntax
 from anel.doors.aws.s3.body import Reader, check_size
 from anel.doors.aws.s3.errors import S3Error, invalid
 from anel.limits import S3_FORM_FIELDS_BYTES_MAX, S3_WRITE_BYTES_MAX
@@ -22,11 +23,13 @@ _PARAMETER = re.compile(rb';\s*+(name|filename)=(?:"([^"]*+)"|([^;]*+))', re.IGN
 _FILENAME = "${filename}"
 _URL_FIELDS = ("success_action_redirect", "redirect", "x-amz-tagging")
 _NEED_NO_CONDITION = ("awsaccesskeyid", "policy", "signature", "x-amz-signature")
+_TIME_IN_UTC = re.compile(r"[0-9-]{10}T[0-9:.]++Z")
 
 
-class _Policy(msgspec.Struct):
-    expiration: datetime
-    conditions: list[dict[str, str | int] | tuple[str, str | int, str | int]]
+class _Policy(msgspec.Struct, forbid_unknown_fields=True):
+    expiration: str
+    # No `Meta` for the dictionary's length: in this union it makes msgspec 0.22 crash.
+    conditions: list[dict[str, str] | tuple[str, str | int, str | int]]
 
 
 class Form:
@@ -83,17 +86,24 @@ class Form:
     def check_policy(self, bucket: str, now_ms: int) -> None:
         """Refuse fields that the policy does not allow; the file's size is checked as it comes."""
         try:
-            policy = msgspec.json.decode(b64decode(self.fields["policy"]), type=_Policy)
+            text = b64decode(self.fields["policy"])
+            check_policy_syntax(text)
+            policy = msgspec.json.decode(text, type=_Policy)
+            if not _TIME_IN_UTC.fullmatch(policy.expiration):
+                raise ValueError("the expiration must have the form 2030-12-31T12:00:00Z")
+            expiration = datetime.fromisoformat(policy.expiration)
         except (ValueError, RecursionError) as error:
             raise _bad_policy(error) from None
-        expiration = policy.expiration.replace(tzinfo=policy.expiration.tzinfo or UTC)
         if expiration.timestamp() * 1000 <= now_ms:
             raise _denied("Policy expired.")
         values = self.fields | {"bucket": bucket}
         checked = set(_NEED_NO_CONDITION)
         for condition in policy.conditions:
             if isinstance(condition, dict):
-                checked |= {_check(values, "eq", *each) for each in condition.items()}
+                if len(condition) != 1:
+                    raise _bad_policy("an object in the conditions must have exactly one key")
+                [(name, value)] = condition.items()
+                checked.add(_check(values, "eq", f"${name}", value))
             elif condition[0].lower() != "content-length-range":
                 checked.add(_check(values, *condition))
             elif all(re.fullmatch("[0-9]{1,19}", str(each)) for each in condition[1:]):
@@ -141,7 +151,7 @@ class Form:
 
 
 def _check(values: dict[str, str], operator: str, field: Any, operand: Any) -> str:
-    """Check one condition, and return the name of its field."""
+    """Check one condition, and return the name of its field, which the form must have."""
     name = str(field).removeprefix("$").lower()
     value, wanted = values.get(name, ""), str(operand).encode().decode("latin-1")
     if operator.lower() == "eq":
@@ -152,8 +162,8 @@ def _check(values: dict[str, str], operator: str, field: Any, operand: Any) -> s
         holds = holds and value.startswith(wanted)
     else:
         raise _bad_policy(f"unknown operator '{operator}'")
-    if not holds:
-        raise _denied(shown(f'Policy Condition failed: ["{operator}", "${name}", "{operand}"]'))
+    if not (holds and name in values and str(field).startswith("$")):
+        raise _denied(shown(f'Policy Condition failed: ["{operator}", "{field}", "{operand}"]'))
     return name
 
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from unicodedata import category
 from urllib.parse import parse_qsl
 
-from anel.doors.aws.s3 import xml
+from anel.doors.aws.s3 import encryption, xml
 from anel.doors.aws.s3.call import Call
 from anel.doors.aws.s3.errors import S3Error, invalid, malformed
 from anel.doors.aws.s3.public.acls import admit_object_acl
@@ -21,8 +21,7 @@ USER = "x-amz-meta-"
 STORAGE_CLASS = "x-amz-storage-class"
 OBJECT_TAGS_MAX = 10  # As at AWS, like the next two.
 _TAG_NAME_CHARS_MAX, _TAG_VALUE_CHARS_MAX = 128, 256
-ENCRYPTION = "x-amz-server-side-encryption"
-_PLACEMENT = (STORAGE_CLASS, "x-amz-website-redirect-location", ENCRYPTION)
+_PLACEMENT = (STORAGE_CLASS, "x-amz-website-redirect-location", encryption.HEADER)
 _STORAGE_CLASSES = (
     *("STANDARD", "REDUCED_REDUNDANCY", "STANDARD_IA", "ONEZONE_IA", "INTELLIGENT_TIERING"),
     *("GLACIER", "GLACIER_IR", "DEEP_ARCHIVE"),
@@ -88,7 +87,7 @@ def is_placement(header_name: str) -> bool:
 
 def encryption_of(metadata: Metadata) -> list[tuple[str, str]]:
     """Return the headers with which the answer to a write repeats its encryption."""
-    return [each for each in metadata.headers.items() if each[0].startswith(ENCRYPTION)]
+    return [each for each in metadata.headers.items() if each[0].startswith(encryption.HEADER)]
 
 
 def tags_in(tagging: Json, count_max: int = OBJECT_TAGS_MAX) -> dict[str, str]:

@@ -2,10 +2,10 @@
 
 from anel.doors.aws.errors import shown
 from anel.doors.aws.health import HEALTH
+from anel.doors.aws.s3 import encryption
 from anel.doors.aws.s3.call import Call, Operation, check_names, check_version
 from anel.doors.aws.s3.control import ACCOUNT_HEADER
 from anel.doors.aws.s3.errors import S3Error, not_built, of_store, unenforced
-from anel.doors.aws.s3.metadata import ENCRYPTION
 from anel.doors.aws.s3.routes import CREATE_BUCKET, LIST_BUCKETS, OPERATIONS, PREFLIGHT
 from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json
@@ -20,7 +20,8 @@ _EXPECTED_OWNERS = (
 )
 _NOT_BUILT = (  # Prefixes of headers.
     *("x-amz-grant-", "x-amz-object-lock-", "x-amz-write-offset-bytes", "x-amz-if-match-"),
-    *("x-amz-mfa", f"{ENCRYPTION}-customer-", "x-amz-copy-source-server-side-encryption-"),
+    *("x-amz-mfa", f"{encryption.HEADER}-customer-"),
+    "x-amz-copy-source-server-side-encryption-",
 )
 
 
@@ -49,6 +50,7 @@ class S3:
         if known not in (PREFLIGHT, HEALTH):
             call = _authorized(call, known)
             _check_headers(call)
+            encryption.check_headers(call, known.name)
             if known not in (LIST_BUCKETS, CREATE_BUCKET):
                 check_names(call.bucket_name, call.key)
             check_version(call.query.get("versionId", "null"))
@@ -101,7 +103,7 @@ def _check_headers(call: Call) -> None:
     for name, value in call.headers.items():
         if name.startswith(_NOT_BUILT):
             raise not_built(f"The header {shown(name)}")
-        if name.startswith(ENCRYPTION) and value != "false":
+        if name.startswith(encryption.HEADER) and value != "false":
             call.caller.check_unenforced("Server-side encryption", unenforced)
         if name in _EXPECTED_OWNERS and value not in ("", account):
             message = f"Access Denied: {name} is not {account}, which owns every bucket"

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from anel.doors.aws.s3 import cors, lifecycle, xml
+from anel.doors.aws.s3 import cors, encryption, lifecycle, xml
 from anel.doors.aws.s3.call import Call, Operation, empty
 from anel.doors.aws.s3.errors import S3Error, invalid, malformed, not_built, unenforced
 from anel.doors.aws.s3.metadata import tagging_of, tags_in
@@ -27,26 +27,16 @@ class Setting(NamedTuple):
     Attributes:
         name: The name of its operations, without Get, Put or Delete.
         absent: What Get answers while it is not set: an error's code, or a document.
-        is_kept: Put stores it; otherwise Put is refused.
-        check: Refuses a wrong document. Without one, the setting has no effect.
+        check: Refuses a wrong document. A setting without one cannot be put.
+        is_enforced: If not, it is only stored and reported.
     """
 
     name: str
     root: str
     absent: str | Json
-    is_kept: bool = False
     lists: Collection[str] = ()
     check: Callable[[Json], object] | None = None
-
-
-def _kept(
-    name: str,
-    root: str,
-    absent: str,
-    lists: Collection[str] = (),
-    check: Callable[[Json], object] | None = None,
-) -> Setting:
-    return Setting(name, root, absent, is_kept=True, lists=lists, check=check)
+    is_enforced: bool = True
 
 
 def _series(kind: str) -> Setting:
@@ -56,36 +46,38 @@ def _series(kind: str) -> Setting:
 
 
 _SETTINGS = {
-    "cors": _kept(
+    "cors": Setting(
         "BucketCors", "CORSConfiguration", "NoSuchCORSConfiguration", cors.LISTS, cors.check
     ),
-    "lifecycle": _kept(
+    "lifecycle": Setting(
         "BucketLifecycleConfiguration",
         "LifecycleConfiguration",
         "NoSuchLifecycleConfiguration",
         lifecycle.LISTS,
         lifecycle.rules_in,
     ),
-    "tagging": _kept(
+    "tagging": Setting(
         "BucketTagging",
         "Tagging",
         "NoSuchTagSet",
         ["Tag"],
         partial(tags_in, count_max=BUCKET_TAGS_MAX),
     ),
-    "encryption": _kept(
+    "encryption": Setting(
         "BucketEncryption",
         "ServerSideEncryptionConfiguration",
         "ServerSideEncryptionConfigurationNotFoundError",
         ["Rule", "EncryptionType"],
+        encryption.check_configuration,
+        is_enforced=False,
     ),
-    access.OWNERSHIP: _kept(
+    access.OWNERSHIP: Setting(
         "BucketOwnershipControls",
         "OwnershipControls",
         "OwnershipControlsNotFoundError",
         check=access.check_ownership,
     ),
-    access.BLOCK: _kept(
+    access.BLOCK: Setting(
         "PublicAccessBlock",
         "PublicAccessBlockConfiguration",
         "NoSuchPublicAccessBlockConfiguration",
@@ -131,15 +123,14 @@ async def _get(kind: str, call: Call) -> Response:
 
 async def _put(kind: str, call: Call) -> Response:
     setting = _SETTINGS[kind]
-    if not setting.is_kept:
-        raise not_built(f"Put{setting.name}")
     if setting.check is None:
+        raise not_built(f"Put{setting.name}")
+    if not setting.is_enforced:
         call.caller.check_unenforced(f"Put{setting.name}", unenforced)
     document = await call.document(setting.root, setting.lists)
     if not document:
         raise malformed(f"{setting.root} is empty")
-    if setting.check is not None:
-        setting.check(document)
+    setting.check(document)
     if kind == "lifecycle":
         return await _put_lifecycle(call, document)
     await _store(call, kind, msgspec.json.encode(document))

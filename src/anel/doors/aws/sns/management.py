@@ -8,6 +8,7 @@ from uuid import UUID
 import msgspec
 
 from anel.doors.aws.errors import AwsError, shown
+from anel.doors.aws.json_body import check_policy_syntax
 from anel.doors.aws.shapes import Json
 from anel.doors.aws.sns import filters
 from anel.doors.aws.sns.forms import Form, as_entries, attributes_in, invalid, members, required
@@ -69,6 +70,11 @@ def _checked(given: Mapping[str, str], known: Mapping[str, tuple[str, ...]]) -> 
         is_text = len(text) <= AWS_POLICY_BYTES_MAX and not FORBIDDEN_CHARACTER.search(text)
         if not is_text or (value and known[name] and value not in known[name]):
             raise invalid(f"Attributes Reason: {name}: Invalid value [{shown(text)}]")
+        if text and name in ("Policy", "RedrivePolicy"):
+            try:
+                check_policy_syntax(text)
+            except ValueError as error:
+                raise invalid(f"Attributes Reason: {name}: {error}") from None
         checked[name] = value if known[name] else text
     return checked
 

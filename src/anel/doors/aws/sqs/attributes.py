@@ -7,6 +7,7 @@ from functools import partial
 import msgspec
 
 from anel.doors.aws.errors import shown
+from anel.doors.aws.json_body import check_policy_syntax
 from anel.doors.aws.shapes import Json
 from anel.doors.aws.sqs.commands import FIFO_ATTRIBUTES, is_fifo
 from anel.doors.aws.sqs.context import Context, queue_in_arn
@@ -106,8 +107,11 @@ def _policy(name: str, text: str) -> str:
         raise _invalid(name, f"It is longer than {AWS_POLICY_BYTES_MAX} bytes")
     try:
         policy: Json = msgspec.json.decode(text, type=dict)
+        check_policy_syntax(text)
     except (msgspec.DecodeError, RecursionError):
         raise _invalid(name, "It is not a JSON object") from None
+    except ValueError as error:
+        raise _invalid(name, f"Invalid policy: {error}") from None
     if name == "RedrivePolicy":
         arn, count = policy.get("deadLetterTargetArn"), str(policy.get("maxReceiveCount", 10))
         if not queue_in_arn(arn):

@@ -1,5 +1,6 @@
 """Puts, gets and deletes a bucket's policy, which is stored as it was sent."""
 
+from anel.doors.aws.json_body import check_policy_syntax
 from anel.doors.aws.s3 import xml
 from anel.doors.aws.s3.call import Call, empty
 from anel.doors.aws.s3.errors import S3Error, unenforced
@@ -14,6 +15,10 @@ async def put_policy(call: Call) -> Response:
     body, document = call.body(S3_POLICY_BYTES_MAX), b""
     while data := await body.read():
         document += data
+    try:
+        check_policy_syntax(document)
+    except ValueError as error:
+        raise S3Error("MalformedPolicy", f"Invalid policy: {error}") from None
     try:
         publishes = grants_in(document, call.bucket_name) != PRIVATE
     except UnenforcedError as reason:
