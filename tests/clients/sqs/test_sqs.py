@@ -3,6 +3,7 @@
 import json
 import socket
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from hashlib import md5
 from urllib.parse import urlsplit
 
@@ -12,7 +13,7 @@ from anel.data import row
 from anel.doors.aws.sqs.broker import Broker
 from anel.doors.aws.sqs.rows import QueueRows
 from anel.doors.kit.watches import Watches
-from tests.kit.aws import refused
+from tests.kit.aws import connect, refused
 from tests.kit.queues import Queue
 from tests.process.kit.waiting import wait_until
 
@@ -388,3 +389,12 @@ def test_a_fifo_batch_in_which_a_message_lacks_an_id_fails_as_a_whole(sqs, first
     assert queue.attributes()["ApproximateNumberOfMessages"] == "0"
     queue.call("set_queue_attributes", Attributes={"ContentBasedDeduplication": "true"})
     assert not queue.call("send_message_batch", Entries=[first | first_id, second])["Failed"]
+
+
+def test_a_queues_url_has_the_scheme_that_a_proxy_reports(local):
+    def add_header(request, **_):
+        request.headers["X-Forwarded-Proto"] = "https, http"
+
+    with closing(connect(local.url, "sqs")) as sqs:
+        sqs.meta.events.register("before-sign", add_header)
+        assert Queue(sqs).url.startswith("https://127.0.0.1:")

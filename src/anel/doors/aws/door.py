@@ -119,7 +119,7 @@ class AwsDoor(HttpDoor):
         error = AwsError(codes.get(status, "MalformedHttpRequestException"), reason, status)
         return JsonExchange(self._request_id()).failure(error)
 
-    def answer(self, request: Request, respond: Respond, *, is_secure: bool) -> None:
+    def answer(self, request: Request, respond: Respond) -> None:
         Flow(self.backend, partial(self._answer, request, respond))
 
     def _exchange(self, request: Request) -> Exchange:
@@ -193,8 +193,9 @@ class AwsDoor(HttpDoor):
             headers.get("host", ""),
             headers.get("amz-sdk-invocation-id", "")[:_CALL_ID_CHARS_MAX],
             int(try_number[1]) if try_number else 1,
-            request.connection is not None and request.connection.is_secure(),
+            request.is_secure,
             request.when_gone,
+            scheme=request.scheme,
             accepts_unenforced=self._settings.accept_unenforced_settings,
             address=request.client,
         )

@@ -21,7 +21,7 @@ class Caller(NamedTuple):
         region: From the signature. It appears in ARNs, but all regions show the same data.
         host: The Host header.
         call_id, try_number: How an SDK names its call, and counts its tries of it from 1.
-        is_secure: The client uses TLS.
+        is_secure, scheme: See `anel.doors.kit.http.Request`.
         when_gone: See `anel.doors.kit.http.Request`.
         on_access: Is given each resource that the request needs a permission on.
         accepts_unenforced: The node's setting `aws.accept_unenforced_settings`.
@@ -40,6 +40,7 @@ class Caller(NamedTuple):
     accepts_unenforced: bool = False
     address: str = ""
     account: str = ACCOUNT
+    scheme: str = "http"
 
     @property
     def actor(self) -> Actor:
@@ -47,7 +48,7 @@ class Caller(NamedTuple):
 
     @property
     def endpoint(self) -> str:
-        return f"{'https' if self.is_secure else 'http'}://{self.host}"
+        return f"{self.scheme}://{self.host}"
 
     @property
     def user_arn(self) -> str:

@@ -68,7 +68,7 @@ class StatusDoor(HttpDoor):
         self.endpoints = Endpoints(backend)
         self.restores = 0
 
-    def answer(self, request: Request, respond: Respond, *, is_secure: bool) -> None:
+    def answer(self, request: Request, respond: Respond) -> None:
         """Authenticate, authorise and answer one request."""
         refusal = self._gate.refusal_of_host(request.headers)
         entrance = self._entrance
@@ -85,9 +85,9 @@ class StatusDoor(HttpDoor):
             # These hold no data, and the login page needs some of them.
             respond(static_file(request.path.removeprefix(_STATIC)))
         elif request.method == "POST" and request.path == LOGIN:
-            entrance.log_in(request, respond, is_secure=is_secure)
+            entrance.log_in(request, respond)
         elif request.method == "POST" and request.path == LOGOUT:
-            respond(entrance.log_out(request, is_secure=is_secure))
+            respond(entrance.log_out(request))
         else:
             entrance.identify(request, partial(self._admit, request, respond))
 

@@ -93,7 +93,7 @@ class Entrance:
         scheme = 'Cookie realm="Anel"' if is_browser else 'Basic realm="Anel", charset="UTF-8"'
         return failure(reason, 401)._replace(headers=(("WWW-Authenticate", scheme),))
 
-    def log_in(self, request: Request, respond: Respond, *, is_secure: bool) -> None:
+    def log_in(self, request: Request, respond: Respond) -> None:
         """Answer POST /login, the form of the login page."""
         refusal = refusal_of_origin(request.headers)
         if refusal:
@@ -116,21 +116,21 @@ class Entrance:
 
                 respond(login_page("Wrong name or password."))
             else:
-                respond(self._go_home(self._passes.give(outcome), LIFE_S, is_secure=is_secure))
+                respond(self._go_home(request, self._passes.give(outcome), LIFE_S))
 
         self._logins.login(name, password, Origin("http", request.client), entered)
 
-    def log_out(self, request: Request, *, is_secure: bool) -> Response:
+    def log_out(self, request: Request) -> Response:
         """Answer POST /logout."""
         refusal = refusal_of_origin(request.headers)
         if refusal:
             return failure(InvalidRequest(refusal), 403)
         self._passes.end(self.pass_of(request))
-        return self._go_home("", 0, is_secure=is_secure)
+        return self._go_home(request, "", 0)
 
-    def _go_home(self, text: str, life_s: int, *, is_secure: bool) -> Response:
+    def _go_home(self, request: Request, text: str, life_s: int) -> Response:
         cookie = f"{self._cookie}={text}; Path=/; Max-Age={life_s}; HttpOnly; SameSite=Strict"
-        if is_secure:
+        if request.scheme == "https":
             cookie += "; Secure"
         return Response(b"", status=303, headers=(("Location", "/"), ("Set-Cookie", cookie)))
 

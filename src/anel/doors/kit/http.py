@@ -74,6 +74,22 @@ class Request(NamedTuple):
         """The client's HOST:PORT."""
         return self.connection.client if self.connection else ""
 
+    @property
+    def is_secure(self) -> bool:
+        """Whether the request reached this node by TLS."""
+        return self.connection is not None and self.connection.is_secure()
+
+    @property
+    def scheme(self) -> str:
+        """The scheme of the URL that the client used, which a proxy may report.
+
+        Anyone can send that header, so it must only shape the response to its sender.
+        """
+        reported = self.headers.get("x-forwarded-proto", "").partition(",")[0].strip().lower()
+        if reported in ("http", "https"):
+            return reported
+        return "https" if self.is_secure else "http"
+
 
 class Response(NamedTuple):
     """An HTTP response; a large body is streamed from `source` instead of `body`.

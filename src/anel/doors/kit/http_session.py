@@ -46,7 +46,7 @@ class HttpDoor:
     def __init__(self, wall_us: Callable[[], int]) -> None:
         self._wall_us = wall_us
 
-    def answer(self, request: Request, respond: Respond, *, is_secure: bool) -> None:
+    def answer(self, request: Request, respond: Respond) -> None:
         """Answer one request, now or later; the connection's next one waits for it."""
         raise NotImplementedError
 
@@ -407,7 +407,7 @@ class HttpSession(PacedSession):
                 return
             self._admission, self._seat = admission, admission.enter(cost)
         respond = partial(self._respond, request)
-        self._door.answer(request, respond, is_secure=self.connection.is_secure())
+        self._door.answer(request, respond)
 
     def _respond(self, request: Request, response: Response) -> None:
         self._leave()

@@ -16,7 +16,7 @@ class UpperDoor(HttpDoor):
 
     is_taking = False
 
-    def answer(self, request: Request, respond: Respond, *, is_secure: bool) -> None:
+    def answer(self, request: Request, respond: Respond) -> None:
         respond(Response(request.body.upper(), "text/plain"))
 
     def refusal(self, status: int, reason: str) -> Response:
@@ -98,7 +98,7 @@ class SlowDoor(UpperDoor):
     def overloaded(self, request):
         return self.refusal(503, "slow down")
 
-    def answer(self, request, respond, *, is_secure):
+    def answer(self, request, respond):
         self.running.append((request, respond))
 
 

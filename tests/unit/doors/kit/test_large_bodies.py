@@ -44,7 +44,7 @@ class Shelf(HttpDoor):
         self.incoming: Incoming | None = None
         self.respond: Respond = print
 
-    def answer(self, request: Request, respond: Respond, *, is_secure: bool) -> None:
+    def answer(self, request: Request, respond: Respond) -> None:
         self.respond, self.incoming = respond, request.incoming
         if request.incoming is None:
             respond(Response(b"", "text/plain", source=self.source))

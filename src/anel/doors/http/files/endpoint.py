@@ -139,8 +139,7 @@ class FileEndpoint:
 
     def _torrent(self, request: Request, info: bytes, path: str) -> Response:
         """Answer with a .torrent; `?web=1` adds this ring's HTTP doors as seeds."""
-        is_secure = request.connection is not None and request.connection.is_secure()
-        doors = http_urls(self._store.backend, is_secure=is_secure)
+        doors = http_urls(self._store.backend, is_secure=request.is_secure)
         has_web = request.query.get("web", ["0"])[-1] == "1"
         seeds = [f"{door}{ROOT}{quote(path)}" for door in doors] if has_web else []
         torrent = make_torrent(info, [door + ANNOUNCE for door in doors], seeds)
