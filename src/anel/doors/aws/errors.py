@@ -16,7 +16,8 @@ from anel.errors import (
 )
 
 _SHOWN_CHARS_MAX = 1_024  # Of a client's own text in a message.
-NOT_APPLIED = (Overloaded, Unavailable, NotReady)  # These promise that nothing was done.
+# These promise that nothing was done.
+NOT_APPLIED = (Overloaded, Unavailable, NotReady, NoSpace)
 
 
 class AwsError(Exception):

@@ -3,7 +3,7 @@
 from enum import IntEnum
 
 from anel.coordinator.fault import fault
-from anel.errors import RequestFailed, StorageError, UnknownTable
+from anel.errors import NoSpace, RequestFailed, StorageError, UnknownTable
 
 _MESSAGE_CHARS_MAX = 1_000  # A message may quote a request, and a string has 32,767 bytes.
 
@@ -82,6 +82,27 @@ class Code(IntEnum):
     INVALID_REGULAR_EXPRESSION = 128
 
 
+# The codes that Kafka's protocol guide marks as retriable: clients send the request again.
+RETRIABLE_CODES = (
+    Code.CORRUPT_MESSAGE,
+    Code.UNKNOWN_TOPIC_OR_PARTITION,
+    Code.LEADER_NOT_AVAILABLE,
+    Code.NOT_LEADER_OR_FOLLOWER,
+    Code.REQUEST_TIMED_OUT,
+    Code.COORDINATOR_LOAD_IN_PROGRESS,
+    Code.COORDINATOR_NOT_AVAILABLE,
+    Code.NOT_COORDINATOR,
+    Code.CONCURRENT_TRANSACTIONS,
+    Code.KAFKA_STORAGE_ERROR,
+    Code.FETCH_SESSION_ID_NOT_FOUND,
+    Code.INVALID_FETCH_SESSION_EPOCH,
+    Code.FENCED_LEADER_EPOCH,
+    Code.UNSTABLE_OFFSET_COMMIT,
+    Code.UNKNOWN_TOPIC_ID,
+    Code.FETCH_SESSION_TOPIC_ID_ERROR,
+)
+
+
 class KafkaError(Exception):
     """Fails a request, or one topic or partition of it."""
 
@@ -109,5 +130,7 @@ def kafka_error(error: Exception, retriable: Code = Code.REQUEST_TIMED_OUT) -> K
     if isinstance(error, KafkaError):
         return error
     known = fault(error)
+    if isinstance(known, NoSpace):
+        return KafkaError(Code.KAFKA_STORAGE_ERROR, known.text)
     is_passing = isinstance(known, (RequestFailed, StorageError, UnknownTable))
     return KafkaError(retriable if is_passing else Code.UNKNOWN_SERVER_ERROR, known.text)

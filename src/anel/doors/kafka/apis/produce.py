@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from anel.doors.kafka.apis.partitions import named_topics, partition_error, topic_with
 from anel.doors.kafka.broker import Call, Handler
 from anel.doors.kafka.codec import Api, Message
-from anel.doors.kafka.errors import Code, KafkaError, kafka_error
+from anel.doors.kafka.errors import RETRIABLE_CODES, Code, KafkaError, kafka_error
 from anel.doors.kafka.logs import batches, records
 from anel.doors.kafka.logs.batches import Header
 from anel.doors.kafka.logs.commands import Append, Reply
@@ -54,19 +54,12 @@ PRODUCE = Api(
         throttle_time_ms int32 1+
     """,
 )
-_BATCHES_SINCE, _ZSTD_SINCE, _ABORTABLE_SINCE, _ADDS_SINCE = 3, 7, 11, 12
+_BATCHES_SINCE, _STORAGE_ERROR_SINCE, _ZSTD_SINCE = 3, 4, 7
+_ABORTABLE_SINCE, _ADDS_SINCE = 11, 12
 _RETRIABLE = Code.REQUEST_TIMED_OUT
 # Clients retry `_RETRIABLE` at the same broker, and ask for the leader after this one. As from a
 # deposed leader in Kafka, it leaves open whether the batch was stored.
 _MOVED = Code.NOT_LEADER_OR_FOLLOWER
-_SENT_AGAIN = (
-    _RETRIABLE,
-    _MOVED,
-    Code.UNKNOWN_TOPIC_OR_PARTITION,
-    Code.UNKNOWN_TOPIC_ID,
-    Code.CORRUPT_MESSAGE,
-    Code.CONCURRENT_TRANSACTIONS,
-)
 
 
 async def produce(call: Call, request: Message) -> Message | None:
@@ -218,8 +211,10 @@ class _Part:
     def fail(self, call: Call, raised: Exception) -> None:
         self._command = None
         error = partition_error(call.broker, self._topic, raised, _RETRIABLE)
+        if error.code == Code.KAFKA_STORAGE_ERROR and call.version < _STORAGE_ERROR_SINCE:
+            error.code = _MOVED  # As in Kafka: such a producer would not know the code.
         self.answer |= error.fields
-        if error.code not in _SENT_AGAIN:
+        if error.code not in RETRIABLE_CODES:
             self._settle(call, is_stored=False)
 
     def _settle(self, call: Call, *, is_stored: bool) -> None:
@@ -237,7 +232,7 @@ def expect_again(call: Call, request: Message) -> None:
 
 
 def _refuse(call: Call, request: Message, error: KafkaError) -> Message | None:
-    if error.code in _SENT_AGAIN:  # The refusal may have come before `produce` noted them.
+    if error.code in RETRIABLE_CODES:  # The refusal may have come before `produce` noted them.
         expect_again(call, request)
     is_moved = error.code == _RETRIABLE and call.broker.cluster().is_cut_off
     code = _MOVED if is_moved else error.code

@@ -24,6 +24,7 @@ from anel.doors.kit.fanout import Done, Fanout
 from anel.errors import (
     AnelError,
     InvalidRequest,
+    NoSpace,
     NotReady,
     OutcomeUnknown,
     Overloaded,
@@ -36,7 +37,7 @@ from anel.programs.port import ProgramRunnerPort
 from anel.programs.program import Program
 
 # Errors that mean nothing was written. Drivers retry the first three automatically.
-_NOTHING_DONE = (Unavailable, Overloaded, NotReady, InvalidRequest)
+_NOTHING_DONE = (Unavailable, Overloaded, NotReady, InvalidRequest, NoSpace)
 
 
 class SerialWriteExecution(WriteExecution):
@@ -112,10 +113,14 @@ class SerialWriteExecution(WriteExecution):
         if self._refusal is None or not self._may_be_done:
             return self._refusal
         count = len(self._programs.drafts)
-        if not isinstance(self._refusal, InvalidRequest):
+        if isinstance(self._refusal, InvalidRequest):
+            reason = self._refusal.text
+        elif isinstance(self._refusal, NoSpace):  # Its own text says that nothing was done.
+            reason = "the ring's disks are full (anel status)"
+        else:
             return self._timeout(count, self._may_be_done)
         return WriteFailed(
-            f"{self._refusal.text}; other partitions that the statement names were written",
+            f"{reason}; other partitions that the statement names were written",
             self.run.call.consistency,
             count,
             self._may_be_done,
