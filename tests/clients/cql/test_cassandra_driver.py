@@ -333,6 +333,24 @@ def test_user_types_as_python_classes(cql: CqlTarget, session: Session, keyspace
     assert session.execute("SELECT p FROM located").one().p == (1, "a")
 
 
+def test_a_tuple_literal_fills_a_user_type(session: Session) -> None:
+    session.execute("CREATE TYPE size (width int, unit text)")
+    session.execute(
+        "CREATE TABLE boards (k frozen<size> PRIMARY KEY, s size, l list<frozen<size>>)"
+    )
+    session.execute("INSERT INTO boards (k, s, l) VALUES ((40, 'cm'), (2), [(3, 'm')])")
+    row = session.execute("SELECT * FROM boards WHERE k = {width: 40, unit: 'cm'}").one()
+    assert (row.k, row.s, row.l) == ((40, "cm"), (2, None), [(3, "m")])
+    update = session.prepare(
+        "UPDATE boards SET s = (?, 'mm') WHERE k = (40, ?) IF s = (2, null)"
+    )
+    assert session.execute(update, (5, "cm")).was_applied
+    assert session.execute("SELECT s FROM boards").one().s == (5, "mm")
+    for wrong in ("(1, 'cm', 2)", "('cm', 1)"):
+        with pytest.raises(InvalidRequest, match="Invalid tuple literal"):
+            session.execute(f"INSERT INTO boards (k) VALUES ({wrong})")
+
+
 def test_errors_are_those_that_drivers_know(session: Session, keyspace: str) -> None:
     session.execute("CREATE TABLE erring (k int PRIMARY KEY, v int)")
     with pytest.raises(SyntaxException, match="line 1:31"):

@@ -316,10 +316,8 @@ class TermBinder:
                 return self._map(pairs, type_, spec)
             case syntax.UserTypeLiteral(fields), UserTypeType() as type_:
                 return self._user_type(dict(fields), type_, spec)
-            case syntax.TupleLiteral(items), TupleType() as tuple_type if not isinstance(
-                tuple_type, UserTypeType
-            ):
-                return self._tuple(items, tuple_type, spec)
+            case syntax.TupleLiteral(items), TupleType() as type_:  # Or a user type.
+                return self._tuple(items, type_, spec)
             case _, type_:
                 what = _KINDS[type(term)]
                 raise InvalidRequest(
@@ -400,6 +398,8 @@ class TermBinder:
                     f"{element.name}"
                 )
             parts.append(self.bind(item, self.part_of(spec, f"{spec.name}[{index}]", element)))
+        if isinstance(type_, UserTypeType):  # As a key, it must equal the literal with names.
+            parts += [Known(element, None) for element in elements[len(items) :]]
         return _composed(type_, parts, lambda values: type_.pack(_no_unset(values, "tuple")))
 
     def _user_type(
