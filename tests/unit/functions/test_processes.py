@@ -66,11 +66,23 @@ def test_a_caller_gets_the_whole_result_and_the_end_of_the_output(tmp_path):
     [
         ("def handler(*_): {}[1]", "KeyError"),
         ("import os\ndef handler(*_): os._exit(3)", "Runtime.ExitError"),
+        ("import sys\nsys.exit(3)", "Runtime.ExitError"),
         ("import missing", "Runtime.ImportModuleError"),
     ],
 )
 def test_a_caller_learns_the_type_of_a_failure(tmp_path, code, kind):
     assert json.loads(call(configured(tmp_path, code))[0].payload)["errorType"] == kind
+
+
+@pytest.mark.parametrize(("code", "status"), [("3", 3), ("", 0), ("'no key'", 1)])
+def test_a_handler_that_exits_ends_its_process(tmp_path, code, status):
+    source = (
+        "import sys, threading\ndef handler(*_):\n"
+        f"    threading.Thread(target=threading.Event().wait).start()\n    sys.exit({code})"
+    )
+    error = json.loads(call(configured(tmp_path, source))[0].payload)
+    assert error["errorType"] == "Runtime.ExitError"
+    assert error["errorMessage"].endswith(f"exit status {status}")
 
 
 @pytest.mark.parametrize("value", ["{1}", "{(1,): 1}", r"[b'\xff']", "loop"])

@@ -30,7 +30,7 @@ import time
 import traceback
 from collections.abc import Callable
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, NoReturn
 
 SIZE_BYTES = 4
 _ERROR_CHARS_MAX = 2_000
@@ -143,6 +143,8 @@ def error_line(error: BaseException) -> str:
 
 
 def _type_of(error: BaseException) -> str:
+    if isinstance(error, SystemExit):  # In a test, where the handler has no process to end.
+        return "Runtime.ExitError"
     return "Runtime.MarshalError" if isinstance(error, MarshalError) else type(error).__name__
 
 
@@ -223,6 +225,15 @@ def _failure(error: BaseException, handler: str) -> dict[str, object]:
     return {"error": line}
 
 
+def _exit(request: SystemExit) -> NoReturn:
+    """End the process as `sys.exit` does in Lambda, without waiting for the handler's threads."""
+    status = request.code or 0
+    if not isinstance(status, int):
+        sys.stderr.write(f"{status}\n")
+        status = 1
+    os._exit(status & 0xFF)
+
+
 def _import(name: str) -> Callable[[Any, Context], object]:
     module, _, function = name.replace("/", ".").rpartition(".")
     handler: Callable[[Any, Context], object] = getattr(
@@ -291,6 +302,8 @@ def serve(settings: dict[str, Any]) -> None:
     sources = Sources()
     try:
         handler = _import(settings["handler"])
+    except SystemExit as request:
+        _exit(request)
     except BaseException as error:  # noqa: BLE001
         send(_failure(error, settings["handler"]))
         return
@@ -310,6 +323,8 @@ def serve(settings: dict[str, Any]) -> None:
             context.client_context = client_context_of(call["client"])
             payload = payload_of(handler(call["event"], context))
             answer: dict[str, object] = {"value": response_of(payload)}
+        except SystemExit as request:
+            _exit(request)
         except BaseException as error:  # noqa: BLE001
             payload = error_payload_of(error, call["id"])
             answer = _failure(error, settings["handler"])
