@@ -88,6 +88,9 @@ objects: $(VENV)/.test  ## The AWS CLI, rclone, restic, OpenTofu, pandas and oth
 	PATH="$(CURDIR)/$(BIN):$$PATH" ANEL_LONG=1 $(PYTEST) tests/clients/s3/tools
 
 ledger: $(VENV)/.ledger  ## The Bitcoin ledger of examples/ledger; ARGS="-m btcd" beside btcd and a wallet
+ifneq ($(findstring -m btcd,$(ARGS)),)
+	@$(INSTALL) -r requirements/wallet.txt
+endif
 	cd examples/ledger && ../../$(BIN)/python -m pytest -q $(ARGS)
 
 orders: $(VENV)/.tools $(VENV)/.quix  ## Event sourcing and Quix Streams on Kafka's port: examples/orders

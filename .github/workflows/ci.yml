@@ -34,8 +34,9 @@ jobs:
       - name: Install the programs that the tests run
         run: |
           sudo apt-get -qq update
-          sudo apt-get -qq install --no-install-recommends redis-server redis-tools kcat strace
-          sudo systemctl stop redis-server
+          sudo apt-get -qq install --no-install-recommends \
+            redis-server redis-tools kcat strace haproxy
+          sudo systemctl stop redis-server haproxy
       - run: .ci/run
 
   wheel:
@@ -77,4 +78,5 @@ jobs:
         run: |
           rm -r src
           python -m pip install -r requirements/test.txt dist/*.whl
-      - run: python -m tools.systems here --no-skips
+      # These runners have no redis-server to compare with; the job linux runs those tests.
+      - run: python -m tools.systems here --no-skips -m "not redis_server"

@@ -11,12 +11,18 @@ from btclib.block import Block
 from tests.btcd import Btcd, RefusedError
 from tests.running import RunningLedger, wait
 from tests.test_ledger import WRONG, grown
-from tests.wallet import BdkWallet
 
 from anel.testing.free_ports import FreePorts
 from tests import btcd
 
 pytestmark = pytest.mark.btcd
+
+
+def new_wallet():
+    from tests.wallet import BdkWallet  # The quick tests run without its package.
+
+    return BdkWallet()
+
 
 COIN = 100_000_000
 
@@ -69,7 +75,7 @@ def same_tip(ledger: RunningLedger, node: Btcd) -> bool:
 
 
 def test_another_node_learns_the_chain_from_the_ledger_alone(mines, follows) -> None:
-    wallet = BdkWallet()
+    wallet = new_wallet()
     miner = mines(wallet.address())
     ledger = follows(miner)
     miner("generate", 120)
@@ -81,7 +87,7 @@ def test_another_node_learns_the_chain_from_the_ledger_alone(mines, follows) -> 
 
 
 def test_a_wallet_pays_while_a_node_of_the_ring_is_dead(ring, mines, follows) -> None:
-    payer, payee = BdkWallet(), BdkWallet()
+    payer, payee = new_wallet(), new_wallet()
     miner = mines(payer.address())
     ledger = follows(miner)
     miner("generate", 101)
@@ -101,7 +107,7 @@ def test_a_wallet_pays_while_a_node_of_the_ring_is_dead(ring, mines, follows) ->
 
 
 def test_two_halves_of_a_split_network_rejoin(mines, follows) -> None:
-    payer, payee = BdkWallet(), BdkWallet()
+    payer, payee = new_wallet(), new_wallet()
     one, other = mines(payer.address()), mines(payer.address())
     link = f"127.0.0.1:{other.p2p}"
     one("node", "connect", link, "temp")
@@ -129,7 +135,7 @@ def test_two_halves_of_a_split_network_rejoin(mines, follows) -> None:
 
 
 def test_btcd_refuses_the_same_blocks(mines) -> None:
-    judge = mines(BdkWallet().address())
+    judge = mines(new_wallet().address())
     miner = grown()
     for block in miner.blocks[1:]:
         assert judge("submitblock", raw(block)) is None
@@ -150,7 +156,7 @@ def raw(block: Block) -> str:
 
 
 def test_two_ledgers_that_are_killed_keep_the_histories_right(mines, follows) -> None:
-    payer, payee = BdkWallet(), BdkWallet()
+    payer, payee = new_wallet(), new_wallet()
     miner = mines(payer.address())
     miner("generate", 110)
     ledgers = [follows(miner), follows(miner)]
