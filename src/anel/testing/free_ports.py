@@ -3,12 +3,15 @@
 On Linux, a socket that is bound but not listening keeps its port from being assigned to any
 process that asks for a free one. A listener that names the port can still bind it, since both
 set SO_REUSEADDR. On other systems the port is released at once, and very likely stays free.
+
+A forked child gives up its sockets at these ports, since it has no ring that would serve them.
 """
 
 import socket
 from contextlib import suppress
 from random import SystemRandom
 
+from anel.system.forks import call_in_forked_children, drop_sockets
 from anel.system.sockets import CAN_HOLD_PORTS, is_free, reuse_address
 
 HOST = "127.0.0.1"
@@ -28,6 +31,14 @@ def is_loopback(host: str) -> bool:
 def is_ring_address(host: str, port: int | None) -> bool:
     """Return whether an address is reserved for a ring of this process."""
     return host.lower() in (HOST, "localhost") and port in _reserved
+
+
+def _drop_inherited_sockets() -> None:
+    if _reserved:
+        drop_sockets({(host, port) for host in (HOST, "::1") for port in _reserved})
+
+
+call_in_forked_children(_drop_inherited_sockets)
 
 
 def free_offset(nodes: int) -> int:
@@ -83,8 +94,12 @@ class FreePorts:
         return self.take()
 
     def _hold(self, holder: socket.socket) -> int:
-        port = int(holder.getsockname()[1])
         self._held.append(holder)
+        return self.adopt(holder)
+
+    def adopt(self, bound: socket.socket) -> int:
+        """Count a socket's port as reserved; the caller closes the socket."""
+        port = int(bound.getsockname()[1])
         self._ports.append(port)
         _reserved.add(port)
         return port

@@ -35,6 +35,7 @@ from anel.runtime.machine import Machine, RealMachine
 from anel.security.password import SALT_SIZE, digest_of, hashed
 from anel.security.role import Role
 from anel.testing import clock
+from anel.testing.collector import collector
 from anel.testing.free_ports import HOST, FreePorts
 from anel.testing.local_node import CHANGE_SECONDS_MAX, LocalNode
 from anel.testing.log_tap import LogTap
@@ -106,6 +107,7 @@ class LocalRing:
         self._folder = Path(tempfile.mkdtemp(prefix="anel-ring-"))
         self._ports = FreePorts()
         self._tap = LogTap()
+        collector.acquire(self)
         self._thread = LoopThread("anel ring")
         self._rules = Rules()
         self._recording = Recording()
@@ -356,6 +358,7 @@ class LocalRing:
             self._thread.close()
             self._ports.close()
             self._tap.close()
+            collector.release(self)
             shutil.rmtree(self._folder, ignore_errors=True)
 
     def create_keyspace(

@@ -3,6 +3,7 @@
 import asyncio
 import threading
 from collections.abc import Callable, Coroutine
+from contextvars import Context
 from typing import Any, TypeVar
 
 from anel.runtime.loop import new_event_loop
@@ -27,7 +28,8 @@ class LoopThread:
 
     def wait(self, steps: Coroutine[Any, Any, T], *, longer_by_s: float = 0) -> T:
         """Run a coroutine on the loop and wait for its outcome."""
-        future = asyncio.run_coroutine_threadsafe(steps, self.loop)
+        # With the caller's context, the loop might drop an object of the caller and finalize it.
+        future = Context().run(asyncio.run_coroutine_threadsafe, steps, self.loop)
         try:
             return future.result(PATIENCE_SECONDS + longer_by_s)
         except TimeoutError:

@@ -10,6 +10,7 @@ from typing import Protocol, Self
 
 from anel.errors import NotReady
 from anel.system.watched_groups import WatchedGroups
+from anel.testing.collector import collector
 from anel.testing.free_ports import FreePorts
 from anel.testing.loop_thread import LoopThread
 from anel.testing.programs.plan import RING, Plan, Service, arguments, environment, variables
@@ -116,6 +117,7 @@ class Services:
         self.places: list[Place] = []
         self.keeps_data = False
         self.data = Path(tempfile.mkdtemp(prefix="anel-services-"))
+        collector.acquire(self)
         self.thread = LoopThread("anel services")
         self.programs: list[Program] = []
         self._ports = FreePorts()
@@ -175,6 +177,7 @@ class Services:
         for front in self._fronts.values():
             self.thread.wait(front.close())
         self.thread.close()
+        collector.release(self)
         if not self.keeps_data:
             shutil.rmtree(self.data, ignore_errors=True)
 
