@@ -159,6 +159,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--anel", action="store_true", help=text)
     text = "the ports that --anel serves Redis at, or none; by default 6379 if redis-py is installed"
     parser.addini("anel_redis_ports", text, type="args")
+    text = "true: --anel also takes over the clients of fakeredis"
+    parser.addini("anel_fakeredis", text, type="bool", default=False)
     text = "run each test again with every fault that its requests may meet"
     group.addoption("--anel-explore", action="store_true", help=text)
     text = "run the tests with a fault that --anel-explore has printed"

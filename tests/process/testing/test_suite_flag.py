@@ -6,6 +6,7 @@ import socket
 
 import pytest
 
+from anel.system import IS_WINDOWS
 from anel.testing.free_ports import FreePorts
 from tests.kit.aws import ISOLATED
 
@@ -157,7 +158,10 @@ socket.getaddrinfo = to_the_listener
 GUARDS = """
 import asyncio, os, socket
 from unittest import mock
-import boto3, pytest, redis, redis.asyncio
+from urllib.request import ProxyHandler, build_opener
+import boto3, pytest, redis, redis.asyncio, requests
+from boto3.s3.transfer import TransferConfig, create_transfer_manager
+from botocore.config import Config
 from botocore.exceptions import ClientError
 
 PORT = int(os.environ["OTHER_PORT"])
@@ -181,6 +185,53 @@ def test_explicit_endpoints_and_keys_and_a_cleared_environment_reach_the_ring():
             assert session.client("s3", endpoint_url=url).list_buckets()["Buckets"] == []
         with pytest.raises(ClientError, match="'kms' is not supported by Anel"):
             session.client("kms").list_keys()
+
+@pytest.mark.parametrize("style", ["virtual", "path"])
+@pytest.mark.parametrize("url", ["https://files.test", "https://s3.files.test/storage/v1"])
+def test_the_bucket_is_found_at_any_endpoint(url, style):
+    own = boto3.client("s3", endpoint_url=url, config=Config(s3={"addressing_style": style}))
+    own.create_bucket(Bucket="files")
+    where = {"Bucket": "files", "Key": "files/a b+c"}
+    own.put_object(**where, Body=b"1")
+    assert boto3.client("s3").get_object(**where)["Body"].read() == b"1"
+    assert requests.get(own.generate_presigned_url("get_object", where)).content == b"1"
+    form = own.generate_presigned_post("files", "posted")
+    assert requests.post(form["url"], form["fields"], files={"file": b"2"}).ok
+    assert own.get_object(Bucket="files", Key="posted")["Body"].read() == b"2"
+
+def test_a_transfer_that_prefers_the_crt_goes_through_botocore():
+    config = TransferConfig(preferred_transfer_client="crt")
+    with create_transfer_manager(boto3.client("s3"), config) as manager:
+        assert type(manager).__name__ == "TransferManager"
+
+def test_a_signer_may_name_the_host_as_that_of_the_crt_does():
+    s3 = boto3.client("s3")
+    s3.meta.events.register(
+        "before-sign", lambda request, **_: request.headers.add_header("host", "s3.test")
+    )
+    assert s3.list_buckets()["Buckets"] == []
+
+@pytest.mark.parametrize("url", [None, "https://proxied.test"])
+def test_no_presigned_url_is_given_to_a_proxy(url, monkeypatch):
+    s3, proxy = boto3.client("s3", endpoint_url=url), f"http://127.0.0.1:{PORT}"
+    s3.create_bucket(Bucket="files")
+    signed = s3.generate_presigned_url("put_object", {"Bucket": "files", "Key": "a"})
+    monkeypatch.setenv("HTTPS_PROXY", proxy)
+    assert requests.put(signed, b"1", timeout=60).ok
+    for handler in (ProxyHandler(), ProxyHandler({"https": proxy})):
+        with pytest.raises(OSError, match="--anel refused"):
+            build_opener(handler).open(signed, timeout=60)
+
+def test_a_table_without_a_capacity_is_created():
+    keys = [{"AttributeName": "id", "KeyType": "HASH"}]
+    boto3.client("dynamodb").create_table(
+        TableName="lax",
+        KeySchema=keys,
+        AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
+        GlobalSecondaryIndexes=[
+            {"IndexName": "again", "KeySchema": keys, "Projection": {"ProjectionType": "ALL"}}
+        ],
+    )
 """
 VISITS = """
 import freezegun, pytest
@@ -198,6 +249,111 @@ def visited():
 def test_a_visit_counts_once(visited):
     count_visit()
     assert int(cache.get("visits")) == 11
+"""
+FINALIZERS = """
+import threading
+from application import cache
+
+def test_a_finalizer_may_send_a_command():
+    threads = set()
+
+    class Ticket:
+        def __del__(self):
+            threads.add(threading.current_thread().name)
+            if "anel ring" not in threads:
+                cache.incr("collected")
+
+    while int(cache.get("collected") or 0) < 20:
+        ticket = Ticket()
+        ticket.itself = ticket
+        cache.hset("queue", mapping=dict.fromkeys(range(300), 1))
+        assert "anel ring" not in threads
+"""
+FORKED = """
+import gc, os, socket, psutil, pytest
+from application import cache
+
+@pytest.mark.filterwarnings("ignore:.*fork")
+def test_a_child_has_no_socket_of_a_ring_but_can_use_it(anel_ring):
+    def ports():
+        return {each.laddr.port for each in psutil.Process().net_connections("tcp")}
+
+    own = socket.create_server(("127.0.0.1", 0))
+    of_rings = {int(os.environ["FIXED_PORT"]), anel_ring.nodes[0].address()[1]}
+    assert of_rings <= ports()
+    if (child := os.fork()) == 0:
+        is_right = ports().isdisjoint(of_rings) and own.getsockname()[1] in ports()
+        os._exit(0 if is_right and gc.get_threshold()[0] and cache.incr("forked") else 1)
+    assert os.waitpid(child, 0)[1] == 0
+    assert cache.get("forked") == b"1"
+"""
+LATE = """
+import pytest
+from application import cache, s3
+
+set_up = []
+
+@pytest.fixture
+def shelf():
+    cache.rpush("shelf", "tea")
+
+@pytest.fixture(scope="session")
+def reader():
+    set_up.append("reader")
+    cache.llen("shelf")
+    s3.create_bucket(Bucket="kept")
+
+@pytest.fixture(scope="session")
+def writer():
+    set_up.append("writer")
+    cache.rpush("shelf", "jam")
+
+def test_first(shelf, request):
+    request.getfixturevalue("reader")
+    request.getfixturevalue("writer")
+    assert cache.lrange("shelf", 0, -1) == [b"tea", b"jam"]
+
+@pytest.mark.parametrize("turn", range(2))
+def test_later(reader, writer, shelf, turn):
+    assert cache.lrange("shelf", 0, -1) == [b"jam", b"tea"]
+    assert [each["Name"] for each in s3.list_buckets()["Buckets"]] == ["kept"]
+    assert set_up == ["reader", "writer", "writer"]
+"""
+FAKES = """
+import asyncio, os
+import fakeredis, pytest, redis
+
+real = redis.Redis.from_url(os.environ["REDIS_URL"])
+
+def pooled():
+    pool = redis.ConnectionPool(connection_class=fakeredis.FakeRedisConnection, host="cache.test")
+    return redis.Redis(connection_pool=pool)
+
+@pytest.mark.parametrize("make", [
+    fakeredis.FakeRedis,
+    lambda: fakeredis.FakeStrictRedis(server=fakeredis.FakeServer(), version=6),
+    lambda: fakeredis.FakeRedis.from_url("rediss://ana:secret@cache.test/0?ssl_cert_reqs=none"),
+    pooled,
+])
+def test_it_reaches_the_ring(make):
+    assert (make().incr("n"), real.get("n")) == (1, b"1")
+
+def test_asyncio():
+    async def main():
+        async with fakeredis.FakeAsyncRedis(decode_responses=True) as client:
+            return await client.get("n")
+    real.set("n", "one")
+    assert asyncio.run(main()) == "one"
+
+def test_a_server_can_be_turned_off():
+    server = fakeredis.FakeServer()
+    client = fakeredis.FakeRedis(server=server, retry=None)
+    client.set("n", 1)
+    server.connected = False
+    with pytest.raises(redis.ConnectionError):
+        client.get("n")
+    server.connected = True
+    assert client.get("n") == b"1"
 """
 FROZEN = """
 import boto3, freezegun, pytest, redis, time_machine
@@ -266,9 +422,34 @@ def test_suites_for_moto_and_redis_run_unchanged_and_reach_nothing_else(pytester
     pytester.makeconftest("import application")
     pytester.makepyfile(test_aws=MOTO, test_cache=REDIS, test_guards=GUARDS)
     result = pytester.runpytest_subprocess("--anel")
-    result.assert_outcomes(passed=24)
+    result.assert_outcomes(passed=33)
     result.stdout.fnmatch_lines(
-        ["--anel refused a connection to the Redis at cache.test:6379*"]
+        [
+            "--anel refused a connection to the Redis at cache.test:6379*",
+            "--anel created the table lax without a capacity*",
+        ]
+    )
+    result.stdout.no_fnmatch_line("*no request reached*")
+
+
+def test_finalizers_forks_and_late_fixtures_disturb_no_ring(pytester):
+    pytester.makepyfile(test_late=LATE, test_tickets=FINALIZERS)
+    if not IS_WINDOWS:
+        pytester.makepyfile(test_forked=FORKED)
+    result = pytester.runpytest_subprocess("--anel")
+    result.assert_outcomes(passed=4 if IS_WINDOWS else 5)
+    result.stdout.fnmatch_lines(["--anel tore the fixture writer down after a test*"])
+
+
+def test_a_setting_takes_over_fakeredis(pytester):
+    pytester.makepyfile(test_fakes=FAKES)
+    pytester.runpytest_subprocess("--anel", "-oanel_fakeredis=true").assert_outcomes(passed=6)
+
+
+def test_a_run_says_that_no_request_has_reached_the_ring(pytester):
+    pytester.makepyfile("import fakeredis\ndef test_it(): fakeredis.FakeRedis().ping()")
+    pytester.runpytest_subprocess("--anel").stdout.fnmatch_lines(
+        ["--anel had no effect: no request reached*", "*add -o anel_fakeredis=true"]
     )
 
 
@@ -299,12 +480,18 @@ def test_a_port_that_another_program_has_ends_the_run(pytester, other_server):
     result.stderr.fnmatch_lines([f"*--anel cannot take port {other_server} of 127.0.0.1*"])
 
 
-def test_xdist_needs_addresses_from_the_environment(pytester):
+def test_xdist_needs_no_option_but_addresses_from_the_environment(pytester):
     pytester.makepyfile(test_visits=VISITS.format(marker=""))
     result = pytester.runpytest_subprocess("--anel", "-n1")
     result.stderr.fnmatch_lines(["*only one can have port*anel_redis_ports=none"])
-    result = pytester.runpytest_subprocess("--anel", "-n1", "-oanel_redis_ports=none")
-    result.assert_outcomes(passed=1)
+    pytester.makeini("[pytest]\naddopts = -p elsewhere")
+    pytester.makepyfile(
+        test_fixed="import redis\ndef test_it(): redis.Redis('cache.test', retry=None).ping()"
+    )
+    result = pytester.runpytest_subprocess("--anel", "-n1")
+    result.assert_outcomes(passed=1, failed=1)
+    result.stdout.fnmatch_lines(["--anel refused*under xdist each worker has its own port*"])
+    result.stdout.no_fnmatch_line("*no request reached*")
 
 
 def test_a_frozen_clock_does_not_stop_a_ring(pytester):

@@ -5,10 +5,11 @@ addresses, which moto recognizes and tests expect in URLs, and each request is d
 """
 
 import os
-import re
+import socket
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from http.client import HTTPConnection
 from importlib import import_module
 from importlib.util import find_spec
 from typing import Any
@@ -17,12 +18,13 @@ from urllib.parse import urlsplit
 
 from anel.testing.aws.environment import exported, variables_for
 from anel.testing.free_ports import HOST, is_loopback, is_ring_address
+from anel.testing.suite.s3_urls import S3Urls, path_at_aws
 
 # Suites create functions and assume roles, which Anel's Lambda and STS cannot do.
 SERVICES_DEFAULT = ("dynamodb", "dynamodbstreams", "s3", "sns", "sqs")
 
 _EVENT_NAMES = {"dynamodbstreams": "dynamodb-streams"}
-_S3_HOST = re.compile(r"(?:(?P<bucket>.+)\.)?s3[.-].*")
+_DOMAINS = (".amazonaws.com", ".amazonaws.com.cn", ".aws")
 _NO_OTHER_KEYS = {
     "AWS_SHARED_CREDENTIALS_FILE": os.devnull,
     "AWS_CONFIG_FILE": os.devnull,
@@ -39,36 +41,91 @@ def is_moto_active() -> bool:
     return bool(getattr(stubber, "enabled", False))
 
 
-def is_aws_host(host: str) -> bool:
-    return host.lower().rstrip(".").endswith((".amazonaws.com", ".amazonaws.com.cn", ".aws"))
+def _is_aws_host(host: str) -> bool:
+    return host.lower().rstrip(".").endswith(_DOMAINS)
+
+
+def _refuse(what: str) -> None:
+    raise ConnectionRefusedError(f"refused a connection to {what}")
 
 
 @contextmanager
-def aws_diverted(url: str, services: Sequence[str]) -> Iterator[None]:
-    """Send `services` to `url` in any case, and other services unless moto answers them."""
-    unproxied = ",".join(filter(None, (os.getenv("no_proxy") or os.getenv("NO_PROXY"), HOST)))
-    variables = {**variables_for(url), **_NO_OTHER_KEYS, "no_proxy": unproxied}
+def aws_diverted(
+    url: str, services: Sequence[str], refuse: Callable[[str], None] = _refuse
+) -> Iterator[None]:
+    """Send `services` to `url` in any case, and other services unless moto answers them.
+
+    Args:
+        refuse: Raises OSError for a client that cannot be diverted; it is told which.
+    """
+    variables = {**variables_for(url), **_NO_OTHER_KEYS, **_without_proxy(HOST, *_DOMAINS)}
+    s3_urls = S3Urls()
     with exported(variables), ExitStack() as patches:
         if find_spec("botocore"):
-            _divert_botocore(url, services, patches)
-        if find_spec("requests"):
-            _divert_presigned_urls(url, services, patches)
+            _divert_botocore(url, services, s3_urls, patches)
+        if find_spec("boto3"):
+            _avoid_crt(patches)
+        if find_spec("requests") and "s3" in services:
+            _divert_presigned_urls(url, s3_urls, patches)
+        _guard(s3_urls, refuse, patches)
         yield
 
 
-def _diverted(original: str, url: str, *, is_s3: bool) -> str:
-    """Return a request's URL at the ring; a bucket moves from the host name to the path."""
-    parts = urlsplit(original)
-    host = _S3_HOST.fullmatch(parts.hostname or "") if is_s3 else None
-    bucket = f"/{host['bucket']}" if host and host["bucket"] else ""
-    return url + parts._replace(scheme="", netloc="", path=bucket + parts.path).geturl()
+def _without_proxy(*hosts: str) -> dict[str, str]:
+    """Return the variables that make clients look these hosts up themselves, where `_guard` sees it."""
+    before = os.getenv("no_proxy") or os.getenv("NO_PROXY")
+    value = "*" if before == "*" else ",".join(filter(None, (before, *hosts)))
+    return {"no_proxy": value, "NO_PROXY": value}
 
 
-def _divert_botocore(url: str, services: Sequence[str], patches: ExitStack) -> None:
+def _guard(s3_urls: S3Urls, refuse: Callable[[str], None], patches: ExitStack) -> None:
+    """Stop the clients that have no hook, as they look up a host or ask a proxy for a tunnel."""
+    look_up, set_tunnel = socket.getaddrinfo, HTTPConnection.set_tunnel
+
+    def check(host: str | bytes | None) -> None:
+        name = host.decode() if isinstance(host, bytes) else host or ""
+        if _is_aws_host(name) or (name in s3_urls.hosts and not is_loopback(name)):
+            refuse(f"AWS at {name}: use boto3, or the address in AWS_ENDPOINT_URL")
+
+    def look_up_checked(host: Any, *rest: Any, **more: Any) -> Any:
+        check(host)
+        return look_up(host, *rest, **more)
+
+    def set_tunnel_checked(self: HTTPConnection, host: str, *rest: Any, **more: Any) -> None:
+        check(host.partition(":")[0])
+        set_tunnel(self, host, *rest, **more)
+
+    patches.enter_context(patch.object(socket, "getaddrinfo", look_up_checked))
+    patches.enter_context(patch.object(HTTPConnection, "set_tunnel", set_tunnel_checked))
+
+
+def _point_at(request: Any, url: str, path: str | None) -> None:
+    """Point a request of botocore or `requests` at the ring, with another path if one is given."""
+    parts = urlsplit(request.url)
+    request.url = url + parts._replace(scheme="", netloc="", path=path or parts.path).geturl()
+    request.headers.pop("Host", None)  # The signer of AWS's CRT library sets it.
+
+
+def _is_at_a_ring(url: str) -> bool:
+    """Return whether a URL needs no diversion, such as that of the fixture `anel_aws`."""
+    parts = urlsplit(url)
+    return is_ring_address(parts.hostname or "", parts.port)
+
+
+def _avoid_crt(patches: ExitStack) -> None:
+    """Make boto3 transfer files through botocore; AWS's C library would connect by itself."""
+    transfer = import_module("boto3.s3.transfer")
+    if hasattr(transfer, "_should_use_crt"):
+        patches.enter_context(patch.object(transfer, "_should_use_crt", lambda _: False))
+
+
+def _divert_botocore(
+    url: str, services: Sequence[str], s3_urls: S3Urls, patches: ExitStack
+) -> None:
     def divert(request: Any, event_name: str, **_: object) -> None:
-        parts = urlsplit(request.url)
-        if not is_ring_address(parts.hostname or "", parts.port):  # Such as that of `anel_aws`.
-            request.url = _diverted(request.url, url, is_s3=event_name.split(".")[1] == "s3")
+        if not _is_at_a_ring(request.url):
+            path = s3_urls.path_of_request() if event_name.split(".")[1] == "s3" else None
+            _point_at(request, url, path)
 
     def divert_unless_local(request: Any, **more: Any) -> None:
         if not is_loopback(urlsplit(request.url).hostname or ""):
@@ -80,7 +137,12 @@ def _divert_botocore(url: str, services: Sequence[str], patches: ExitStack) -> N
     added: list[tuple[object, ...]] = [
         *((f"before-send.{_EVENT_NAMES.get(name, name)}", divert) for name in services),
         ("before-send", divert_unless_local, handlers.REGISTER_LAST),
+        ("before-parameter-build.s3", s3_urls.note_parameters),
+        # Signing may send requests of its own, so this comes after it.
+        ("request-created.s3", s3_urls.note_request, handlers.REGISTER_LAST),
     ]
+    if "s3" in services:
+        added.append(("before-sign.s3", s3_urls.note_signature))
     for each in added:
         handlers.BUILTIN_HANDLERS.append(each)
         patches.callback(handlers.BUILTIN_HANDLERS.remove, each)
@@ -98,15 +160,24 @@ def _divert_botocore(url: str, services: Sequence[str], patches: ExitStack) -> N
         patches.enter_context(patch.object(provider, "provide", provide_others))
 
 
-def _divert_presigned_urls(url: str, services: Sequence[str], patches: ExitStack) -> None:
-    """Send the package `requests` to the ring for S3's URLs, which moto would answer."""
-    session = import_module("requests").Session
-    send = session.send
+def _divert_presigned_urls(url: str, s3_urls: S3Urls, patches: ExitStack) -> None:
+    """Send the package `requests` to the ring for S3's URLs, unless the test mocks them itself."""
+    requests = import_module("requests")
+    send, send_unmocked = requests.Session.send, requests.adapters.HTTPAdapter.send
+
+    def path_at_ring(session: Any, original: str) -> str | None:
+        path = s3_urls.path_of_signed(original)
+        if is_moto_active():
+            is_aws = _is_aws_host(urlsplit(original).hostname or "")
+            return path or (path_at_aws(original) if is_aws else None)
+        return (
+            path if path and type(session.get_adapter(original)).send is send_unmocked else None
+        )
 
     def send_diverted(self: object, request: Any, **options: Any) -> Any:
-        host = urlsplit(request.url).hostname or ""
-        if "s3" in services and is_moto_active() and is_aws_host(host) and _S3_HOST.match(host):
-            request.url, options["proxies"] = _diverted(request.url, url, is_s3=True), {}
+        if (path := path_at_ring(self, request.url)) and not _is_at_a_ring(request.url):
+            _point_at(request, url, path)
+            options["proxies"] = {}
         return send(self, request, **options)
 
-    patches.enter_context(patch.object(session, "send", send_diverted))
+    patches.enter_context(patch.object(requests.Session, "send", send_diverted))

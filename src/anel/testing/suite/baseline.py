@@ -29,11 +29,21 @@ class Baseline(Generic[Data]):
         self._latest = server.save()  # The snapshot that was last taken or loaded.
         self._received_bytes = server.received_bytes
         self._snapshots: list[tuple[object, Data]] = [(None, self._latest)]
+        self._was_used = False
+
+    @property
+    def was_used(self) -> bool:
+        """Whether any client has ever sent something."""
+        return self._has_received() or self._was_used
 
     @property
     def is_outdated(self) -> bool:
         """Whether the server still has the data of a snapshot that was dropped."""
         return self._latest is not self._snapshots[-1][1]
+
+    def has_changed(self) -> bool:
+        """Return whether the server's data may differ from the baseline."""
+        return self.snapshot() != self._snapshots[-1][1]
 
     def keep(self, owner: object) -> None:
         """Make the server's present data the baseline, until `drop(owner)`."""
@@ -48,12 +58,17 @@ class Baseline(Generic[Data]):
         self.load(self._snapshots[-1][1])
 
     def snapshot(self) -> Data:
-        if self._server.received_bytes != self._received_bytes:
+        if self._has_received():
             self._latest = self._server.save()
             self._received_bytes = self._server.received_bytes
         return self._latest
 
     def load(self, data: Data) -> None:
-        if data is not self._latest or self._server.received_bytes != self._received_bytes:
+        if self._has_received() or data is not self._latest:
             self._server.load(data)
             self._latest, self._received_bytes = data, self._server.received_bytes
+
+    def _has_received(self) -> bool:
+        has_received = self._server.received_bytes != self._received_bytes
+        self._was_used |= has_received
+        return has_received

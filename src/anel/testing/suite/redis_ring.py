@@ -7,22 +7,25 @@ scripts of a worker survive from test to test.
 import errno
 import socket
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
-from typing import Any, BinaryIO, NamedTuple
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import dataclass, field
+from typing import Any, BinaryIO
 
 from anel.doors.resp.protocol.reply import bulks
 from anel.errors import ConfigurationError, RequestFailed
 from anel.runtime.net.sockets import bind
+from anel.testing.free_ports import FreePorts
 from anel.testing.local_ring import LocalRing
 from anel.testing.loop_thread import PATIENCE_SECONDS
 
 _DATABASES = 16
 
 
-class Key(NamedTuple):
+@dataclass(frozen=True)
+class Key:
     database: int
     name: bytes
-    ttl_ms: int  # 0 for none, as RESTORE takes it.
+    ttl_ms: int = field(compare=False)  # 0 for none, as RESTORE takes it.
     dump: bytes
 
 
@@ -34,12 +37,13 @@ def fixed_ports(ports: Sequence[int]) -> Iterator[list[socket.socket]]:
         ConfigurationError: Another program has one of the ports.
     """
     with ExitStack() as stack:
-        taken = []
+        reserved, taken = stack.enter_context(closing(FreePorts())), []
         for host in ("127.0.0.1", "::1"):
             for port in ports:
                 try:
                     taken.append(stack.enter_context(bind("--anel", (host, port))))
                     taken[-1].listen()
+                    reserved.adopt(taken[-1])
                 except (ConfigurationError, OSError) as error:
                     cause = error.__cause__ or error
                     code = getattr(cause, "errno", None)
