@@ -31,8 +31,7 @@ def _sometimes(patch, owner, name, careless):
 
 
 def plain_write_is_lost(patch):
-    def forget(_, coordinator, _keyspace, _mutation, _level, done, _server_stamped):
-        coordinator.services.in_flight -= 1
+    def forget(_, _coordinator, _keyspace, _mutation, _level, done, _server_stamped):
         done(None)
 
     _sometimes(patch, Coordinator, "_write", forget)

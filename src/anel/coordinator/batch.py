@@ -182,7 +182,7 @@ class LoggedBatch:
         self._refused: list[Status] = []
         self._request = 0
         self._ended = False
-        self._mutations = UnloggedBatch(len(parts), self._answer, "BATCH", is_kept=True)
+        self._mutations = UnloggedBatch(len(parts), done, "BATCH", is_kept=True)
         self._undelivered = len(parts)
         self._is_delivered = True
         self._has_hints = False
@@ -237,8 +237,6 @@ class LoggedBatch:
         if self._ended:
             return
         self._ended = True
-        services = self._services
-        services.in_flight -= len(self._parts)
         self._done(self._timeout())
 
     def _timeout(self) -> WriteTimeout:
@@ -282,8 +280,6 @@ class LoggedBatch:
             self._refuse()
 
     def _refuse(self) -> None:
-        services = self._services
-        services.in_flight -= len(self._parts)
         self._forget()
         if self._may_be_kept:
             self._done(self._timeout())
@@ -325,9 +321,6 @@ class LoggedBatch:
             delivered=self._on_delivery,
             server_stamped=self._server_stamped,
         ).start()
-
-    def _answer(self, failure: Failure | None) -> None:
-        self._done(failure)
 
     def _on_delivery(self, delivery: Delivery) -> None:
         # Keep a remotely logged batch while the mutation exists only on this node's disk.

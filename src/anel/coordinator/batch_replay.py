@@ -12,6 +12,7 @@ import logging
 from typing import Protocol
 
 from anel.coordinator.batch_write import BatchWrite, Delivery
+from anel.coordinator.permits import Permit
 from anel.coordinator.services import Services
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import issued_of, table_of
@@ -138,14 +139,13 @@ class BatchReplay:
 
     def _write(self, keyspace: Keyspace, mutation: bytes) -> Signal[Delivery]:
         delivered: Signal[Delivery] = Signal()
-        self._services.in_flight += 1
         BatchWrite(
             self._services,
             keyspace,
             mutation,
             # Reachable replicas get the write, and the others a durable hint.
             ConsistencyLevel.ANY,
-            done=_nothing,
+            done=Permit(self._services.permits, _nothing),
             delivered=delivered.fire,
             server_stamped=False,
         ).start()

@@ -2,14 +2,13 @@
 
 A door passes encoded rows and a consistency level, and receives the result or an error through a
 callback. The callback may run before the call returns. Each request becomes a small state machine
-(`WriteOperation`, `ReadOperation` and so on). This module only picks that class, takes the fast
-path if the local replica suffices, and limits the number of requests in flight.
+(`WriteOperation`, `ReadOperation` and so on). This module only admits the request, picks that
+class, and takes the fast path if the local replica suffices.
 """
 
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from anel.coordinator.admission import Admission, Place
 from anel.coordinator.batch import (
     LoggedBatch,
     Part,
@@ -22,6 +21,7 @@ from anel.coordinator.credit import Credit
 from anel.coordinator.index_page import IndexPage, IndexScan
 from anel.coordinator.merged_page import MergedPage
 from anel.coordinator.page import Extent, OwnPage, PageDone, PageOperation
+from anel.coordinator.permits import Permits
 from anel.coordinator.ports import RingPort, SchemaPort
 from anel.coordinator.quorums import Quorums, Required
 from anel.coordinator.read import OwnRead, ReadOperation, RowDone
@@ -36,6 +36,7 @@ from anel.coordinator.services import (
     Later,
     Services,
 )
+from anel.coordinator.slots import Slot, Slots
 from anel.coordinator.truncate import TruncateOperation
 from anel.coordinator.write import SingleCopyWrite, WriteOperation, Written
 from anel.data.consistency import ConsistencyLevel
@@ -115,7 +116,7 @@ class Coordinator:
             Later(env, WRITE_HELD_MS),
             Credit(env),
             before_page=before_page,
-            in_flight_max=in_flight_max,
+            permits=Permits(in_flight_max),
             write_timeout_ms=write_timeout_ms,
             read_timeout_ms=read_timeout_ms,
         )
@@ -131,12 +132,12 @@ class Coordinator:
         self._replica = replica
         self._room = replica.room
         self._clock = clock
-        self._scans = Admission(env, SCAN_PAGES_MAX, replica.tracer)
+        self._scans = Slots(env, SCAN_PAGES_MAX, replica.tracer)
 
     @property
     def in_flight(self) -> int:
         """The number of requests that have not been answered yet."""
-        return self.services.in_flight
+        return self.services.permits.in_flight
 
     def now_ms(self) -> int:
         """Return the wall clock in milliseconds since the Unix epoch, for judging expiry."""
@@ -162,28 +163,25 @@ class Coordinator:
                 later cell, the mutation is sent again with a higher timestamp before the reply.
         """
         services = self.services
-        done = services.request_counts.count("writes", done)
-        if services.in_flight >= services.in_flight_max:
-            done(_overloaded(services))
+        if (permit := services.permits.admit("writes", done)) is None:
             return
         keyspace = self._keyspace(table.keyspace)
         if keyspace is None:
-            done(_dropped(table))
+            permit(_dropped(table))
             return
         if self._room.full and self._room.refuses(mutation):
-            done(NoSpace())
+            permit(NoSpace())
             return
-        services.in_flight += 1
         clock = self._clock
         if clock.last_us > clock.ceiling_us:
             # Wait until the clock's durable ceiling covers the timestamp (CORRECTNESS 9).
             clock.when_covered(
                 lambda: self._write(
-                    services.present(keyspace), mutation, level, done, server_stamped
+                    services.present(keyspace), mutation, level, permit, server_stamped
                 )
             )
         else:
-            self._write(keyspace, mutation, level, done, server_stamped)
+            self._write(keyspace, mutation, level, permit, server_stamped)
 
     def _write(
         self,
@@ -205,7 +203,6 @@ class Coordinator:
 
             def on_ack(status: Status, dominant: int | None) -> None:
                 if status is _OK and (dominant is None or not server_stamped):
-                    services.in_flight -= 1
                     done(None)
                 else:
                     single_copy = SingleCopyWrite(
@@ -242,26 +239,23 @@ class Coordinator:
             logged: Use the batch log, so that eventually all mutations are applied or none.
         """
         services = self.services
-        done = services.request_counts.count("batches", done)
-        if services.in_flight >= services.in_flight_max:
-            done(_overloaded(services))
+        if (permit := services.permits.admit("batches", done, len(mutations))) is None:
             return
         parts = []
         for table, mutation in mutations:
             keyspace = self._keyspace(table.keyspace)
             if keyspace is None:
-                done(_dropped(table))
+                permit(_dropped(table))
                 return
             if self._room.full and self._room.refuses(mutation):
-                done(NoSpace())
+                permit(NoSpace())
                 return
             parts.append(Part(keyspace, mutation))
         if not parts:
-            done(None)
+            permit(None)
             return
-        services.in_flight += len(parts)
         clock = self._clock
-        write = partial(self._batch, parts, level, done, server_stamped, logged)
+        write = partial(self._batch, parts, level, permit, server_stamped, logged)
         begin = partial(when_located, services, parts, write)
         if clock.last_us > clock.ceiling_us:
             clock.when_covered(begin)
@@ -279,7 +273,6 @@ class Coordinator:
         services = self.services
         failure = unavailable_part(services, parts, level)
         if failure is not None:
-            services.in_flight -= len(parts)
             done(failure)
             return
         if logged and len(parts) > 1:
@@ -314,15 +307,12 @@ class Coordinator:
             done: Called once, with the raw row (b"" if absent) or an error.
         """
         services = self.services
-        done = services.request_counts.count("reads", done)
-        if services.in_flight >= services.in_flight_max:
-            done(_overloaded(services))
+        if (permit := services.permits.admit("reads", done)) is None:
             return
         keyspace = self._keyspace(table.keyspace)
         if keyspace is None:
-            done(_dropped(table))
+            permit(_dropped(table))
             return
-        services.in_flight += 1
         replication = keyspace.replication
         if (
             not keyspace.first_copy
@@ -335,13 +325,12 @@ class Coordinator:
         ):
             value = self._replica.read_now(key)
             if value is not None:
-                services.in_flight -= 1
-                done(value)
+                permit(value)
                 return
-            own = OwnRead(services, keyspace, table, level, key, done)
+            own = OwnRead(services, keyspace, table, level, key, permit)
             self._replica.read_row(self._ring.epoch, key, own.take)
         else:
-            ReadOperation(services, keyspace, table, level, key, done).start()
+            ReadOperation(services, keyspace, table, level, key, permit).start()
 
     def read_page(
         self,
@@ -369,18 +358,15 @@ class Coordinator:
             lookup: Read only the rows found in an index, of which a few may no longer match.
         """
         services = self.services
-        done = services.request_counts.count("pages", done)
-        if services.in_flight >= services.in_flight_max:
-            done(_overloaded(services))
+        if (permit := services.permits.admit("pages", done)) is None:
             return
         keyspace = self._keyspace(table.keyspace)
         if keyspace is None:
-            done(_dropped(table))
+            permit(_dropped(table))
             return
         if start >= end:
-            done(MergedPage([], None))
+            permit(MergedPage([], None))
             return
-        services.in_flight += 1
         extent = Extent(
             start, end, backward, min(records_max or RANGE_RECORDS_MAX, RANGE_RECORDS_MAX)
         )
@@ -397,21 +383,24 @@ class Coordinator:
             and not self._ring.token_map.is_moving
             and self._self_id in self._ring.replicas(token_of_key(start), replication)
         ):
-            OwnPage(services, keyspace, table, level, extent, done).start()
+            OwnPage(services, keyspace, table, level, extent, permit).start()
             return
         if not is_scan:
-            operation(services, keyspace, table, level, extent, done).start()
+            operation(services, keyspace, table, level, extent, permit).start()
             return
 
-        def begin(place: Place | None) -> None:
-            if place is None:
-                services.in_flight -= 1
-                done(_overloaded(services))
+        def begin(slot: Slot | None) -> None:
+            if slot is None:
+                permit(
+                    Overloaded(
+                        "too many scans are queued on this node; nothing was done, retry after a pause"
+                    )
+                )
                 return
 
             def end(page: MergedPage | Failure) -> None:
-                done(page)
-                place.leave()
+                permit(page)
+                slot.leave()
 
             operation(services, keyspace, table, level, extent, end).start()
 
@@ -453,12 +442,9 @@ class Coordinator:
     def truncate(self, table: Table, done: Written) -> None:
         """Delete everything written to a table so far, on all nodes (CORRECTNESS 12)."""
         services = self.services
-        done = services.request_counts.count("truncates", done)
-        if services.in_flight >= services.in_flight_max:
-            done(_overloaded(services))
+        if (permit := services.permits.admit("truncates", done)) is None:
             return
-        services.in_flight += 1
-        TruncateOperation(services, table, done).start()
+        TruncateOperation(services, table, permit).start()
 
 
 def end_of(table: bytes) -> bytes:
@@ -469,13 +455,6 @@ def end_of(table: bytes) -> bytes:
 def whole(table: bytes, *, backward: bool = False) -> Extent:
     """Return the extent that covers the whole table with this id."""
     return Extent(table, end_of(table), backward, RANGE_RECORDS_MAX)
-
-
-def _overloaded(services: Services) -> Overloaded:
-    return Overloaded(
-        f"{services.in_flight} requests are already in flight on this node (limit "
-        f"{services.in_flight_max}); nothing was done, retry after a pause"
-    )
 
 
 def _dropped(table: Table) -> UnknownTable:

@@ -20,6 +20,7 @@ from functools import partial
 
 from anel.coordinator.merged_page import MergedPage, PageReply, bound_of
 from anel.coordinator.page import Extent, PageDone, PageOperation, biased_token
+from anel.coordinator.permits import Permit
 from anel.coordinator.services import Failure, Services
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import PREFIX_HEAD_SIZE, STATIC, TABLE_SIZE, TOKEN_BIAS, prefix_of_key
@@ -107,9 +108,9 @@ class IndexPage(PageOperation):
 
     def _read(self, extent: Extent, done: PageDone) -> None:
         services = self._services
-        services.in_flight += 1
         keyspace = services.present(self._keyspace)
-        PageOperation(services, keyspace, self._table, self._level, extent, done).start()
+        permit = Permit(services.permits, done)
+        PageOperation(services, keyspace, self._table, self._level, extent, permit).start()
 
     def _end_found(self, extent: Extent, done: PageDone, found: MergedPage | Failure) -> None:
         """Read the rows of the partitions whose static rows matched."""
@@ -162,9 +163,8 @@ class IndexScan:
         self._extents: list[Extent] = []
 
         def read(extent: Extent, done: PageDone) -> None:
-            services.in_flight += 1
-            present = services.present(keyspace)
-            IndexPage(services, present, table, level, extent, done, lookup=lookup).start()
+            present, permit = services.present(keyspace), Permit(services.permits, done)
+            IndexPage(services, present, table, level, extent, permit, lookup=lookup).start()
 
         self._read = read
 
@@ -189,7 +189,6 @@ class IndexScan:
             SideBySide(self._read, self._extents, self._end).start()
 
     def _end(self, pages: list[MergedPage] | Failure) -> None:
-        self._services.in_flight -= 1
         if isinstance(pages, AnelError):
             self._done(pages)
             return

@@ -102,7 +102,6 @@ class OwnPage:
                 services, self._keyspace, self._table, self._level, self._extent, self._done
             ).start()
             return
-        services.in_flight -= 1
         extent = self._extent
         resume = None
         if more:

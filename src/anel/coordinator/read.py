@@ -56,7 +56,6 @@ class OwnRead:
     def take(self, status: Status, value: bytes) -> None:
         """Handle the local replica's reply."""
         if status == _OK:
-            self._services.in_flight -= 1
             self._done(value)
             return
         operation = ReadOperation(
@@ -129,7 +128,6 @@ class ReadOperation(ReadExecutor):
                 self._resolve()
         elif status == _OVERLAID:
             self._close()
-            self._services.in_flight += 1  # The request continues as a page read.
             self._read_overlaid()
         else:
             self._refused(peer, Status(status))

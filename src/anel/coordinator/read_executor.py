@@ -397,11 +397,9 @@ class ReadExecutor(ABC):
         self._end_with(failure)
 
     def _close(self) -> None:
-        """Release the read's request ids and its in-flight slot, before the caller is answered."""
+        """Release the read's request ids, before the caller is answered."""
         self._ended = True
-        services = self._services
-        services.in_flight -= 1
-        requests = services.requests
+        requests = self._services.requests
         if self._round:
             requests.finish(self._deadline)
             if self._round != self._deadline:

@@ -6,10 +6,10 @@ from dataclasses import dataclass, field
 from typing import TypeAlias
 
 from anel.coordinator.credit import Credit
+from anel.coordinator.permits import Permits
 from anel.coordinator.ports import RingMap, RingPort, SchemaPort
 from anel.coordinator.quorums import Quorums
 from anel.coordinator.replica import Replica
-from anel.coordinator.request_counts import RequestCounts
 from anel.data.consistency import ConsistencyLevel, Joint, Quorum
 from anel.data.mutation import TABLE_SIZE, token_of_key
 from anel.data.schema.schema import Keyspace, Table
@@ -105,7 +105,6 @@ class Services:
         retry: Repeats requests after RETRY_MS, when ring views differed.
         held: Answers writes after WRITE_HELD_MS, while a replica is behind (`credit`).
         stretch: The factor by which a busy machine lengthens timeouts; `*_timeout_ms` include it.
-        in_flight: The number of requests that have not been answered yet.
     """
 
     env: Env
@@ -123,13 +122,11 @@ class Services:
     held: Later
     credit: Credit
     before_page: BeforePage
-    in_flight_max: int
+    permits: Permits
     write_timeout_ms: int
     read_timeout_ms: int
     stretch: int = 1
-    in_flight: int = 0
     counters: Counters = field(default_factory=Counters)
-    request_counts: RequestCounts = field(default_factory=RequestCounts)
 
     def counts(self, node: NodeId) -> bool:
         """Return whether a node counts towards quorums: it is alive and not recovering."""

@@ -162,7 +162,6 @@ class TruncateOperation:
     def _end(self, outcome: RequestFailed | None) -> None:
         self._ended = True
         services = self._services
-        services.in_flight -= 1
         if self._round:
             services.requests.finish(self._deadline)
             if self._round != self._deadline:

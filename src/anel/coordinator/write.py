@@ -80,7 +80,6 @@ class SingleCopyWrite:
         services = self._services
         if status == _OK:
             if dominant is None or not self._server_stamped or self._reissues == REISSUES_MAX:
-                services.in_flight -= 1
                 self._done(None)
                 return
             self._reissues += 1
@@ -92,7 +91,6 @@ class SingleCopyWrite:
         if status == _WRONG_EPOCH:
             self._wait_for_epoch()
             return
-        services.in_flight -= 1
         failures = services.failures_of([(services.self_id, status)])
         self._done(WriteFailed(refusal_text([status]), self._level, 1, 0, failures=failures))
 
@@ -413,7 +411,6 @@ class WriteOperation:
     def _answer(self, outcome: RequestFailed | None) -> None:
         self._answered = True
         services = self._services
-        services.in_flight -= 1
         pending = len(services.requests) if self._waiting else 0
         if pending > WRITE_CREDIT:
             self._answered_ns = services.env.now_ns()
@@ -421,7 +418,7 @@ class WriteOperation:
             services.held.add(partial(self._done, outcome))
         else:
             self._done(outcome)
-        if self._waiting and pending > services.in_flight_max:
+        if self._waiting and pending > services.permits.limit:
             # Too many answered writes are waiting: store the hints now, not at the deadline.
             self._hint_silent()
             self._finish()

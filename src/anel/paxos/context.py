@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
+from anel.coordinator.permits import Permit
 from anel.coordinator.services import Failure, Services
 from anel.coordinator.write import WriteOperation
 from anel.data.consistency import ConsistencyLevel
@@ -70,7 +71,7 @@ class PaxosContext:
             done(UnknownTable("the table is gone"))
             return
         services = self.services
-        services.in_flight += 1
+        permit = Permit(services.permits, done)
         WriteOperation(
-            services, keyspace, mutation, level, done=done, server_stamped=False
+            services, keyspace, mutation, level, done=permit, server_stamped=False
         ).start()

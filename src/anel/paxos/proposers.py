@@ -20,8 +20,8 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Protocol
 
-from anel.coordinator.admission import Admission, Place
 from anel.coordinator.services import Services
+from anel.coordinator.slots import Slot, Slots
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
 from anel.env import NodeId
@@ -38,7 +38,7 @@ from anel.paxos.serial_read import SerialRead
 from anel.programs.errors import pack_failure
 from anel.programs.port import ProgramRequest, Ran
 from anel.programs.program import Evaluator, Language, Program
-from anel.programs.runner import check_load, check_size, unknown_language
+from anel.programs.runner import check_size, unknown_language
 
 PASSED_OVER_MS = 1_000  # How long a silent proposer is skipped.
 _NS = 1_000_000
@@ -94,7 +94,7 @@ class Proposers:
             services, acceptor, evaluators, self.scope, self._run_by_groups
         )
         self.counters = self.context.counters
-        self.admission = Admission(services.env, PROGRAM_RUNNING_MAX, services.replica.tracer)
+        self.slots = Slots(services.env, PROGRAM_RUNNING_MAX, services.replica.tracer)
         self._proposers: OrderedDict[bytes, Proposer] = OrderedDict()
         self._silent_until_ns: dict[NodeId, int] = {}
         self._heard_ns: dict[NodeId, int] = {}
@@ -103,13 +103,12 @@ class Proposers:
 
     def run_log_program(self, program: Program, done: Ran) -> None:
         """Run a program on the ring's log."""
-        refusal = check_load(self._services) or check_size(
-            len(program.suffixes), len(program.payload)
-        )
-        if refusal is None:
-            self.submit(program, ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM, done)
-        else:
-            done(refusal)
+        if (permit := self._services.permits.admit(None, done)) is None:
+            return
+        if (refusal := check_size(len(program.suffixes), len(program.payload))) is not None:
+            permit(refusal)
+            return
+        self.submit(program, ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM, permit)
 
     def submit(
         self,
@@ -120,26 +119,23 @@ class Proposers:
     ) -> None:
         """Run a program of a local client. Its timeout starts when it is admitted."""
         self.counters.programs += 1
-        self._services.in_flight += 1
-        self.admission.enter(partial(self._begin, program, (level, commit_level), done))
+        self.slots.enter(partial(self._begin, program, (level, commit_level), done))
 
     def _begin(
         self,
         program: Program,
         levels: tuple[ConsistencyLevel, ConsistencyLevel],
         done: Ran,
-        place: Place | None,
+        slot: Slot | None,
     ) -> None:
         services = self._services
         level, commit_level = levels
-        if place is None:
-            services.in_flight -= 1
+        if slot is None:
             done(Overloaded("too many conditional requests are queued on this node"))
             return
 
         def ended(answer: bytes | AnelError) -> None:
-            services.in_flight -= 1
-            place.leave()
+            slot.leave()
             done(answer)
 
         if not self.context.is_plain(program.prefix[:16]):

@@ -13,6 +13,7 @@ Source: CORRECTNESS 15 and 16.
 from collections.abc import Callable
 from functools import partial
 
+from anel.coordinator.permits import Kind
 from anel.coordinator.services import Services
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import token_of_key
@@ -21,7 +22,6 @@ from anel.errors import (
     AnelError,
     InvalidRequest,
     NotSupported,
-    Overloaded,
     Unavailable,
     UnknownTable,
 )
@@ -83,14 +83,15 @@ class ProgramRunner:
         done: Ran,
     ) -> None:
         services = self._services
-        done = services.request_counts.count("writes" if program.writes else "reads", done)
-        refusal = self._refusal(table, program, level)
-        if refusal is not None:
-            done(refusal)
+        permit = services.permits.admit("writes" if program.writes else "reads", done)
+        if permit is None:
+            return
+        if (refusal := self._refusal(table, program, level)) is not None:
+            permit(refusal)
             return
         timeout_ms = services.write_timeout_ms if program.writes else services.read_timeout_ms
         deadline_ns = services.env.now_ns() + timeout_ms * _NS
-        request = ProgramRequest(program, level, commit_level, done, deadline_ns)
+        request = ProgramRequest(program, level, commit_level, permit, deadline_ns)
         if table.is_serial:
             self.engine.submit(table, request)
         else:
@@ -111,32 +112,16 @@ class ProgramRunner:
         prefix: bytes,
         level: ConsistencyLevel,
         done: Callable[[AnelError | None], None],
+        kind: Kind | None = "reads",
     ) -> None:
-        self.finish_uncounted(
-            table, prefix, level, self._services.request_counts.count("reads", done)
-        )
-
-    def finish_uncounted(
-        self,
-        table: Table,
-        prefix: bytes,
-        level: ConsistencyLevel,
-        done: Callable[[AnelError | None], None],
-    ) -> None:
-        """Wait like `finish_pending`, within a request that the metrics have already counted."""
-        services = self._services
-        barrier = Program(Language.NOTHING, prefix, (), b"", writes=False)
-        refusal = self._refusal(table, barrier, level)
-        if refusal is not None:
-            done(refusal)
+        """Implement `ProgramPort.finish_pending`; `kind` is as for `Permits.admit`."""
+        if (permit := self._services.permits.admit(kind, done)) is None:
             return
-        services.in_flight += 1
-
-        def ended(failure: AnelError | None) -> None:
-            services.in_flight -= 1
-            done(failure)
-
-        self.engine.finish_pending(table, prefix, level, ended)
+        barrier = Program(Language.NOTHING, prefix, (), b"", writes=False)
+        if (refusal := self._refusal(table, barrier, level)) is not None:
+            permit(refusal)
+            return
+        self.engine.finish_pending(table, prefix, level, permit)
 
     def before_page(
         self,
@@ -161,14 +146,13 @@ class ProgramRunner:
     def _refusal(
         self, table: Table, program: Program, level: ConsistencyLevel
     ) -> AnelError | None:
-        services = self._services
-        if services.schema.table_by_id(table.id) is None:
+        if self._services.schema.table_by_id(table.id) is None:
             return UnknownTable(f"table {table.keyspace}.{table.name} is gone")
         if program.language not in self._evaluators:
             return unknown_language(program.language)
         if level is not _SERIAL and level is not _LOCAL_SERIAL:
             return InvalidRequest("conditional requests need SERIAL or LOCAL_SERIAL")
-        return check_load(services) or check_size(len(program.suffixes), len(program.payload))
+        return check_size(len(program.suffixes), len(program.payload))
 
     def _unavailable(
         self, table: Table, prefix: bytes, level: ConsistencyLevel
@@ -186,13 +170,6 @@ class ProgramRunner:
         if quorum.tally(able, datacenter_of) >= quorum.required:
             return None
         return services.unavailable(quorum, level, replicas, able)
-
-
-def check_load(services: Services) -> AnelError | None:
-    """Return an error if the node is overloaded."""
-    if services.in_flight >= services.in_flight_max:
-        return Overloaded(f"{services.in_flight_max} requests are in flight on this node")
-    return None
 
 
 def check_size(rows: int, payload_bytes: int) -> AnelError | None:

@@ -54,7 +54,7 @@ class SingleCopy:
         self._locked = services.replica.locked
         self._overwrites = Overwrites(services)
         # `read` and `overwrite` cannot fail: they leave every failure to a program.
-        self._begun = services.request_counts.begun
+        self._begun = services.permits.begun
         self.preparing = Preparing(services.env)
 
     def is_only_here(self, prefix: bytes) -> bool:

@@ -74,19 +74,13 @@ class SortedReads:
 
     def read(self, table: Table, index: Index, wanted: SortedRange, done: SortedRead) -> None:
         """Read a page of a serial table's rows in the order of one of its sorted indexes."""
-        services = self._services
-        done = services.request_counts.count("pages", done)
-        if services.in_flight >= services.in_flight_max:
-            done(Overloaded(f"{services.in_flight_max} requests are in flight on this node"))
+        if (permit := self._services.permits.admit("pages", done)) is None:
             return
-        services.in_flight += 1
 
         async def read() -> None:
-            page = await self._read(table, index, wanted)
-            services.in_flight -= 1
-            done(page)
+            permit(await self._read(table, index, wanted))
 
-        Flow(services.env, read)
+        Flow(self._services.env, read)
 
     async def _read(
         self, table: Table, index: Index, wanted: SortedRange
@@ -113,7 +107,7 @@ class SortedReads:
             # This waits for an election, or starts the groups of a keyspace that is new.
             place = prefix_of(table.id, leaf_start(missing.bit_length() - 1) + 1, b"")
             has_leader: Signal[AnelError | None] = Signal()
-            self._programs.finish_uncounted(table, place, _SERIAL, has_leader.fire)
+            self._programs.finish_pending(table, place, _SERIAL, has_leader.fire, kind=None)
             if (failure := await has_leader) is not None:
                 return failure
             await pause(env, RETRY_MS)
@@ -182,8 +176,12 @@ class SortedReads:
 
         # A leader answers programs before it writes that tick's rows, so read in a later callback.
         post = self._services.env.post
-        self._programs.finish_uncounted(
-            table, partition, _SERIAL, lambda failure: post(partial(confirmed, failure))
+        self._programs.finish_pending(
+            table,
+            partition,
+            _SERIAL,
+            lambda failure: post(partial(confirmed, failure)),
+            kind=None,
         )
 
     def _read_share(self, query: _Query, done: Callable[[_Share], None]) -> None:

@@ -15,8 +15,8 @@ Source: Ongaro (2014), section 6.3; CORRECTNESS 18.
 
 from functools import partial
 
-from anel.coordinator.admission import Admission, Place
 from anel.coordinator.services import Services
+from anel.coordinator.slots import Slot, Slots
 from anel.data.mutation import TABLE_SIZE, token_of_key
 from anel.data.schema.keyspace import Keyspace
 from anel.env import Callback, NodeId
@@ -64,11 +64,11 @@ class _Pending:
     timeouts = 0
 
     def __init__(
-        self, request: ProgramRequest, id_: ProgramId, place: Place, deadline_ns: int
+        self, request: ProgramRequest, id_: ProgramId, slot: Slot, deadline_ns: int
     ) -> None:
         self.request = request
         self.id = id_
-        self.place = place
+        self.slot = slot
         self.sent_ns = 0
         self.deadline_ns = deadline_ns
 
@@ -90,8 +90,8 @@ class RaftClient:
         self._pending: dict[int, _Pending] = {}
         self._leaders: dict[tuple[NodeId, ...], NodeId] = {}  # By replica set.
         self._tracer = services.replica.tracer
-        self._admission = Admission(host.env, GROUP_RUNNING_MAX, self._tracer)
-        self.single_member = SingleMemberPath(host, services, self._admit)
+        self._slots = Slots(host.env, GROUP_RUNNING_MAX, self._tracer)
+        self.single_member = SingleMemberPath(host, self._admit)
         self.local_reads = LocalReads(host, services, self._admit)
 
     @property
@@ -128,13 +128,11 @@ class RaftClient:
 
     def _admit(self, request: ProgramRequest) -> None:
         self._client_id = self._client_id or self._host.env.random.getrandbits(64)
-        self._services.in_flight += 1
-        self._admission.enter(partial(self._begin, request))
+        self._slots.enter(partial(self._begin, request))
 
-    def _begin(self, request: ProgramRequest, place: Place | None) -> None:
+    def _begin(self, request: ProgramRequest, slot: Slot | None) -> None:
         services, host = self._services, self._host
-        if place is None:
-            services.in_flight -= 1
+        if slot is None:
             request.done(Overloaded("too many conditional requests are queued on this node"))
             return
         if host.is_slow:
@@ -142,9 +140,9 @@ class RaftClient:
         stamp = host.clock.now()
         writes = request.program.writes
         timeout_ms = services.write_timeout_ms if writes else services.read_timeout_ms
-        deadline_ns = place.since_ns + timeout_ms * _NS
+        deadline_ns = slot.since_ns + timeout_ms * _NS
         self._pending[stamp] = pending = _Pending(
-            request, (stamp, self._client_id), place, deadline_ns
+            request, (stamp, self._client_id), slot, deadline_ns
         )
         if (trace := self._tracer.current) is not None and self._tracer.tap is not None:
             self._tracer.tap.program_began(trace, pending.id, request.program.prefix)
@@ -322,7 +320,7 @@ class RaftClient:
         services, now_ns = self._services, self._host.env.now_ns()
         writes = pending.request.program.writes
         timeout_ms = services.write_timeout_ms if writes else services.read_timeout_ms
-        latest_ns = pending.place.since_ns + GROUP_BUSY_MS_MAX * _NS
+        latest_ns = pending.slot.since_ns + GROUP_BUSY_MS_MAX * _NS
         pending.deadline_ns = max(
             pending.deadline_ns, min(now_ns + timeout_ms * _NS, latest_ns)
         )
@@ -385,8 +383,7 @@ class RaftClient:
 
     def _finish(self, pending: _Pending, answer: bytes | AnelError) -> None:
         del self._pending[pending.id[0]]
-        self._services.in_flight -= 1
         if self._tracer.tap is not None:
             self._tracer.tap.program_ended(pending.id[0])
-        pending.place.leave()
+        pending.slot.leave()
         pending.request.done(answer)

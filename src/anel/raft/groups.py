@@ -608,7 +608,6 @@ class Groups(GroupHost):
             return True
 
         def begun(failure: RequestRefused | RequestFailed | None) -> None:
-            services.in_flight -= 1
             if failure is None:
                 self._client.run(request)
                 return
@@ -620,7 +619,6 @@ class Groups(GroupHost):
                 )
             request.done(Overloaded(f"{reason}: nothing was done, retry later"))
 
-        services.in_flight += 1
         self._keyspaces.begin(keyspace, services.replica.tracer.bind(begun))
         return True
 

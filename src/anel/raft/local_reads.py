@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple, TypeAlias
 
+from anel.coordinator.permits import Permit
 from anel.coordinator.services import Services
 from anel.coordinator.tracing import HERE, Step, StepKind, Trace
 from anel.data import row
@@ -91,32 +92,31 @@ class LocalReads:
         program = request.program
         if program.language in LEADER_ONLY or self._host.plain.applies_to(program):
             return False
-        is_queued = self._queue(request, member)
-        if is_queued and (trace := self._services.replica.tracer.current) is not None:
+        if member.leader is None:
+            return False
+        self._queue(request, member)
+        if (trace := self._services.replica.tracer.current) is not None:
             self._traces.setdefault(member, []).append(trace)
-        return is_queued
+        return True
 
     def read_row(self, prefix: bytes, suffix: bytes, done: RowRead) -> bool:
         """Queue the read of a serial table's row; return False if it needs a program."""
-        member, services = self._owner_of(prefix), self._services
-        if member is None or not member.others or services.in_flight >= services.in_flight_max:
+        member, permits = self._owner_of(prefix), self._services.permits
+        if member is None or not member.others or member.leader is None:
             return False
-        return self._queue(_RowRead(prefix, prefix + suffix, done), member)
+        if permits.in_flight >= permits.limit:
+            return False
+        self._queue(_RowRead(prefix, prefix + suffix, Permit(permits, done)), member)
+        return True
 
-    def _queue(self, request: _Read, member: Member) -> bool:
-        if member.leader is None or not (
-            self._host.has_quiet_groups or member.lead is not None
-        ):
-            return False
-        self._services.in_flight += 1
+    def _queue(self, request: _Read, member: Member) -> None:
         queued = self._queued.get(member)
         if queued is not None:
             queued.append(request)
-            return True
+            return
         self._queued[member] = [request]
         if member not in self._asked:
             self._host.batch.wake()
-        return True
 
     def on_tick_end(self) -> None:
         """Evaluate the batches that have their read point, and request one for the queued reads."""
@@ -188,7 +188,7 @@ class LocalReads:
                 self._on_point(batch, None)
 
     def _evaluate(self, member: Member, batch: _Batch) -> None:
-        host, services, point = self._host, self._services, batch.point
+        host, begun, point = self._host, self._services.permits.begun, batch.point
         if (
             point is None
             or member.log.applied < point.committed
@@ -197,27 +197,23 @@ class LocalReads:
             # Those that came meanwhile would only wait as long again.
             self._traces.pop(member, None)
             for request in batch.requests + self._queued.pop(member, []):
-                services.in_flight -= 1
                 self._decline(request)
             return
         if batch.traces:
             self._trace(batch, HERE, HERE, "Read this node's replica")
         evaluation = Evaluation(host, 0, point.now_ms)
-        services.in_flight -= len(batch.requests)
         for request in batch.requests:
             if isinstance(request, _RowRead):
-                answer = self._row(member, request, point)
-            else:
-                answer = self._answer(member, request, point, evaluation)
-            if answer is None:
-                self._decline(request)
-                continue
-            host.counters.reads += 1
-            if isinstance(request, _RowRead):
-                services.request_counts.begun["reads"] += 1
-                request.done(answer, point.now_ms)
-            else:
+                if (answer := self._row(member, request, point)) is not None:
+                    host.counters.reads += 1
+                    begun["reads"] += 1
+                    request.done(answer, point.now_ms)
+                    continue
+            elif (answer := self._answer(member, request, point, evaluation)) is not None:
+                host.counters.reads += 1
                 request.done(answer)
+                continue
+            self._decline(request)
 
     def _decline(self, request: _Read) -> None:
         if isinstance(request, _RowRead):

@@ -14,8 +14,10 @@ Source: CORRECTNESS 15.
 """
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import NamedTuple
 
+from anel.coordinator.permits import Permit
 from anel.coordinator.read import ReadOperation
 from anel.coordinator.services import Failure, Services
 from anel.coordinator.write import WriteOperation
@@ -102,14 +104,13 @@ class PlainTables:
                 done(value)
 
         for suffix in program.suffixes:
-            services.in_flight += 1
             ReadOperation(
                 services,
                 keyspace,
                 table,
                 ConsistencyLevel.QUORUM,
                 program.prefix + suffix,
-                lambda value, suffix=suffix: on_row(suffix, value),  # type: ignore[misc]
+                Permit(services.permits, partial(on_row, suffix)),
             ).start()
 
     def is_stale(self, program: Program) -> bool:
@@ -145,21 +146,20 @@ class PlainTables:
                 done(None)
                 return
             if isinstance(failure, Unavailable):  # Nothing was sent, so at least leave hints.
-                services.in_flight += 1
                 WriteOperation(
                     services,
                     keyspace,
                     mutation,
                     ConsistencyLevel.ANY,
-                    done=lambda _: None,
+                    done=Permit(services.permits, lambda _: None),
                     server_stamped=False,
                 ).start()
             kind = OutcomeUnknown if program.writes else ReadTimeout
             required = getattr(failure, "required", 1)
             done(kind(level, required, getattr(failure, "received", 0)))
 
-        services.in_flight += 1
+        permit = Permit(services.permits, written)
         operation = WriteOperation(
-            services, keyspace, mutation, level, done=written, server_stamped=False
+            services, keyspace, mutation, level, done=permit, server_stamped=False
         )
         services.env.post(operation.start)  # After this tick's batch has been written.

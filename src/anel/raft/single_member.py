@@ -14,7 +14,6 @@ Source: CORRECTNESS 5 and 16.
 from collections.abc import Callable
 from functools import partial
 
-from anel.coordinator.services import Services
 from anel.data.mutation import TABLE_SIZE
 from anel.errors import OutcomeUnknown, ReadTimeout
 from anel.programs.port import ProgramRequest
@@ -30,11 +29,8 @@ class SingleMemberPath:
         fall_back: Submits a program through the log instead.
     """
 
-    def __init__(
-        self, host: GroupHost, services: Services, fall_back: Callable[[ProgramRequest], None]
-    ) -> None:
+    def __init__(self, host: GroupHost, fall_back: Callable[[ProgramRequest], None]) -> None:
         self._host = host
-        self._services = services
         self._owner_of = host.owner_of
         self._fall_back = fall_back
         self._queue: list[ProgramRequest] = []
@@ -54,7 +50,6 @@ class SingleMemberPath:
         ):
             return False
         if program.writes:
-            self._services.in_flight += 1
             self._queue.append(request)
             self._host.batch.wake()
             return True
@@ -85,7 +80,6 @@ class SingleMemberPath:
         if rows.are_durable:
             request.done(outcome.answer)
         else:
-            self._services.in_flight += 1
             self._answer_later([(request, outcome.answer)])
         return True
 
@@ -122,7 +116,6 @@ class SingleMemberPath:
             host.counters.logged += len(answers)
             self._answer_later(answers)
         for request in fallbacks:
-            self._services.in_flight -= 1
             self._fall_back(request)
 
     def _answer_later(self, answers: list[tuple[ProgramRequest, bytes]]) -> None:
@@ -132,7 +125,6 @@ class SingleMemberPath:
 
     def _answer(self, number: int) -> None:
         for request, answer in self._unsynced.pop(number):
-            self._services.in_flight -= 1
             request.done(answer)
 
     def on_timer(self, now_ns: int) -> None:
@@ -144,6 +136,5 @@ class SingleMemberPath:
                     each for each in answers if each[0].deadline_ns > now_ns
                 ]
             for request in late:
-                self._services.in_flight -= 1
                 kind = OutcomeUnknown if request.program.writes else ReadTimeout
                 request.done(kind(request.level, 1, 0))

@@ -141,14 +141,12 @@ class RoundsEngine:
         """Finish any value that an acceptor has accepted for a partition, unless overloaded."""
         services = self._services
         table = services.schema.table_by_id(prefix[:TABLE_SIZE])
-        if table is None or services.in_flight >= services.in_flight_max:
-            return
-        services.in_flight += 1
 
-        def ended(_: AnelError | None) -> None:  # Pruning retries after a failure.
-            services.in_flight -= 1
+        def ended(_: AnelError | None) -> None:
+            """Ignore a failure, since pruning retries."""
 
-        self.finish_pending(table, prefix, _SERIAL, ended, whole=True)
+        if table is not None and (permit := services.permits.admit(None, ended)):
+            self.finish_pending(table, prefix, _SERIAL, permit, whole=True)
 
     def finish_range(
         self, table: Table, keyspace: Keyspace, extent: tuple[bytes, bytes], done: RangeFinished
@@ -158,7 +156,7 @@ class RoundsEngine:
             return False
 
         def finish_pending(prefix: bytes, finished: Callable[[AnelError | None], None]) -> None:
-            self._runner.finish_uncounted(table, prefix, _SERIAL, finished)
+            self._runner.finish_pending(table, prefix, _SERIAL, finished, kind=None)
 
         RangeFinish(
             self._services,

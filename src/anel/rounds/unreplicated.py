@@ -101,7 +101,6 @@ class Unreplicated:
         except (InvalidRequest, CorruptData, DiskFailed, Overloaded):
             return False  # A Paxos round will hit the same error, and report it.
         except UnreadyError as unready:
-            self._context.services.in_flight += 1
             self._preparing.begin(prefix, unready, partial(self._prepared, request, again))
             return True
         if evaluated.unsure_until_ms:
@@ -114,8 +113,7 @@ class Unreplicated:
             counters = self._context.counters
             counters.applied += evaluated.changed[0]
             counters.not_applied += not evaluated.changed[0]
-        self._context.services.in_flight += 1
-        answer = partial(self._answer, request, evaluated.answers[0])
+        answer = partial(request.done, evaluated.answers[0])
         written = [suffix for suffix, _ in evaluated.records]
         self._acceptor.when_held(prefix, (*batch.suffixes, *written), answer)
         return True
@@ -126,15 +124,10 @@ class Unreplicated:
         again: Callable[[ProgramRequest], None],
         payload: bytes | AnelError | None,
     ) -> None:
-        self._context.services.in_flight -= 1
         if isinstance(payload, AnelError):
             request.done(payload)
         elif payload is not None:
             again(request._replace(program=request.program._replace(payload=payload)))
-
-    def _answer(self, request: ProgramRequest, answer: bytes | AnelError) -> None:
-        self._context.services.in_flight -= 1
-        request.done(answer)
 
     def _evaluate(self, table: Table, batch: Batch, now_us: int) -> Evaluated | None:
         """Evaluate a program and merge its changes; None if _READINGS_MAX tries fail."""

@@ -276,7 +276,7 @@ def test_a_logged_batch_of_one_mutation_is_a_write() -> None:
 
 def test_a_batch_past_the_bound_of_requests_is_refused() -> None:
     cluster = Cluster()
-    cluster.nodes[0].coordinator.services.in_flight_max = 0
+    cluster.nodes[0].coordinator.services.permits.limit = 0
     (failure,) = cluster.nodes[0].put_batch(VALUES)
     assert isinstance(failure, Overloaded)
 

@@ -179,7 +179,7 @@ def test_a_page_never_crosses_from_one_replica_set_to_another() -> None:
         cluster.nodes[0].put(b"v", ALL, key=key)
     cluster.run()
     assert keys_of(walk(cluster)) == [key + ROW + b"k" for key in keys]
-    assert cluster.nodes[0].coordinator.services.request_counts.begun["pages"] > 4
+    assert cluster.nodes[0].coordinator.services.permits.begun["pages"] > 4
     assert keys_of(walk(cluster, backward=True)) == [key + ROW + b"k" for key in keys[::-1]]
 
 
@@ -189,7 +189,7 @@ def test_ranges_with_the_same_replicas_are_one_page() -> None:
         cluster.nodes[0].put(b"v", ALL, key=bytes((first,)))
     cluster.run()
     assert len(walk(cluster)) == 85
-    assert cluster.nodes[0].coordinator.services.request_counts.begun["pages"] == 1
+    assert cluster.nodes[0].coordinator.services.permits.begun["pages"] == 1
 
 
 def test_resume_keys_lead_through_the_first_and_last_token() -> None:
@@ -307,9 +307,9 @@ def test_a_damaged_page_is_read_from_another_replica() -> None:
 
 def test_pages_are_bounded_in_flight_and_refused_without_a_keyspace() -> None:
     cluster = Cluster()
-    cluster.nodes[0].coordinator.services.in_flight_max = 0
+    cluster.nodes[0].coordinator.services.permits.limit = 0
     assert isinstance(page(cluster)[0], Overloaded)
-    cluster.nodes[0].coordinator.services.in_flight_max = 1
+    cluster.nodes[0].coordinator.services.permits.limit = 1
     cluster.nodes[0].schema.keyspaces = {}
     assert isinstance(page(cluster)[0], UnknownTable)
 

@@ -378,5 +378,5 @@ def test_a_repeated_fence_is_one_fence() -> None:
 
 def test_it_is_bounded_like_every_request() -> None:
     cluster = filled()
-    cluster.nodes[0].coordinator.services.in_flight_max = 0
+    cluster.nodes[0].coordinator.services.permits.limit = 0
     assert isinstance(truncate(cluster)[0], Overloaded)

@@ -312,7 +312,7 @@ def test_one_copy_whose_disk_refuses_fails() -> None:
 def test_past_the_bound_requests_are_refused_before_any_work() -> None:
     cluster = Cluster()
     coordinator = cluster.nodes[0].coordinator
-    coordinator.services.in_flight_max = 1
+    coordinator.services.permits.limit = 1
     first = cluster.nodes[0].put(b"soap")
     (second,) = cluster.nodes[0].put(b"soup")
     (third,) = cluster.nodes[0].get()
@@ -325,7 +325,7 @@ def test_past_the_bound_requests_are_refused_before_any_work() -> None:
 
 def test_when_many_writes_wait_for_the_silent_their_hints_are_kept_at_once() -> None:
     cluster = Cluster()
-    cluster.nodes[0].coordinator.services.in_flight_max = 2
+    cluster.nodes[0].coordinator.services.permits.limit = 2
     cluster.hold(0, 2)
     for _ in range(4):
         cluster.nodes[0].put(b"soap")

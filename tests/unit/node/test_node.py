@@ -135,7 +135,7 @@ def test_the_settings_timeout_is_how_long_a_write_waits() -> None:
     assert clients.history.timeouts == 0
     world.run(20)
     assert clients.history.timeouts == 1
-    assert node.coordinator.services.request_counts.failed["X6"] == 1
+    assert node.coordinator.services.permits.failed["X6"] == 1
 
 
 def test_a_founder_whose_store_was_damaged_asks_its_peers_for_the_ring() -> None:

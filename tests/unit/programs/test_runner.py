@@ -170,7 +170,7 @@ def test_requests_out_of_bounds_are_refused() -> None:
     programs.run(table, program, quorum, quorum, answers.append)
     many = program._replace(suffixes=(SUFFIX,) * 5_000)
     programs.run(table, many, serial, quorum, answers.append)
-    made.nodes[0].coordinator.services.in_flight_max = 0
+    made.nodes[0].coordinator.services.permits.limit = 0
     programs.run(table, program, serial, quorum, answers.append)
     kinds = [type(answer) for answer in answers]
     assert kinds == [InvalidRequest, InvalidRequest, Overloaded]

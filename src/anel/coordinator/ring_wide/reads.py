@@ -16,6 +16,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any, TypeVar
 
+from anel.coordinator.permits import Permit
 from anel.coordinator.read import ReadOperation
 from anel.coordinator.ring_wide.survey import WHOLE_RING, Method, Question, Share, Survey
 from anel.coordinator.services import SPECULATE_MS, Failure, Services
@@ -26,7 +27,7 @@ from anel.derived.indexes import Indexes
 from anel.derived.sorted_index import SortedPage, SortedRange, SortedRow, resume_after
 from anel.derived.vectors import Neighbours, VectorQuery, has_extra
 from anel.env import NodeId
-from anel.errors import AnelError, CorruptData, Overloaded, UnknownTable
+from anel.errors import AnelError, CorruptData, UnknownTable
 from anel.flow import Flow, Signal
 from anel.internode.messages import (
     REPLY,
@@ -86,19 +87,13 @@ class RingWideReads:
         read: Callable[[], Awaitable[T | AnelError]],
         done: Callable[[T | AnelError], None],
     ) -> None:
-        services = self._services
-        done = services.request_counts.count("pages", done)
-        if services.in_flight >= services.in_flight_max:
-            done(Overloaded(f"{services.in_flight_max} requests are in flight on this node"))
+        if (permit := self._services.permits.admit("pages", done)) is None:
             return
-        services.in_flight += 1
 
         async def run() -> None:
-            outcome = await read()
-            services.in_flight -= 1
-            done(outcome)
+            permit(await read())
 
-        Flow(services.env, run)
+        Flow(self._services.env, run)
 
     async def _read_view(
         self, table: Table, index: bytes, wanted: SortedRange, level: ConsistencyLevel
@@ -145,10 +140,8 @@ class RingWideReads:
                 if keyspace is None:
                     return UnknownTable(f"table {table.keyspace}.{table.name} is gone")
                 reads[at] = Signal()
-                services.in_flight += 1
-                ReadOperation(
-                    services, keyspace, table, level, rows[at].key, reads[at].fire
-                ).start()
+                permit = Permit(services.permits, reads[at].fire)
+                ReadOperation(services, keyspace, table, level, rows[at].key, permit).start()
             for at, read in reads.items():
                 value = await read
                 if isinstance(value, AnelError):

@@ -259,7 +259,6 @@ class FirstCopyWrite:
 
     def _answer(self, outcome: RequestFailed | None) -> None:
         self._answered = True
-        self._services.in_flight -= 1
         self._done(outcome)
 
     def _finish_if_all(self) -> None:

@@ -8,6 +8,7 @@ from types import MappingProxyType
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 from anel.coordinator.fault import fault
+from anel.coordinator.permits import Permit
 from anel.coordinator.services import RETRY_MS, Services
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import STATIC, TABLE_SIZE, prefix_of, prefix_of_key, suffix_in
@@ -30,7 +31,7 @@ from anel.limits import BUNDLE_BYTES_MAX, TRANSACTION_PARTITIONS_MAX, TRANSACTIO
 from anel.programs.partitions import REFUSED
 from anel.programs.port import Leadership, ProgramRequest, Ran
 from anel.programs.program import Program
-from anel.programs.runner import ProgramRunner, check_load, check_size
+from anel.programs.runner import ProgramRunner, check_size
 from anel.programs.transactions.bundles import Answers, Part, bundle, decode_answers
 from anel.programs.transactions.locks import Attempt, lock_in
 from anel.programs.transactions.steps import (
@@ -303,17 +304,12 @@ class Transactions:
         *,
         writes: bool,
     ) -> None:
-        services = self._services
-        done = services.request_counts.count("writes" if writes else "reads", done)
-        if (refusal := check_load(services)) is not None:
-            done(refusal)
+        permit = self._services.permits.admit("writes" if writes else "reads", done)
+        if permit is None:
             return
-        services.in_flight += 1
 
         async def run() -> None:
-            answers = await work()
-            services.in_flight -= 1
-            done(answers)
+            permit(await work())
 
         Flow(self._env, run)
 
@@ -684,7 +680,8 @@ class Transactions:
             done(UnknownTable("a table of the transaction does not exist"))
             return
         deadline_ns = self._env.now_ns() + services.write_timeout_ms * _NS
-        request = ProgramRequest(program, _SERIAL, _SERIAL, done, deadline_ns)
+        permit = Permit(services.permits, done)
+        request = ProgramRequest(program, _SERIAL, _SERIAL, permit, deadline_ns)
         self._programs.engine.submit(table, request)
 
 

@@ -87,7 +87,7 @@ def _purged(node: Node) -> Iterator[tuple[str, str, float]]:
 
 def _coordinated(node: Node) -> Iterator[tuple[str, str, float]]:
     counters = node.coordinator.counters
-    requests = node.coordinator.services.request_counts
+    requests = node.coordinator.services.permits
     for kind, count in requests.begun.items():
         yield "anel_requests_total", kind, count
     for code, count in requests.failed.items():

@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from anel.coordinator.admission import Admission, Place
+from anel.coordinator.slots import Slot, Slots
 from anel.coordinator.tracing import Tracer
 from anel.errors import Overloaded
 from anel.internode.messages import MessageType
@@ -14,49 +14,49 @@ from tests.unit.paxos.toy import cluster, run
 
 
 class Crowd:
-    """Programs that keep their places until told otherwise."""
+    """Programs that keep their slots until told otherwise."""
 
     def __init__(self) -> None:
         self.made = Cluster(1, 1)
-        self.admission = Admission(self.made.nodes[0].env, PROGRAM_RUNNING_MAX, Tracer(int))
+        self.slots = Slots(self.made.nodes[0].env, PROGRAM_RUNNING_MAX, Tracer(int))
         self.begun: list[int] = []
         self.refused: list[int] = []
-        self.places: list[Place] = []
+        self.taken: list[Slot] = []
 
     def enter(self, *numbers: int) -> None:
         for number in numbers:
-            self.admission.enter(partial(self._begin, number))
+            self.slots.enter(partial(self._begin, number))
 
-    def _begin(self, number: int, place: Place | None) -> None:
-        if place is None:
+    def _begin(self, number: int, slot: Slot | None) -> None:
+        if slot is None:
             self.refused.append(number)
             return
         self.begun.append(number)
-        self.places.append(place)
+        self.taken.append(slot)
 
 
-def test_who_comes_when_all_places_are_taken_waits_in_order() -> None:
+def test_who_comes_when_all_slots_are_taken_waits_in_order() -> None:
     crowd = Crowd()
     crowd.enter(*range(PROGRAM_RUNNING_MAX + 3))
     assert crowd.begun == list(range(PROGRAM_RUNNING_MAX))
-    crowd.places[7].leave()
-    crowd.places[7].leave()  # Twice is once.
+    crowd.taken[7].leave()
+    crowd.taken[7].leave()  # Twice is once.
     assert crowd.begun[PROGRAM_RUNNING_MAX:] == [PROGRAM_RUNNING_MAX]
-    crowd.places[0].leave()
-    crowd.places[1].leave()
+    crowd.taken[0].leave()
+    crowd.taken[1].leave()
     assert crowd.begun == list(range(PROGRAM_RUNNING_MAX + 3))
-    assert crowd.admission.waited == 3
+    assert crowd.slots.waited == 3
 
 
 def test_a_bug_as_one_begins_does_not_keep_out_the_others() -> None:
     crowd = Crowd()
     crowd.enter(*range(PROGRAM_RUNNING_MAX))
-    crowd.admission.enter(lambda place: {}["planted"])
+    crowd.slots.enter(lambda slot: {}["planted"])
     crowd.enter(100, 101)
     with pytest.raises(KeyError):
-        crowd.places[0].leave()
-    crowd.places[1].leave()
-    crowd.places[2].leave()
+        crowd.taken[0].leave()
+    crowd.taken[1].leave()
+    crowd.taken[2].leave()
     assert crowd.begun[PROGRAM_RUNNING_MAX:] == [100, 101]
 
 
@@ -67,8 +67,8 @@ def test_one_that_is_stuck_makes_room_and_leaves_no_second_time() -> None:
     assert len(crowd.begun) == PROGRAM_RUNNING_MAX
     crowd.made.advance(2)
     assert len(crowd.begun) == PROGRAM_RUNNING_MAX + 1
-    for place in crowd.places[:PROGRAM_RUNNING_MAX]:
-        place.leave()  # They lost theirs before: nobody gets two for one.
+    for slot in crowd.taken[:PROGRAM_RUNNING_MAX]:
+        slot.leave()  # They lost theirs before: nobody gets two for one.
     crowd.enter(*range(100, 100 + PROGRAM_RUNNING_MAX))
     assert len(crowd.begun) == 2 * PROGRAM_RUNNING_MAX
 
@@ -76,10 +76,10 @@ def test_one_that_is_stuck_makes_room_and_leaves_no_second_time() -> None:
 def test_one_that_waited_too_long_is_refused() -> None:
     crowd = Crowd()
     crowd.enter(*range(PROGRAM_RUNNING_MAX + 1))
-    waiting = crowd.admission
+    waiting = crowd.slots
     crowd.made.timers.clear()  # Else those that are stuck make room before.
     crowd.made.advance(ADMISSION_WAIT_MS)
-    crowd.places[0].leave()
+    crowd.taken[0].leave()
     assert crowd.refused == [PROGRAM_RUNNING_MAX]
     assert len(crowd.begun) == PROGRAM_RUNNING_MAX
     assert waiting.waited == 1
@@ -90,14 +90,14 @@ def test_programs_that_end_as_they_begin_do_not_nest() -> None:
     crowd.enter(*range(PROGRAM_RUNNING_MAX))
     ended: list[int] = []
 
-    def begin(number: int, place: Place | None) -> None:
-        assert place is not None
+    def begin(number: int, slot: Slot | None) -> None:
+        assert slot is not None
         ended.append(number)
-        place.leave()
+        slot.leave()
 
     for number in range(5_000):
-        crowd.admission.enter(partial(begin, number))
-    crowd.places[0].leave()
+        crowd.slots.enter(partial(begin, number))
+    crowd.taken[0].leave()
     assert ended == list(range(5_000))
 
 

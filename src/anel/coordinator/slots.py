@@ -1,4 +1,4 @@
-"""Admission control: limits the concurrent requests of one kind, and queues the rest in order.
+"""Limits the concurrent requests of one kind, and queues the rest in order.
 
 A client may pipeline more requests than the ring can serve within one timeout. So only a few run
 at once, and each one's timeout starts when it is admitted. A request that has queued for
@@ -19,7 +19,7 @@ from anel.limits import ADMISSION_PLACE_MS, ADMISSION_WAIT_MS
 _NS = 1_000_000
 
 
-class Place:
+class Slot:
     """The slot of one admitted request.
 
     Attributes:
@@ -27,10 +27,10 @@ class Place:
         since_ns: When the request was admitted.
     """
 
-    __slots__ = ("_admission", "is_held", "since_ns")
+    __slots__ = ("_slots", "is_held", "since_ns")
 
-    def __init__(self, admission: "Admission", since_ns: int) -> None:
-        self._admission = admission
+    def __init__(self, slots: "Slots", since_ns: int) -> None:
+        self._slots = slots
         self.is_held = True
         self.since_ns = since_ns
 
@@ -38,26 +38,26 @@ class Place:
         """Free the slot. Further calls do nothing."""
         if self.is_held:
             self.is_held = False
-            self._admission.left()
+            self._slots.left()
 
 
-Begin: TypeAlias = Callable[[Place | None], None]
+Begin: TypeAlias = Callable[[Slot | None], None]
 """Starts a request in its slot, or refuses it if it receives None after too long a wait."""
 
 
-class Admission:
-    """A fixed number of slots (`places`), with a first-in, first-out queue.
+class Slots:
+    """A fixed number of slots, with a first-in, first-out queue.
 
     Attributes:
         waited: How many requests have had to queue since the node started.
     """
 
-    def __init__(self, env: Env, places: int, tracer: Tracer) -> None:
+    def __init__(self, env: Env, count: int, tracer: Tracer) -> None:
         self._env = env
         self._tracer = tracer
-        self._places_max = places
+        self._count = count
         self._running = 0
-        self._places: deque[Place] = deque()  # In order of admission; some are already free.
+        self._taken: deque[Slot] = deque()  # In order of admission; some are already free.
         self._waiting: deque[tuple[int, Begin]] = deque()
         self._is_letting_in = False
         self._is_timed = False
@@ -65,8 +65,8 @@ class Admission:
 
     def enter(self, begin: Begin) -> None:
         """Call `begin` now if a slot is free, and otherwise queue it."""
-        if self._running < self._places_max and not self._waiting:
-            begin(self._place())
+        if self._running < self._count and not self._waiting:
+            begin(self._take())
             return
         self.waited += 1
         self._waiting.append((self._env.now_ns(), self._tracer.bind(begin)))
@@ -75,26 +75,26 @@ class Admission:
     def left(self) -> None:
         """Admit queued requests, because a slot has become free."""
         self._running -= 1
-        places = self._places
-        while places and not places[0].is_held:
-            places.popleft()
+        taken = self._taken
+        while taken and not taken[0].is_held:
+            taken.popleft()
         # If it is called from within `begin`, the loop below is already running.
         if self._is_letting_in or not self._waiting:
             return
         self._is_letting_in = True
         try:
-            while self._waiting and self._running < self._places_max:
+            while self._waiting and self._running < self._count:
                 since_ns, begin = self._waiting.popleft()
                 waited_ns = self._env.now_ns() - since_ns
-                begin(self._place() if waited_ns < ADMISSION_WAIT_MS * _NS else None)
+                begin(self._take() if waited_ns < ADMISSION_WAIT_MS * _NS else None)
         finally:  # An exception in one request must not block all later ones.
             self._is_letting_in = False
 
-    def _place(self) -> Place:
+    def _take(self) -> Slot:
         self._running += 1
-        place = Place(self, self._env.now_ns())
-        self._places.append(place)
-        return place
+        slot = Slot(self, self._env.now_ns())
+        self._taken.append(slot)
+        return slot
 
     def _watch(self) -> None:
         """While requests are queued, keep a timer that reclaims the slots of stuck requests."""
@@ -106,8 +106,8 @@ class Admission:
     def _take_back(self) -> None:
         self._is_timed = False
         stuck_ns = self._env.now_ns() - ADMISSION_PLACE_MS * _NS
-        for place in list(self._places):
-            if place.since_ns > stuck_ns:
+        for slot in list(self._taken):
+            if slot.since_ns > stuck_ns:
                 break
-            place.leave()
+            slot.leave()
         self._watch()
