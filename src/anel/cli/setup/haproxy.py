@@ -20,6 +20,9 @@ global
     presetenv ANEL_PROXY_HOST 127.0.0.1
     # A client's certificate and key in one file, used only if the nodes require one.
     presetenv ANEL_PROXY_CERTIFICATE /etc/haproxy/client.pem
+    # Room for every request that a node takes. Each entry of an object's metadata is a header.
+    tune.bufsize 32768
+    tune.http.maxhdr 1024
 
 defaults
     mode tcp
@@ -35,6 +38,14 @@ defaults
     # `inter` also bounds the TLS handshake of a check, which a busy node must not fail.
     default-server inter 3s fastinter 1s downinter 1s fall 3 rise 2 on-marked-down shutdown-sessions
 """
+_FOR_HTTP = """\
+    mode http
+    # For the URLs and cookies in the nodes' responses.
+    http-request set-header X-Forwarded-Proto http
+    # A client keeps its node, and the node learns when it leaves, as in a long poll.
+    option prefer-last-server
+    http-reuse never
+    option abortonclose"""
 
 
 def haproxy_config(plan: Plan) -> str:
@@ -49,6 +60,8 @@ def haproxy_config(plan: Plan) -> str:
     lines = []
     for door in (door for door in _DOORS if listen[door] != OFF):
         lines += ["", f"listen {door}", f'    bind "${{ANEL_PROXY_HOST}}:{plan.port(door)}"']
+        if door != "resp":
+            lines.append(_FOR_HTTP)
         check = "check"
         if listen["http"] != OFF:
             lines.append("    option httpchk GET /readyz?quorum")
