@@ -108,11 +108,15 @@ def _add_explorer(
                 "--anel-explore, --anel-replay and the marker anel_replay need at least pytest 7 "
                 "and pluggy 1.2: pip install --upgrade pytest pluggy"
             )
+        from anel.testing.explore.origins import Sources
         from anel.testing.explore.plugin import Explorer
+        from anel.testing.explore.reruns import Reruns
 
-        config.pluginmanager.register(
-            Explorer(config, has_hooks=options.anel_explore), "anel-explore"
-        )
+        packages = config.getini("anel_explore_packages")
+        sources = Sources(config.rootpath, config.getini("python_files"), packages)
+        explorer = Explorer(config, sources, is_on=options.anel_explore)
+        config.pluginmanager.register(explorer, "anel-explore")
+        config.pluginmanager.register(Reruns(config, [explorer]))
         if suite := config.pluginmanager.get_plugin("anel-suite"):
             suite.restart()
 

@@ -9,6 +9,8 @@
     judge.py      whether a run has passed, surfaced the injected error, or failed
     statements.py what a test's failed statement compares, and whose result it checks
     baseline.py   the findings that a team has accepted
+    findings.py   the findings of all tests, each told in full once
+    reruns.py     runs a test again, for this search and for `anel.testing.races`
     report.py     the sentences
     plugin.py     `pytest --anel-explore`; `anel explore` is in anel.cli
 
@@ -18,3 +20,4 @@ docs/howto/find-retry-bugs.md is the manual, and decisions 0090 and 0098 give th
 PAIRS_DEFAULT = (
     10  # For each test; about as many runs as the single faults of three writes take.
 )
+RACE = "race:"  # Starts the replays, patterns and baseline entries of `anel.testing.races`.

@@ -3,10 +3,13 @@
 from collections.abc import Iterable, Iterator, Set
 from pathlib import Path
 
+from anel.testing.explore import RACE
 from anel.testing.explore.report import plural
 from anel.testing.explore.search import Finding, Run
 
-_HEADER = "# Known findings of pytest --anel-explore. Delete a line once its bug is fixed."
+_HEADER = (
+    "# Known findings of --anel-explore and --anel-races. Delete a line once its bug is fixed."
+)
 
 
 def entry_of(run: Run) -> str:
@@ -20,9 +23,14 @@ def entry_of(run: Run) -> str:
 
 
 class Baseline:
-    """A file with one entry a line, and comments that start with "#". It need not exist."""
+    """A file with one entry a line, and comments that start with "#". It need not exist.
 
-    def __init__(self, path: Path) -> None:
+    Args:
+        noun: Which of its entries count here: those of a "fault" or of a "race".
+    """
+
+    def __init__(self, path: Path, noun: str) -> None:
+        self._noun = noun
         self._path = path
         self._lines = [_HEADER]
         self._entries: set[str] = set()
@@ -38,7 +46,12 @@ class Baseline:
         except (OSError, UnicodeError) as error:
             raise ValueError(f"anel_baseline: cannot read {self._path}: {error}") from None
         lines = map(str.strip, self._lines)
-        self._entries = {line for line in lines if line and not line.startswith("#")}
+        entries = (line for line in lines if line and not line.startswith("#"))
+        is_race = self._noun == "race"
+        self._entries = {entry for entry in entries if entry.startswith(RACE) == is_race}
+
+    def __contains__(self, entry: str) -> bool:
+        return entry in self._entries
 
     def new_among(self, findings: Iterable[Finding]) -> list[Finding]:
         """Return findings without their runs that the file lists."""
@@ -51,15 +64,16 @@ class Baseline:
     def add(self, entries: Set[str]) -> None:
         """Append the entries that the file lacks. None is removed: a run may skip tests."""
         if new := sorted(entries - self._entries):
+            self.load()  # The other search may have added its entries.
             self._path.write_text("\n".join([*self._lines, *new, ""]), "utf-8")
             self._added = len(new)
 
     def summary(self, found: Set[str]) -> Iterator[str]:
         name = self._path.name
         if self._added:
-            yield f"Added {plural(self._added, 'fault')} to {name}."
+            yield f"Added {plural(self._added, self._noun)} to {name}."
         if known := found & self._entries:
-            yield f"Left out {plural(len(known), 'failing fault')} that {name} lists."
+            yield f"Left out {plural(len(known), f'failing {self._noun}')} that {name} lists."
         if absent := self._entries - found:
-            yield f"No test failed by {plural(len(absent), 'fault')} that {name} lists:"
+            yield f"No test failed by {plural(len(absent), self._noun)} that {name} lists:"
             yield from (f"- {entry}" for entry in sorted(absent))

@@ -26,30 +26,30 @@ def finding_texts(name: str, findings: Sequence[Finding], commands: Commands) ->
     """Describe each finding; briefly, if the test fails at the same place as in an earlier one."""
     places = set()
     for finding in findings:
-        outcome, steps = finding.run.outcome, _steps(commands(finding))
+        outcome, ending = finding.run.outcome, steps(commands(finding))
         if outcome.lines and outcome.lines in places:
-            yield f"{wrapped(sentence('It also', finding.run))}.\n\n{steps}"
+            yield f"{wrapped(sentence('It also', finding.run))}.\n\n{ending}"
         else:
-            yield f"{finding_text(name, finding)}\n\n{steps}"
+            yield f"{finding_text(name, finding)}\n\n{ending}"
         places.add(outcome.lines)
 
 
 def reminder(name: str, finding: Finding, commands: Commands) -> str:
     """Describe a finding whose bug has been reported for another test."""
     text = wrapped(f"{name} fails by the same bug as an earlier test: {finding.run.place}.")
-    return f"{text}\n\n{_steps(commands(finding)[:1])}"
+    return f"{text}\n\n{steps(commands(finding)[:1])}"
 
 
-def _steps(commands: Sequence[tuple[str, str]]) -> str:
-    return _table([("", *each) for each in commands])
+def steps(commands: Sequence[tuple[str, str]]) -> str:
+    return table([("", *each) for each in commands])
 
 
 def finding_text(name: str, finding: Finding) -> str:
     run = finding.run
-    paragraphs = [wrapped(f"{sentence(name, run)}."), _table(list(_requests(run.trial)))]
+    paragraphs = [wrapped(f"{sentence(name, run)}."), table(list(_requests(run.trial)))]
     lines = [each.origin.line for each in run.trial.struck if each.origin and each.origin.line]
     if lines := list(dict.fromkeys([*lines, *run.outcome.lines[:1], *run.outcome.lines[-1:]])):
-        paragraphs.append(_table([("", str(line), line.text) for line in lines]))
+        paragraphs.append(table([("", str(line), line.text) for line in lines]))
     effect = run.trial.struck[-1].effect
     assert effect is not None
     others = [each.trial.struck[-1].effect for each in finding.alike]
@@ -153,7 +153,7 @@ def _fault(request: Request) -> str:
     assert request.effect is not None
     assert request.planned is not None
     _, target, number, _ = request.planned
-    words = [f"its {_ordinal(number)} {request.operation}"]
+    words = [f"its {ordinal(number)} {request.operation}"]
     words += [f"on {target}"] if target else []
     words += [f"({request.origin.line})"] if request.origin and request.origin.line else []
     return " ".join([*words, request.effect.text])
@@ -191,7 +191,7 @@ def _requests(trial: Trial) -> Iterator[tuple[str, ...]]:
         yield "", f"({skipped} more)"
 
 
-def _table(rows: Sequence[Sequence[str]]) -> str:
+def table(rows: Sequence[Sequence[str]]) -> str:
     """Format rows as aligned columns, omitting empty ones; the first is a 1-character mark."""
     count = max(map(len, rows))
     widths = [max(len(row[at]) for row in rows if at < len(row)) for at in range(1, count)]
@@ -204,6 +204,6 @@ def _table(rows: Sequence[Sequence[str]]) -> str:
     )
 
 
-def _ordinal(number: int) -> str:
+def ordinal(number: int) -> str:
     endings = {} if number % 100 in (11, 12, 13) else {1: "st", 2: "nd", 3: "rd"}
     return f"{number}{endings.get(number % 10, 'th')}"
