@@ -36,10 +36,10 @@ class Draft(Protocol[T_contra]):
     """The rows as they will be if the convoy's programs commit."""
 
     def may_join(self, request: T_contra, /) -> bool:
-        """Return whether a waiting program is of the convoy's kind, without evaluating it."""
+        """Return whether a waiting program has the convoy's language and scope, and is no retry."""
 
     def add(self, request: T_contra, payload: bytes, /) -> bool:
-        """Add the changes of a prepared program; return False if they cannot be foreseen."""
+        """Add the changes of a prepared program; return False if its evaluation fails."""
 
     def slow_work_of(self, request: T_contra, /) -> UnreadyError | None:
         """Evaluate a waiting program; return its slow work if it has any and may join."""

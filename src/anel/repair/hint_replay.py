@@ -179,8 +179,10 @@ class HintReplay:
             and services.bounds.is_known
             and not services.store.recovering
         ):
-            with suppress(StorageError, Overloaded, InvalidRequest):  # Then it does not count.
-                services.store.apply(hint.mutation, looks=False)  # Logged before the deletion.
+            # This node counts towards the majority only if its store takes the write. That needs
+            # no sync, since the commit log has the write before the deletion of the hint.
+            with suppress(StorageError, Overloaded, InvalidRequest):
+                services.store.apply(hint.mutation, looks=False)
                 needed -= 1
         others = (each for each in replicas if each not in (node, services.node))
         return needed, [self._send(each, hint) for each in others]

@@ -43,7 +43,8 @@ class _Process:
         self._idle = idle
         self._task: _Task | None = None
         self._failure = b""  # The script's reply, once a deferred command has failed.
-        self._was_told = False  # Of that failure, which the script should not survive.
+        # Whether the script has been told to abort for that failure. A further call ends its process.
+        self._was_told = False
         self._deadline_s = 0.0
         self._buffer = memoryview(bytearray(_READ_BYTES))
         self._input = bytearray()

@@ -76,7 +76,7 @@ class Call(NamedTuple):
             raise self.denied()
 
     def denied(self) -> AwsError:
-        """Return the refusal of an outsider, which does not reveal what exists."""
+        """Return the error for a caller without permission, whether or not the object exists."""
         if self.caller.principal is NOBODY:
             return unsigned()
         return self.caller.denied(Permission.SELECT, Kind.S3_BUCKET.path(self.bucket_name))
