@@ -21,7 +21,7 @@ from anel.rounds.pruning import Pruning
 from anel.simulation.checkers.linearizability import check
 from anel.simulation.checkers.sequential import Action, Add, Get, Outcome
 from anel.simulation.ring import Machine, Parts, SimulatedRing, table_of
-from anel.simulation.workloads.conditional_actions import Step, Together
+from anel.simulation.workloads.conditional_actions import QueuedCommand, Together
 from anel.simulation.workloads.conditional_clients import (
     ConditionalClients,
     Request,
@@ -172,12 +172,12 @@ def two_keys_one_after_the_other(monkeypatch: Patch) -> Case:
     case = Case(GROUP)
     a, b, c, outer = case.a, case.b, case.c, case.outer
     case.cut((outer, c))
-    case.answered(outer, Together((Step(b"set", 0, b"1"),)))  # By a and b.
+    case.answered(outer, Together((QueuedCommand(b"set", 0, b"1"),)))  # By a and b.
     case.cut((outer, c), cut=False)
     case.cut((outer, b))
-    case.answered(outer, Together((Step(b"set", 1, b"2"),)))  # By a and c.
+    case.answered(outer, Together((QueuedCommand(b"set", 1, b"2"),)))  # By a and c.
     case.ring.crash(a.index)
-    case.answered(b, Together((Step(b"get", 0), Step(b"get", 1))))
+    case.answered(b, Together((QueuedCommand(b"get", 0), QueuedCommand(b"get", 1))))
     return case
 
 

@@ -16,7 +16,7 @@ from anel.simulation.checkers.sequential import Add, CompareAndSet, Get, Put
 from anel.simulation.script import Kind, with_changes
 from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import ScriptedConditional, any_scripted
-from anel.simulation.workloads.conditional_actions import Step, Together
+from anel.simulation.workloads.conditional_actions import QueuedCommand, Together
 from anel.simulation.workloads.conditional_clients import Request, Result, Workload
 from anel.simulation.world import Weather
 from tests.simulation.test_paxos_bugs import Storm, read_of_replicas_that_disagree
@@ -191,11 +191,11 @@ def test_scylla_2020_a_batch_half_accepted_is_finished_or_gone(
     """The commit of two keys reaches one replica; whoever reads sees both keys or none."""
     monkeypatch.setattr(Acceptor, "commit", lambda self, ask, done: None)
     case = Case(GROUP)
-    both = Together((Step(b"set", 0, b"1"), Step(b"set", 1, b"2")))
+    both = Together((QueuedCommand(b"set", 0, b"1"), QueuedCommand(b"set", 1, b"2")))
     case.cut((case.outer, case.c))
     case.answered(case.outer, both)
     case.ring.crash(case.outer.index)
-    looks = Together((Step(b"get", 0), Step(b"get", 1)))
+    looks = Together((QueuedCommand(b"get", 0), QueuedCommand(b"get", 1)))
     reads = [case.answered(machine, looks, 8_000) for machine in (case.c, case.b, case.a)]
     assert {read.result for read in reads} == {Result.ANSWER}
     assert case.is_linearizable

@@ -19,7 +19,7 @@ from anel.internode.messages import Status
 from anel.metadata import log_program
 from anel.metadata.log import RingLog
 from anel.metadata.log_gossip import LogGossip, LogReport
-from anel.metadata.log_program import Head, LogRequest, Verdict
+from anel.metadata.log_program import Head, LogOutcome, LogRequest
 from anel.metadata.log_store import LogStore
 from tests.kit.log_storm import LogStorm, play_log
 from tests.kit.ring import WholeRing
@@ -106,8 +106,10 @@ def an_entry_leaves_no_trace(patch: Patch) -> None:
 
 
 def decided_on_a_stale_state(patch: Patch) -> None:
-    def judge(asked: LogRequest, head: Head) -> Verdict:
-        return Verdict.DONE if asked.snapshot or head.last - head.base < 9 else Verdict.FULL
+    def judge(asked: LogRequest, head: Head) -> LogOutcome:
+        return (
+            LogOutcome.DONE if asked.snapshot or head.last - head.base < 9 else LogOutcome.FULL
+        )
 
     patch.setattr(log_program, "_judge", judge)
 

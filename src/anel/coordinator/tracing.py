@@ -21,7 +21,7 @@ StepKind: TypeAlias = Literal["replica", "raft", "hint", "repair", "local"]
 HERE = b""  # Stands for the id of the node that keeps the trace.
 
 
-class Step(msgspec.Struct, array_like=True):
+class TraceStep(msgspec.Struct, array_like=True):
     """A message from one node to another, or work within one node.
 
     Attributes:
@@ -51,11 +51,11 @@ class Trace:
 
     def __init__(self, started_us: int) -> None:
         self.started_us = started_us
-        self.steps: list[Step] = []
+        self.steps: list[TraceStep] = []
         self.is_open = True
         self.omitted = 0
 
-    def add(self, step: Step) -> bool:
+    def add(self, step: TraceStep) -> bool:
         """Record a step; return False if the trace is full."""
         if len(self.steps) >= TRACE_STEPS_MAX:
             self.omitted += 1
@@ -125,7 +125,7 @@ class Tracer:
         assert trace is not None
 
         def record(*arguments: P.args, **named: P.kwargs) -> None:
-            trace.add(Step(HERE, HERE, "local", label, start_us, self.wall_us()))
+            trace.add(TraceStep(HERE, HERE, "local", label, start_us, self.wall_us()))
             done(*arguments, **named)
 
         return record
@@ -134,11 +134,11 @@ class Tracer:
         """Record a local step that takes no measurable time."""
         assert self.current is not None
         now_us = self.wall_us()
-        self.current.add(Step(HERE, HERE, "local", label, now_us, now_us))
+        self.current.add(TraceStep(HERE, HERE, "local", label, now_us, now_us))
 
     def note_hint(self, request: int, replica: bytes) -> None:
         """Record that a write, if it is traced, leaves a hint for a replica."""
         trace = self.current or (self.tap and self.tap.trace_of(request))
         if trace:
             now_us = self.wall_us()
-            trace.add(Step(HERE, HERE, "hint", "Store a hint", now_us, now_us, replica))
+            trace.add(TraceStep(HERE, HERE, "hint", "Store a hint", now_us, now_us, replica))

@@ -59,7 +59,7 @@ from anel.limits import (
     LOG_READ_MAX,
 )
 from anel.metadata import log_program
-from anel.metadata.log_program import Verdict
+from anel.metadata.log_program import LogOutcome
 from anel.metadata.log_store import INCARNATION_SIZE, LogStore
 from anel.metadata.log_voters import Electorate
 from anel.paxos.proposers import Proposers
@@ -281,14 +281,14 @@ class RingLog:
             self._failed(proposal, answer)
             return
         told = log_program.answer_of(answer)
-        if told.verdict == Verdict.DONE:
+        if told.verdict == LogOutcome.DONE:
             self.apply(told.head.last, proposal.data)
             proposal.is_decided = True
             self._attempt(proposal)
-        elif told.verdict == Verdict.FULL:
+        elif told.verdict == LogOutcome.FULL:
             proposal.brings_snapshot = True
             self._attempt(proposal)
-        elif told.verdict == Verdict.DIFFERENT:
+        elif told.verdict == LogOutcome.DIFFERENT:
             self._differs()
             self._attempt(proposal)
         else:

@@ -43,7 +43,7 @@ _COLUMN = b"v"
 _GROUP = 8  # Slots that an append reads together; it divides LOG_SLOTS.
 
 
-class Verdict(IntEnum):
+class LogOutcome(IntEnum):
     """The outcome of a log program. The numbers are sent between nodes: never change them."""
 
     DONE = 0
@@ -96,7 +96,7 @@ class LogResult(msgspec.Struct, frozen=True, array_like=True):
     """The result of a log program.
 
     Attributes:
-        verdict: A `Verdict`.
+        verdict: A `LogOutcome`.
         head: The head after the program.
         entries: For a read, the entries after `known` that are still stored, in order.
         snapshot: For a read of the snapshot, the state at `head.base`; empty if there is none.
@@ -188,11 +188,11 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
         raise CorruptData(f"a program of the ring's log cannot be read: {error}") from error
     head = head_in(rows[HEAD]) or Head(request.start, request.digest, request.start)
     if request.is_snapshot:
-        return _told(LogResult(Verdict.DONE, head, [], _value(rows[SNAPSHOT])))
+        return _told(LogResult(LogOutcome.DONE, head, [], _value(rows[SNAPSHOT])))
     if not request.entry:
-        return _told(LogResult(Verdict.DONE, head, _entries(request, rows, head)))
+        return _told(LogResult(LogOutcome.DONE, head, _entries(request, rows, head)))
     verdict = _judge(request, head)
-    if verdict is not Verdict.DONE:
+    if verdict is not LogOutcome.DONE:
         return _told(LogResult(verdict, head))
     return _append(request, head, moment.timestamp)
 
@@ -211,15 +211,15 @@ def _entries(request: LogRequest, rows: Mapping[bytes, bytes], head: Head) -> li
     return found
 
 
-def _judge(request: LogRequest, head: Head) -> Verdict:
+def _judge(request: LogRequest, head: Head) -> LogOutcome:
     if not knows_all(request, head):
-        return Verdict.BEHIND
+        return LogOutcome.BEHIND
     if request.known > head.last or request.known_digest != head.digest:
-        return Verdict.DIFFERENT
+        return LogOutcome.DIFFERENT
     if head.is_sealed:
-        return Verdict.SEALED
+        return LogOutcome.SEALED
     is_long = head.last - head.base >= LOG_SLOTS // 2 or head.size > LOG_WINDOW_BYTES_MAX
-    return Verdict.FULL if is_long and not request.snapshot else Verdict.DONE
+    return LogOutcome.FULL if is_long and not request.snapshot else LogOutcome.DONE
 
 
 def knows_all(request: LogRequest, head: Head) -> bool:
@@ -242,7 +242,7 @@ def _append(request: LogRequest, head: Head, timestamp: int) -> Outcome:
     records = tuple(
         (suffix, row.encode([row.cell(_COLUMN, value, timestamp)])) for suffix, value in changes
     )
-    return _told(LogResult(Verdict.DONE, after), records)
+    return _told(LogResult(LogOutcome.DONE, after), records)
 
 
 def _told(answer: LogResult, records: tuple[tuple[bytes, bytes], ...] = ()) -> Outcome:

@@ -21,7 +21,7 @@ from typing import NamedTuple, TypeAlias
 
 from anel.coordinator.permits import Permit
 from anel.coordinator.services import Services
-from anel.coordinator.tracing import HERE, Step, StepKind, Trace
+from anel.coordinator.tracing import HERE, StepKind, Trace, TraceStep
 from anel.data import row
 from anel.data.mutation import STATIC, TABLE_SIZE
 from anel.derived.locked_partitions import lock_cell
@@ -152,7 +152,7 @@ class LocalReads:
         kind: StepKind = "local" if source == target else "raft"
         start_us, end_us = (now_us if end == HERE else None for end in (source, target))
         for trace in batch.traces:
-            trace.add(Step(source, target, kind, label, start_us, end_us))
+            trace.add(TraceStep(source, target, kind, label, start_us, end_us))
 
     def on_reply(self, member: Member, message: bytes) -> None:
         """Handle READ_POINT_REPLY: advance the commit index, and give the batch its read point.

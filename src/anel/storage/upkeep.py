@@ -52,7 +52,7 @@ _STATES_END = b"\xff"  # Names begin with a letter.
 Changes: TypeAlias = Sequence[tuple[bytes, bytes | None]]
 
 
-class Step(Enum):
+class WorkKind(Enum):
     """The kind of work that a step did."""
 
     URGENT = auto()
@@ -139,10 +139,10 @@ class Upkeep:
 
     def work(self, until_ns: int) -> bool:
         """Do steps until this time; return whether urgent ones remain."""
-        while (step := self._step()) is not Step.IDLE:
+        while (step := self._step()) is not WorkKind.IDLE:
             if self._store.now_ns() >= until_ns:
                 break
-        return step is Step.URGENT
+        return step is WorkKind.URGENT
 
     def stop_scan(self) -> None:
         """Abandon the current scan, because its bytes are corrupt or the store is closing."""
@@ -158,7 +158,7 @@ class Upkeep:
         while self._checkpoints:
             self._checkpoint_step()
 
-    def _step(self) -> "Step":
+    def _step(self) -> "WorkKind":
         """Do the most urgent step."""
         scanned = self._scanned
         if scanned is not None and scanned.pending:
@@ -173,10 +173,10 @@ class Upkeep:
             self._checkpoint_leaf = 0
         elif scanned is not None:
             self._scan_step(scanned)
-            return Step.SCRUB if self._scan_steps <= SCRUB_LEAF_STEPS else Step.URGENT
+            return WorkKind.SCRUB if self._scan_steps <= SCRUB_LEAF_STEPS else WorkKind.URGENT
         else:
-            return Step.SCRUB if self._begin_scrub() else Step.IDLE
-        return Step.URGENT
+            return WorkKind.SCRUB if self._begin_scrub() else WorkKind.IDLE
+        return WorkKind.URGENT
 
     def _first_pending(self) -> TableSummary | None:
         if self._unread is None:

@@ -18,7 +18,7 @@ from anel.data.schema.schema_state import Stamp
 from anel.env import NodeId
 from anel.limits import LOG_SLOTS
 from anel.metadata import log_program
-from anel.metadata.log_program import LogResult, Verdict, answer_of, evaluate, head_in
+from anel.metadata.log_program import LogOutcome, LogResult, answer_of, evaluate, head_in
 from anel.programs.program import Language, Moment, Program
 
 NODE = NodeId(bytes(16))
@@ -51,10 +51,10 @@ class Partition:
         """Append an entry, with a snapshot when one is asked for."""
         data = entry(name)
         answer = self.run(log_program.append(position, data))
-        if answer.verdict == Verdict.FULL:
+        if answer.verdict == LogOutcome.FULL:
             snapshot = encode_snapshot(Snapshot(position, {2: name.encode()}))
             answer = self.run(log_program.append(position, data, snapshot))
-        if answer.verdict == Verdict.DONE:
+        if answer.verdict == LogOutcome.DONE:
             position = position.after(data, decode_entry(data))
         return answer, position
 
@@ -67,7 +67,7 @@ def filled(count: int) -> tuple[Partition, Position]:
     partition, position = Partition(), BEGIN
     for number in range(count):
         answer, position = partition.append(position, f"e{number + 1}")
-        assert (answer.verdict, answer.head.last) == (Verdict.DONE, number + 1)
+        assert (answer.verdict, answer.head.last) == (LogOutcome.DONE, number + 1)
     return partition, position
 
 
@@ -86,23 +86,23 @@ def test_who_does_not_know_all_entries_appends_nothing() -> None:
     partition, _ = filled(2)
     before = dict(partition.rows)
     answer, _ = partition.append(BEGIN, "late")
-    assert (answer.verdict, answer.head.last) == (Verdict.BEHIND, 2)
+    assert (answer.verdict, answer.head.last) == (LogOutcome.BEHIND, 2)
     assert partition.rows == before
 
 
 def test_an_append_that_is_repeated_stands_once() -> None:
     partition, _ = filled(0)
-    assert partition.append(BEGIN, "e1")[0].verdict == Verdict.DONE
-    assert partition.append(BEGIN, "e1")[0].verdict == Verdict.BEHIND
+    assert partition.append(BEGIN, "e1")[0].verdict == LogOutcome.DONE
+    assert partition.append(BEGIN, "e1")[0].verdict == LogOutcome.BEHIND
     assert partition.names(0) == ["e1"]
 
 
 def test_another_history_of_the_same_length_is_refused() -> None:
     partition, position = filled(2)
     other = Position(2, b"x" * DIGEST_SIZE, 0, position.configurations)
-    assert partition.append(other, "e3")[0].verdict == Verdict.DIFFERENT
+    assert partition.append(other, "e3")[0].verdict == LogOutcome.DIFFERENT
     ahead = Position(5, position.digest, 0, position.configurations)
-    assert partition.append(ahead, "e6")[0].verdict == Verdict.DIFFERENT
+    assert partition.append(ahead, "e6")[0].verdict == LogOutcome.DIFFERENT
 
 
 def test_the_partition_stays_small_and_old_entries_are_in_the_snapshot() -> None:
@@ -121,7 +121,7 @@ def test_large_entries_ask_for_a_snapshot_sooner(monkeypatch: object) -> None:
     monkeypatch.setattr(log_program, "LOG_WINDOW_BYTES_MAX", 10)  # type: ignore[attr-defined]
     partition, position = filled(1)
     answer = partition.run(log_program.append(position, entry("e2")))
-    assert answer.verdict == Verdict.FULL
+    assert answer.verdict == LogOutcome.FULL
 
 
 def test_an_entry_that_names_voters_is_the_last_of_its_partition() -> None:
@@ -129,13 +129,13 @@ def test_an_entry_that_names_voters_is_the_last_of_its_partition() -> None:
     body = configuration_body([Voter(NodeId(b"other" + bytes(11)))])
     data = entry("voters", EntryKind.CONFIGURATION, body)
     answer = partition.run(log_program.append(position, data))
-    assert (answer.verdict, answer.head.is_sealed) == (Verdict.DONE, True)
+    assert (answer.verdict, answer.head.is_sealed) == (LogOutcome.DONE, True)
     after = position.after(data, decode_entry(data))
     stubborn = Position(after.index, after.digest, 0, position.configurations)
-    assert partition.append(stubborn, "e3")[0].verdict == Verdict.SEALED
+    assert partition.append(stubborn, "e3")[0].verdict == LogOutcome.SEALED
     new = Partition()
     answer, _ = new.append(after, "e3")
-    assert (answer.verdict, answer.head.last) == (Verdict.DONE, 3)
+    assert (answer.verdict, answer.head.last) == (LogOutcome.DONE, 3)
     made = after.configuration
     told = new.run(log_program.read_entries(made, 2, 8))
     assert [decode_entry(each).summary for each in told.entries] == ["e3"]

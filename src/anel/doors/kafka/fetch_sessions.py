@@ -132,9 +132,9 @@ class FetchSessions:
         Raises:
             KafkaError: The request continues no session of this connection.
         """
-        is_full = request["session_epoch"] in (_OPENING, _SESSIONLESS)
+        is_full_fetch = request["session_epoch"] in (_OPENING, _SESSIONLESS)
         session = self._sessions.get(client)
-        if is_full:
+        if is_full_fetch:
             session = FetchSession(uses_topic_ids=uses_topic_ids)
         elif session is None or session.id != request["session_id"]:
             raise KafkaError(Code.FETCH_SESSION_ID_NOT_FOUND)
@@ -148,7 +148,7 @@ class FetchSessions:
             session.id = session.id or int.from_bytes(self._draw(4), "big") % _INT_MAX + 1
             self._sessions[client] = session
             self.partitions += len(session)
-        elif not is_full and len(session):
+        elif not is_full_fetch and len(session):
             raise KafkaError(Code.FETCH_SESSION_ID_NOT_FOUND)
         else:
             session.id = 0

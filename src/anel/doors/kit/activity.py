@@ -10,7 +10,7 @@ from typing import Any, Protocol, TypeAlias
 
 import msgspec
 
-from anel.coordinator.tracing import Step, Tracer
+from anel.coordinator.tracing import Tracer, TraceStep
 from anel.doors.kit.meter import Measurement, Meter
 from anel.doors.kit.peer_calls import SELF, DoorCalls, PeerCalls
 from anel.doors.kit.series import TICK_MS, WINDOWS, History, Points, Series
@@ -70,7 +70,7 @@ class TraceReport(msgspec.Struct):
 
     request: RequestReport
     started_us: int
-    steps: list[Step]
+    steps: list[TraceStep]
     omitted: int
 
 

@@ -37,7 +37,7 @@ class Rule(Enum):
     AT_OR_BEYOND = "the first entry >= k, then the one before"
 
 
-class Step(NamedTuple):
+class RoutingChoice(NamedTuple):
     """A node's routing decision for a key.
 
     Attributes:
@@ -116,18 +116,22 @@ def tables(nodes: Sequence[int], bits: int) -> dict[int, Tables]:
     }
 
 
-def step(known: Tables, key: int, size: int, rule: Rule = Rule.AT_OR_BEYOND) -> Step:
+def step(known: Tables, key: int, size: int, rule: Rule = Rule.AT_OR_BEYOND) -> RoutingChoice:
     """Choose the finger for a key, by the table in the module's docstring."""
     node = known.node
     if is_in(key, known.predecessor, node, size):
-        return Step(0, is_owner=True)
+        return RoutingChoice(0, is_owner=True)
     far = (key - node) % size
     is_strict = rule is Rule.BEYOND
     for index, finger in enumerate(known.fingers):
         reach = (finger - node - 1) % size + 1  # A finger to the node itself is a full turn.
         if reach > far or (reach == far and not is_strict):
-            return Step(index, is_owner=False) if index else Step(1, is_owner=True)
-    return Step(len(known.fingers), is_owner=False)
+            return (
+                RoutingChoice(index, is_owner=False)
+                if index
+                else RoutingChoice(1, is_owner=True)
+            )
+    return RoutingChoice(len(known.fingers), is_owner=False)
 
 
 def closest(reaches: Sequence[int], far: int, rule: Rule = Rule.AT_OR_BEYOND) -> int:

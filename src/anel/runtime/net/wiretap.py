@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from anel.coordinator.tracing import HERE, Step, StepKind, Trace
+from anel.coordinator.tracing import HERE, StepKind, Trace, TraceStep
 from anel.doors.kit.peer_calls import PeerCalls
 from anel.env import NodeId
 from anel.internode.messages import MUTATE, REPLY, MessageType, Origin, Status, request_of
@@ -108,7 +108,7 @@ class _Program:
     is_pending: bool = True
     is_logged: bool = False
     responded_us: int | None = None
-    forwards: dict[tuple[NodeId, int], list[Step]] = field(default_factory=dict)
+    forwards: dict[tuple[NodeId, int], list[TraceStep]] = field(default_factory=dict)
 
 
 class Wiretap:
@@ -196,7 +196,7 @@ class Wiretap:
         kind: StepKind = "replica"
         if message[0] == MessageType.MUTATE and MUTATE.unpack_from(message)[3] == Origin.REPAIR:
             kind, label = "repair", "Read repair"
-        if trace.add(Step(HERE, peer, kind, label, self._env.wall_us(), None)):
+        if trace.add(TraceStep(HERE, peer, kind, label, self._env.wall_us(), None)):
             self._exchanges[request] = _Exchange(trace, kind, reply_label, self._until_ns())
 
     def _forward(self, peer: NodeId, message: bytes) -> bool:
@@ -207,7 +207,7 @@ class Wiretap:
         self._calls.tell([peer], "follow", stamp)  # Links keep the order of messages.
         if not self._send(peer, message):
             return False
-        step = Step(HERE, peer, "raft", "Forward to the leader", self._env.wall_us(), None)
+        step = TraceStep(HERE, peer, "raft", "Forward to the leader", self._env.wall_us(), None)
         if program.trace.add(step):
             program.forwards[peer, attempt] = [step]
         return True
@@ -221,13 +221,13 @@ class Wiretap:
             if not program.is_logged and self._node.groups.members[group].log.last == index:
                 program.is_logged = True
                 label = f"Append entry {index} and fsync"
-                step = Step(HERE, HERE, "local", label, self._env.wall_us(), None)
+                step = TraceStep(HERE, HERE, "local", label, self._env.wall_us(), None)
                 trace.add(step)
                 self._node.groups.batch.when_synced(partial(self._end_step, step))
             label = f"AppendEntries (entry {index})"
             self._await_ack(trace, label, (MessageType.GROUP_APPEND_REPLY, peer, group), index)
 
-    def _end_step(self, step: Step) -> None:
+    def _end_step(self, step: TraceStep) -> None:
         step.end_us = self._env.wall_us()
 
     def _sent_heartbeat(self, peer: NodeId, message: bytes) -> None:
@@ -246,7 +246,7 @@ class Wiretap:
     def _await_ack(
         self, trace: Trace, label: str, key: tuple[int, NodeId, int], number: int
     ) -> None:
-        if trace.add(Step(HERE, key[1], "raft", label, self._env.wall_us(), None)):
+        if trace.add(TraceStep(HERE, key[1], "raft", label, self._env.wall_us(), None)):
             self._acks.setdefault(key, []).append(_Ack(trace, number, self._until_ns()))
 
     def _sent_response(self, peer: NodeId, message: bytes) -> None:
@@ -298,7 +298,9 @@ class Wiretap:
             status = Status(message[_STATUS_AT])
             if status not in (Status.OK, Status.OK_LONG):
                 label = status.name.replace("_", " ").capitalize()
-        exchange.trace.add(Step(peer, HERE, exchange.kind, label, None, self._env.wall_us()))
+        exchange.trace.add(
+            TraceStep(peer, HERE, exchange.kind, label, None, self._env.wall_us())
+        )
         # A Paxos proposer runs the requests of several clients in one round.
         return exchange.trace if message[0] & ~REPLY < MessageType.PAXOS_PREPARE else None
 
@@ -318,14 +320,14 @@ class Wiretap:
         program = self._programs.get((HERE, stamp))
         if program is not None:
             label = _RESPONSES[raft.Reply(reply)]
-            step = Step(peer, HERE, "raft", label, None, self._env.wall_us())
+            step = TraceStep(peer, HERE, "raft", label, None, self._env.wall_us())
             program.trace.add(step)
             program.forwards.get((peer, attempt), []).append(step)
 
     def _acked(self, key: tuple[int, NodeId, int], number: int, label: str) -> None:
         acks = self._acks.pop(key, [])
         for trace in dict.fromkeys(ack.trace for ack in acks if ack.number <= number):
-            trace.add(Step(key[1], HERE, "raft", label, None, self._env.wall_us()))
+            trace.add(TraceStep(key[1], HERE, "raft", label, None, self._env.wall_us()))
         if awaited := [ack for ack in acks if ack.number > number]:
             self._acks[key] = awaited
 
@@ -366,7 +368,7 @@ class Wiretap:
         request.end_us = received_us + offset_us
         if responses and responded_us is not None:
             responses[0].start_us = responded_us + offset_us
-        for step in msgspec.convert(steps, list[Step]):
+        for step in msgspec.convert(steps, list[TraceStep]):
             step.source, step.target = step.source or peer, step.target or peer
             step.start_us = step.start_us and step.start_us + offset_us
             step.end_us = step.end_us and step.end_us + offset_us

@@ -23,14 +23,14 @@ from anel.simulation.checkers.direct_checks import (
     only_counts,
 )
 from anel.simulation.checkers.order_search import Search
-from anel.simulation.checkers.sequential import UNKNOWN, Operation, Outcome, State, Verdict
+from anel.simulation.checkers.sequential import UNKNOWN, HistoryCheck, Operation, Outcome, State
 
 STEPS_MAX = 300_000  # Takes a few seconds. Ten clients on one key need a few thousand steps.
 
 
 def check(
     operations: Iterable[Operation], *, initial: State = None, steps_max: int = STEPS_MAX
-) -> Verdict:
+) -> HistoryCheck:
     """Check a history, whose operations may be in any order.
 
     Args:
@@ -50,24 +50,24 @@ def check(
         complaints += [f"key {key!r}: {complaint}" for complaint in judged.complaints]
     for worst in (Outcome.NOT_LINEARIZABLE, Outcome.GAVE_UP):
         if worst in outcomes:
-            return Verdict(worst, complaints, steps)
-    return Verdict(Outcome.LINEARIZABLE, complaints, steps)
+            return HistoryCheck(worst, complaints, steps)
+    return HistoryCheck(Outcome.LINEARIZABLE, complaints, steps)
 
 
 def check_key(
     history: Sequence[Operation], *, initial: State = None, steps_max: int = STEPS_MAX
-) -> Verdict:
+) -> HistoryCheck:
     """Check the operations of one key."""
     telling = [each for each in history if not tells_nothing(each)]
     blocks = blocks_of(telling, initial)
     if blocks is not None:
         complaint = judge_blocks(blocks)
         outcome = Outcome.NOT_LINEARIZABLE if complaint else Outcome.LINEARIZABLE
-        return Verdict(outcome, [complaint] if complaint else [], len(telling))
+        return HistoryCheck(outcome, [complaint] if complaint else [], len(telling))
     if only_counts(telling, initial):
         complaint = judge_sums(telling, initial)
         outcome = Outcome.NOT_LINEARIZABLE if complaint else Outcome.LINEARIZABLE
-        return Verdict(outcome, [complaint] if complaint else [], len(telling))
+        return HistoryCheck(outcome, [complaint] if complaint else [], len(telling))
     return Search(telling, initial, steps_max).run()
 
 

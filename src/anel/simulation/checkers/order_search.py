@@ -26,11 +26,11 @@ from anel.simulation.checkers.sequential import (
     UNKNOWN,
     Action,
     Answer,
+    HistoryCheck,
     Operation,
     Outcome,
     Put,
     State,
-    Verdict,
     equal,
 )
 
@@ -140,14 +140,14 @@ class Search:
             unknowns.append(())
         return found, unknowns
 
-    def run(self) -> Verdict:
+    def run(self) -> HistoryCheck:
         stack = [self._advance(_Position(0, 0, 0, 0, self._initial))]
         furthest = stack[0]
         steps = 0
         while stack:
             position = stack.pop()
             if position.event == len(self._events):
-                return Verdict(Outcome.LINEARIZABLE, [], steps)
+                return HistoryCheck(Outcome.LINEARIZABLE, [], steps)
             if not self._is_new(position):
                 continue
             if position.event > furthest.event:
@@ -155,11 +155,11 @@ class Search:
             steps += 1
             if steps > self._steps_max:
                 complaint = f"gave up after {self._steps_max} positions: the result is unknown"
-                return Verdict(Outcome.GAVE_UP, [complaint], steps)
+                return HistoryCheck(Outcome.GAVE_UP, [complaint], steps)
             stack.extend(reversed(self._followers(position)))
         stuck = self._history[self._events[furthest.event][1]]
         complaint = f"no order explains {stuck}, although one explains all that ended before"
-        return Verdict(Outcome.NOT_LINEARIZABLE, [complaint], steps)
+        return HistoryCheck(Outcome.NOT_LINEARIZABLE, [complaint], steps)
 
     def _is_new(self, position: _Position) -> bool:
         """Record a position, and return False if an earlier one already covers it."""

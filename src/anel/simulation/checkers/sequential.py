@@ -2,7 +2,7 @@
 
     Action       maps a state to the next state and an answer
     Operation    an action that a client requested, with its times and its answer
-    Verdict      a checker's result for a history of operations
+    HistoryCheck      a checker's result for a history of operations
 
 Source: Herlihy and Wing, "Linearizability" (TOPLAS 1990).
 """
@@ -168,7 +168,7 @@ class Outcome(Enum):
     GAVE_UP = "gave up"
 
 
-class Verdict(NamedTuple):
+class HistoryCheck(NamedTuple):
     """The result of checking a history.
 
     Attributes:

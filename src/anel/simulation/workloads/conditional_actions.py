@@ -35,7 +35,7 @@ Held: TypeAlias = list[bytes | None]
 """The values of a hash tag's keys."""
 
 
-class Step(NamedTuple):
+class QueuedCommand(NamedTuple):
     """One command of a transaction.
 
     Attributes:
@@ -58,7 +58,7 @@ class Together:
         watched: Pairs of key and expected value; the answer is None if any of them differs.
     """
 
-    steps: tuple[Step, ...]
+    steps: tuple[QueuedCommand, ...]
     watched: tuple[tuple[int, bytes | None], ...] = ()
 
     def apply(self, state: State) -> tuple[State, Answer]:
@@ -81,33 +81,33 @@ def bulk(value: bytes | None) -> bytes:
     return _NIL if value is None else b"$%d\r\n%b\r\n" % (len(value), value)
 
 
-def _get(held: Held, step: Step) -> bytes:
+def _get(held: Held, step: QueuedCommand) -> bytes:
     return bulk(held[step.key])
 
 
-def _set(held: Held, step: Step) -> bytes:
+def _set(held: Held, step: QueuedCommand) -> bytes:
     held[step.key] = step.value
     return _OK
 
 
-def _setnx(held: Held, step: Step) -> bytes:
+def _setnx(held: Held, step: QueuedCommand) -> bytes:
     if held[step.key] is not None:
         return b":0\r\n"
     held[step.key] = step.value
     return b":1\r\n"
 
 
-def _incr(held: Held, step: Step) -> bytes:
+def _incr(held: Held, step: QueuedCommand) -> bytes:
     held[step.key] = after = b"%d" % (int(held[step.key] or b"0") + 1)
     return b":%b\r\n" % after
 
 
-def _del(held: Held, step: Step) -> bytes:
+def _del(held: Held, step: QueuedCommand) -> bytes:
     before, held[step.key] = held[step.key], None
     return b":%d\r\n" % (before is not None)
 
 
-def _renamenx(held: Held, step: Step) -> bytes:
+def _renamenx(held: Held, step: QueuedCommand) -> bytes:
     before = held[step.key]
     if before is None:
         return _NO_SUCH_KEY
@@ -117,7 +117,7 @@ def _renamenx(held: Held, step: Step) -> bytes:
     return b":1\r\n"
 
 
-_DONE: dict[bytes, Callable[[Held, Step], bytes]] = {
+_DONE: dict[bytes, Callable[[Held, QueuedCommand], bytes]] = {
     b"get": _get,
     b"set": _set,
     b"setnx": _setnx,
@@ -127,7 +127,7 @@ _DONE: dict[bytes, Callable[[Held, Step], bytes]] = {
 }
 
 
-def words_of_step(step: Step, keys: Sequence[bytes]) -> list[bytes]:
+def words_of_step(step: QueuedCommand, keys: Sequence[bytes]) -> list[bytes]:
     """Return the Redis command for a step, as a list of arguments."""
     words = [step.word, keys[step.key]]
     if step.word in (b"set", b"setnx"):

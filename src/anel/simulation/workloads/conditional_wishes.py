@@ -13,7 +13,7 @@ from anel.simulation.checkers.sequential import (
     PutIfPresent,
 )
 from anel.simulation.workloads import conditional_collections, conditional_cql
-from anel.simulation.workloads.conditional_actions import Step, Together
+from anel.simulation.workloads.conditional_actions import QueuedCommand, Together
 from anel.simulation.workloads.conditional_clients import (
     COLLECTIONS,
     TABLES,
@@ -22,7 +22,7 @@ from anel.simulation.workloads.conditional_clients import (
     Workload,
 )
 
-_BOTH = (Step(b"get", 0), Step(b"get", 1))
+_BOTH = (QueuedCommand(b"get", 0), QueuedCommand(b"get", 1))
 _WORDS = (b"get", b"set", b"setnx", b"incr", b"incr", b"del", b"renamenx")
 
 
@@ -90,7 +90,7 @@ def transaction_of(random: Random, asked: ConditionalClients) -> Together:
     for _ in range(random.randint(1, 3)):
         key = random.randrange(2)
         number = b"%d" % asked.new_number()
-        steps.append(Step(random.choice(_WORDS), key, number, 1 - key))
+        steps.append(QueuedCommand(random.choice(_WORDS), key, number, 1 - key))
     return Together(tuple(steps))
 
 
@@ -107,7 +107,7 @@ def writing(asked: ConditionalClients, partition: Partition) -> Action:
         case Workload.COUNT | Workload.NUMBER | Workload.COUNTER:
             return Add(1)
         case Workload.GROUP:
-            return Together((Step(b"incr", 0), Step(b"incr", 1)))
+            return Together((QueuedCommand(b"incr", 0), QueuedCommand(b"incr", 1)))
         case Workload.DHT:
             return PutIfAbsent(asked.new_value())
         case Workload.REGISTER:

@@ -33,7 +33,7 @@ _TABLE, _QUEUE = "counters", "jobs"
 _KEYS = ("a", "b", "c")
 _LOOK_MS = 100
 
-Step = tuple[str, int]  # An item's key, and its value after one write.
+ItemVersion = tuple[str, int]  # An item's key, and its value after one write.
 
 
 class _Handler(NamedTuple):
@@ -90,9 +90,9 @@ class FunctionWorkload:
         )
         self.failure_rate = 0.3
         self.durations_ms: Sequence[int] = (1, 1, 5, 30, 400)
-        self.handled: dict[Step | str, int] = {}
-        self.discarded: dict[Step, None] = {}
-        self._acknowledged: list[Step | str] = []
+        self.handled: dict[ItemVersion | str, int] = {}
+        self.discarded: dict[ItemVersion, None] = {}
+        self._acknowledged: list[ItemVersion | str] = []
         self.runners: dict[SimEnv, Runner] = {}
         self._drained: list[Runner] = []  # Kept, or the collector would close their flows.
         self.owners: list[int] = []
@@ -175,7 +175,7 @@ class FunctionWorkload:
             "takeovers": len(self.owners[1:]),
         }
 
-    def _missing(self, wanted: list[Step | str]) -> list[Step | str]:
+    def _missing(self, wanted: list[ItemVersion | str]) -> list[ItemVersion | str]:
         return [e for e in wanted if e not in self.handled and e not in self.discarded]
 
     def _start_functions(self) -> None:
@@ -238,5 +238,5 @@ class FunctionWorkload:
         return taken, Result({"batchItemFailures": failures})
 
 
-def _step_of(item: Json) -> Step:
+def _step_of(item: Json) -> ItemVersion:
     return item["p"]["S"], int(item["n"]["N"])

@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from anel.lab.chord import rules
-from anel.lab.chord.rules import Rule, Step, closest, finger_to, route, step
+from anel.lab.chord.rules import RoutingChoice, Rule, closest, finger_to, route, step
 from tests.unit.lab.chord.golden import (
     BITS,
     EXTRA,
@@ -56,8 +56,8 @@ def test_the_three_look_ups_of_the_figure_use_the_entries_drawn(rule: Rule) -> N
 
 
 def test_21_asked_for_31_wraps_and_takes_its_third_entry() -> None:
-    assert step(RING[21], 31, SIZE, Rule.BEYOND) == Step(3, is_owner=False)
-    assert step(RING[28], 31, SIZE, Rule.BEYOND) == Step(1, is_owner=True)
+    assert step(RING[21], 31, SIZE, Rule.BEYOND) == RoutingChoice(3, is_owner=False)
+    assert step(RING[28], 31, SIZE, Rule.BEYOND) == RoutingChoice(1, is_owner=True)
 
 
 def test_105_of_256_remote_look_ups_find_no_greater_entry() -> None:

@@ -20,7 +20,7 @@ from anel.simulation.checkers.sequential import (
     PutIfPresent,
     State,
 )
-from anel.simulation.workloads.conditional_actions import Step, Together
+from anel.simulation.workloads.conditional_actions import QueuedCommand, Together
 
 APART = 1_000_000
 
@@ -39,9 +39,15 @@ def drawn(random: Random, kind: str, index: int) -> Action:
                 CompareAndSet(b"v%d" % random.randrange(5), value),
             ),
             "groups": (
-                Together((Step(b"get", 0), Step(b"set", 0, b"%d" % number))),
-                Together((Step(b"get", 0), Step(b"incr", 0), Step(b"renamenx", 0, b"", 1))),
-                Together((Step(b"get", 1), Step(b"del", 1))),
+                Together((QueuedCommand(b"get", 0), QueuedCommand(b"set", 0, b"%d" % number))),
+                Together(
+                    (
+                        QueuedCommand(b"get", 0),
+                        QueuedCommand(b"incr", 0),
+                        QueuedCommand(b"renamenx", 0, b"", 1),
+                    )
+                ),
+                Together((QueuedCommand(b"get", 1), QueuedCommand(b"del", 1))),
             ),
         }[kind]
     )
@@ -105,7 +111,9 @@ def test_a_number_that_was_counted_up_was_seen() -> None:
     history = [
         Operation(b"k", Put(APART), 0),
         Operation(b"k", Add(1), 1, 2, APART + 1),
-        Operation(b"k", Together((Step(b"set", 0, b"%d" % (2 * APART)),)), 0),
-        Operation(b"k", Together((Step(b"get", 0),)), 3, 4, (b"$7\r\n%d\r\n" % (2 * APART),)),
+        Operation(b"k", Together((QueuedCommand(b"set", 0, b"%d" % (2 * APART)),)), 0),
+        Operation(
+            b"k", Together((QueuedCommand(b"get", 0),)), 3, 4, (b"$7\r\n%d\r\n" % (2 * APART),)
+        ),
     ]
     assert simplified(history) == history

@@ -21,7 +21,7 @@ from anel.simulation.checkers.sequential import (
     State,
 )
 from anel.simulation.workloads.conditional_actions import (
-    Step,
+    QueuedCommand,
     Together,
     may_write,
     read_answer,
@@ -39,7 +39,7 @@ def test_transactions_are_answered_by_the_model_as_by_the_door() -> None:
     state: State = (None, None)
     for number in range(1, 300):
         steps = tuple(
-            Step(random.choice(WORDS), key, b"%d" % number, 1 - key)
+            QueuedCommand(random.choice(WORDS), key, b"%d" % number, 1 - key)
             for key in random.choices((0, 1), k=random.randint(1, 4))
         )
         state, answer = Together(steps).apply(state)
@@ -87,7 +87,7 @@ def test_counters_are_told_as_numbers() -> None:
 
 
 def test_a_watched_key_that_holds_something_else_lets_nothing_happen() -> None:
-    change = Together((Step(b"set", 0, b"1"),), ((1, b"x"),))
+    change = Together((QueuedCommand(b"set", 0, b"1"),), ((1, b"x"),))
     assert change.apply((None, b"y")) == ((None, b"y"), None)
     assert change.apply((None, b"x")) == ((b"1", b"x"), (b"+OK\r\n",))
     assert change.only_looks(None)

@@ -18,7 +18,7 @@ from anel.simulation.checkers.sequential import (
     PutIfAbsent,
 )
 from anel.simulation.ring import SimulatedRing
-from anel.simulation.workloads.conditional_actions import Step, Together
+from anel.simulation.workloads.conditional_actions import QueuedCommand, Together
 from anel.simulation.workloads.conditional_clients import (
     ConditionalClients,
     Request,
@@ -127,7 +127,7 @@ def test_watch_get_and_exec_are_one_compare_and_set() -> None:
 
 
 def test_a_watched_group_is_one_action() -> None:
-    steps = (Step(b"set", 1, b"4"), Step(b"incr", 1))
+    steps = (QueuedCommand(b"set", 1, b"4"), QueuedCommand(b"incr", 1))
     clients = run_for_good(
         lambda c, ring: c.watch_and(ring.machines[0], GROUP, Together(steps))
     )

@@ -47,7 +47,7 @@ class Use(msgspec.Struct, frozen=True, array_like=True):
     commits: bool
 
 
-class Verdict(IntEnum):
+class TokenState(IntEnum):
     """The result of checking an idempotency token, which the program returns as one byte."""
 
     FREE = 0
@@ -70,16 +70,18 @@ def token_program(table: Table, token: bytes, use: Use) -> Program:
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
     """Store a use of the token, unless an earlier one rules it out."""
     stored = row.live(row.decode(rows[_SUFFIX]), moment.now_ms).cells.get((_CELL, b""))
-    verdict = Verdict.FREE
+    verdict = TokenState.FREE
     if stored is not None:
         earlier, use = (
             msgspec.msgpack.decode(each, type=Use) for each in (stored.value, payload)
         )
         if earlier.commits:
-            verdict = Verdict.REPEATED if earlier.digest == use.digest else Verdict.MISMATCH
+            verdict = (
+                TokenState.REPEATED if earlier.digest == use.digest else TokenState.MISMATCH
+            )
         elif earlier.call_id == use.call_id and earlier.try_number > use.try_number:
-            verdict = Verdict.SUPERSEDED
-    if verdict is not Verdict.FREE:
+            verdict = TokenState.SUPERSEDED
+    if verdict is not TokenState.FREE:
         return Veto(bytes([verdict]))
     cell = row.expiring_cell(_CELL, payload, moment.timestamp, moment.now_ms + TOKEN_LASTS_MS)
     return Outcome(bytes([verdict]), ((_SUFFIX, row.encode([cell])),))

@@ -149,7 +149,7 @@ async def _complete(call: Call, listed: Sequence[Json]) -> Object:
     by_number = {part.number: part for part in uploaded}
     parts: list[UploadedPart] = []
     algorithm, crc = _algorithm(upload), 0
-    is_full = upload.metadata.headers.get(_TYPE) == FULL_OBJECT
+    is_full_object = upload.metadata.headers.get(_TYPE) == FULL_OBJECT
     etags, checksums = Hashes(""), Hashes(algorithm)
     for entry in listed:
         part = _listed_part(entry, by_number, parts[-1].number if parts else 0)
@@ -157,7 +157,7 @@ async def _complete(call: Call, listed: Sequence[Json]) -> Object:
         etags.update(bytes.fromhex(part.etag))
         digest = b64decode(Checksum.parse(part.checksum).value)
         checksums.update(digest)
-        if is_full:
+        if is_full_object:
             crc = POLYNOMIALS[algorithm].joined(crc, int.from_bytes(digest), part.size)
         if len(parts) % _PARTS_PER_SLICE == 0:
             await call.store.ring.let_others_run()
@@ -165,7 +165,7 @@ async def _complete(call: Call, listed: Sequence[Json]) -> Object:
         message = "Your proposed upload is smaller than the minimum allowed size"
         raise S3Error("EntityTooSmall", message, MinSizeAllowed=S3_PART_BYTES_MIN)
     checksum = Checksum()
-    if is_full:
+    if is_full_object:
         size_bytes = POLYNOMIALS[algorithm].bits // 8
         checksum = Checksum(algorithm, b64encode(crc.to_bytes(size_bytes)).decode())
     elif algorithm:

@@ -30,11 +30,11 @@ T = TypeVar("T")
 Operator: TypeAlias = Literal["=", "!=", "<", "<=", ">", ">=", "IN", "CONTAINS", "CONTAINS KEY"]
 
 
-class Step(msgspec.Struct, frozen=True, array_like=True):
+class RowStep(msgspec.Struct, frozen=True, array_like=True):
     """The base class of the changes that a `Write` makes to one row."""
 
 
-class Put(Step, frozen=True, tag=0):
+class Put(RowStep, frozen=True, tag=0):
     """Write a cell."""
 
     name: bytes
@@ -42,14 +42,14 @@ class Put(Step, frozen=True, tag=0):
     path: bytes = b""
 
 
-class Remove(Step, frozen=True, tag=1):
+class Remove(RowStep, frozen=True, tag=1):
     """Delete a cell."""
 
     name: bytes
     path: bytes = b""
 
 
-class Clear(Step, frozen=True, tag=2):
+class Clear(RowStep, frozen=True, tag=2):
     """Delete all elements that a collection has.
 
     Attributes:
@@ -62,29 +62,29 @@ class Clear(Step, frozen=True, tag=2):
     is_final: bool = False
 
 
-class Mark(Step, frozen=True, tag=3):
+class Mark(RowStep, frozen=True, tag=3):
     """Write the liveness marker, so that the row exists even without cells."""
 
 
-class DeleteRow(Step, frozen=True, tag=4):
+class DeleteRow(RowStep, frozen=True, tag=4):
     """Delete the row, including anything that the same program writes to it."""
 
 
-class Append(Step, frozen=True, tag=5):
+class Append(RowStep, frozen=True, tag=5):
     """Add elements at a list's end."""
 
     name: bytes
     values: tuple[bytes, ...]
 
 
-class Prepend(Step, frozen=True, tag=6):
+class Prepend(RowStep, frozen=True, tag=6):
     """Add elements at a list's front, before any that were prepended earlier."""
 
     name: bytes
     values: tuple[bytes, ...]
 
 
-class PutAt(Step, frozen=True, tag=7):
+class PutAt(RowStep, frozen=True, tag=7):
     """Set the list element at an index, or delete it if `value` is None."""
 
     name: bytes
@@ -93,21 +93,21 @@ class PutAt(Step, frozen=True, tag=7):
     missing: str  # The error message if the list is null.
 
 
-class RemoveValues(Step, frozen=True, tag=8):
+class RemoveValues(RowStep, frozen=True, tag=8):
     """Delete the list elements that equal one of `values`."""
 
     name: bytes
     values: tuple[bytes, ...]
 
 
-class Count(Step, frozen=True, tag=9):
+class Count(RowStep, frozen=True, tag=9):
     """Add to a counter, wrapping around at 64 bits."""
 
     name: bytes
     delta: int
 
 
-class AddTo(Step, frozen=True, tag=10):
+class AddTo(RowStep, frozen=True, tag=10):
     """Add to a number column, or append to a text column; do nothing if it is null."""
 
     name: bytes

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from anel.coordinator.tracing import Step
+from anel.coordinator.tracing import TraceStep
 from anel.doors.kit.activity import TraceReport
 
 CLIENT = "client"
@@ -33,7 +33,7 @@ def diagram(report: TraceReport, names: Mapping[str, str]) -> dict[str, object]:
     request = report.request
     coordinator = request.node
 
-    def arrow_of(step: Step) -> Arrow:
+    def arrow_of(step: TraceStep) -> Arrow:
         label = step.label
         if step.about:
             label += f" for {names.get(step.about.hex(), 'a former node')}"

@@ -165,8 +165,8 @@ class Consumers(Membership):
             member.is_informed = sorted(command.owned) == assigned
         # After an error a client sends all fields again, and expects all in the answer.
         subscribes = command.has_names or command.has_pattern
-        is_full = subscribes and command.rebalance_ms is not None
-        return assigned if is_full or is_new_epoch or not member.is_informed else None
+        is_full_heartbeat = subscribes and command.rebalance_ms is not None
+        return assigned if is_full_heartbeat or is_new_epoch or not member.is_informed else None
 
     def _depart(self, member_id: str, epoch: int) -> Reply:
         if epoch == AWAY_EPOCH:  # Its partitions wait for a successor, until its session ends.

@@ -38,7 +38,7 @@ from anel.doors.resp.protocol.reply import ZERO, error
 Run: TypeAlias = Callable[[KeyView, list[bytes]], bytes]
 
 
-class Step(NamedTuple):
+class Implementation(NamedTuple):
     """A command's implementation, which returns its reply, and whether it may write."""
 
     run: Run
@@ -150,9 +150,9 @@ _WRITES: dict[bytes, Run] = {
     b"evalsha": known_scripts.run,
 }
 
-STEPS: dict[bytes, Step] = {
-    **{name: Step(run, writes=False) for name, run in _READS.items()},
-    **{name: Step(run, writes=True) for name, run in _WRITES.items()},
+STEPS: dict[bytes, Implementation] = {
+    **{name: Implementation(run, writes=False) for name, run in _READS.items()},
+    **{name: Implementation(run, writes=True) for name, run in _WRITES.items()},
 }
 
 

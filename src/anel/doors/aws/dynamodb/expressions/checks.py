@@ -5,7 +5,14 @@ Each function returns AWS's message for the first rule that is broken, or None.
 
 from collections.abc import Iterable
 
-from anel.doors.aws.dynamodb.expressions.tree import Action, Call, Constant, Node, Path, Step
+from anel.doors.aws.dynamodb.expressions.tree import (
+    Action,
+    Call,
+    Constant,
+    Node,
+    Path,
+    PathElement,
+)
 from anel.doors.aws.dynamodb.values import (
     SCALAR_TYPES,
     SET_TYPES,
@@ -93,8 +100,8 @@ def action_problem(action: Action) -> str | None:
 
 def paths_problem(paths: Iterable[Path]) -> str | None:
     """Check that no path lies within another, and that none is both a map and a list."""
-    ending_at: dict[tuple[Step, ...], Path] = {}
-    passing: dict[tuple[Step, ...], Path] = {}
+    ending_at: dict[tuple[PathElement, ...], Path] = {}
+    passing: dict[tuple[PathElement, ...], Path] = {}
     for path in paths:
         steps = path.steps
         if earlier := ending_at.get(steps) or passing.get(steps):

@@ -3,13 +3,13 @@
 from collections.abc import Iterable, Sequence
 from typing import TypeAlias
 
-from anel.doors.aws.dynamodb.expressions.tree import Path, Step
+from anel.doors.aws.dynamodb.expressions.tree import Path, PathElement
 from anel.doors.aws.dynamodb.values import Item, Value
 
-_Selection: TypeAlias = "dict[Step, _Selection]"  # Empty: the whole value.
+_Selection: TypeAlias = "dict[PathElement, _Selection]"  # Empty: the whole value.
 
 
-def value_at(item: Item, steps: Sequence[Step]) -> Value | None:
+def value_at(item: Item, steps: Sequence[PathElement]) -> Value | None:
     """Return the value that a path leads to, or None if there is none."""
     value: Value | None = {"M": item}
     for step in steps:
@@ -36,7 +36,7 @@ class Projection:
         return {} if selected is None else dict(selected["M"])
 
 
-def _child(value: Value, step: Step) -> Value | None:
+def _child(value: Value, step: PathElement) -> Value | None:
     child: Value | None
     if isinstance(step, str):
         child = value["M"].get(step) if "M" in value else None

@@ -29,7 +29,7 @@ from anel.doors.aws.dynamodb.expressions.tree import (
     Constant,
     Node,
     Path,
-    Step,
+    PathElement,
 )
 from anel.limits import (
     DYNAMODB_EXPRESSION_BYTES_MAX,
@@ -113,7 +113,7 @@ class _Parser:
         return tuple(parts)
 
     def path(self) -> Path:
-        steps: list[Step] = [self._name()]
+        steps: list[PathElement] = [self._name()]
         while self.tokens.peek() in (".", "["):
             steps.append(self._name() if self.tokens.take() == "." else self._list_index())
         if len(steps) > DYNAMODB_NESTING_MAX:

@@ -10,7 +10,7 @@ import msgspec
 
 from anel.doors.aws.dynamodb.values import Value
 
-Step: TypeAlias = str | int
+PathElement: TypeAlias = str | int
 """A name in a map, or a position in a list."""
 Clause: TypeAlias = Literal["SET", "REMOVE", "ADD", "DELETE"]
 
@@ -18,7 +18,7 @@ Clause: TypeAlias = Literal["SET", "REMOVE", "ADD", "DELETE"]
 class Path(msgspec.Struct, frozen=True, array_like=True, tag=0):
     """A document path such as `a.b[2]`."""
 
-    steps: tuple[Step, ...]
+    steps: tuple[PathElement, ...]
 
     @property
     def attribute(self) -> str:

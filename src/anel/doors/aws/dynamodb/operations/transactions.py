@@ -37,7 +37,7 @@ from anel.doors.aws.dynamodb.operations.items import (
     writable_table,
 )
 from anel.doors.aws.dynamodb.table import ItemTable
-from anel.doors.aws.dynamodb.tokens import Use, Verdict
+from anel.doors.aws.dynamodb.tokens import TokenState, Use
 from anel.doors.aws.dynamodb.values import item_size, parse_item
 from anel.doors.aws.errors import AwsError, ValidationError
 from anel.doors.aws.shapes import Json, ListOf, Shape, Structure, Text
@@ -166,21 +166,21 @@ async def write_atomically(
         is_accepted = not any(
             each.condition_failed or each.refusal or each.is_throttled for each in results
         )
-        return is_accepted and (not token or answers[count][0] == Verdict.FREE)
+        return is_accepted and (not token or answers[count][0] == TokenState.FREE)
 
     answers: list[bytes] = await call(
         partial(ring.backend.transactions.run, table.id, writes, should_commit, has_vetoes=True)
     )
-    match Verdict(answers[count][0]) if token else Verdict.FREE:
-        case Verdict.REPEATED:
+    match TokenState(answers[count][0]) if token else TokenState.FREE:
+        case TokenState.REPEATED:
             return []
-        case Verdict.MISMATCH:
+        case TokenState.MISMATCH:
             message = "The ClientRequestToken was used for a request with other parameters"
             raise AwsError("IdempotentParameterMismatchException", message)
-        case Verdict.SUPERSEDED:
+        case TokenState.SUPERSEDED:
             message = "The transaction with the given request token is already in progress"
             raise AwsError("TransactionInProgressException", message)
-        case Verdict.FREE:
+        case TokenState.FREE:
             pass
     results = [decode_result(answer) for answer in answers[:count]]
     _cancel_for([_reason(part, result) for part, result in zip(parts, results, strict=True)])

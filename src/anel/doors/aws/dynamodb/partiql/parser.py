@@ -14,7 +14,14 @@ from contextlib import contextmanager
 from typing import Literal, NamedTuple, TypeVar
 
 from anel.doors.aws.dynamodb.expressions import checks
-from anel.doors.aws.dynamodb.expressions.tree import Action, Call, Constant, Node, Path, Step
+from anel.doors.aws.dynamodb.expressions.tree import (
+    Action,
+    Call,
+    Constant,
+    Node,
+    Path,
+    PathElement,
+)
 from anel.doors.aws.dynamodb.partiql.tokens import END, MalformedError, Tokens
 from anel.doors.aws.dynamodb.values import (
     SCALAR_TYPES,
@@ -262,7 +269,7 @@ class _Parser:
 
     def _path(self) -> Path:
         tokens = self._tokens
-        steps: list[Step] = [self._name()]
+        steps: list[PathElement] = [self._name()]
         while separator := tokens.accept(".", "["):
             if separator.kind == ".":
                 steps.append(self._name())
