@@ -37,7 +37,7 @@ import msgspec
 from lupa.lua51 import LuaMemoryError, LuaRuntime
 
 from anel.limits import RESP_REQUEST_BYTES_MAX, RESP_SCRIPT_COMPILED_BYTES_MAX
-from anel.runtime.lua.bytecode import lines_using_results
+from anel.runtime.lua.bytecode import lines_using_results, without_library_tail_calls
 from anel.runtime.lua.frames import CALL, DEFERRED, DONE, LOG, SETRESP, SIZE, TEXT, Job, framed
 from anel.system.alarms import TimeLimit
 from anel.system.children import ignore_stop_signals
@@ -204,6 +204,7 @@ class Interpreter:
                 b"call_long": lambda words: node.call(None, *_bounded(words.values())),
                 b"setresp": lambda version: node.call(None, SETRESP, b"%d" % version),
                 b"lines_using_results": lines_using_results,
+                b"without_library_tail_calls": without_library_tail_calls,
                 b"text": self._text,
                 b"seed": lambda: int.from_bytes(os.urandom(4)),
                 b"log": self._log,

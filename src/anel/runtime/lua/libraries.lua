@@ -17,12 +17,12 @@ local function error(text)
   for level = 2, 200 do
     local info = getinfo(level, "Sl")
     if not info then break end
-    if info.short_src == "user_script" and info.currentline > 0 then
+    if info.short_src == native.chunk_name and info.currentline > 0 then
       line = info.currentline
       break
     end
   end
-  raise(format("user_script:%s: %s", tostring(line), text), 0)
+  raise(format("%s:%s: %s", native.chunk_name, tostring(line), text), 0)
 end
 
 local function is_whole(number)

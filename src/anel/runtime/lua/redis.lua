@@ -121,6 +121,8 @@ end
 
 ------------------------------------------------------------------------------------------- errors
 
+local IN_LIBRARY = '^ERR %[string "<python>"%]:%d+:'  -- How Lua names a line of these files.
+
 -- Says where a script was when it failed.
 local function located(failure)
   if type(failure) ~= "table" then failure = {err = "ERR " .. tostring(failure)} end
@@ -130,6 +132,11 @@ local function located(failure)
       if not info then break end
       if info.short_src == chunk_name and info.currentline > 0 then
         rawset(failure, "line", info.currentline)
+        local reason = rawget(failure, "err")
+        if type(reason) == "string" then
+          local place = format("ERR %s:%d:", chunk_name, info.currentline)
+          rawset(failure, "err", (gsub(reason, IN_LIBRARY, place)))
+        end
         break
       end
     end
@@ -434,7 +441,7 @@ end
 -- run, so it carries nothing from one run to the next.
 local compiled = {user_script = {}, user_function = {}}
 
-local DEFERRING_BYTES_MAX = 2 ^ 18  -- Reading a longer script's bytecode would take too long.
+local BYTECODE_READ_BYTES_MAX = 2 ^ 18  -- Reading a longer script's bytecode would take too long.
 
 local function find_compiled(digest)
   local found = compiled[chunk_name][digest]
@@ -443,9 +450,13 @@ local function find_compiled(digest)
   -- The node has read the shebang; its line stays, for the numbers of the others.
   local run, failure = compile((gsub(text, "^#![^\n]*", "")), "=" .. chunk_name)
   if not run then return nil, failure end
-  -- A tail call leaves no trace of its line.
-  found = {run = run, tail_line = find(text, "\n", 1, true) and "?" or 1}
-  found.used_lines = #text > DEFERRING_BYTES_MAX and "" or native.lines_using_results(string.dump(run))
+  -- A tail call that remains leaves no trace of its line.
+  found = {run = run, used_lines = "", tail_line = find(text, "\n", 1, true) and "?" or 1}
+  if #text <= BYTECODE_READ_BYTES_MAX then
+    local dump = string.dump(run)
+    found.used_lines = native.lines_using_results(dump)
+    found.run = assert(loadstring(native.without_library_tail_calls(dump)))
+  end
   compiled[chunk_name][digest] = found
   return found
 end
@@ -466,7 +477,7 @@ return function(job)
     return "-ERR Error compiling " .. what .. ": " .. line_of(failure) .. "\r\n"
   end
   local run = script.run
-  last_run, native.tail_line = run, script.tail_line
+  last_run, native.tail_line, native.chunk_name = run, script.tail_line, chunk_name
   script_name, used_lines, catchers = function_name or digest, script.used_lines, 0
   native.json_settings = nil
   null, is_resp3, calls_resp3, high = clients_null, clients_null == "_\r\n", false, nil

@@ -46,6 +46,53 @@ def test_a_script_reads_what_it_wrote(client: FakeConnection) -> None:
     assert client.send(b"LLEN made-up") == b":2\r\n"
 
 
+@pytest.mark.parametrize(
+    "call",
+    [
+        "redis.call('NOPE')",
+        "rcall('NOPE')",
+        "cjson.decode('{')",
+        "unpack(5)",
+        "math.random(5, 1)",
+        "load()",
+    ],
+)
+@pytest.mark.parametrize(
+    "form",
+    [
+        "local rcall = redis.call\n\nreturn {}",
+        "local rcall = redis.call\nlocal function f()\nreturn {}\nend\nlocal x = f()",
+    ],
+)
+def test_an_error_in_a_tail_call_names_its_line(client, form, call):
+    reply = run(client, form.format(call))
+    assert reply.endswith(b", on @user_script:3.\r\n")
+    assert b"<python>" not in reply
+
+
+def test_a_library_that_fails_in_a_function_names_its_line(client):
+    text = b"#!lua name=a\nredis.register_function('f', function()\nreturn bit.band('x') end)"
+    client.send([b"FUNCTION", b"LOAD", text])
+    reply = client.send(b"FCALL f 0")
+    assert reply.startswith(b"-ERR user_function:3: bad argument #1")
+    assert reply.endswith(b", on @user_function:3.\r\n")
+
+
+def test_a_script_may_loop_by_tail_calls_to_its_own_functions(client):
+    text = """
+        local states = {}
+        local function step(n) if n == 0 then return 'done' end return states.next(n - 1) end
+        function states.next(n) return step(n) end
+        return step(100000)
+    """
+    assert run(client, text) == b"$4\r\ndone\r\n"
+
+
+def test_the_block_numbers_of_a_long_table_are_not_taken_for_calls(client):
+    text = "local rcall = redis.call return #{" + "1," * 30_000 + "}"
+    assert run(client, text) == b":30000\r\n"
+
+
 def test_what_others_wrote_meanwhile_counts(client: FakeConnection, lua: Interpreters) -> None:
     other = FakeConnection(client.node, client.door)
     other.send(b"SELECT 1")
