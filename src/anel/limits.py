@@ -38,6 +38,7 @@ ADMISSION_INTERVAL_MS = 100  # How often a window is resized under load; CoDel's
 ADMISSION_STUCK_MS = 500  # A request stops counting as load after this, or up to twice this.
 ADMISSION_PAUSE_MS = 100  # For each such pause a connection may send one write ahead of others,
 ADMISSION_CREDIT_MAX = 8  # and it can save up for so many.
+ADMISSION_OVERDUE_MS = 500  # A client may have given up by then; a mere burst waits less.
 ADMISSION_PATIENCE_MS = 3_000  # Clients would soon give up, so CQL and AWS then refuse.
 ADMISSION_UPLOAD_PATIENCE_MS = 20_000  # Of a streamed body; SDKs wait 30 to 60 s to send one.
 ADMISSION_STANDING_MS = 2_000  # A queue that stands this long is reported as an overload.

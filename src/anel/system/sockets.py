@@ -71,6 +71,26 @@ def is_readable(connection: socket.socket) -> bool:
     return bool(waiting.poll(0))
 
 
+def has_peer_closed(descriptor: int) -> bool:
+    """Return whether a connection's peer has closed its side or reset it, without reading.
+
+    Windows shows a close only once all bytes before it have been read.
+    """
+    if sys.platform == "win32":
+        borrowed = socket.socket(fileno=descriptor)
+        try:
+            return is_readable(borrowed) and not borrowed.recv(1, socket.MSG_PEEK)
+        except OSError:
+            return True
+        finally:
+            borrowed.detach()
+    waiting = select.poll()
+    waiting.register(
+        descriptor, getattr(select, "POLLRDHUP", select.POLLIN)
+    )  # Only Linux has it.
+    return any(events & ~select.POLLIN for _, events in waiting.poll(0))
+
+
 def unix_socket() -> socket.socket:
     """Create a Unix stream socket.
 

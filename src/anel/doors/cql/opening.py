@@ -38,6 +38,7 @@ def open_door(host: CqlHost) -> OpenDoor:
             drop=connection.abort,
             address=connection.client,
             is_secure=connection.is_secure,
+            has_client_left=connection.has_client_left,
         )
 
     def measures() -> Iterator[Measure]:

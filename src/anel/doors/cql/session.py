@@ -39,7 +39,7 @@ from anel.doors.cql.protocol.segment import SegmentDecoder, segments
 from anel.doors.cql.protocol.wire import EVENT, RESULT, VERSION_MAX, VERSION_MIN
 from anel.doors.cql.request import Request
 from anel.doors.cql.scans import Scans
-from anel.doors.kit.admission import NOT_ADMITTED, Verdict
+from anel.doors.kit.admission import ABANDONED, NOT_ADMITTED, Verdict
 from anel.doors.kit.session import PacedSession
 from anel.errors import AnelError, Overloaded, RemoteProtocolError
 from anel.limits import (
@@ -73,6 +73,7 @@ class CqlSession(PacedSession):
         drop: Closes the connection immediately.
         address: The client's HOST:PORT.
         is_secure: Returns whether the client uses TLS.
+        has_client_left: Returns whether the client has closed its side of the connection.
 
     Attributes:
         is_logging_in: Whether the client's password is being checked.
@@ -93,6 +94,7 @@ class CqlSession(PacedSession):
         "_answerers",
         "_drop",
         "_events_held",
+        "_has_client_left",
         "_is_compressed",
         "_is_full",
         "_output_size",
@@ -127,6 +129,7 @@ class CqlSession(PacedSession):
         drop: Callable[[], None],
         address: str = "?:0",
         is_secure: Callable[[], bool] = bool,
+        has_client_left: Callable[[], bool] = bool,
     ) -> None:
         super().__init__(write, close, door.backend.post, client=address)
         self.door = door
@@ -144,6 +147,7 @@ class CqlSession(PacedSession):
         self.scans = Scans()
         self.throws_on_overload = False
         self._drop = drop
+        self._has_client_left = has_client_left
         self.decoder = EnvelopeDecoder()
         self._segments: SegmentDecoder | None = None  # Used in v5, after STARTUP.
         self._is_compressed = False
@@ -250,10 +254,14 @@ class CqlSession(PacedSession):
             self._flush()
 
     def _admitted(self, envelopes: list[Envelope]) -> list[Envelope]:
-        """Return the requests that may start; the others are put back or refused."""
+        """Return the requests that may start; the others are put back, refused or dropped."""
         cost = sum(_cost(opcode, body) for _, _, _, opcode, body in envelopes)
         verdict = self._ask(self.door.admission, cost) if cost else Verdict.START
         if verdict is Verdict.START:
+            if cost and self.sender.is_overdue and self._has_client_left():
+                self.door.admission.dropped += 1
+                self._end_with(ABANDONED, self.version, envelopes[0][2])
+                return []
             return envelopes
         if verdict is Verdict.WAIT:
             self.decoder.give_back(envelopes)

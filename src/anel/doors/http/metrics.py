@@ -176,6 +176,7 @@ _TABLE: Final = {
     "anel_connections_refused_total{door}": "Client connections refused because too many were open, by port.",
     "anel_admission_waiting{door}": "Client connections that wait for their turn because the ring is overloaded, by port.",
     "anel_admission_refused_total{door}": "Client requests refused because their turn did not come in time, by port.",
+    "anel_admission_dropped_total{door}": "Client requests dropped because the client closed its connection while they waited for their turn, by port.",
     "anel_messages_dropped_total": "Malformed messages from other nodes dropped by this node.",
 }
 

@@ -8,7 +8,7 @@
 A request starts when all earlier ones have ended; only Produce requests overlap. The protocol has
 no error for a frame that cannot be understood, so that closes the connection, as in Kafka.
 Under load, Produce waits for the door's admission; heartbeats, commits and the ends of
-transactions do not.
+transactions do not. A Produce is dropped if its client leaves meanwhile, unless it has acks=0.
 """
 
 import logging
@@ -63,11 +63,20 @@ class _Slot:
 class KafkaSession(PacedSession):
     """One Kafka client's connection; implements `anel.doors.kit.door.Session`."""
 
-    __slots__ = ("_broker", "_bytes_in_flight", "_client", "_input", "_is_hung_up", "_slots")
+    __slots__ = (
+        "_broker",
+        "_bytes_in_flight",
+        "_client",
+        "_connection",
+        "_input",
+        "_is_hung_up",
+        "_slots",
+    )
 
     def __init__(self, broker: Broker, connection: Connection) -> None:
         super().__init__(connection.write, connection.close, client=connection.client)
         self._broker = broker
+        self._connection = connection
         self._client = Client(connection.client, broker.backend.logins.at_first)
         self._input = bytearray()
         self._slots: deque[_Slot] = deque()
@@ -133,6 +142,11 @@ class KafkaSession(PacedSession):
             return True
         return self._ask(admission, _cost(size)) is Verdict.START
 
+    def _is_abandoned(self, produce: Message) -> bool:
+        """Return whether a producer has stopped waiting for the response to an overdue request."""
+        is_overdue = self._broker.admission.is_tight and self.sender.is_overdue
+        return is_overdue and produce["acks"] != 0 and self._connection.has_client_left()
+
     def _next_slice(self) -> None:
         """Take a turn even after the client has hung up, as `_may_begin` explains."""
         self._is_posted = False
@@ -171,6 +185,11 @@ class KafkaSession(PacedSession):
                     at, _ = skip_tags(frame, at)
                 request = handler.api.request.decode(version, frame, at)
             if key == _PRODUCE:
+                if self._is_abandoned(request):
+                    self._broker.admission.dropped += 1
+                    self._input.clear()
+                    self._end()
+                    return
                 slot.seat = self._broker.admission.enter(_cost(len(frame)))
             admit = partial(self._admit_produce, slot)
             slot.call = Call(self._broker, self._client, version, client_id, admit)

@@ -13,6 +13,10 @@ Connections share the window by weighted fair queueing, and one that pauses betw
 goes first. A request that has been in flight for a second waits for something other than its turn,
 such as a dead replica or a function, and stops counting (decision 0091).
 
+Turns reorder connections. A client that gives up closes its connection and goes on with another, so
+its old request could undo its later ones. A session therefore drops a request that is overdue if
+its client has left (decision 0104).
+
 Source: Demers, Keshav and Shenker (1989); the sparse flows of FQ-CoDel (RFC 8290).
 """
 
@@ -29,6 +33,7 @@ from anel.limits import (
     ADMISSION_COST_PER_SLICE,
     ADMISSION_CREDIT_MAX,
     ADMISSION_INTERVAL_MS,
+    ADMISSION_OVERDUE_MS,
     ADMISSION_PATIENCE_MS,
     ADMISSION_PAUSE_MS,
     ADMISSION_STANDING_MS,
@@ -43,6 +48,10 @@ _TURNS_PER_LATE_TURN = 4
 NOT_ADMITTED = Overloaded(
     "the ring is overloaded, and this request did not get its turn in time; nothing was done, "
     "retry after a pause"
+)
+ABANDONED = Overloaded(
+    "the ring is overloaded, and the client closed its side of the connection while this request "
+    "waited; neither it nor a later one was done"
 )
 
 
@@ -88,14 +97,16 @@ class Sender:
         active_ns: When it last asked, or was answered, under load.
         credit: How much it may send ahead of others, which it earns by pausing.
         finish: The virtual time at which its latest turn was due.
+        is_overdue: Whether its latest turn came so late that the client may have given up.
     """
 
-    __slots__ = ("active_ns", "client", "credit", "finish", "since_ns")
+    __slots__ = ("active_ns", "client", "credit", "finish", "is_overdue", "since_ns")
 
     def __init__(self, client: str) -> None:
         self.client = client
         self.since_ns = self.active_ns = 0
         self.credit = self.finish = 0.0
+        self.is_overdue = False
 
 
 class _Waiting(NamedTuple):
@@ -129,6 +140,7 @@ class Admission:
     Attributes:
         is_tight: Sessions must `ask`. Otherwise they skip the call, and start what they have.
         refused: How many requests the sessions have refused on a verdict.
+        dropped: How many overdue requests they have dropped because the client had left.
     """
 
     def __init__(
@@ -151,7 +163,7 @@ class Admission:
         self._is_posted = False
         self._admitted = Counter[str]()  # By host, since no connection waited.
         self.is_tight = False
-        self.refused = 0
+        self.refused = self.dropped = 0
 
     @property
     def load(self) -> int:
@@ -165,8 +177,7 @@ class Admission:
 
     def overload(self) -> Overload | None:
         """Describe the queue, unless it is empty or only a burst."""
-        lasted_ms = (self._clock.now_ns() - self._standing_ns) // _NS
-        if not self.waiting or lasted_ms < ADMISSION_STANDING_MS:
+        if not (self.waiting and self._is_standing(self._clock.now_ns())):
             return None
         total = self._admitted.total()
         most = self._admitted.most_common(ADMISSION_CLIENTS_NAMED)
@@ -180,7 +191,10 @@ class Admission:
         now_ns = self._clock.now_ns()
         if sender is self._in_turn:
             self._in_turn, sender.active_ns = None, now_ns
+            has_waited_long = now_ns - sender.since_ns >= ADMISSION_OVERDUE_MS * _NS
+            sender.is_overdue = has_waited_long or self._is_standing(now_ns)
             return Verdict.START
+        sender.is_overdue = False
         is_quiet = _spend_credit(sender, cost, now_ns)
         load, window, waiting = self.load, self._window, self.waiting
         if (not waiting and load < window) or (is_quiet and load < window * 5 // 4):
@@ -254,6 +268,9 @@ class Admission:
             self._least_latency_ns = min(self._least_latency_ns or latency_ns, latency_ns)
         self._young, self._old = Cohort(), self._young
         self._aged_ns, self._answered_in_age = now_ns, 0
+
+    def _is_standing(self, now_ns: int) -> bool:
+        return now_ns - self._standing_ns >= ADMISSION_STANDING_MS * _NS
 
     def _is_late(self, sender: Sender, now_ns: int) -> bool:
         return now_ns - sender.since_ns >= self._patience_ns

@@ -32,6 +32,9 @@ class Connection(Protocol):
     def is_secure(self) -> bool:
         """Return whether the client uses TLS."""
 
+    def has_client_left(self) -> bool:
+        """Return whether the client has closed its side, even if bytes before that are unread."""
+
     def write(self, data: bytes) -> None:
         """Queue bytes for the client; all writes of one event loop iteration are sent together."""
 

@@ -2,7 +2,8 @@
 
 httptools (llhttp) parses requests according to the standard, and this module enforces the size
 limits. A request that violates a limit or the protocol gets an error response, and its connection
-is closed. Under load, a request waits for its door's admission, if the door has one.
+is closed. Under load, a request waits for its door's admission, if the door has one, and
+is dropped if its client leaves meanwhile.
 """
 
 from collections import deque
@@ -13,7 +14,7 @@ from functools import lru_cache, partial
 import httptools
 
 from anel.coordinator.fault import log
-from anel.doors.kit.admission import NO_SEAT, Admission, Seat, Verdict
+from anel.doors.kit.admission import ABANDONED, NO_SEAT, Admission, Seat, Verdict
 from anel.doors.kit.body import Incoming, Source
 from anel.doors.kit.door import Connection
 from anel.doors.kit.http import Request, Respond, Response, encode, query_of, split_target
@@ -275,7 +276,8 @@ class HttpSession(PacedSession):
         if self._incoming is None:
             self._end_body()
             self._enqueue()
-        else:
+        elif self._admission is None or not self._drop_if_abandoned(self._admission):
+            # Only now can a close show that waited behind the body.
             incoming, self._incoming = self._incoming, None
             incoming.end()
         self._begin()
@@ -393,10 +395,10 @@ class HttpSession(PacedSession):
     def _admit(self, request: Request) -> None:
         """Start the next request, refuse it, or leave it to wait for its turn."""
         admission, cost = self._door.admission_of(request) or (None, 0)
-        verdict = Verdict.START
+        verdict, self.sender.is_overdue = Verdict.START, False
         if admission is not None and admission.is_tight:
             verdict = self._ask(admission, cost)
-        if verdict is Verdict.WAIT:
+        if verdict is Verdict.WAIT or (admission and self._drop_if_abandoned(admission)):
             return
         self._waiting.popleft()
         self._is_answering, self.sender.since_ns = True, 0
@@ -408,6 +410,15 @@ class HttpSession(PacedSession):
             self._admission, self._seat = admission, admission.enter(cost)
         respond = partial(self._respond, request)
         self._door.answer(request, respond)
+
+    def _drop_if_abandoned(self, admission: Admission) -> bool:
+        """End the connection if the client of an overdue request has left; return whether so."""
+        if not (self.sender.is_overdue and self.connection.has_client_left()):
+            return False
+        admission.dropped += 1
+        self._waiting.clear()
+        self._refuse(503, str(ABANDONED))
+        return True
 
     def _respond(self, request: Request, response: Response) -> None:
         self._leave()

@@ -6,7 +6,7 @@ FLUSHALL, HELLO) waits until no command is running, and none starts while it run
 is a barrier too, except to the scripts that can share its batch (`script_batches.py`). There are
 limits on running commands, on buffered replies, and on the work done before other connections get
 their turn. Under load, commands also wait for the door's admission. They are never refused for
-that, since many Redis clients do not retry.
+that, since many Redis clients do not retry, but they are dropped if their client leaves meanwhile.
 
 While commands are waiting, the session stops reading from the client, except in two cases where
 the wait could last forever. One is a client that sends its whole pipeline before it reads any
@@ -22,7 +22,7 @@ from itertools import islice
 
 from anel.coordinator.fault import fault, guarded
 from anel.data.schema.schema import REDIS_TABLE_ID
-from anel.doors.kit.admission import NO_SEAT, Seat, Verdict
+from anel.doors.kit.admission import ABANDONED, NO_SEAT, Seat, Verdict
 from anel.doors.kit.door import Connection
 from anel.doors.kit.session import PacedSession
 from anel.doors.resp.client import Client, Lane, Operation, RespDoor
@@ -137,7 +137,7 @@ class RespSession(PacedSession):
         self._end(b"" if self._pipeline.queue else failure(reason))
 
     def receive(self, data: bytes) -> None:
-        if self.is_over:
+        if self.is_over or self._client.is_closing:
             return
         self._client.last_ns = self._door.backend.now_ns()
         if self._unread or (self._waiting and self._reads_ahead()):
@@ -304,7 +304,7 @@ class RespSession(PacedSession):
         self._door.commands += started
 
     def _is_admitted(self, command: Command) -> bool:
-        """Ask for a whole burst, so that a client that sends one and closes has all of it run."""
+        """Return whether the next command may start. One turn admits a whole burst."""
         self._admitted = min(self._admitted, len(self._waiting))
         if not self._admitted:
             if not command.needs_data:
@@ -314,7 +314,18 @@ class RespSession(PacedSession):
                 return False
             self._admitted = len(burst)
         self._admitted -= 1
+        awaits_reply = command.needs_data and not self._client.muted
+        if self.sender.is_overdue and awaits_reply and self._connection.has_client_left():
+            self._drop_waiting()
+            return False
         return True
+
+    def _drop_waiting(self) -> None:
+        """Fail the next command, discard those behind it, and close after the last reply."""
+        self._door.admission.dropped += 1
+        self._push(failure(ABANDONED), in_turn=True)
+        self._client.is_closing = True
+        self._waiting.clear()
 
     def _postpone(self, command: Command, words: list[bytes]) -> bool:
         """Return whether a command must wait for CLIENT PAUSE to end or for libraries to load.

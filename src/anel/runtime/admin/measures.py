@@ -157,6 +157,7 @@ def door_measures(listeners: dict[str, Listener]) -> Iterator[tuple[str, str, fl
         if admissions := listener.door.admissions:
             yield "anel_admission_waiting", name, sum(each.waiting for each in admissions)
             yield "anel_admission_refused_total", name, sum(each.refused for each in admissions)
+            yield "anel_admission_dropped_total", name, sum(each.dropped for each in admissions)
         yield from listener.door.measures()
 
 

@@ -22,6 +22,7 @@ from anel.runtime.log_lines import Complaints
 from anel.runtime.net.client_quota import ClientQuota
 from anel.runtime.net.tls_link import Entrance, Guard, TlsLink
 from anel.storage.log_buffer import LogBuffer
+from anel.system.sockets import has_peer_closed
 
 _log = logging.getLogger("anel.listener")
 
@@ -78,6 +79,13 @@ class Connection(asyncio.Protocol):
     def is_secure(self) -> bool:
         """Return whether the client uses TLS."""
         return isinstance(self._transport, TlsLink)
+
+    def has_client_left(self) -> bool:
+        """Return whether the client has closed its side, even while its socket is not read."""
+        if self._transport is None or self._has_ended:
+            return True
+        endpoint = self._transport.get_extra_info("socket")  # None in the simulation.
+        return endpoint is not None and has_peer_closed(endpoint.fileno())
 
     def write(self, data: bytes) -> None:
         """Queue a reply, to be sent with the others of this turn of the loop."""

@@ -200,6 +200,9 @@ class _Connection:
     def is_secure(self) -> bool:
         return False
 
+    def has_client_left(self) -> bool:
+        return False
+
     def close(self) -> None:
         """Do nothing: there is no socket."""
 

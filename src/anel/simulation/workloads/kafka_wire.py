@@ -135,6 +135,9 @@ class _Connection:
     def is_secure(self) -> bool:
         return False
 
+    def has_client_left(self) -> bool:
+        return self.is_abandoned
+
     def write(self, data: bytes) -> None:
         if data:
             self._answer(data)

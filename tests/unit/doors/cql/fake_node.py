@@ -183,9 +183,14 @@ class FakeConnection:
         self.door = door or CqlDoor(self.node)
         self.written: list[bytes] = []
         self.is_closed = False
-        self.is_dropped = False
+        self.is_dropped = self.has_left = False
         self.session = CqlSession(
-            self.door, self.written.append, self._closed, drop=self._dropped, address="h:5"
+            self.door,
+            self.written.append,
+            self._closed,
+            drop=self._dropped,
+            address="h:5",
+            has_client_left=lambda: self.has_left,
         )
         self.version = 4
         self.segments: SegmentDecoder | None = None

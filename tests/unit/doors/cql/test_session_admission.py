@@ -2,7 +2,12 @@
 
 from anel.doors.cql.call import VOID
 from anel.doors.cql.protocol import wire
-from anel.limits import ADMISSION_PATIENCE_MS, ADMISSION_WINDOW_MIN, CQL_REQUESTS_PER_SLICE
+from anel.limits import (
+    ADMISSION_OVERDUE_MS,
+    ADMISSION_PATIENCE_MS,
+    ADMISSION_WINDOW_MIN,
+    CQL_REQUESTS_PER_SLICE,
+)
 from tests.unit.doors.cql.fake_node import FakePlan
 
 SENT = 3 * ADMISSION_WINDOW_MIN
@@ -30,6 +35,19 @@ def test_statements_beyond_the_window_wait_unread_and_then_run(planned, client):
         client.node.run_posted()
     assert (len(plan.calls), len(client.answers())) == (SENT, SENT + 1)
     assert client.session.door.admission.load == 0
+
+
+def test_statements_whose_client_has_left_meanwhile_are_dropped(planned, client):
+    plan = flood(planned, client)
+    started = list(plan.calls)
+    client.has_left = True
+    client.node.clock_ns += ADMISSION_OVERDUE_MS * 1_000_000
+    for call in started:
+        call.done(VOID)
+        client.node.run_posted()
+    assert (plan.calls, client.is_closed) == (started, True)
+    assert client.answers()[-1].error[0] == 0x1001
+    assert client.session.door.admission.dropped == 1
 
 
 def test_late_statements_are_refused_undone_and_the_heartbeat_is_answered(planned, client):

@@ -166,6 +166,16 @@ def test_a_door_that_never_refuses_answers_most_in_time_and_everyone_at_last():
     assert (len(door.waits_ms), door.refused) == (5_000, 0)
 
 
+@pytest.mark.parametrize(("flooded_ms", "is_overdue"), [(500, False), (3_000, True)])
+def test_even_a_short_wait_is_overdue_once_the_queue_stands(flooded_ms, is_overdue):
+    door, newcomer = Door(), Sender("new:1")
+    door.flood(100, cost=16)
+    door.serve(4_000, flooded_ms)
+    door.send(newcomer, 2)
+    door.serve(4_000, 400)
+    assert (door.answered["new"], newcomer.is_overdue) == (2, is_overdue)
+
+
 def test_only_a_standing_queue_is_an_overload_and_it_names_who_sends_most():
     door = Door()
     door.flood(300, cost=16, host="10.0.0.1")

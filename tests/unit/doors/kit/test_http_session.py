@@ -2,6 +2,8 @@
 
 from types import SimpleNamespace
 
+import pytest
+
 from anel.doors.kit.admission import Admission
 from anel.doors.kit.http import Request, Respond, Response
 from anel.doors.kit.http_session import HttpDoor, HttpRefusal, HttpSession
@@ -123,6 +125,24 @@ def test_a_request_whose_turn_does_not_come_is_refused_before_any_work():
     assert (len(door.running), door.admission.refused) == (1, 1)
     assert not second.is_closed
     assert not second.session.paused
+
+
+@pytest.mark.parametrize("is_streamed", [False, True])
+def test_a_request_whose_client_has_left_meanwhile_is_dropped(is_streamed):
+    door = SlowDoor()
+    door.admission = Admission(door.clock, refuses=True)
+    Client(door).post("/", b"one")
+    door.streams = lambda *_: is_streamed
+    client = Client(door)
+    client.post("/", b"t" if is_streamed else b"two", 3)
+    client.session.connection.has_client_left = lambda: not is_streamed
+    door.clock.advance(3 * ADMISSION_STUCK_MS)
+    if is_streamed:  # Its close has waited behind its body.
+        client.session.connection.has_client_left = lambda: True
+        client.session.receive(b"wo")
+        assert not door.running.pop()[0].incoming.is_whole
+    assert client.heard.startswith(b"HTTP/1.1 503 ")
+    assert (len(door.running), door.admission.dropped, client.is_closed) == (1, 1, True)
 
 
 def test_a_long_poll_is_no_load():

@@ -224,6 +224,9 @@ class FakeNode:
     def now_ms(self) -> int:
         return self.time_us // 1000
 
+    def wall_us(self) -> int:
+        return self.time_us
+
     def post(self, callback: Callback) -> None:
         self.posted.append(callback)
 
@@ -298,7 +301,7 @@ class FakeConnection:
         self.node = node or FakeNode()
         self.door = door or open_door(self.node, version="0.1.0")
         self.written: list[bytes] = []
-        self.is_closed = False
+        self.is_closed = self.has_left = False
         self.buffer_bytes = 0
         self.write = self.written.append
         self.session = RespSession(self.door, self)
@@ -307,6 +310,9 @@ class FakeConnection:
 
     def is_secure(self) -> bool:
         return False
+
+    def has_client_left(self) -> bool:
+        return self.has_left
 
     def close(self) -> None:
         self.is_closed = True

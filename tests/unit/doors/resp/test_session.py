@@ -14,6 +14,7 @@ from anel.doors.resp.commands.command_table import BY_NAME
 from anel.doors.resp.layout import key_of
 from anel.errors import AnelError, Overloaded
 from anel.limits import (
+    ADMISSION_OVERDUE_MS,
     ADMISSION_UNIT_BYTES,
     ADMISSION_WINDOW_MIN,
     RESP_COMMANDS_PER_SLICE,
@@ -146,6 +147,42 @@ def test_closed_connections_give_their_part_of_the_window_back(slow):
         connection.session.closed()
     slow.node.settle()
     assert (slow.door.admission.load, slow.door.admission.waiting) == (0, 0)
+
+
+def leave_while_waiting(client, waited_ms, *commands):
+    """Send commands to a door without room, and close; their turn comes after `waited_ms`."""
+    admission = client.door.admission
+    seat = admission.enter(2 * ADMISSION_WINDOW_MIN)
+    client.session.receive(b"".join(map(pack, commands)))
+    assert admission.waiting == 1
+    client.has_left = True
+    client.node.pass_ms(waited_ms)
+    admission.leave(seat, client.session.sender)
+    client.node.settle()
+    return client.take()
+
+
+def test_an_abandoned_command_is_dropped_with_all_behind_it(client):
+    replies = leave_while_waiting(client, ADMISSION_OVERDUE_MS, b"SET a 1", b"PING", b"SET b 1")
+    assert replies.startswith(b"-ERR X3: the ring is overloaded, and the client closed")
+    assert (replies.count(b"\n"), client.is_closed, client.door.admission.dropped) == (
+        1,
+        True,
+        1,
+    )
+    assert FakeConnection(client.node, client.door).send(b"EXISTS a b") == b":0\r\n"
+
+
+def test_a_client_that_sends_and_closes_during_a_burst_has_its_commands_run(client):
+    replies = leave_while_waiting(client, ADMISSION_OVERDUE_MS - 1, b"SET a 1", b"INCR a")
+    assert (replies, client.door.admission.dropped) == (b"+OK\r\n:2\r\n", 0)
+
+
+@pytest.mark.parametrize(("mode", "count", "dropped"), [(b"OFF", b"2", 0), (b"SKIP", b"1", 1)])
+def test_a_command_that_awaits_no_reply_is_never_dropped(client, mode, count, dropped):
+    leave_while_waiting(client, 60_000, b"CLIENT REPLY " + mode, b"INCR a", b"INCR a")
+    assert client.door.admission.dropped == dropped
+    assert FakeConnection(client.node, client.door).send(b"GET a") == b"$1\r\n%b\r\n" % count
 
 
 def test_a_blocking_pop_takes_no_part_of_the_window(client):

@@ -14,6 +14,7 @@ from anel.runtime.net.client_quota import ClientQuota
 from anel.runtime.net.listener import OUTPUT_BYTES_HIGH, Connection, Listener
 from anel.runtime.net.sockets import address_of, bind
 from anel.runtime.net.tls_link import Guard
+from anel.system import IS_LINUX
 from tests.unit.runtime.world import PATIENCE_S, until
 
 
@@ -126,6 +127,25 @@ def door(loop: asyncio.AbstractEventLoop) -> Door:
     door = Door(loop)
     loop.run_until_complete(door.open())
     return door
+
+
+@pytest.mark.parametrize("unread", [b"", b"x" * 1_000] if IS_LINUX else [b""], ids=len)
+def test_a_close_is_seen_although_the_socket_is_not_read(loop, door, unread):
+    async def scenario():
+        reader, writer = await door.call()
+        await until(lambda: door.sessions)
+        (session,) = door.sessions
+        session.paused = True
+        writer.write(b"a")
+        assert await reader.readexactly(1) == b"a"
+        writer.write(unread)
+        await writer.drain()
+        assert not session.connection.has_client_left()
+        writer.close()
+        await until(session.connection.has_client_left)
+        assert (session.received, session.is_closed) == (b"a", False)
+
+    loop.run_until_complete(scenario())
 
 
 class Wire(asyncio.Transport):

@@ -1,0 +1,45 @@
+"""A Produce whose client leaves while it waits for its turn is dropped, unless it has acks=0."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from anel.doors.kafka.apis.produce import PRODUCE
+from anel.limits import ADMISSION_WINDOW_MIN
+from anel.simulation.checkers.kafka import SOURCE
+from tests.kit.kafka import batch, request_frame
+from tests.simulation.kafka_story import Story
+
+
+def produce(acks):
+    partitions = [{"index": 0, "records": batch(b"value")}]
+    return {"acks": acks, "topics": [{"name": SOURCE, "partitions": partitions}]}
+
+
+@pytest.mark.parametrize(
+    ("acks", "has_left", "stored"), [(1, True, 0), (0, True, 2), (1, False, 2)]
+)
+def test_only_a_producer_that_has_given_up_loses_its_batches(
+    monkeypatch, acks, has_left, stored
+):
+    seen = []
+
+    async def story(run):
+        async def next_offset():
+            *_, response = await run.wire.call(PRODUCE, produce(1), run.tries, [])
+            return response["topics"][0]["partitions"][0]["base_offset"]
+
+        first = await next_offset()
+        door = run.wire._doors[run.ring.machines[0].env]
+        (admission,) = door.admissions
+        admission.enter(10 * ADMISSION_WINDOW_MIN)  # It stops counting after a second.
+        connection = SimpleNamespace(
+            client="h:1", write=len, close=bool, has_client_left=lambda: has_left
+        )
+        frame = request_frame(PRODUCE, PRODUCE.usual_version, produce(acks))
+        door.session(connection).receive(2 * frame)
+        await run.wire.sleep(2_000)
+        seen.extend((await next_offset() - first - 1, admission.dropped))
+
+    Story(story, monkeypatch).run()
+    assert seen == [stored, int(not stored)]
