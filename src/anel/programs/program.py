@@ -12,7 +12,7 @@ a change of leader it may be evaluated again, but only one evaluation takes effe
 gets that one's result.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from enum import IntEnum
 from functools import partial
 from typing import NamedTuple, Protocol, TypeAlias
@@ -203,6 +203,23 @@ class Evaluator(Protocol):
             UnsureError: The engine must evaluate the program again a little later.
             UnreadyError: Slow work must come first. Allowed only if `rows` is a `Rows`.
         """
+
+
+class Announcer(Protocol):
+    """Passes on what the results of one language announce to all nodes, such as messages.
+
+    A leader calls it in the order of its commits, and again for each retry that it answers.
+
+    Attributes:
+        head: The prefix of the results that may announce something.
+    """
+
+    head: bytes
+
+    def announce(
+        self, id_: Sequence[int], result: bytes, respond: Callable[[bytes], None]
+    ) -> None:
+        """Announce the result of the program `id_`, then pass its caller's part to `respond`."""
 
 
 def nothing(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:

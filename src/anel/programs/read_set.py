@@ -56,12 +56,17 @@ class ReadSet(Rows):
             yield record
         scan.is_exhausted = True
 
+    @property
+    def is_whole(self) -> bool:
+        """Whether the ranges were small enough to remember, as `read_again` requires."""
+        return self._scanned_bytes <= PROGRAM_ROWS_BYTES_MAX
+
     def read_again(self, rows: Rows) -> list[Reread] | None:
         """Repeat all reads on `rows`, whose `newest` then covers them.
 
-        Return None if a range has gained or lost a row, or if the ranges were too large to remember.
+        Return None if a range has gained or lost a row, or if the set is not whole.
         """
-        if self._scanned_bytes > PROGRAM_ROWS_BYTES_MAX:
+        if not self.is_whole:
             return None
         rows.newest = max(rows.newest, self.newest)
         rereads = []

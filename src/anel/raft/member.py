@@ -15,7 +15,7 @@ from anel.errors import AnelError
 from anel.limits import CLOCK_DRIFT_MS_MAX
 from anel.programs.convoys import Convoys
 from anel.programs.errors import pack_failure
-from anel.programs.program import Evaluator, Language
+from anel.programs.program import Announcer, Evaluator, Language
 from anel.programs.transactions.locks import LockQueue
 from anel.raft.log import GroupLog
 from anel.raft.messages import ClientRequest, ReadPoint, Reply
@@ -62,6 +62,7 @@ class GroupHost(ABC):
 
     Attributes:
         batch: Collects the writes of all groups, so that a tick needs one fsync.
+        announcers: By language, what sees a committed result before its caller does.
         fences: The tables that are being truncated.
         bounds: The limits below which rows are refused, because tombstones were purged.
         room: Which nodes lack disk space.
@@ -97,6 +98,7 @@ class GroupHost(ABC):
         self.room = services.replica.room
         self.store = store
         self.evaluators = evaluators
+        self.announcers: dict[Language, Announcer] = {}
         self.batch = WriteBatch(
             self.env, store, self.on_tick_end, self.truncated_at, services.replica.half_applied
         )
@@ -182,7 +184,11 @@ class GroupHost(ABC):
         result: bytes,
         write_back: WriteBack | None,
     ) -> None:
-        """Respond with a program's result, after writing back any rows of a plain table."""
+        """Respond with a program's result, once it is announced or its rows are written back."""
+        announcer = self.announcers.get(request.program.language)
+        if announcer is not None and result.startswith(announcer.head):
+            announcer.announce(request.id, result, partial(self.respond, peer, request, reply))
+            return
         if write_back is None or not write_back.records:
             self.respond(peer, request, reply, result)
             return

@@ -22,7 +22,6 @@ from anel.doors.http.door import StatusDoor
 from anel.doors.http.functions import report_starting
 from anel.doors.kit.activity import Activity
 from anel.doors.kit.door import OpenDoor
-from anel.doors.resp.server.script_runs import ScriptRunner
 from anel.doors.resp.server.script_texts import ScriptTexts
 from anel.env import Address, address_text, short
 from anel.errors import ConfigurationError, CorruptData
@@ -47,7 +46,7 @@ from anel.runtime.encryption_file import read_encryption_keys
 from anel.runtime.env import RuntimeEnv
 from anel.runtime.host.door_backend import DoorBackend, sweep_when_ready
 from anel.runtime.host.door_host import DoorHost
-from anel.runtime.host.languages import teach
+from anel.runtime.host.languages import teach, teach_scripts
 from anel.runtime.identity import Identity, begin_life, next_life
 from anel.runtime.leaving import Departure, leave
 from anel.runtime.lua.processes import LuaProcesses
@@ -370,8 +369,8 @@ class NodeServer:
         # A script that computes for too long gets its error before a write times out.
         self._lua = LuaProcesses(loop, lambda: services.write_timeout_ms / 2_000)
         scripts = ScriptTexts(node.store)
-        runner = ScriptRunner(self._lua, env.now_ns, scripts)
-        teach(node.programs.register_evaluator, runner, node.groups.expect_long_work)
+        teach(node.programs.register_evaluator, node.groups.expect_long_work)
+        teach_scripts(node, self._lua, scripts)
         node.membership.when_outlived.append(partial(self._disk.outlived, identity))
         node.when_refused.append(lambda refusal: loop.call_soon(self._fatal, refusal))
         node.ring.when_left.append(partial(leave, self, loop))

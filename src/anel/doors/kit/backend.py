@@ -161,6 +161,9 @@ class Backend(Protocol):
     def now_ms(self) -> int:
         """Return the wall clock in milliseconds since the Unix epoch; expiry is judged by it."""
 
+    def wall_us(self) -> int:
+        """Return the same clock in microseconds."""
+
     def now_ns(self) -> int:
         """Return the monotonic clock in nanoseconds, for measuring durations."""
 

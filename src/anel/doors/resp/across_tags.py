@@ -28,6 +28,7 @@ from anel.doors.resp.layout import Head, head_of, prefix_of_tag
 from anel.doors.resp.programs.fetching import FetchedRows, key_in
 from anel.doors.resp.programs.payload import Flag, with_flag
 from anel.doors.resp.programs.whole_database import too_many_to_list
+from anel.doors.resp.pubsub.script_messages import take_messages
 from anel.env import Callback
 from anel.errors import AnelError
 from anel.flow import Signal
@@ -96,7 +97,11 @@ async def _attempt(
             payload = result
             continue
         writes = _by_partition(table, result.records)
-        return Decision([result.answer], bool(writes), writes)
+        answer, announcement = take_messages(result.answer)
+        if announcement is None or not backend.all_nodes_support("RELEASE_0_6"):
+            return Decision([result.answer], bool(writes), writes)
+        announce = partial(announcement.send, backend.door_calls, ())
+        return Decision([answer], bool(writes), writes, announce)
 
 
 def _by_partition(table: bytes, records: Sequence[Record]) -> dict[bytes, list[Record]]:

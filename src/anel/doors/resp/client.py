@@ -21,6 +21,7 @@ from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.reply import NULLS
 from anel.doors.resp.pubsub.event_classes import read_classes
 from anel.doors.resp.pubsub.keyspace_events import KeyspaceEvents
+from anel.doors.resp.pubsub.script_messages import MessageReceiver
 from anel.doors.resp.pubsub.subscriptions import Names, Subscriptions
 from anel.doors.resp.pubsub.tracking import Mode, Tracking
 from anel.doors.resp.server.cursors import Cursors
@@ -214,6 +215,7 @@ class RespDoor:
             sentinel_name, backend, self.calls, self.subscriptions, self.clients
         )
         self.tracking = Tracking(self.clients, backend)
+        MessageReceiver(self.calls, self.subscriptions, self.tracking)
         self.events = KeyspaceEvents(
             self.calls,
             self.subscriptions,

@@ -63,7 +63,7 @@ class WriteEffects:
         self._done(result)
 
     def _publish(self, changes: Sequence[Change]) -> None:
-        """Publish a write's keyspace events, and the messages that its script published.
+        """Publish a write's keyspace events, and any messages that its leader has left in them.
 
         Also wake the clients blocked on the changed keys, which a script need not have named.
         """

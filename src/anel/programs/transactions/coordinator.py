@@ -120,11 +120,14 @@ class Decision(NamedTuple):
             still valid.
         writes: Rows that the coordinator computed, by the prefix of a locked partition that has no
             intent. They are stored in the record, so together they must fit into one row.
+        announce: Called once the decision holds. The locks are kept until it calls back, so the
+            next transaction on these partitions announces later.
     """
 
     answers: list[bytes]
     commits: bool
     writes: Mapping[bytes, Sequence[Record]] = MappingProxyType({})
+    announce: Callable[[Callback], None] | None = None
 
 
 class _AbortedError(Exception):
@@ -443,6 +446,10 @@ class Transactions:
         if isinstance(state, AnelError) or state is State.ABORTED:
             await self._finish_all(attempt, locks.held)
             return state if isinstance(state, AnelError) else None
+        if decision.announce is not None:
+            announced: Signal[None] = Signal()
+            decision.announce(partial(announced.fire, None))
+            await announced
         if not decision.commits:
             await self._finish_all(attempt, locks.held)
             return decision.answers

@@ -13,8 +13,13 @@ from types import ModuleType
 
 from anel.doors.resp.programs import evaluator as resp
 from anel.doors.resp.programs import in_group
-from anel.doors.resp.programs.scripts import RunScript
+from anel.doors.resp.pubsub.script_messages import MessageSender
+from anel.doors.resp.server.script_clock import ScriptClock
+from anel.doors.resp.server.script_runs import Interpreters, ScriptRunner
+from anel.doors.resp.server.script_texts import ScriptTexts
 from anel.env import Callback
+from anel.node.node import Node
+from anel.node.own_states import Feature
 from anel.programs import claims, restore, restore_keys
 from anel.programs.program import Evaluator, Language, Moment, Outcome, WithShortPath
 from anel.registry import DOORS
@@ -24,15 +29,12 @@ _SHORT_PATHS = {Language.RESP: resp.SHORT_PATH_HEADS, Language.DYNAMODB: (b"",)}
 
 
 def teach(
-    register: Callable[[Language, Evaluator], None],
-    run_script: RunScript | None = None,
-    before_import: Callback | None = None,
+    register: Callable[[Language, Evaluator], None], before_import: Callback | None = None
 ) -> None:
     """Register all evaluators. Call this after creating a node and before starting it.
 
     Args:
         register: The node's `ProgramRunnerPort.register_evaluator`.
-        run_script: Runs the Redis door's Lua scripts; most simulated nodes have none.
         before_import: Called before an import stalls the event loop, so that the leader can warn
             its followers.
     """
@@ -48,18 +50,33 @@ def teach(
         evaluator: Evaluator = getattr(imported[module], name)
         return evaluator(payload, rows, moment)
 
-    def register_with_short_path(language: Language, evaluator: Evaluator) -> None:
-        whole = WithShortPath(evaluator)
-        whole.heads = _SHORT_PATHS.get(language, ())
-        register(language, whole)
-
     register(Language.RESTORE, restore.evaluate)
     register(Language.RESTORE_KEYS, restore_keys.evaluate)
     register(Language.RESTORE_SWAP, claims.evaluate)
     for door in DOORS.values():
         for name, place in door.evaluators.items():
             module, _, function = place.partition(":")
-            register_with_short_path(Language[name], partial(evaluate, module, function))
-    if run_script is not None:
-        register_with_short_path(Language.RESP, partial(resp.evaluate, run_script=run_script))
-        register(Language.RESP_ACROSS_TAGS, partial(in_group.evaluate, run_script=run_script))
+            language = Language[name]
+            register(language, _with_short_path(language, partial(evaluate, module, function)))
+
+
+def teach_scripts(node: Node, interpreters: Interpreters, loaded: ScriptTexts) -> None:
+    """Let a node run the Redis door's Lua scripts; call this after `teach`."""
+    clock = ScriptClock(node.env.wall_us, node.clock.now)
+    runner = ScriptRunner(interpreters, node.env.now_ns, clock, loaded)
+    sender = MessageSender(
+        node.door_calls, lambda: node.history.all_support(Feature.RELEASE_0_6)
+    )
+    for language, evaluate in (
+        (Language.RESP, resp.evaluate),
+        (Language.RESP_ACROSS_TAGS, in_group.evaluate),
+    ):
+        evaluator = _with_short_path(language, partial(evaluate, run_script=runner))
+        node.programs.register_evaluator(language, evaluator)
+        node.groups.announcers[language] = sender
+
+
+def _with_short_path(language: Language, evaluator: Evaluator) -> Evaluator:
+    whole = WithShortPath(evaluator)
+    whole.heads = _SHORT_PATHS.get(language, ())
+    return whole

@@ -12,13 +12,12 @@ from typing import Any, Protocol
 
 from anel.doors.resp.programs.scripts import Script
 from anel.doors.resp.protocol.reply import array, bulk, bulks
-from anel.doors.resp.server.script_runs import ScriptRunner
 from anel.doors.resp.server.script_texts import ScriptTexts
 from anel.env import Env
 from anel.errors import AnelError, InvalidRequest
 from anel.flow import Signal
 from anel.node.node import Node
-from anel.runtime.host.languages import teach
+from anel.runtime.host.languages import teach_scripts
 from anel.simulation.checkers.appends import Request, check_appends
 from anel.simulation.checkers.bank import Result
 from anel.simulation.ring import SimulatedRing
@@ -31,6 +30,12 @@ FOLLOW = (
 )
 PROLONG = "redis.call('RPUSH', KEYS[1], 'x') return redis.call('PERSIST', KEYS[1])"
 EXTEND = "-- Read the logs KEYS[1] and KEYS[2], and add ARGV[1] to the second in style ARGV[2]."
+ANNOUNCE = (
+    "for at = 2, #KEYS do redis.call('INCR', KEYS[at]) end "
+    "local now, count = redis.call('TIME'), redis.call('INCR', KEYS[1]); "
+    "redis.call('PUBLISH', ARGV[1], count) return {count, now}"
+)
+STAMP = "-- Set KEYS[1] to the TIME in microseconds, and return that."
 STYLES = ("append", "append", "append", "rewrite", "rewrite", "renew", "hang")
 """A rewrite deletes the log and creates it anew, a renewal sets only its expiry, and a script
 that hangs after its append is aborted."""
@@ -318,8 +323,7 @@ class LogClients(RedisClients):
 
 def open_scripts(node: Node) -> None:
     """Register the scripts of all simulated clients with a simulated node."""
-    runner = ScriptRunner(_Interpreter(node.env), node.env.now_ns, ScriptTexts())
-    teach(node.programs.register_evaluator, runner)
+    teach_scripts(node, _Interpreter(node.env), ScriptTexts())
 
 
 class _Interpreter:
@@ -339,7 +343,8 @@ class _Interpreter:
             return call([str(word).encode() for word in command])
 
         def pause(then: Callable[[], None]) -> None:
-            ms_max = _SHORT_SCRIPT_MS_MAX if script.text == EXTEND.encode() else _SCRIPT_MS_MAX
+            is_short = script.text in (EXTEND.encode(), ANNOUNCE.encode())
+            ms_max = _SHORT_SCRIPT_MS_MAX if is_short else _SCRIPT_MS_MAX
             self._env.set_timer(self._env.random.randint(1, ms_max), then)
 
         def begin() -> None:
@@ -349,6 +354,16 @@ class _Interpreter:
                 reply = _extend(
                     ask, *(each.decode() for each in script.keys + script.arguments)
                 )
+            elif script.text == ANNOUNCE.encode():
+                for other in script.keys[1:]:
+                    ask(("INCR", other.decode()))
+                now, count = ask(("TIME",)), ask(("INCR", first))
+                ask(("PUBLISH", script.arguments[0].decode(), count[1:-2].decode()))
+                reply = array([count, now])
+            elif script.text == STAMP.encode():
+                seconds, micros = parse(BytesIO(ask(("TIME",))))
+                ask(("SET", first, stamp := f"{seconds}{micros:0>6}"))
+                reply = bulk(stamp.encode())
             elif script.text == TURN:
                 reply = ask(("RPOPLPUSH", first, first))
             elif script.text == PROLONG.encode():

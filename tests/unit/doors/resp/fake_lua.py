@@ -5,6 +5,7 @@ from functools import partial
 
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.programs.scripts import Script
+from anel.doors.resp.server.script_clock import ScriptClock
 from anel.doors.resp.server.script_runs import ScriptRunner
 from anel.doors.resp.server.script_texts import ScriptTexts
 from anel.errors import AnelError
@@ -65,7 +66,6 @@ class Interpreters:
 
 
 def serve_scripts(node: FakeNode, lua: Interpreters, loaded: ScriptTexts | None = None) -> None:
-    node.programs.register_evaluator(
-        Language.RESP,
-        partial(evaluate, run_script=ScriptRunner(lua, node.now_ns, loaded or ScriptTexts())),
-    )
+    clock = ScriptClock(node.wall_us, node.now)
+    runner = ScriptRunner(lua, node.now_ns, clock, loaded or ScriptTexts())
+    node.programs.register_evaluator(Language.RESP, partial(evaluate, run_script=runner))

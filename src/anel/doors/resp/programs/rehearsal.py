@@ -6,7 +6,7 @@
     validate    at the commit: is every row and range that they read unchanged?
       yes       commit the rehearsal's writes, with the timestamp of the commit
       no        replay the scripts' commands (`scripts.replay`), and run a script again only if
-                one of its commands gets another reply
+                one of its commands gets another reply, or if it has called TIME
 
 Source: CORRECTNESS 16 and 18; decisions 0038 and 0096.
 """
@@ -23,7 +23,7 @@ from anel.doors.resp.layout import lasting_head_of
 from anel.doors.resp.programs.changes import Change
 from anel.doors.resp.programs.execution import Execution
 from anel.doors.resp.programs.key_view import is_head, needs_groups
-from anel.doors.resp.programs.payload import Kind, Payload, encode
+from anel.doors.resp.programs.payload import Kind, Payload, encode, read
 from anel.doors.resp.programs.scripts import (
     RAN,
     TEXT_QUESTION,
@@ -57,10 +57,17 @@ class Rehearsed(bytes):
 
         Raises:
             UnsureError: A key that it used has since expired by some clocks only.
+            UnreadyError: A script must run again, because one that saw a later TIME may have
+                committed first.
         """
         view = self.execution.view
         rereads = self.reads.read_again(rows)
         restamped = None if rereads is None else _restamped(rereads)
+        if restamped is None and self.reads.is_whole:
+            payload = read(self)
+            for at, words in enumerate(payload.commands):
+                if words[0] == RAN and run_in(words).reads_clock:
+                    raise run_again(payload, at)
         if restamped is None or (restamped and view.reads_stamps):
             return None
         if not view.expires_alike(moment):

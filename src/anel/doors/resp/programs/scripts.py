@@ -87,7 +87,7 @@ class Run(msgspec.Struct, array_like=True, frozen=True):
     """The record of a script's run, from which its program replays it.
 
     Attributes:
-        now_ms: The time that the script saw.
+        now_ms: The time from which its commands count expiries.
         chance: Its random seed.
         commands: The commands that it called, as program steps.
         replies: A digest of those commands' replies.
@@ -96,6 +96,7 @@ class Run(msgspec.Struct, array_like=True, frozen=True):
             the view hold all of the script's effects.
         questions: The questions about the server for which it had no answer.
         duration_ms: How long it took.
+        reads_clock: Whether it called TIME.
     """
 
     script: Script
@@ -107,6 +108,7 @@ class Run(msgspec.Struct, array_like=True, frozen=True):
     is_whole: bool = True
     questions: tuple[Question, ...] = ()
     duration_ms: float = 0
+    reads_clock: bool = False
 
     @property
     def needs_more(self) -> bool:

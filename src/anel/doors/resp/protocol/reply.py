@@ -151,3 +151,8 @@ def _number(value: float) -> bytes:
     if value in (float("inf"), float("-inf")):
         return b"inf" if value > 0 else b"-inf"
     return (b"%d" % value) if value.is_integer() and abs(value) < 1e17 else repr(value).encode()
+
+
+def time_reply(now_us: int) -> bytes:
+    """Encode the reply of TIME: seconds and microseconds."""
+    return bulks([b"%d" % each for each in divmod(now_us, 1_000_000)])

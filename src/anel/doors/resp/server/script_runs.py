@@ -37,8 +37,9 @@ from anel.doors.resp.programs.scripts import (
 )
 from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.numbers import integer_of
-from anel.doors.resp.protocol.reply import NULLS, OK, ZERO, bulk, bulks, error
+from anel.doors.resp.protocol.reply import NULLS, OK, ZERO, bulk, error, time_reply
 from anel.doors.resp.pubsub.subscriptions import RESERVED_CHANNEL, SENTINEL_CHANNELS
+from anel.doors.resp.server.script_clock import ScriptClock
 from anel.doors.resp.server.script_texts import ScriptTexts
 from anel.errors import AnelError, InvalidRequest, NotSupported
 from anel.limits import RESP_REQUEST_BYTES_MAX
@@ -89,14 +90,21 @@ class ScriptRunner:
     """Runs scripts on this node's rows; see `anel.doors.resp.programs.scripts.RunScript`.
 
     Args:
+        now_ns: The monotonic clock.
+        clock: Answers TIME.
         loaded: The scripts that EVALSHA finds on this node.
     """
 
     def __init__(
-        self, interpreters: Interpreters, now_ns: Callable[[], int], loaded: ScriptTexts
+        self,
+        interpreters: Interpreters,
+        now_ns: Callable[[], int],
+        clock: ScriptClock,
+        loaded: ScriptTexts,
     ) -> None:
         self._interpreters = interpreters
         self._now_ns = now_ns
+        self._clock = clock
         self._loaded = loaded
         self._received = ScriptTexts()  # Libraries, and scripts that this node's door lacks.
 
@@ -108,7 +116,7 @@ class ScriptRunner:
             done(Run(script, 0, 0, (), b"", b"", False, (TEXT_QUESTION,)), ())
             return
         null, began_ns = NULLS[view.protocol], self._now_ns()
-        running = _Running(view, script, text)
+        running = _Running(view, script, text, self._clock)
 
         def ended(reply: bytes | AnelError) -> None:
             duration_ms = (self._now_ns() - began_ns) / 1e6
@@ -130,12 +138,14 @@ class ScriptRunner:
 class _Running:
     """One run of a script: validates its commands, runs them, and records the result."""
 
-    def __init__(self, view: KeyView, script: Script, text: bytes) -> None:
+    def __init__(self, view: KeyView, script: Script, text: bytes, clock: ScriptClock) -> None:
         self._script, self._text = script, text
         self._database = database_of(script.tag)
         self._guard = _guard(script.rights) if script.rights else None
         self._now_ms, self._chance = view.now_ms, view.chance
         self._takes_any_key = view.takes_any_key
+        self._clock = clock
+        self._time_us = 0  # What TIME has answered; it stands still during a script.
         self._size = 0
         self._is_over = False
         self._questions: dict[Question, None] = {}
@@ -183,8 +193,8 @@ class _Running:
         name = command.name
         match name:
             case "time":
-                seconds, ms = divmod(self._now_ms, 1_000)
-                return bulks([b"%d" % seconds, b"%d" % (ms * 1_000)])
+                self._time_us = self._time_us or self._clock.now_us()
+                return time_reply(self._time_us)
             case "ping" if len(words) == 1:
                 return b"+PONG\r\n"
             case "ping" | "echo":
@@ -248,6 +258,7 @@ class _Running:
             not (self._is_over or self._questions),
             tuple(self._questions),
             duration_ms,
+            reads_clock=bool(self._time_us),
         )
 
 

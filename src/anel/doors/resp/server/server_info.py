@@ -8,7 +8,7 @@ from anel.doors.resp.commands.subcommand import refused, run_subcommand
 from anel.doors.resp.protocol.failure import failure, wrong_arity
 from anel.doors.resp.protocol.glob import check_patterns, matcher
 from anel.doors.resp.protocol.numbers import integer_of
-from anel.doors.resp.protocol.reply import OK, Value, Verbatim, bulks, encode, error
+from anel.doors.resp.protocol.reply import OK, Value, Verbatim, encode, error, time_reply
 from anel.doors.resp.pubsub.event_classes import read_classes
 from anel.doors.resp.pubsub.subscriptions import Kind
 from anel.doors.resp.server.script_texts import digest_of
@@ -252,9 +252,8 @@ def _settings(client: Client) -> dict[str, str]:
 
 
 def time(client: Client, words: list[bytes]) -> bytes:
-    """TIME: seconds and microseconds, to the millisecond."""
-    now_ms = client.backend.now_ms()
-    return bulks((b"%d" % (now_ms // 1000), b"%d" % (now_ms % 1000 * 1000)))
+    """TIME: this node's wall clock."""
+    return time_reply(client.backend.wall_us())
 
 
 def config(client: Client, words: list[bytes]) -> bytes | Operation:
@@ -328,6 +327,6 @@ COMMANDS = (
         ANY_TIME,
         "server",
         "2.6.0",
-        "Return this node's time, accurate to the millisecond.",
+        "Return this node's time.",
     ),
 )
