@@ -50,7 +50,9 @@ class Env(Protocol):
         """Return the wall clock in microseconds since the Unix epoch; it may jump."""
 
     def send(self, peer: NodeId, message: bytes) -> bool:
-        """Queue a message for a peer; messages keep their order and are batched per loop tick.
+        """Queue a message for a peer; messages are batched per loop tick.
+
+        They keep their order within each lane of the link (`anel.internode.lanes`).
 
         Returns:
             False when nothing was queued: there is no link, or its queue is full. True does not

@@ -32,6 +32,14 @@ class _Kind(IntEnum):
     REFUSAL = 1
 
 
+class Lane(IntEnum):
+    """Which connection of a link a hello is sent on. On the wire: never renumber."""
+
+    ONLY = 0  # Release 0.5 has one connection.
+    MAIN = 1
+    BULK = 2
+
+
 class Hello(msgspec.Struct, frozen=True):
     """The greeting with which a node identifies itself on a new link.
 
@@ -57,6 +65,7 @@ class Hello(msgspec.Struct, frozen=True):
     clock_us: int
     release: str
     wall_us: int = 0
+    lane: Lane = Lane.ONLY
 
     @property
     def address(self) -> Address:

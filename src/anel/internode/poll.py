@@ -41,6 +41,7 @@ class Poll(Generic[T]):
         timeout_ms: How long to wait for the slowest.
         done: Called once, never before the constructor has returned.
         is_enough: Ends the wait early, when it holds for the replies so far.
+        send: Takes the place of `Env.send`.
     """
 
     def __init__(
@@ -54,6 +55,7 @@ class Poll(Generic[T]):
         timeout_ms: int,
         done: Callable[[Replies[T]], None],
         is_enough: Callable[[Replies[T]], bool] = lambda _: False,
+        send: Callable[[NodeId, bytes], bool] | None = None,
     ) -> None:
         self._is_enough = is_enough
         self._requests = requests
@@ -64,7 +66,8 @@ class Poll(Generic[T]):
         self._reply_type = question[0] | REPLY
         self.request = requests.start(self, timeout_ms)
         message = pack_control(question[0], self.request, question[1])
-        self._missing = {peer: True for peer in peers if env.send(peer, message)}
+        send = send or env.send
+        self._missing = {peer: True for peer in peers if send(peer, message)}
         if not self._missing:
             env.post(self._end)
 

@@ -8,6 +8,7 @@ from anel.internode.messages import REPLY, MessageType, body_of, pack_control, r
 from anel.internode.poll import Poll, body
 from anel.internode.requests import Requests
 from anel.membership.membership import Membership
+from anel.node.door_order import DoorOrder
 
 # A live node replies within a round trip. An unreachable one delays each call by this long,
 # until the failure detector declares it dead.
@@ -19,7 +20,7 @@ TRACE_TIMEOUT_MS = 1_000  # Storing a trace is immediate, and drivers wait 2 s i
 
 
 class DoorCalls:
-    """Small, quick calls between the doors of one protocol, delivered at most once.
+    """Small, quick calls between the doors of one protocol, delivered in order and at most once.
 
     Attributes:
         answerers: The handler for incoming calls, by the door's name.
@@ -29,6 +30,7 @@ class DoorCalls:
         self._env = env
         self._requests = requests
         self._membership = membership
+        self._send = DoorOrder(env, requests).send
         self.timeout_ms = TIMEOUT_MS
         self.answerers: dict[str, Answerer] = {}
 
@@ -48,6 +50,7 @@ class DoorCalls:
             read=body(bytes),
             timeout_ms=self.timeout_ms,
             done=done,
+            send=self._send,
         )
 
     def ask_one(
@@ -67,13 +70,14 @@ class DoorCalls:
             read=body(bytes),
             timeout_ms=timeout_ms,
             done=lambda replies: done(replies.get(peer, b"")),
+            send=self._send,
         )
 
     def tell(self, door: str, news: bytes, peers: Iterable[NodeId]) -> None:
         """Send a one-way message to some peers."""
         message = pack_control(MessageType.DOOR, _NOBODY_WAITS, (door, news))
         for peer in peers:
-            self._env.send(peer, message)
+            self._send(peer, message)
 
     def count_peers(self) -> int:
         """Return the number of other members, dead or alive."""

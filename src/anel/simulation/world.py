@@ -30,6 +30,7 @@ import msgspec
 from anel.data.timestamp import FrameClock
 from anel.env import Address, NodeId, Timer
 from anel.errors import StorageError
+from anel.internode.lanes import is_bulk
 
 MS = 1_000_000
 EPOCH_US = 1_600_000_000_000_000  # The simulated wall clock starts in September 2020.
@@ -108,11 +109,13 @@ class World:
     Attributes:
         has_old_links: Link nodes that know each other at once, without a handshake. With a
             thousand nodes, the handshakes would take longer than the run.
+        bulk_bytes_per_s: What the bulk lane of each link carries; None for no limit.
     """
 
     def __init__(self, seed: int) -> None:
         self.seed = seed
         self.has_old_links = False
+        self.bulk_bytes_per_s: int | None = None
         self.random = Random(seed)
         self._hash_seed = seed & 0xFFFFFFFF
         self.now_ns = 0
@@ -126,6 +129,7 @@ class World:
         self._by_address: dict[Address, NodeId] = {}
         self.cuts: dict[tuple[NodeId, NodeId], bool] = {}
         self._clogged: dict[tuple[NodeId, NodeId], int] = {}  # When the last message arrives.
+        self._bulk_ends: dict[tuple[NodeId, NodeId], int] = {}  # The same in each bulk lane.
         self._sites: dict[NodeId, int] = {}
         self._latency_ms: tuple[tuple[float, ...], ...] = ()
 
@@ -303,10 +307,19 @@ class World:
         delay_ns = int(delay_ms * MS)
         if self._clogged and (name, peer) in self._clogged:
             delay_ns = self._queue_behind((name, peer), int(least_ms * MS)) or delay_ns
+        if is_bulk(message) and 1 - third >= weather.reorder:
+            delay_ns = self._queue_in_bulk_lane((name, peer), len(message), delay_ns)
         take = partial(receiver.take, name, message, source.node.frame_clock())
         self.schedule(delay_ns, take, receiver)
         if 1 - first < weather.duplicate:
             self.schedule(delay_ns * 2 + MS, take, receiver)
+
+    def _queue_in_bulk_lane(self, link: tuple[NodeId, NodeId], size: int, delay_ns: int) -> int:
+        """Return the delay of a bulk message, which follows the earlier ones of its link."""
+        sending_ns = size * 1_000 * MS // self.bulk_bytes_per_s if self.bulk_bytes_per_s else 0
+        ends_ns = max(self.now_ns + delay_ns, self._bulk_ends.get(link, 0)) + sending_ns
+        self._bulk_ends[link] = ends_ns
+        return ends_ns - self.now_ns
 
     def _queue_behind(self, link: tuple[NodeId, NodeId], least_ns: int) -> int:
         """Return the delay that queues a message behind those held on a clogged link.

@@ -14,6 +14,7 @@ from anel.internode.frame import FrameDecoder
 from anel.internode.handshake import (
     GreetingDecoder,
     Hello,
+    Lane,
     Refusal,
     encode_hello,
     encode_refusal,
@@ -65,6 +66,7 @@ class Dialled(asyncio.Protocol):
         self.peer: NodeId | None = None
         self.process = b""
         self.takes_wall = False  # Whether the peer's release reads frames with a wall clock.
+        self.has_bulk_lane = False  # Whether the peer's release accepts one.
         self.transport: asyncio.Transport | None = None
         self._is_writable = True
         self._is_over = False
@@ -219,6 +221,10 @@ class Accepted(asyncio.Protocol):
     @property
     def is_secure(self) -> bool:
         return _has_tls(self.transport)
+
+    @property
+    def is_bulk(self) -> bool:
+        return self.hello is not None and self.hello.lane is Lane.BULK
 
     def refuse_plain(self) -> None:
         """Close a plain connection with an error that says that TLS is required."""

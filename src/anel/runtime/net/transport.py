@@ -3,7 +3,7 @@
 Each node dials one connection to every peer it has learnt and sends only there; what peers send
 arrives on the connections that they dialled. A peer that dials is dialled back at once, so a
 restarted node is reachable again within a round trip. Messages of one loop turn share one
-frame.
+frame. Bulk data has a queue and a connection of its own (`anel.runtime.net.bulk_lane`).
 
     unreachable --dial--> dialling --hello--> up --lost--> unreachable, dialled again after
                                                             50 ms, 100 ms, ... 1 s with jitter
@@ -17,10 +17,11 @@ import asyncio
 import logging
 import socket
 import ssl
-from collections import deque
 from collections.abc import Callable
 from random import Random
 from typing import Protocol
+
+from msgspec.structs import replace
 
 from anel.data.timestamp import FrameClock
 from anel.env import Address, NodeId, address_text, short
@@ -29,16 +30,19 @@ from anel.internode.frame import encode_frame, split_messages
 from anel.internode.handshake import (
     ClockConflict,
     Hello,
+    Lane,
     Refusal,
     check_hello,
     clock_conflict,
     is_own,
 )
+from anel.internode.lanes import BULK_BYTES, Bulk, is_bulk
 from anel.internode.messages import REPLY, MessageType
 from anel.limits import FRAME_TARGET_BYTES, NODES_MAX, PEER_QUEUE_BYTES_MAX
 from anel.runtime.log_lines import Complaints
+from anel.runtime.net.bulk_lane import BulkLane
 from anel.runtime.net.certificates import NODE_NAME, NodeGuard
-from anel.runtime.net.link import Accepted, Dialled
+from anel.runtime.net.link import Accepted, Dialled, DialOwner
 from anel.runtime.net.tls_link import Entrance, reason_of
 from anel.storage.log_buffer import LogBuffer
 
@@ -48,10 +52,9 @@ DIAL_TIMEOUT_S = 2.0
 BACKOFF_MIN_S = 0.05
 BACKOFF_MAX_S = 1.0
 CONFLICT_S = 5 * BACKOFF_MAX_S  # A lasting clock conflict recurs at every dial.
-ACCEPTED_MAX = 2 * NODES_MAX  # One from each peer, and as many again while they are replaced.
-ACCEPTED_PER_PEER_MAX = 4  # A peer may redial before its broken connection is noticed.
+ACCEPTED_MAX = 4 * NODES_MAX  # Two lanes from each peer, and as many while they are replaced.
+ACCEPTED_PER_PEER_MAX = 4  # For each lane: a peer may redial before a break is noticed here.
 KNOCK = bytes((MessageType.PING | REPLY,)) + bytes(8)  # A reply to no request; it is ignored.
-_ROWS = (MessageType.READ_ROW | REPLY, MessageType.READ_PAGE | REPLY)
 STRANGERS_MAX = NODES_MAX  # Strangers are peers that dialled us before the node learnt of them.
 
 
@@ -88,18 +91,20 @@ class _Peer:
     __slots__ = (
         "address",
         "backoff_s",
+        "bulk",
         "connection",
         "dial",
         "id",
         "is_hopeful",
         "is_learnt",
-        "large",
         "queue",
         "queued_bytes",
         "retry",
     )
 
-    def __init__(self, peer: NodeId, address: Address, *, is_learnt: bool) -> None:
+    def __init__(
+        self, owner: "Transport", peer: NodeId, address: Address, *, is_learnt: bool
+    ) -> None:
         self.id = peer
         self.address = address
         self.is_learnt = is_learnt
@@ -110,15 +115,15 @@ class _Peer:
         self.backoff_s = BACKOFF_MIN_S
         self.retry: asyncio.TimerHandle | None = None
         self.queue: list[bytes] = []
-        self.large: deque[bytes] = deque()  # Large replies; other messages go first.
         self.queued_bytes = 0
+        self.bulk = BulkLane(owner)
 
     def drop_queue(self) -> bool:
         """Discard the queued messages; return whether there were any."""
-        had_waiting = bool(self.queue or self.large)
+        had_waiting = bool(self.queue or self.bulk.queue)
         self.queue = []
-        self.large.clear()
         self.queued_bytes = 0
+        self.bulk.close()
         return had_waiting
 
     def cancel_retry(self) -> None:
@@ -160,7 +165,7 @@ class Transport:
         self._log_buffer: LogBuffer | None = None
         self._is_closed = False
         self._is_paused = False
-        self.own_hello = hello
+        self._hello = hello
         # While requests are traced, this takes the incoming messages in place of the node.
         self.intercept: Callable[[NodeId, bytes], None] | None = None
         self.frames_sent = 0
@@ -187,26 +192,25 @@ class Transport:
         to = self._peers.get(peer)
         if to is None or (to.connection is None and not to.is_hopeful):
             return False
-        queued_bytes = to.queued_bytes + len(message) + 4
+        may_be_bulk = len(message) > BULK_BYTES or type(message) is Bulk  # Saves a call.
+        lane = to.bulk if may_be_bulk and is_bulk(message) else to
+        queued_bytes = lane.queued_bytes + len(message) + 4
         if queued_bytes > PEER_QUEUE_BYTES_MAX:
             self.messages_refused += 1
             return False
-        if not (to.queue or to.large):
+        if not lane.queue:
             if not self._dirty:
                 self._loop.call_soon(self.flush)
             self._dirty.append(to)
-        if len(message) > FRAME_TARGET_BYTES and message[0] in _ROWS:
-            to.large.append(message)
-        else:
-            to.queue.append(message)
-        to.queued_bytes = queued_bytes
+        lane.queue.append(message)
+        lane.queued_bytes = queued_bytes
         return True
 
     def learn(self, peer: NodeId, address: Address) -> None:
         """Keep a link to a peer open from now on."""
         known = self._peers.get(peer)
         if known is None:
-            known = self._peers[peer] = _Peer(peer, address, is_learnt=True)
+            known = self._peers[peer] = _Peer(self, peer, address, is_learnt=True)
             known.is_hopeful = True
         elif known.is_learnt and known.address == address:
             return
@@ -232,6 +236,9 @@ class Transport:
         if not self._is_closed:
             self._start_dial(Dialled(self, self._loop, address))
 
+    def own_hello(self) -> Hello:
+        return replace(self._hello(), lane=Lane.MAIN)
+
     def is_up(self, peer: NodeId) -> bool:
         known = self._peers.get(peer)
         return known is not None and known.connection is not None
@@ -239,7 +246,7 @@ class Transport:
     @property
     def queued_bytes(self) -> int:
         """The bytes queued for all peers."""
-        return sum(peer.queued_bytes for peer in self._peers.values())
+        return sum(peer.queued_bytes + peer.bulk.queued_bytes for peer in self._peers.values())
 
     @property
     def links_up(self) -> int:
@@ -320,34 +327,30 @@ class Transport:
 
     def _flush_peer(self, peer: _Peer, clock: FrameClock) -> None:
         connection = peer.connection
-        if connection is None or connection.transport is None or not connection.can_write():
-            return  # Flushed by `answered` or `writable`, or dropped by `lost`.
+        if connection is None:
+            return  # Flushed by `answered`, or dropped by `lost`.
         if self._log_buffer is not None and not self._log_buffer.write_out():
             return
         if clock[1] and not connection.takes_wall:
             clock = clock[0], 0
-        messages, peer.queue = peer.queue, []
-        if messages:
+        if peer.queue and connection.can_write():  # Otherwise `writable` flushes it.
+            messages, peer.queue = peer.queue, []
             is_small = peer.queued_bytes <= FRAME_TARGET_BYTES
             parts = [messages] if is_small else split_messages(messages)
             for index, part in enumerate(parts):
                 if not connection.can_write():
                     peer.queue = [message for later in parts[index:] for message in later]
-                    return
-                self._write(peer, connection.transport, clock, part)
-        while peer.large and connection.can_write():
-            self._write(peer, connection.transport, clock, [peer.large.popleft()])
+                    break
+                peer.queued_bytes -= sum(map(len, part)) + 4 * len(part)
+                self._write(connection, clock, part)
+        if peer.bulk.queue and (outlet := peer.bulk.outlet(connection)) is not None:
+            while peer.bulk.queue and outlet.can_write():
+                self._write(outlet, clock, peer.bulk.take_frame())
 
-    def _write(
-        self,
-        peer: _Peer,
-        transport: asyncio.Transport,
-        clock: FrameClock,
-        messages: list[bytes],
-    ) -> None:
+    def _write(self, connection: Dialled, clock: FrameClock, messages: list[bytes]) -> None:
         frame = encode_frame(clock[0], messages, clock[1])
-        transport.write(frame)
-        peer.queued_bytes -= sum(map(len, messages)) + 4 * len(messages)
+        assert connection.transport is not None
+        connection.transport.write(frame)
         self.frames_sent += 1
         self.messages_sent += len(messages)
         self.bytes_sent += len(frame)
@@ -367,6 +370,12 @@ class Transport:
         peer.dial = Dialled(self, self._loop, peer.address)
         peer.dial.peer = peer.id
         self._start_dial(peer.dial)
+
+    def dial_for(self, owner: DialOwner, main: Dialled) -> Dialled:
+        """Dial a second connection to the peer at the other end of `main`."""
+        connection = Dialled(owner, self._loop, main.address)
+        self._start_dial(connection)
+        return connection
 
     def _start_dial(self, connection: Dialled) -> None:
         task = self._loop.create_task(self._connect(connection))
@@ -432,12 +441,13 @@ class Transport:
             connection.abort()  # The peer was forgotten meanwhile.
             return
         if peer is None:
-            peer = self._peers[peer_id] = _Peer(peer_id, hello.address, is_learnt=False)
+            peer = self._peers[peer_id] = _Peer(self, peer_id, hello.address, is_learnt=False)
         if peer.connection is not None:
             connection.abort()  # A seed turned out to be a peer that already has a link.
             return
         connection.peer = peer_id
         connection.process = hello.process
+        connection.has_bulk_lane = hello.lane is not Lane.ONLY
         connection.takes_wall = bool(hello.wall_us)
         self._clock_conflicts.pop(peer_id, None)
         peer.cancel_retry()
@@ -599,7 +609,8 @@ class Transport:
                     "its own, never a copy"
                 )
             other.abort()  # This connection is from before the peer restarted.
-        same = [other for other in present if other.peer == peer]
+        is_bulk_lane = hello.lane is Lane.BULK
+        same = [each for each in present if each.peer == peer and each.is_bulk == is_bulk_lane]
         if len(same) >= ACCEPTED_PER_PEER_MAX:
             same[0].abort()
 
@@ -625,7 +636,7 @@ class Transport:
                     f"not connecting back: already tracking {STRANGERS_MAX} unknown nodes"
                 )
                 return
-            peer = self._peers[peer_id] = _Peer(peer_id, hello.address, is_learnt=False)
+            peer = self._peers[peer_id] = _Peer(self, peer_id, hello.address, is_learnt=False)
         link = peer.connection
         if link is not None:
             if link.process != hello.process:

@@ -1,0 +1,90 @@
+"""A link's second connection over real sockets: what takes it, and what its failures do."""
+
+from msgspec.structs import replace
+
+from anel.internode.handshake import Lane
+from anel.internode.lanes import BULK_BYTES, Bulk
+from anel.internode.messages import MessageType
+from anel.limits import MIB
+from anel.runtime.net import transport
+from tests.unit.runtime.net.test_transport import MESSAGE, linked
+from tests.unit.runtime.world import until
+
+LARGE = bytes((MessageType.MUTATE,)) + bytes(MIB)
+
+
+def lanes_into(peer):
+    return {each.hello.lane: each for each in peer.transport.accepted if each.hello}
+
+
+def test_only_bulk_data_opens_the_lane_and_keeps_its_order(loop, make_peer):
+    async def story():
+        one, two = await linked(make_peer)
+        entry = bytes((MessageType.GROUP_APPEND,)) + bytes(2 * BULK_BYTES)
+        assert one.env.send(two.id, entry)
+        await until(lambda: two.received)
+        assert list(lanes_into(two)) == [Lane.MAIN]
+        sent = [LARGE, Bulk(MESSAGE + b"1"), LARGE + b"2", Bulk(MESSAGE + b"3")]
+        assert all(one.env.send(two.id, message) for message in sent)
+        await until(lambda: len(two.received) == 5)
+        assert [message for _, message in two.received[1:]] == sent
+        assert list(lanes_into(two)) == [Lane.MAIN, Lane.BULK]
+
+    loop.run_until_complete(story())
+
+
+def test_small_messages_pass_a_lane_whose_buffers_and_queue_are_full(loop, make_peer):
+    async def story():
+        one, two = await linked(make_peer)
+        one.env.send(two.id, LARGE)
+        await until(lambda: two.received)
+        lanes_into(two)[Lane.BULK].transport.pause_reading()
+        while one.env.send(two.id, LARGE):
+            one.env.flush()
+        assert one.env.send(two.id, MESSAGE)
+        await until(lambda: (one.id, MESSAGE) in two.received)
+        assert len(two.received) == 2
+
+    loop.run_until_complete(story())
+
+
+def test_a_broken_lane_is_reported_as_a_lost_link_and_dialled_anew(loop, make_peer):
+    async def story():
+        one, two = await linked(make_peer)
+        one.env.send(two.id, LARGE)
+        await until(lambda: two.received)
+        lanes_into(two)[Lane.BULK].abort()
+        await until(lambda: len(one.up) == 2)
+        assert one.down == [two.id]
+        assert one.env.send(two.id, LARGE)
+        await until(lambda: len(two.received) == 2)
+
+    loop.run_until_complete(story())
+
+
+def test_a_peer_of_the_previous_release_gets_bulk_data_on_its_one_connection(loop, make_peer):
+    async def story():
+        one, two = await make_peer(1), await make_peer(2)
+        two.transport.own_hello = lambda: replace(two.hello, lane=Lane.ONLY)
+        one.env.learn(two.id, two.address)
+        assert one.env.send(two.id, LARGE)
+        assert one.env.send(two.id, MESSAGE)
+        await until(lambda: len(two.received) == 2)
+        assert [message for _, message in two.received] == [MESSAGE, LARGE]
+        assert list(lanes_into(two)) == [Lane.MAIN]
+
+    loop.run_until_complete(story())
+
+
+def test_bulk_data_takes_the_main_connection_if_the_lane_cannot_be_opened(
+    loop, make_peer, monkeypatch
+):
+    async def story():
+        one, two = await linked(make_peer)
+        monkeypatch.setattr(transport, "ACCEPTED_MAX", 1)
+        assert one.env.send(two.id, LARGE)
+        await until(lambda: two.received)
+        assert list(lanes_into(two)) == [Lane.MAIN]
+        assert one.down == []
+
+    loop.run_until_complete(story())
