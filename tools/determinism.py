@@ -22,6 +22,9 @@ from collections.abc import Iterator
 from tools.source import Complaint, Source, sources
 
 REAL_WORLD = (
+    "src/anel/backup/node/",
+    "src/anel/backup/reading/backup_set.py",
+    "src/anel/backup/targets/",
     "src/anel/chaos/",
     "src/anel/cli/",
     "src/anel/client/",

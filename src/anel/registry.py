@@ -79,7 +79,7 @@ class Door(NamedTuple):
             ended.
         not_restored: KEYSPACE.TABLE of its tables whose rows make sense only in the ring that
             wrote them. A restore creates these tables empty.
-        objects: MODULE:NAME of each `Kind` of object in its tables (`anel.backup.objects`), in
+        objects: MODULE:NAME of each `Kind` of object in its tables (`anel.doors.kit.backups.objects`), in
             the order in which they are restored.
         positions: Likewise, the `Positions` of its readers in logs.
         merged_by_row: KEYSPACE.TABLE of its tables whose rows do not depend on each other. A

@@ -3,9 +3,9 @@
 from base64 import b64encode
 from hashlib import sha256
 
-from anel.cli.backup.entries import Chunk, Entry
-from anel.cli.backup.fetching import local_backup
-from anel.cli.backup.repository import Repository
+from anel.backup.targets.entries import Chunk, Entry
+from anel.backup.targets.fetching import local_backup
+from anel.backup.targets.repository import Repository
 
 KEY = b64encode(bytes(range(32))).decode() + "\n"
 _PATH = "node/db/000009.sst"

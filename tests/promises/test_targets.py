@@ -8,9 +8,9 @@ from random import Random
 import pytest
 import redis
 
-from anel.cli.backup.repository import open_repository
-from anel.cli.backup.retention import Keep
-from anel.cli.backup.targets import open_target
+from anel.backup.targets.repository import open_repository
+from anel.backup.targets.retention import Keep
+from anel.backup.targets.target import open_target
 from anel.limits import MIB
 from anel.testing import cluster
 from tests.kit.s3 import BUCKET, VARIABLES, s3_server

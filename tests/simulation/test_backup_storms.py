@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from anel.backup import copies
+from anel.backup.reading import copies
 from anel.ring.ring import META as RING
 from anel.simulation.storms.backup_storm import KINDS, BackedUp, MemoryCopy, backup_storm
 from anel.simulation.world import MS

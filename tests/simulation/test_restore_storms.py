@@ -5,9 +5,9 @@
 
 import pytest
 
-from anel.backup import claims
-from anel.backup.objects import Attempt
-from anel.backup.restore import Plan
+from anel.backup.restoring import claims
+from anel.backup.restoring.restore import Plan
+from anel.doors.kit.backups.objects import Attempt
 from anel.programs import claims as swaps
 from anel.simulation.storms.restore_storm import backups, restore_storm
 

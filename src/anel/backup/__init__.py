@@ -1,1 +1,9 @@
-"""Reads backups and restores them. This library knows no door, and no socket or clock."""
+"""Backups and restores.
+
+::
+
+    backup     node/ (checkpoints) -> targets/
+    restore    targets/ -> reading/ -> restoring/ -> POST /restore -> node/
+
+The commands are in `anel.cli.backup`. Doors declare their objects with `anel.doors.kit.backups`.
+"""

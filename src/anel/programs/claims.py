@@ -1,7 +1,7 @@
 """The language RESTORE_SWAP, and the claim with which a restore keeps clients out of an object.
 
 A swap writes rows if some other rows of their partition are unchanged since they were read. The
-whole protocol of claims is made of swaps (`anel.backup.claims`), so a request that is repeated or
+whole protocol of claims is made of swaps (`anel.backup.restoring.claims`), so a request that is repeated or
 arrives late writes nothing.
 
 Source: CORRECTNESS 28; decision 0068.

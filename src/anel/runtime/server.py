@@ -17,6 +17,8 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from anel import __version__
+from anel.backup.node.backup_service import BackupService
+from anel.backup.node.checkpoint_files import DiskCheckpoints
 from anel.config import FunctionConfig, NodeConfig, parse_address
 from anel.doors.http.door import StatusDoor
 from anel.doors.http.functions import report_starting
@@ -38,16 +40,14 @@ from anel.runtime.admin.measures import (
 from anel.runtime.admin.overload import OverloadWatch
 from anel.runtime.admin.readiness import Readiness
 from anel.runtime.admin.role_orders import RoleOrders
-from anel.runtime.backups.service import BackupService
 from anel.runtime.born import settings_of
-from anel.runtime.checkpoint_files import DiskCheckpoints
 from anel.runtime.cpu_wait import CpuWait
 from anel.runtime.encryption_file import read_encryption_keys
 from anel.runtime.env import RuntimeEnv
 from anel.runtime.host.door_backend import DoorBackend, sweep_when_ready
 from anel.runtime.host.door_host import DoorHost
 from anel.runtime.host.languages import teach, teach_scripts
-from anel.runtime.identity import Identity, begin_life, next_life
+from anel.runtime.identity import STORE, Identity, begin_life, next_life
 from anel.runtime.leaving import Departure, leave
 from anel.runtime.lua.processes import LuaProcesses
 from anel.runtime.machine import THIS_MACHINE, Machine
@@ -357,7 +357,12 @@ class NodeServer:
         if isinstance(store, RocksStore):
             self._checkpoint_thread = thread = ThreadPool(env, 1, "anel-checkpoints")
             self._checkpoints = DiskCheckpoints(
-                node, store, self._data, config.cluster_name, thread
+                node,
+                store,
+                self._data,
+                database=self._data / STORE / "live" / "db",
+                cluster_name=config.cluster_name,
+                worker=thread,
             )
             node.checkpoints.participant.files = self._checkpoints
         self._readiness = Readiness(node, self._takes_requests)

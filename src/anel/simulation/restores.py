@@ -1,4 +1,4 @@
-"""Runs `anel.backup.restore` against a simulated ring, as `anel restore` does over HTTP."""
+"""Runs `anel.backup.restoring.restore` against a simulated ring, as `anel restore` does over HTTP."""
 
 from datetime import UTC, datetime
 from functools import partial
@@ -7,14 +7,14 @@ from typing import Any
 
 import msgspec
 
-from anel.backup.copies import Copies
-from anel.backup.link import Link
-from anel.backup.restore import Plan, Restore
+from anel.backup.node.restore_service import Restoring
+from anel.backup.reading.copies import Copies
+from anel.backup.restoring.link import Link
+from anel.backup.restoring.restore import Plan, Restore
 from anel.doors.http.failure import failure
 from anel.doors.http.restore import restore as answer
 from anel.doors.kit.http import Respond, Response
 from anel.errors import AnelError, RequestFailed, StorageError, error_of
-from anel.runtime.admin.restoring import Restoring
 from anel.simulation.ring import Machine, SimulatedRing
 from anel.simulation.world import MS
 

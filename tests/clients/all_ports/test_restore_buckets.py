@@ -7,8 +7,8 @@ from random import Random
 
 import pytest
 
-from anel.backup.objects import Wanted
 from anel.cli.failures import CommandFailed
+from anel.doors.kit.backups.objects import Wanted
 from anel.doors.kit.objects.records import Metadata
 from anel.doors.kit.objects.rows import versions_in_use
 from anel.doors.kit.objects.store import ObjectStore

@@ -233,7 +233,7 @@ def test_a_topic_that_is_created_during_the_restore_fails_it(
 
 
 def test_a_file_whose_lease_lapses_while_it_is_sent_gets_no_name(site, backups, monkeypatch):
-    monkeypatch.setattr("anel.backup.writer.PART_LEASE_MS", 0)
+    monkeypatch.setattr("anel.backup.restoring.writer.PART_LEASE_MS", 0)
     with pytest.raises(CommandFailed, match="run the same command again"):
         site.restore(backups[0], "anel_files", replace=True)
     assert HttpClient(site.node).send("GET", "/files/notes")[1] != b"text"

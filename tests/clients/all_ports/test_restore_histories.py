@@ -10,8 +10,7 @@ import redis
 from botocore.exceptions import ClientError
 from click.testing import CliRunner
 
-from anel.backup.objects import Wanted
-from anel.backup.rows import partition_prefix
+from anel.backup.node import restore_service as restoring
 from anel.cli.admin.status import status
 from anel.cli.backup.backup_commands import backup as backup_command
 from anel.cli.backup.backup_commands import restore as restore_command
@@ -21,10 +20,11 @@ from anel.cli.failures import CommandFailed
 from anel.doors.aws.sqs.backlog import depth_of
 from anel.doors.kafka.errors import Code
 from anel.doors.kafka.logs import rows as log_rows
+from anel.doors.kit.backups.objects import Wanted
+from anel.doors.kit.backups.rows import partition_prefix
 from anel.doors.kit.changes import shards
 from anel.doors.kit.ring import Ring, spawn
 from anel.errors import AnelError
-from anel.runtime.admin import restoring
 from anel.runtime.host.door_backend import DoorBackend
 from anel.supervisors.data_folder import DataFolder
 from tests.clients.all_ports.test_restore_collisions import Site

@@ -4,12 +4,12 @@ from contextlib import ExitStack
 
 import pytest
 
-from anel.backup.objects import Wanted
 from anel.data import row
 from anel.data.schema.schema import KAFKA
 from anel.doors.kafka.logs.access import LOGS
 from anel.doors.kafka.logs.parts import LOG_PARTS
 from anel.doors.kafka.logs.rows import part_row
+from anel.doors.kit.backups.objects import Wanted
 from anel.limits import KAFKA_LARGE_BYTES
 from anel.storage.summary import after
 from tests.clients.all_ports.test_restore_collisions import Site

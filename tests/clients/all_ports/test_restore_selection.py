@@ -6,9 +6,9 @@ import pytest
 from cassandra.cluster import Cluster
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
-from anel.backup.objects import Wanted
 from anel.cli.failures import CommandFailed
 from anel.doors.kafka.transactions.coordinator import Coordinator
+from anel.doors.kit.backups.objects import Wanted
 from anel.errors import AnelError, InvalidRequest
 from tests.clients.all_ports.test_restore_collisions import Site
 from tests.kit import aws

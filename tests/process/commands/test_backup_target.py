@@ -14,12 +14,12 @@ import boto3
 import pytest
 import redis
 
+from anel.backup.targets.repository import Repository, open_repository
+from anel.backup.targets.retention import Keep
+from anel.backup.targets.target import FolderTarget, open_target
 from anel.cli.admin import certs
-from anel.cli.backup.repository import Repository, open_repository
-from anel.cli.backup.retention import Keep
 from anel.cli.backup.sending import send
 from anel.cli.backup.target_commands import pruned_text
-from anel.cli.backup.targets import FolderTarget, open_target
 from anel.cli.contact import Contact, ask
 from anel.cli.failures import CommandFailed
 from anel.errors import InvalidRequest

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from anel.backup.reading.backup_set import BackupSet
 from anel.cli.backup.backup import backup
-from anel.cli.backup.backup_set import BackupSet
 from anel.data.mutation import PARTITION_DELETION, Deletion, encode, encode_deletion
 from anel.data.replication import simple
 from anel.data.schema.schema import Schema
@@ -22,7 +22,7 @@ from anel.ring.ring_view import encode as encode_view
 from anel.storage.checkpoint import copy_database
 from anel.storage.rocks import RocksStore
 from tests.kit.nodes import node_id, view_of
-from tests.unit.cli.backup.test_backup_set import KEY, PLAIN, STAMP, prefix, put, schema, values
+from tests.unit.backup.test_backup_set import KEY, PLAIN, STAMP, prefix, put, schema, values
 from tests.unit.storage.rows import open_store
 
 

@@ -5,9 +5,9 @@ from collections import defaultdict
 import msgspec
 import pytest
 
-from anel.backup.rows import note_row
 from anel.data import row
 from anel.data.mutation import ROW
+from anel.doors.kit.backups.rows import note_row
 from anel.errors import NoSpace
 from anel.programs.claims import CLAIM, Swap, Swapped, evaluate, is_claim, version_of
 from anel.programs.program import Moment

@@ -27,8 +27,14 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from anel.backup.copies import opened_schema, opened_view
-from anel.cli.backup.backup_set import is_instant
+from anel.backup.node.checkpoint_files import (
+    MANIFEST,
+    checkpoint_folder,
+    manifest_of,
+    write_manifest,
+)
+from anel.backup.reading.backup_set import is_instant
+from anel.backup.reading.copies import opened_schema, opened_view
 from anel.cli.failures import CommandFailed
 from anel.cli.screen import bytes_text, emit
 from anel.config import OPERATOR_SOCKET
@@ -39,12 +45,6 @@ from anel.limits import CHECKPOINT_WORK_MS_MAX
 from anel.node.checkpoints import Instant
 from anel.repair.purging import META as PURGE_META
 from anel.repair.purging import Kept, Phase, unpack_kept
-from anel.runtime.checkpoint_files import (
-    MANIFEST,
-    checkpoint_folder,
-    manifest_of,
-    write_manifest,
-)
 from anel.runtime.identity import STORE, has_left
 from anel.runtime.net.local_socket import ask
 from anel.runtime.process_settings import process_folders

@@ -10,7 +10,7 @@ import click
 from anel.cli.options import complete_node, contact_option, data_option, json_option, ring_at
 
 if TYPE_CHECKING:
-    from anel.cli.backup.repository import Repository
+    from anel.backup.targets.repository import Repository
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -49,7 +49,7 @@ def _parse_time(_: click.Context, __: click.Parameter, text: str | None) -> date
 
 
 def _repository(target: str, endpoint_url: str | None, key_file: Path | None) -> "Repository":
-    from anel.cli.backup.repository import open_repository
+    from anel.backup.targets.repository import open_repository
 
     return open_repository(target, endpoint_url, key_file)
 
@@ -105,7 +105,7 @@ def backup(
     elif target is not None:
         if to is not None or node is not None:
             raise click.UsageError("--target backs up the whole ring: omit --to and --node")
-        from anel.cli.backup.retention import Keep
+        from anel.backup.targets.retention import Keep
         from anel.cli.backup.sending import send
 
         repository = _repository(target, endpoint_url, key_file)
@@ -181,7 +181,7 @@ def prune(
 
     It is safe while a backup is running.
     """
-    from anel.cli.backup.retention import Keep
+    from anel.backup.targets.retention import Keep
     from anel.cli.backup.target_commands import prune
 
     prune(
@@ -311,10 +311,10 @@ def restore(
     BACKUP is a backup's folder, or a target of `anel backup --target`. Tables that are missing are
     made. The same command goes on where an earlier one ended.
     """
-    from anel.backup.objects import Wanted
-    from anel.cli.backup.fetching import local_backup
+    from anel.backup.targets.fetching import local_backup
     from anel.cli.backup.restore import Keys, RestoreOptions, discard_restore
     from anel.cli.backup.restore import restore as write_back
+    from anel.doors.kit.backups.objects import Wanted
 
     if discard is not None:
         if backup is not None or check:

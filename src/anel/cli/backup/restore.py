@@ -1,4 +1,4 @@
-"""`anel restore`: opens a backup, runs `anel.backup.restore` on it, and prints the outcome."""
+"""`anel restore`: opens a backup, runs `anel.backup.restoring.restore` on it, and prints the outcome."""
 
 import os
 import sys
@@ -10,22 +10,22 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from anel.backup.link import Link
-from anel.backup.objects import Finding, Source, Verdict, Wanted
-from anel.backup.restore import Plan, Restore, discard, listed
-from anel.backup.rows import living, name_of
-from anel.backup.runs import Journal
-from anel.backup.writer import OUTCOMES
-from anel.cli.backup.backup_set import BackupSet
+from anel.backup.reading.backup_set import BackupSet
+from anel.backup.reading.selection import OneTable
+from anel.backup.restoring.link import Link
+from anel.backup.restoring.restore import Plan, Restore, discard, listed
+from anel.backup.restoring.room import require_room
+from anel.backup.restoring.runs import Journal
+from anel.backup.restoring.writer import OUTCOMES
 from anel.cli.backup.restore_link import RestoreLink
-from anel.cli.backup.room import require_room
-from anel.cli.backup.selection import OneTable
 from anel.cli.contact import Contact
 from anel.cli.failures import CommandFailed
 from anel.cli.screen import emit, table_text
 from anel.data import row
 from anel.data.redis_rows import KEY_EXPIRY
 from anel.data.schema.schema import REDIS, Schema, Table
+from anel.doors.kit.backups.objects import Finding, Source, Verdict, Wanted
+from anel.doors.kit.backups.rows import living, name_of
 from anel.doors.resp.restored import SomeKeys, named_key
 from anel.errors import AnelError
 from anel.limits import RESTORE_GETS_MAX
@@ -47,7 +47,7 @@ class Keys(NamedTuple):
 
 
 class RestoreOptions(NamedTuple):
-    """The options of `anel restore`; `anel.backup.restore.Plan` describes most of them.
+    """The options of `anel restore`; `anel.backup.restoring.restore.Plan` describes most of them.
 
     Attributes:
         backup: The backup's folder.

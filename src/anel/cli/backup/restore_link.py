@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from http.client import HTTPConnection, HTTPException
 from typing import Any
 
-from anel.backup.link import Link
+from anel.backup.restoring.link import Link
 from anel.cli.contact import LOGIN_NEEDED, connection_to, headers_for, refusal_of, why
 from anel.cli.credentials import CREDENTIALS
 from anel.cli.failures import CommandFailed, NoAnswer

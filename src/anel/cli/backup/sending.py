@@ -9,10 +9,10 @@ from typing import Any
 import msgspec
 
 from anel import __version__
-from anel.cli.backup.entries import Chunk, Entry, Piece
-from anel.cli.backup.progress import Step
-from anel.cli.backup.repository import Repository
-from anel.cli.backup.retention import Keep
+from anel.backup.targets.entries import Chunk, Entry, Piece
+from anel.backup.targets.progress import Step
+from anel.backup.targets.repository import Repository
+from anel.backup.targets.retention import Keep
 from anel.cli.backup.target_commands import ARCHIVE_ADVICE, facts_of, pruned_facts, pruned_text
 from anel.cli.contact import Contact, Json, ask, why
 from anel.cli.failures import CommandFailed, NoAnswer

@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from anel.cli.backup.entries import Entry, Heading
-from anel.cli.backup.repository import BACKUPS, CHUNKS, Pruned, Repository
-from anel.cli.backup.retention import Keep
+from anel.backup.targets.entries import Entry, Heading
+from anel.backup.targets.repository import BACKUPS, CHUNKS, Pruned, Repository
+from anel.backup.targets.retention import Keep
 from anel.cli.failures import EXIT_FAILED, EXIT_WELL
 from anel.cli.screen import bytes_text, emit, table_text
 from anel.printable import printable

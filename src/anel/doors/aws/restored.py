@@ -1,22 +1,11 @@
 """SNS topics and functions' checkpoints, which are documents, as objects of a backup.
 
-See `anel.backup.objects`.
+See `anel.doors.kit.backups.objects`.
 """
 
 from collections.abc import Iterator
 from functools import partial
 
-from anel.backup.objects import (
-    Judge,
-    Kind,
-    Position,
-    Positions,
-    Reader,
-    Row,
-    Small,
-    Verdict,
-    Wanted,
-)
 from anel.data.schema.schema import AWS
 from anel.doors.aws.documents import (
     CHECKPOINTS,
@@ -27,6 +16,17 @@ from anel.doors.aws.documents import (
 )
 from anel.doors.aws.sns.topics import decode_topic
 from anel.doors.aws.sqs.broker import TOPICS
+from anel.doors.kit.backups.objects import (
+    Judge,
+    Kind,
+    Position,
+    Positions,
+    Reader,
+    Row,
+    Small,
+    Verdict,
+    Wanted,
+)
 
 _TOPICS, _CHECKPOINTS = f"{AWS}.{TOPICS}", f"{AWS}.{CHECKPOINTS}"
 

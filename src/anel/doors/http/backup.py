@@ -13,15 +13,15 @@ have defaults.
 """
 
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Annotated, Protocol, TypeAlias
 
 import msgspec
 
 from anel.data.bucket_rows import BYTES
-from anel.doors.http.failure import failure
+from anel.doors.http.failure import respond_with
 from anel.doors.kit.http import Respond, Response
-from anel.errors import AnelError, NotSupported
+from anel.errors import NotSupported
 from anel.limits import BACKUP_CHUNK_BYTES, BACKUP_TEXT_CHARS_MAX
 from anel.printable import duration_text
 
@@ -136,10 +136,10 @@ def backup_measures(report: BackupReport | None) -> Iterator[tuple[str, str, flo
 
 
 class BackupPort(Protocol):
-    """A node's part in backups (`anel.runtime.backups.service`)."""
+    """A node's part in backups (`anel.backup.node.backup_service`)."""
 
-    def carry_out(self, order: Order, done: Callable[[object], None]) -> None:
-        """Carry out a backup request; call `done` once, with a JSON-ready reply or an error."""
+    async def carry_out(self, order: Order) -> object:
+        """Carry out a backup request, and return a reply that can be encoded as JSON."""
 
     def report(self) -> BackupReport | None:
         """Return the state of backups, or None if there is no schedule and no backup yet."""
@@ -147,16 +147,14 @@ class BackupPort(Protocol):
 
 def backup(port: BackupPort | None, body: bytes, respond: Respond) -> None:
     """Answer POST /backup."""
-
-    def done(outcome: object) -> None:
-        if isinstance(outcome, AnelError):
-            respond(failure(outcome))
-        elif isinstance(outcome, Data) and isinstance(order, Read) and order.is_raw:
-            respond(Response(outcome.data, BYTES))
-        else:
-            respond(Response(msgspec.json.encode(outcome)))
-
     order = msgspec.json.decode(body, type=Order)
     if port is None:
         raise NotSupported("this node keeps its data in memory, so it cannot be backed up")
-    port.carry_out(order, done)
+
+    async def answer() -> Response:
+        reply = await port.carry_out(order)
+        if isinstance(reply, Data) and isinstance(order, Read) and order.is_raw:
+            return Response(reply.data, BYTES)
+        return Response(msgspec.json.encode(reply))
+
+    respond_with(answer, respond)

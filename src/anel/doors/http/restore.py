@@ -187,7 +187,7 @@ class RestoreReport(msgspec.Struct):
 
 
 class RestorePort(Protocol):
-    """A node's part in a restore (`anel.runtime.admin.restoring`)."""
+    """A node's part in a restore (`anel.backup.node.restore_service`)."""
 
     def begin(
         self, schema: bytes, may_hold: Sequence[str], done: Callable[[Begun | AnelError], None]

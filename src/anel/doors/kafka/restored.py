@@ -1,4 +1,4 @@
-"""Topics, groups and transactional ids as objects of a backup (`anel.backup.objects`).
+"""Topics, groups and transactional ids as objects of a backup (`anel.doors.kit.backups.objects`).
 
 An exact restore brings them as they were. Otherwise the ring may have offsets and transactions of
 a later or another history. A topic then gets a new id, to which none of those refer, and its open
@@ -15,21 +15,6 @@ from itertools import chain
 import msgspec
 from msgspec.structs import replace
 
-from anel.backup.objects import (
-    Attempt,
-    Contents,
-    Kind,
-    Large,
-    Partition,
-    Position,
-    Positions,
-    Reader,
-    Row,
-    Small,
-    Verdict,
-    Wanted,
-    compare,
-)
 from anel.data.schema.schema import KAFKA
 from anel.doors.kafka.groups import commands as group_commands
 from anel.doors.kafka.groups import evaluator as group_evaluator
@@ -49,6 +34,21 @@ from anel.doors.kafka.topics.topic import LINEAGE_SIZE, Topic, is_valid_name
 from anel.doors.kafka.transactions import record as transactions
 from anel.doors.kafka.transactions.coordinator import TRANSACTIONS
 from anel.doors.kafka.transactions.participant import Decision, TransactionRef
+from anel.doors.kit.backups.objects import (
+    Attempt,
+    Contents,
+    Kind,
+    Large,
+    Partition,
+    Position,
+    Positions,
+    Reader,
+    Row,
+    Small,
+    Verdict,
+    Wanted,
+    compare,
+)
 from anel.doors.kit.changes.tables import streams_of
 from anel.doors.kit.object_rows import object_in, object_row
 from anel.errors import CommandFailed

@@ -5,10 +5,10 @@ from itertools import dropwhile, groupby, takewhile
 
 from msgspec.structs import replace
 
-from anel.backup.objects import Source
-from anel.backup.rows import head_key, key_of, partition_of, partition_prefix
 from anel.data.mutation import ROW, TABLE_SIZE
 from anel.data.schema.schema import REDIS, REDIS_TABLE, Schema, Table
+from anel.doors.kit.backups.objects import Source
+from anel.doors.kit.backups.rows import head_key, key_of, partition_of, partition_prefix
 from anel.doors.resp.databases import DATABASES, SINGLE, database_of
 from anel.doors.resp.protocol.glob import check_patterns, matcher
 from anel.errors import CommandFailed

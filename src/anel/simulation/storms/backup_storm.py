@@ -14,7 +14,7 @@ from math import inf
 from random import Random
 from typing import Any
 
-from anel.backup.copies import Copies, NodeCopy
+from anel.backup.reading.copies import Copies, NodeCopy
 from anel.env import NodeId
 from anel.errors import AnelError, CorruptData, DiskFailed
 from anel.internode.messages import MessageType

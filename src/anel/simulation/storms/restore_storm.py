@@ -22,9 +22,9 @@ from functools import cache, partial
 from random import Random
 from typing import Any, ClassVar, NamedTuple
 
-from anel.backup.copies import Copies, NodeCopy
-from anel.backup.restore import Plan, discard
-from anel.backup.runs import Journal, Run, runs_in
+from anel.backup.reading.copies import Copies, NodeCopy
+from anel.backup.restoring.restore import Plan, discard
+from anel.backup.restoring.runs import Journal, Run, runs_in
 from anel.errors import AnelError, CommandFailed, NoSpace, RequestFailed
 from anel.node.own_states import Feature
 from anel.simulation.checkers.history import HistoryChecker

@@ -9,13 +9,13 @@ from functools import partial
 from random import Random
 from typing import Any
 
-from anel.backup.objects import Wanted
 from anel.doors.aws.errors import AwsError
 from anel.doors.kafka.apis.fetch import FETCH
 from anel.doors.kafka.apis.produce import PRODUCE
 from anel.doors.kafka.apis.topics import CREATE_TOPICS, DELETE_TOPICS
 from anel.doors.kafka.codec import Api, Message
 from anel.doors.kafka.groups.apis import OFFSET_COMMIT, OFFSET_FETCH
+from anel.doors.kit.backups.objects import Wanted
 from anel.doors.kit.objects.store import ObjectStore
 from anel.doors.kit.ring import spawn
 from anel.errors import AnelError, RequestFailed

@@ -1,11 +1,19 @@
-"""Queues as objects of a backup (`anel.backup.objects`)."""
+"""Queues as objects of a backup (`anel.doors.kit.backups.objects`)."""
 
 from collections.abc import Iterator
 from functools import partial
 
 from msgspec.structs import replace
 
-from anel.backup.objects import (
+from anel.data.schema.schema import AWS
+from anel.doors.aws.documents import Document
+from anel.doors.aws.restored import newer_document
+from anel.doors.aws.sqs import commands, moves
+from anel.doors.aws.sqs.commands import Settings, is_fifo
+from anel.doors.aws.sqs.context import is_queue_name
+from anel.doors.aws.sqs.follow_ups import HIDDEN, QUEUE_NAMES, QUEUES
+from anel.doors.aws.sqs.rows import HEAD, SETTINGS, TASKS, Head
+from anel.doors.kit.backups.objects import (
     Attempt,
     Contents,
     Kind,
@@ -15,14 +23,6 @@ from anel.backup.objects import (
     Verdict,
     Wanted,
 )
-from anel.data.schema.schema import AWS
-from anel.doors.aws.documents import Document
-from anel.doors.aws.restored import newer_document
-from anel.doors.aws.sqs import commands, moves
-from anel.doors.aws.sqs.commands import Settings, is_fifo
-from anel.doors.aws.sqs.context import is_queue_name
-from anel.doors.aws.sqs.follow_ups import HIDDEN, QUEUE_NAMES, QUEUES
-from anel.doors.aws.sqs.rows import HEAD, SETTINGS, TASKS, Head
 from anel.doors.kit.object_rows import object_in, object_row
 from anel.storage.store import Record
 

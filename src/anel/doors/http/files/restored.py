@@ -1,9 +1,9 @@
-"""Files as objects of a backup (`anel.backup.objects`)."""
+"""Files as objects of a backup (`anel.doors.kit.backups.objects`)."""
 
 from collections.abc import Iterator
 
-from anel.backup.objects import Kind, Reader, Row, Small, Wanted
 from anel.data.schema.schema import FILES
+from anel.doors.kit.backups.objects import Kind, Reader, Row, Small, Wanted
 from anel.files.rows import LISTS, NAMES, ONLY_ROW, PARTS, read_file
 
 _NAMES = f"{FILES}.{NAMES}"

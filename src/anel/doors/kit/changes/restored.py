@@ -1,9 +1,10 @@
-"""The shards of tables' streams as objects of a backup (`anel.backup.objects`)."""
+"""The shards of tables' streams as objects of a backup (`anel.doors.kit.backups.objects`)."""
 
 from collections.abc import Iterator
 from functools import partial
 
-from anel.backup.objects import (
+from anel.data.schema.schema import AWS, Schema, Table
+from anel.doors.kit.backups.objects import (
     Attempt,
     Contents,
     Kind,
@@ -15,7 +16,6 @@ from anel.backup.objects import (
     Wanted,
     compare,
 )
-from anel.data.schema.schema import AWS, Schema, Table
 from anel.doors.kit.changes.outbox import Shard
 from anel.doors.kit.changes.shards import HEAD, STREAMS, shard_key
 from anel.doors.kit.changes.tables import own_name, streams_of

@@ -1,11 +1,11 @@
-"""Buckets, and their keys, uploads and events, as objects of a backup (`anel.backup.objects`)."""
+"""Buckets, and their keys, uploads and events, as objects of a backup (`anel.doors.kit.backups.objects`)."""
 
 from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from anel.backup.objects import Kind, Reader, Row, Small, Wanted
 from anel.data.schema.schema import S3
+from anel.doors.kit.backups.objects import Kind, Reader, Row, Small, Wanted
 from anel.doors.kit.object_rows import object_in, object_row
 from anel.doors.kit.objects.records import (
     ACL,

@@ -1,12 +1,12 @@
 """What no file has is removed, after its time; what any file has stays."""
 
+from anel.backup.node.restore_service import Restoring
 from anel.data.mutation import TABLE_SIZE
 from anel.doors.http.restore import Put
 from anel.doors.kit.parts.sweeper import MARK, Sweeper
 from anel.doors.kit.ring import spawn
 from anel.errors import AnelError
 from anel.files.rows import LISTS, PART_BYTES, PARTS, cells_of
-from anel.runtime.admin.restoring import Restoring
 from tests.unit.doors.http.files.test_endpoint import WAIT_MS, Library
 
 AGE_MS = 5_000

@@ -1,0 +1,81 @@
+"""Serves POST /backup, and forwards requests about other nodes' checkpoints to them.
+
+A backup therefore needs only one HTTP port and one login, however many machines the ring has.
+"""
+
+from functools import partial
+from pathlib import Path
+from typing import TypeAlias
+
+import msgspec
+
+from anel.backup.node.job import BackupProcess
+from anel.backup.node.reader import CheckpointReader
+from anel.backup.node.schedule import Schedule
+from anel.config import NodeConfig
+from anel.doors.http.backup import Data, Drop, GoodBackup, ListFiles, Listing, Order, Read, Take
+from anel.doors.kit.ring import call
+from anel.env import NodeId, short
+from anel.errors import InvalidRequest, RequestFailed
+from anel.limits import BACKUP_CALL_MS
+from anel.node.node import Node
+
+_CALLS = "backup-files"  # Sent between nodes: never change it.
+_Answer: TypeAlias = Listing | Data | str  # A string is an error message.
+
+
+class BackupService:
+    """Implements `anel.doors.http.backup.BackupPort`."""
+
+    def __init__(self, node: Node, config: NodeConfig) -> None:
+        self._node = node
+        self._reader = CheckpointReader(Path(config.data))
+        self._schedule = Schedule(node, config.backup, partial(BackupProcess, config))
+        self.report = self._schedule.report
+        node.door_calls.answerers[_CALLS] = self._on_call
+
+    async def carry_out(self, order: Order) -> object:
+        match order:
+            case Take():
+                return await call(partial(self._node.checkpoints.take, must_be_whole=True))
+            case ListFiles() | Read():
+                return await self._ask(order)
+            case Drop(instant):
+                self._node.checkpoints.drop(instant)
+            case GoodBackup():
+                self._schedule.record(order)
+        return {}
+
+    def close(self) -> None:
+        self._reader.close()
+        self._schedule.stop()
+
+    async def _ask(self, order: ListFiles | Read) -> Listing | Data:
+        node = NodeId(bytes.fromhex(order.node))
+        if node == self._node.settings.node:
+            answer = self._answer(order)
+        elif self._node.membership.endpoint(node) is None:
+            raise InvalidRequest(f"the ring has no node {short(node)}")
+        else:
+            ask, question = self._node.door_calls.ask_one, msgspec.msgpack.encode(order)
+            reply: bytes = await call(partial(ask, _CALLS, question, node, BACKUP_CALL_MS))
+            answer = msgspec.msgpack.decode(reply, type=_Answer) if reply else "does not answer"
+        if isinstance(answer, str):
+            raise RequestFailed(f"node {short(node)} {answer}")
+        return answer
+
+    def _on_call(self, _: NodeId, question: bytes) -> bytes:
+        order = msgspec.msgpack.decode(question, type=ListFiles | Read)
+        return msgspec.msgpack.encode(self._answer(order))
+
+    def _answer(self, order: ListFiles | Read) -> _Answer:
+        if isinstance(order, ListFiles) and not (order.knows_encryption and order.knows_sizes):
+            return "gives no files to the command of release 0.4; use a later one"
+        try:
+            if isinstance(order, ListFiles):
+                return self._reader.listing(order)
+            return self._reader.read(order)
+        except FileNotFoundError:
+            return "has lost its checkpoint, as it does when it restarts"
+        except OSError as error:
+            return f"cannot read its checkpoint: {error.strerror or error}"

@@ -1,0 +1,1 @@
+"""Reads a backup: merges the copies of its nodes into one set of tables."""

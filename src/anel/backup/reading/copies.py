@@ -1,0 +1,273 @@
+"""Merges the node copies of a backup into the sorted rows that their ring would recover.
+
+::
+
+    node0  a b   d         each record once, merged as replicas do; a write that
+    node1  a   c d    ->   a quorum acknowledged is in at least one copy
+    node2    b c d
+
+In a serial table, a value may have been chosen but not yet applied to any copy's rows. With
+Paxos rounds, an accepted value that no later commit has superseded is included, as the next
+proposer would do. For Raft groups, see `anel.backup.reading.groups`. Transactions that were decided
+are finished (`anel.backup.reading.transactions`).
+
+Source: CORRECTNESS 1, 12, 16 and 28.
+"""
+
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from itertools import chain
+from typing import NamedTuple
+
+from anel.backup.reading.groups import late_rows
+from anel.backup.reading.transactions import finished
+from anel.data.log_entry import decode_snapshot
+from anel.data.mutation import STATIC, TABLE_SIZE, decode, prefix_of_key
+from anel.data.redis_rows import SCRIPTS_META
+from anel.data.replication import Replication
+from anel.data.schema.schema import Schema, Table
+from anel.data.schema.schema import decode as decode_schema
+from anel.doors.kit.backups.rows import CopiedStore, merged
+from anel.env import NodeId
+from anel.errors import CommandFailed
+from anel.metadata.log_store import META as LOG_META
+from anel.metadata.roles import META as ROLES_META
+from anel.metadata.schema import META as SCHEMA_META
+from anel.paxos.acceptor_state import unpack_state
+from anel.paxos.ballot import NO_BALLOT, Ballot
+from anel.paxos.state_store import STATE
+from anel.paxos.value import records_of, unpack_value
+from anel.repair.batch_log import PREFIX as BATCHES
+from anel.repair.batch_log import unpack_batch
+from anel.repair.hint_store import PREFIX as HINTS
+from anel.ring.ring import META as RING_META
+from anel.ring.ring_view import RingView
+from anel.ring.ring_view import decode as decode_view
+from anel.ring.token_map import TokenMap
+from anel.storage.store import Record
+from anel.storage.summary import after
+
+
+def opened_schema(store: CopiedStore) -> Schema:
+    """Read the schema stored in a copy."""
+    kept = store.get_meta(SCHEMA_META)
+    return Schema() if kept is None else decode_schema(kept)
+
+
+def opened_view(store: CopiedStore) -> RingView:
+    """Read the ring that a copy's node belonged to."""
+    kept = store.get_meta(RING_META)
+    if kept is None:
+        raise CommandFailed("the node had not joined a ring yet: there is nothing to back up")
+    return decode_view(kept)
+
+
+class NodeCopy(NamedTuple):
+    """One node's part of a backup."""
+
+    node: NodeId
+    store: CopiedStore
+    schema: Schema
+    view: RingView
+
+    @classmethod
+    def of(cls, node: NodeId, store: CopiedStore) -> "NodeCopy":
+        return cls(node, store, opened_schema(store), opened_view(store))
+
+
+class _Place(NamedTuple):
+    """The replica placement of a keyspace at one epoch."""
+
+    token_map: TokenMap
+    replication: Replication
+
+    @property
+    def ends(self) -> list[int]:
+        """The last token of each range."""
+        return [part.end for part in self.token_map.ranges(self.replication)]
+
+    def holders(self, token: int) -> tuple[NodeId, ...]:
+        """Return the nodes that had all rows of a token; new replicas may lack some."""
+        sides = self.token_map.sides(token, self.replication)
+        return self.token_map.replicas(token, self.replication) if sides is None else sides.old
+
+
+class Copies:
+    """The copies of some nodes of one ring.
+
+    Attributes:
+        schema: The merged schema of all copies, with the keyspaces' latest replication.
+        is_database_0_single: Whether the ring kept Redis's database 0 in one partition.
+    """
+
+    def __init__(self, copies: Sequence[NodeCopy]) -> None:
+        self.copies = copies
+        self._defined = Schema()
+        for copy in copies:
+            self._defined = self._defined.merge(copy.schema)
+        latest = max((copy.view for copy in copies), key=lambda view: view.epoch)
+        self.is_database_0_single = latest.is_database_0_single
+        self.schema = _as_placed(self._defined, latest)
+        self._late = late_rows([copy.store for copy in copies])
+        self._tables = {table.id: table for table in self.tables()}
+        # By table id: chosen values that are not yet applied to any copy's rows.
+        self._chosen: dict[bytes, list[Record]] = {}
+
+    def tables(self) -> list[Table]:
+        """List the tables, in order of keyspace and name."""
+        return [table for keyspace in self.schema.keyspaces() for table in keyspace.tables]
+
+    def roles(self) -> bytes:
+        """Return the encoded roles from the copy that has applied the most of the ring log.
+
+        The result is empty if that copy has no roles.
+        """
+        return max(self.copies, key=_place_in_log).store.get_meta(ROLES_META) or b""
+
+    def scripts(self) -> list[bytes]:
+        """List the Lua scripts that were loaded on any node."""
+        found = {
+            name: text for copy in self.copies for name, text in copy.store.metas(SCRIPTS_META)
+        }
+        return list(found.values())
+
+    def gap(self, table: Table) -> str:
+        """Name the missing nodes if rows of a table may be absent from the backup; else "".
+
+        If the ring changed between two copies, a row may have moved from the node copied later
+        to the one copied earlier. A copy therefore counts only for the ranges that its node
+        held when it was made.
+        """
+        views = {copy.view.epoch: copy.view for copy in self.copies}
+        places = {epoch: self._place(table, views[epoch]) for epoch in sorted(views)}
+        there = {
+            copy.node: places[copy.view.epoch]
+            for copy in self._holders(table)
+            if not copy.store.is_recovering
+        }
+        for token in sorted({end for place in places.values() for end in place.ends}):
+            missing: list[NodeId] = []
+            for place in places.values():  # In order of epoch.
+                holders = place.holders(token)
+                missing = [
+                    node
+                    for node in holders
+                    if node not in there or node not in there[node].holders(token)
+                ]
+                if len(missing) <= len(holders) // 2:
+                    break
+            else:
+                return ", ".join(node.hex()[:8] for node in missing)
+        return ""
+
+    def _place(self, table: Table, view: RingView) -> "_Place":
+        keyspace = _as_placed(self._defined, view).keyspace(table.keyspace)
+        assert keyspace is not None
+        return _Place(TokenMap(view), keyspace.replication)
+
+    def _holders(self, table: Table) -> list[NodeCopy]:
+        """Return the copies made after the table was last truncated; others have old rows."""
+        holders = []
+        for copy in self.copies:
+            keyspace = copy.schema.keyspace(table.keyspace)
+            known = None if keyspace is None else keyspace.table(table.name)
+            if known is not None and (known.id, known.truncated_at) == (
+                table.id,
+                table.truncated_at,
+            ):
+                holders.append(copy)
+        return holders
+
+    def records(self, table: Table, start: bytes = b"") -> Iterator[Record]:
+        """Read a table's merged records in key order, keys without the table's id.
+
+        Args:
+            start: Start after this key; b"" to read all records.
+        """
+        first = table.id + start + (b"\0" if start else b"")
+        records = self._stored(table, first, after(table.id))
+        if table.is_serial:
+            if start and first > (lock := prefix_of_key(table.id + start) + STATIC):
+                records = chain(self._stored(table, lock, lock + b"\0"), records)
+            records = finished(records, self._row)
+        return ((key[TABLE_SIZE:], value) for key, value in records if key >= first)
+
+    def _stored(self, table: Table, first: bytes, end: bytes) -> Iterator[Record]:
+        """Read the merged records with first <= key < end, including locks."""
+        if table.id not in self._chosen:
+            self._chosen[table.id] = sorted(self._of_groups(table) + self._uncommitted(table))
+        chosen = self._chosen[table.id]
+        runs = [copy.store.records(first, end) for copy in self._holders(table)]
+        return merged(
+            *runs, chosen[bisect_left(chosen, (first,)) : bisect_left(chosen, (end,))]
+        )
+
+    def _row(self, key: bytes) -> bytes:
+        table = self._tables.get(key[:TABLE_SIZE])
+        return (
+            b"" if table is None else dict(self._stored(table, key, key + b"\0")).get(key, b"")
+        )
+
+    def waiting(self) -> Iterator[tuple[Table, list[Record]]]:
+        """Yield the writes that were pending in hints and logged batches, in no order."""
+        plain = {table.id: table for table in self.tables() if not table.is_serial}
+        for copy in self.copies:
+            hints = ([value[1:]] for _, value in copy.store.metas(HINTS))
+            batches = (unpack_batch(value) for _, value in copy.store.metas(BATCHES))
+            for mutation in chain.from_iterable(chain(hints, batches)):
+                issued, prefix, records = decode(mutation)
+                table = plain.get(prefix[:TABLE_SIZE])
+                if table is not None and issued > table.truncated_at:
+                    yield (
+                        table,
+                        [(prefix[TABLE_SIZE:] + suffix, value) for suffix, value in records],
+                    )
+
+    def _of_groups(self, table: Table) -> list[Record]:
+        """Return the records that exist only in the logs of Raft groups."""
+        return [
+            (key, value)
+            for stamp, key, value in self._late
+            if key[:TABLE_SIZE] == table.id and stamp > table.truncated_at
+        ]
+
+    def _uncommitted(self, table: Table) -> list[Record]:
+        """Return the records of accepted Paxos values that no commit has superseded."""
+        if not table.is_serial:
+            return []
+        accepted: dict[bytes, tuple[Ballot, bytes]] = {}
+        stores = [copy.store for copy in self._holders(table)]
+        for store in stores:
+            for name, data in store.metas(STATE + table.id):
+                state = unpack_state(data)
+                if state.accepted_value is not None:
+                    prefix = name[len(STATE) :]
+                    known = accepted.get(prefix, (NO_BALLOT, b""))
+                    accepted[prefix] = max(known, (state.accepted, state.accepted_value))
+        found: list[Record] = []
+        for prefix, (ballot, value) in accepted.items():
+            states = [store.get_meta(STATE + prefix) for store in stores]
+            committed = max(unpack_state(data).committed for data in states if data is not None)
+            if ballot > committed:
+                records = records_of(unpack_value(value), table.truncated_at)
+                found += [(prefix + suffix, record) for suffix, record in records.items()]
+        return found
+
+
+def _place_in_log(copy: NodeCopy) -> tuple[int, int]:
+    kept = copy.store.get_meta(LOG_META)
+    if kept is None:
+        return 0, 0
+    position = decode_snapshot(kept).position
+    return position.at, position.index
+
+
+def _as_placed(schema: Schema, view: RingView) -> Schema:
+    """Return the schema with each keyspace's replication taken from the ring view."""
+    for placed in view.placed:
+        state = schema.states.get(placed.keyspace)
+        if state is not None and state.creation is not None and state.drops == placed.drops:
+            schema = schema.alter_keyspace(
+                placed.keyspace, state.creation[0], replication=placed.replication
+            )
+    return schema

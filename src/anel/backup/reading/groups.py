@@ -1,0 +1,114 @@
+"""Finds the Raft log entries of a backup that are not yet applied to any copy's rows.
+
+An acknowledged entry is in the logs of a majority and in the leader's rows; followers apply it
+after the next heartbeat. Among a majority's logs, the most up-to-date one has every committed
+entry, as the next leader's would, so its entries are used. If only a minority has a log, either
+the other members never heard of the group, or the group has ended and others own its ranges.
+
+Source: Ongaro and Ousterhout (2014), section 5.4.1; CORRECTNESS 16 and 28.
+"""
+
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+import msgspec
+
+from anel.data.mutation import stamp_of_record, suffix_in
+from anel.doors.kit.backups.rows import CopiedStore
+from anel.raft.groups import RECORD
+from anel.raft.log import GROUP, state_in
+from anel.raft.messages import ENTRY, items_in, step_in
+from anel.raft.ranges.ownership import Group, Open, RangeOwnership
+
+_ID = slice(len(GROUP), len(GROUP) + 8)
+
+
+class LateRow(NamedTuple):
+    """A row that exists only in a group's log."""
+
+    stamp: int
+    key: bytes
+    value: bytes
+
+
+class _Log(NamedTuple):
+    """One member's log.
+
+    Attributes:
+        end: The term and index of its last entry.
+        entries: The entries that the member has not applied.
+        ownership: The group's ranges before these entries.
+    """
+
+    end: tuple[int, int]
+    entries: list[bytes]
+    ownership: RangeOwnership
+
+
+def late_rows(stores: Sequence[CopiedStore]) -> list[LateRow]:
+    """Read the unapplied entries of all groups that have not ended."""
+    logs: dict[bytes, list[_Log]] = {}
+    majorities: dict[bytes, int] = {}
+    for store in stores:
+        for name, record in store.metas(RECORD):
+            group = msgspec.msgpack.decode(record, type=Group)
+            majorities[name[len(RECORD) :]] = group.majority
+        kept: dict[bytes, dict[bytes, bytes]] = {}
+        for name, value in store.metas(GROUP):
+            kept.setdefault(name[_ID], {})[name[_ID.stop :]] = value
+        for id_, states in kept.items():
+            if id_ in majorities:
+                logs.setdefault(id_, []).append(_log_of(states))
+    owned = [span for own in logs.values() for log in own for span in log.ownership.owned]
+    rows = []
+    for id_, own in logs.items():
+        latest = max(own, key=lambda log: log.end)
+        if latest.entries and (len(own) >= majorities[id_] or _is_last_owner(latest, owned)):
+            rows += _rows(latest.entries)
+    return rows
+
+
+def _log_of(states: dict[bytes, bytes]) -> _Log:
+    applied, cut, cut_term = state_in(states.get(b"s"))[:3]
+    entries = [
+        (int.from_bytes(name[1:], "big"), value)
+        for name, value in states.items()
+        if name[:1] == b"e"
+    ]
+    end = (ENTRY.unpack_from(entries[-1][1])[0], entries[-1][0]) if entries else (cut_term, cut)
+    ownership = RangeOwnership()
+    if b"o" in states:
+        ownership = msgspec.msgpack.decode(states[b"o"], type=RangeOwnership)
+    return _Log(end, [entry for index, entry in entries if index > applied], ownership)
+
+
+def _is_last_owner(log: _Log, owned: Sequence[tuple[int, int, int]]) -> bool:
+    """Return whether a group's log owns ranges, none of which a group has opened since."""
+    spans = list(log.ownership.owned)
+    for entry in log.entries:
+        if isinstance(step := step_in(entry), Open):
+            spans += [(*span, ENTRY.unpack_from(entry)[1]) for span in step.spans]
+    return bool(spans) and not any(
+        first <= other_last and other_first <= last and opened < other_opened
+        for first, last, opened in spans
+        for other_first, other_last, other_opened in owned
+    )
+
+
+def _rows(entries: Iterable[bytes]) -> list[LateRow]:
+    rows = []
+    for entry in entries:
+        step = step_in(entry)
+        if isinstance(step, Open):
+            rows += [
+                LateRow(stamp_of_record(suffix_in(key), value), key, value)
+                for key, value in step.chosen or ()
+            ]
+        elif step is None:
+            stamp = ENTRY.unpack_from(entry)[1]
+            rows += [
+                LateRow(stamp, prefix + suffix, value)
+                for _, _, prefix, records in items_in(entry)
+                for suffix, value in records
+            ]
+    return rows

@@ -1,0 +1,98 @@
+"""A restore's requests to a ring, which `anel.doors.http.restore` answers.
+
+An unanswered request may have taken effect. A link sends it again, which is harmless.
+"""
+
+from abc import ABC, abstractmethod
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
+from typing import Any
+
+import msgspec
+
+from anel.data.schema.schema import Schema, decode, encode
+from anel.doors.kit.backups.objects import Row
+from anel.doors.kit.backups.rows import partition_prefix
+from anel.limits import RESTORE_BATCH_BYTES, RESTORE_GETS_MAX
+from anel.programs.claims import Swap, Swapped, version_of
+from anel.storage.store import Record
+
+ALL_TABLES = "*"
+
+
+class Link(ABC):
+    """A connection to a ring. A subclass supplies the transport and the clock."""
+
+    batch_bytes = RESTORE_BATCH_BYTES  # Of the rows in one request.
+    _ahead_ms = 0  # Of the ring's clock.
+
+    @abstractmethod
+    def send(self, body: bytes) -> dict[str, Any]:
+        """Send a request until it is answered, and return the decoded JSON.
+
+        Raises:
+            AnelError: The ring has refused it, or it has failed for too long.
+        """
+
+    @abstractmethod
+    def wall_ms(self) -> int:
+        """Return this machine's time, in milliseconds since the Unix epoch."""
+
+    def now_ms(self) -> int:
+        """Return the ring's time, as far as its replies have told it."""
+        return self.wall_ms() + self._ahead_ms
+
+    def begin(self, schema: Schema, may_hold: Sequence[str] = (ALL_TABLES,)) -> dict[str, Any]:
+        """Create the parts of a schema that the ring lacks, if its other tables are empty."""
+        return self._ask("begin", schema=encode(schema), may_hold=list(may_hold))
+
+    def put(self, table: str, records: Sequence[Record], **part: object) -> dict[str, Any]:
+        """Write records to a table; `part` holds further fields of the HTTP door's `Put`."""
+        return self._ask("put", table=table, records=records, **part)
+
+    def get(self, wanted: Iterable[tuple[str, bytes]]) -> Iterator[bytes]:
+        """Yield the ring's raw row for each table and key, or b"" if there is none."""
+        rest = iter(wanted)
+        while some := list(islice(rest, RESTORE_GETS_MAX)):
+            yield from msgspec.convert(self._ask("get", rows=some)["values"], list[bytes])
+
+    def scan(self, table: str, key: bytes) -> Iterator[list[Record]]:
+        """Yield the live rows of one of the ring's partitions by their suffixes, page by page."""
+        prefix = partition_prefix(key)
+        start: bytes | None = prefix + b"\0"
+        while start is not None:
+            page = self._ask("scan", table=table, start=start, end=prefix + b"\xff")
+            records = msgspec.convert(page["records"], list[Record])
+            yield [(whole[len(prefix) :], raw) for whole, raw in records]
+            start = msgspec.convert(page["resume"], bytes | None)
+
+    def swap(
+        self, swaps: Sequence[tuple[str, bytes, Swap]], *, is_atomic: bool = False
+    ) -> list[Swapped]:
+        """Run swaps, each on a table and a partition key."""
+        answer = self._ask("swap", swaps=swaps, is_atomic=is_atomic)
+        results = msgspec.convert(answer["results"], list[Swapped])
+        self._ahead_ms = results[0].now_ms - self.wall_ms()
+        return results
+
+    def swap_one(self, seen: Sequence[Row], records: Sequence[Record] = ()) -> Swapped:
+        """Write records if the rows `seen`, of the same partition, are still the ring's."""
+        swap = Swap([(each.suffix, version_of(each.raw)) for each in seen], list(records))
+        return self.swap([(seen[0].table, seen[0].key, swap)])[0]
+
+    def schema(self) -> Schema:
+        return decode(msgspec.convert(self._ask("schema")["values"][0], bytes))
+
+    def empty(self, table: str) -> None:
+        self._ask("empty", table=table)
+
+    def put_roles(self, roles: bytes) -> dict[str, Any]:
+        """Create the roles that the ring lacks."""
+        return self._ask("roles", roles=roles)
+
+    def put_script(self, text: bytes) -> None:
+        """Load a Lua script."""
+        self._ask("script", text=text)
+
+    def _ask(self, do: str, **fields: object) -> dict[str, Any]:
+        return self.send(msgspec.json.encode({"do": do, **fields}))

@@ -1,0 +1,1 @@
+"""Targets: folders and buckets that hold many backups."""

@@ -1,0 +1,165 @@
+"""Chooses a target's backup for `anel restore`, and fetches it: whole, or the files that are read."""
+
+import os
+import shutil
+import stat
+import tempfile
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import NamedTuple
+
+from anel.backup.targets.encrypted_target import ENCRYPTED
+from anel.backup.targets.entries import Entry, Heading, Piece
+from anel.backup.targets.progress import Step, tell
+from anel.backup.targets.repository import CHUNKS, LEASES, Repository, open_repository
+from anel.backup.targets.stored import UnreadableError
+from anel.backup.targets.target import open_private
+from anel.errors import CommandFailed
+from anel.printable import bytes_text
+from anel.storage.store_copy import defer, is_deferred
+
+
+class LocalBackup(NamedTuple):
+    """The arguments of `BackupSet`: a backup's folder, and what fetches its deferred files."""
+
+    folder: Path
+    fetch: Callable[[Path], None] | None = None
+
+
+@contextmanager
+def local_backup(
+    place: str,
+    which: str | datetime | None = None,
+    *,
+    endpoint_url: str | None = None,
+    key_file: Path | None = None,
+    on_demand: bool = False,
+) -> Iterator[LocalBackup]:
+    """Yield the backup in the folder `place`, or a copy that is fetched from that target.
+
+    The copy is kept if the restore fails.
+
+    Args:
+        which: The backup's name, or the time before which it is the last; None for the newest.
+        on_demand: Fetch the stores' tables only when they are read.
+    """
+    if Path(place).is_dir() and not _is_target(Path(place)):
+        if which or key_file or endpoint_url:
+            raise CommandFailed(
+                f"{place} is not a target of `anel backup --target`, so --backup, --at, "
+                "--key-file and --endpoint-url do not apply"
+            )
+        yield LocalBackup(Path(place))
+        return
+    repository = open_repository(place, endpoint_url, key_file)
+    entry = repository.entry(which if isinstance(which, str) else _last(repository, which))
+    folder = _private_folder(f"anel-restore-{os.getuid()}-{entry.name}" + "-part" * on_demand)
+    copy = _Copy(repository, entry, folder)
+    what = f"{entry.name} ({bytes_text(entry.size_bytes)})"
+    if on_demand:
+        tell(f"fetching the needed files of {what} into {folder}")
+        copy.fetch_all_but_tables()
+        yield LocalBackup(folder, lambda file: copy.fetch([str(file.relative_to(folder))]))
+    else:
+        tell(f"fetching {what} into {folder}")
+        copy.fetch(entry.files)
+        yield LocalBackup(folder)
+    shutil.rmtree(folder)
+
+
+class _Copy:
+    """A backup's files in a local folder. Chunks that an earlier run has fetched are kept."""
+
+    def __init__(self, repository: Repository, entry: Entry, folder: Path) -> None:
+        self._repository, self._entry, self._folder = repository, entry, folder
+
+    def fetch_all_but_tables(self) -> None:
+        with self._writing():
+            paths = [path for path in self._entry.files if not defer(self._place_of(path))]
+        self.fetch(paths)
+
+    def fetch(self, paths: Collection[str]) -> None:
+        sizes = {path: sum(chunk.size for chunk in self._entry.files[path]) for path in paths}
+        with self._writing():
+            for path, size in sizes.items():
+                if is_deferred(place := self._place_of(path)):
+                    place.unlink()
+                with open(place, "r+b", opener=open_private) as file:
+                    file.truncate(size)
+            pieces = (piece for path in paths for piece in self._entry.pieces_of(path))
+            Step("fetching").run(self._fetch_piece, pieces, sum(sizes.values()))
+
+    def _fetch_piece(self, piece: Piece) -> int:
+        with open(self._folder / piece.path, "r+b") as file:
+            file.seek(piece.offset)
+            if not piece.chunk.matches(file.read(piece.chunk.size)):
+                try:
+                    data = self._repository.read_chunk(piece.chunk)
+                except UnreadableError as error:
+                    place = self._repository.place_of(piece.chunk)
+                    raise CommandFailed(
+                        f"the backup {self._entry.name} cannot be restored: {place} is "
+                        f"{error.fault}; `anel backup verify` tells which backups are whole"
+                    ) from error
+                file.seek(piece.offset)
+                file.write(data)
+        return piece.chunk.size
+
+    def _place_of(self, path: str) -> Path:
+        (self._folder / path).parent.mkdir(parents=True, exist_ok=True)
+        return self._folder / path
+
+    @contextmanager
+    def _writing(self) -> Iterator[None]:
+        try:
+            yield
+        except OSError as error:
+            raise CommandFailed(
+                f"the backup cannot be fetched into {self._folder}: {error.strerror or error}; "
+                "TMPDIR chooses another place"
+            ) from error
+
+
+def _is_target(folder: Path) -> bool:
+    return any((folder / part).is_dir() for part in (CHUNKS, LEASES, ENCRYPTED))
+
+
+def _last(repository: Repository, before: datetime | None) -> str:
+    """Return the name of the newest backup, or of the last one before a time."""
+    backups = sorted(repository.each(Heading))
+    if not backups:
+        raise repository.no_backup()
+    chosen = backups
+    if before is not None:
+        chosen = [each for each in backups if datetime.fromisoformat(each.taken_at) <= before]
+        if not chosen:
+            raise CommandFailed(
+                f"{repository.target} has no backup from before "
+                f"{before.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}; its oldest is {backups[0].name}"
+            )
+    last = {each.ring_id: each.name for each in chosen}
+    if len(last) > 1:
+        listed = ", ".join(
+            f"{name} ({bytes_text(repository.entry(name).size_bytes)})"
+            for name in last.values()
+        )
+        raise CommandFailed(
+            f"{repository.target} holds backups of {len(last)} rings, whose newest"
+            f"{' at that time' if before else ''} are {listed}; choose one with --backup NAME"
+        )
+    return chosen[-1].name
+
+
+def _private_folder(name: str) -> Path:
+    """Return a temporary folder that only this user can read, and that a later run finds again."""
+    folder = Path(tempfile.gettempdir(), name)
+    try:
+        folder.mkdir(0o700, exist_ok=True)
+        facts = folder.lstat()
+    except OSError as error:
+        raise CommandFailed(f"{folder} cannot be created: {error.strerror}") from error
+    if facts.st_uid != os.getuid() or not stat.S_ISDIR(facts.st_mode) or facts.st_mode & 0o077:
+        raise CommandFailed(f"other users can read {folder}; TMPDIR chooses another place")
+    return folder

@@ -1,0 +1,160 @@
+"""Backup targets: folders or buckets of named objects, each written atomically."""
+
+import os
+import stat
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from secrets import token_hex
+from typing import Protocol
+
+from anel.backup.targets.stored import Listed
+from anel.config import S3_SCHEME
+from anel.errors import CommandFailed
+from anel.system.files import sync_folder
+
+INCOMING = "incoming/"  # A folder's objects are here while they are being written.
+_SHARED = stat.S_ISGID | stat.S_IRWXG
+
+
+class Target(Protocol):
+    """A strongly consistent object store. Its methods raise `CommandFailed` on failure."""
+
+    def write(self, name: str, data: bytes) -> None:
+        """Store an object durably; no reader ever sees a part of it."""
+
+    def read(self, name: str) -> bytes | None:
+        """Return an object, or None if there is none; it may raise `UnreadableError`."""
+
+    def listing(self, prefix: str, on_progress: Callable[[], None] = ...) -> Iterator[Listed]:
+        """Yield the objects below a prefix that ends in a slash, in any order.
+
+        Args:
+            on_progress: Called after each page or file, since a listing can take minutes.
+        """
+
+    def delete(self, names: Sequence[str]) -> bool:
+        """Delete those objects that exist; return whether the target keeps them as versions."""
+
+    def place_of(self, name: str) -> str:
+        """Return an object's path or URL, for messages."""
+
+
+def open_target(place: str, endpoint_url: str | None) -> Target:
+    """Return the target for a folder's path or for s3://BUCKET/PREFIX."""
+    if place.startswith(S3_SCHEME):
+        try:
+            from anel.backup.targets.s3_target import S3Target
+        except ModuleNotFoundError as error:
+            raise CommandFailed(
+                "S3 needs the extra s3 of Anel: install it, or pip install boto3"
+            ) from error
+        return S3Target(place, endpoint_url)
+    if not place or "://" in place:
+        raise CommandFailed(f"invalid target {place!r}: use a folder or s3://BUCKET/PREFIX")
+    if endpoint_url:
+        raise CommandFailed(
+            f"--endpoint-url is for s3://BUCKET/PREFIX, and {place} is a folder"
+        )
+    return FolderTarget(Path(os.path.abspath(place)))
+
+
+class FolderTarget:
+    """A backup target in a folder, private because backups hold all data and the roles.
+
+    If the folder is set-group-id and its group may write to it, all that is created in it is
+    shared with that group, since a user's id may differ between machines.
+    """
+
+    def __init__(self, root: Path) -> None:
+        self._root = root
+
+    def __str__(self) -> str:
+        return str(self._root)
+
+    def place_of(self, name: str) -> str:
+        return str(self._root / name)
+
+    def write(self, name: str, data: bytes) -> None:
+        path, partial = self._root / name, self._root / INCOMING / token_hex(8)
+        with self._failing_as("written"):
+            self._make_folder(partial.parent)
+            self._make_folder(path.parent)
+            try:
+                with open(partial, "xb", opener=open_private) as file:
+                    self._share(partial, 0o660)
+                    file.write(data)
+                    file.flush()
+                    os.fsync(file.fileno())
+                partial.rename(path)
+            finally:
+                partial.unlink(missing_ok=True)
+            sync_folder(path.parent)
+
+    def read(self, name: str) -> bytes | None:
+        with self._failing_as("read"):
+            try:
+                return (self._root / name).read_bytes()
+            except FileNotFoundError:
+                return None
+
+    def listing(
+        self, prefix: str, on_progress: Callable[[], None] = lambda: None
+    ) -> Iterator[Listed]:
+        with (
+            self._failing_as("read"),
+            suppress(FileNotFoundError),
+            os.scandir(self._root / prefix) as entries,
+        ):
+            for each in entries:
+                try:
+                    facts = each.stat()
+                except FileNotFoundError:  # Another command has just deleted it.
+                    continue
+                if stat.S_ISDIR(facts.st_mode):
+                    yield from self.listing(f"{prefix}{each.name}/", on_progress)
+                else:
+                    yield Listed(prefix + each.name, facts.st_size, facts.st_mtime)
+                on_progress()
+
+    def delete(self, names: Sequence[str]) -> bool:
+        with self._failing_as("written"):
+            for name in names:
+                (self._root / name).unlink(missing_ok=True)
+            for folder in {(self._root / name).parent for name in names}:
+                with suppress(FileNotFoundError):
+                    sync_folder(folder)
+        return False
+
+    def _make_folder(self, folder: Path) -> None:
+        if not folder.is_dir():
+            self._make_folder(folder.parent)
+            with suppress(FileExistsError):  # Another command has just made it.
+                folder.mkdir(0o700)
+                self._share(folder, 0o770)
+            sync_folder(folder.parent)
+
+    def _share(self, path: Path, mode: int) -> None:
+        with suppress(FileNotFoundError):  # The path is one of the root's new parents.
+            root = self._root.stat()
+            if root.st_mode & _SHARED == _SHARED:
+                # The group is set, not inherited: the systemd unit forbids set-group-id modes.
+                os.chown(path, -1, root.st_gid)
+                path.chmod(mode)
+
+    @contextmanager
+    def _failing_as(self, verb: str) -> Iterator[None]:
+        try:
+            yield
+        except OSError as error:
+            reason = error.strerror or str(error)
+            if isinstance(error, PermissionError):
+                reason += (
+                    "; if users with different ids share it, give it a group and mode 2770"
+                )
+            raise CommandFailed(f"{self._root} cannot be {verb}: {reason}") from error
+
+
+def open_private(path: str, flags: int) -> int:
+    """An opener for the built-in `open`; it creates a missing file with mode 0600."""
+    return os.open(path, flags | os.O_CREAT, 0o600)

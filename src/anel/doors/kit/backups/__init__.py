@@ -1,0 +1,1 @@
+"""What a door needs to declare its objects to `anel.backup`."""

@@ -1,0 +1,332 @@
+"""How a door declares the objects in its tables, so that a restore keeps each of them whole.
+
+::
+
+    Kind      the tables of one sort of object, and how to find those objects in a backup
+    Small     an object that one program writes: an S3 object, a file, an SNS topic
+    Large     an object that is claimed, filled unseen, and then published: a queue, a log
+    Position  a place in a log, which is restored only together with that log
+
+An object exists if its *root* row does. Tables are named KEYSPACE.TABLE.
+
+Source: decision 0068.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from enum import StrEnum
+from functools import cached_property
+from itertools import chain, takewhile
+from typing import NamedTuple, Protocol
+
+from anel.data.mutation import FIRST_ROW_KIND
+from anel.data.schema.schema import Schema, Table
+from anel.doors.kit.backups.rows import key_of, living, partition_of, partition_prefix
+from anel.errors import CommandFailed
+from anel.programs.claims import CLAIM
+from anel.programs.restore import content
+from anel.programs.rows import Rows
+from anel.registry import DOORS, load
+from anel.storage.store import Record
+
+
+class Source(Protocol):
+    """What a restore reads: a backup's `Copies`, or a selection from them."""
+
+    @property
+    def schema(self) -> Schema: ...
+
+    def tables(self) -> list[Table]: ...
+
+    def gap(self, table: Table) -> str: ...
+
+    def records(self, table: Table, start: bytes = b"") -> Iterator[Record]: ...
+
+    def waiting(self) -> Iterator[tuple[Table, list[Record]]]: ...
+
+
+def tombstones_before(backup: Source, table: Table, start: bytes) -> Iterator[Record]:
+    """Yield the tombstones that a read from the key `start` on misses in its first partition."""
+    if start and start != (prefix := partition_of(start)):
+        first_row = prefix + bytes((FIRST_ROW_KIND,))
+        yield from takewhile(
+            lambda record: record[0] < first_row, backup.records(table, prefix)
+        )
+
+
+class Wanted(NamedTuple):
+    """The object that --table, --queue, --topic or --bucket selects, and its --as name."""
+
+    kind: str
+    name: str
+    new_name: str | None = None
+
+    @property
+    def target(self) -> str:
+        """The object's name in the ring."""
+        return self.name if self.new_name is None else self.new_name
+
+    def missing(self) -> CommandFailed:
+        return CommandFailed(f"the backup has no {self.kind} {self.name}")
+
+    def invalid(self, rule: str) -> CommandFailed:
+        return CommandFailed(
+            f"invalid name {self.target[:300]!r} for this {self.kind}: use {rule}"
+        )
+
+
+class Verdict(StrEnum):
+    """What a ring has in the place of a backup's object."""
+
+    ABSENT = "restored"
+    SAME = "same"
+    CHANGED = "kept"  # The same object, in another state.
+    OTHER = "hidden"  # Another object of that name.
+
+
+class Finding(NamedTuple):
+    """One line of a restore's report: an object, its verdict, and its `Small.remark`."""
+
+    noun: str
+    name: str
+    verdict: Verdict
+    remark: str = ""
+
+
+class Row(NamedTuple):
+    """A row and its place; a `raw` of b"" stands for the row's deletion."""
+
+    table: str
+    key: bytes
+    suffix: bytes
+    raw: bytes = b""
+
+
+def compare(root: Row, present: bytes, now_ms: int) -> Verdict:
+    """Judge the ring's root row by its content alone."""
+    if (found := content(present, now_ms)) is None:
+        return Verdict.ABSENT
+    return Verdict.SAME if found == content(root.raw, now_ms) else Verdict.CHANGED
+
+
+Judge = Callable[[Row, bytes, int], Verdict]
+
+
+class Small(NamedTuple):
+    """An object that is written in one step, after its bytes.
+
+    Attributes:
+        name: Its name in the report. The keys of a bucket share one.
+        rows: The root comes first. Rows of several partitions are written by a transaction.
+        needs: The suffix of a row that must exist beside the root.
+        versions: The ids of its byte sequences (`anel.files.rows`).
+        over: Returns the root to write in place of the ring's raw row, if that matters.
+        overwrites: It is a position, and takes the place of the ring's row.
+        remark: What the operator should know if it is restored.
+    """
+
+    name: str
+    rows: Sequence[Row]
+    judge: Judge = compare
+    needs: bytes = b""
+    versions: Sequence[bytes] = ()
+    size_bytes: int = 0
+    over: Callable[[bytes], bytes] | None = None
+    overwrites: bool = False
+    remark: str = ""
+
+    @property
+    def root(self) -> Row:
+        return self.rows[0]
+
+
+class Attempt(NamedTuple):
+    """One try to restore a `Large` object, which may span several runs of the command.
+
+    Attributes:
+        stamp: A timestamp that is above all that the ring has used for an object of this name.
+        is_exact: The ring holds nothing that refers to the object, so it may keep its id.
+    """
+
+    stamp: int
+    is_exact: bool
+
+
+class Partition(NamedTuple):
+    """A partition that belongs to one `Large` object.
+
+    Attributes:
+        rows: Yields its rows after a suffix, without `head`.
+        head: The row that makes the others readable.
+    """
+
+    table: str
+    key: bytes
+    rows: Callable[[bytes], Iterable[Record]]
+    head: Record
+
+
+class Contents(NamedTuple):
+    """What an attempt writes, in this order.
+
+    Attributes:
+        parts: Where to write immutable rows of a plain table. They are large, so `Row.raw` holds
+            no row here, but the partition key under which the backup has that row.
+        rows: Yields the rows of the root's own partition after a suffix.
+        positions: What refers to places in the object.
+        published: The root, then the other rows of its partition that are written with it.
+        listings: Rows elsewhere that the ring would also write by itself, a moment later.
+        trace: What `Kind.partitions` needs to find the rows of this attempt.
+    """
+
+    published: Sequence[Record]
+    parts: Iterable[Row] = ()
+    partitions: Iterable[Partition] = ()
+    rows: Callable[[bytes], Iterable[Record]] = lambda _: ()
+    positions: Iterable[Small] = ()
+    listings: Iterable[Small] = ()
+    trace: bytes = b""
+
+
+class Large(NamedTuple):
+    """An object that takes many steps to write.
+
+    Attributes:
+        contents: Must return the same rows for the same attempt.
+        claim: The suffix of its claim, beside the root. With `CLAIM` it owns that partition.
+        in_schema: Returns False if the ring's schema has no place for it.
+        remark: See `Small.remark`.
+    """
+
+    name: str
+    root: Row
+    contents: Callable[[Attempt], Contents]
+    judge: Judge = compare
+    claim: bytes = CLAIM
+    in_schema: Callable[[Schema], bool] | None = None
+    remark: str = ""
+
+
+class Kind(NamedTuple):
+    """One sort of object; `Door.objects` names it.
+
+    Attributes:
+        tables: The tables that hold these objects. The first has their roots, and the last any parts.
+        find: Yields the backup's objects, or only the wanted one.
+        option: The `Wanted.kind` that selects one.
+        advice: What to do if the name belongs to another object. Without advice it never does.
+        outlives: The suffixes of the rows that stay when a claimed partition is wiped.
+        partitions: Lists the table and key of each partition that a `Contents.trace` stands for.
+        logs: If these objects are logs, how their names in a `Position` begin.
+        has_ids: Positions and transactions refer to these objects by ids, which a merge replaces.
+    """
+
+    noun: str
+    tables: tuple[str, ...]
+    find: Callable[["Reader", Wanted | None], Iterable[Small | Large]]
+    option: str = ""
+    advice: str = ""
+    outlives: tuple[bytes, ...] = ()
+    partitions: Callable[[bytes], Iterable[tuple[str, bytes]]] | None = None
+    logs: str = ""
+    has_ids: bool = False
+
+    def finding(self, found: Small | Large, verdict: Verdict) -> Finding:
+        remark = found.remark if verdict is Verdict.ABSENT else ""
+        return Finding(self.noun, found.name, verdict, remark)
+
+
+class Position(NamedTuple):
+    """A reader's place in a log.
+
+    Attributes:
+        log: The log's name in the backup: kafka/TOPIC_ID or dynamodb/STREAM_ID/SHARD.
+        at: Takes the log's name in the ring, and returns what to write.
+    """
+
+    log: str
+    at: Callable[[str], Iterable[Small]]
+
+
+class Positions(NamedTuple):
+    """A table with readers' places in logs; `Door.positions` names it."""
+
+    table: str
+    find: Callable[["Reader"], Iterable[Position]]
+
+
+def kinds() -> list[Kind]:
+    """Return all kinds, in the order in which they are restored."""
+    return [load(place) for door in DOORS.values() for place in door.objects]
+
+
+def position_tables() -> list[Positions]:
+    return [load(place) for door in DOORS.values() for place in door.positions]
+
+
+class Reader:
+    """Reads the live rows of a backup by table and partition key.
+
+    Attributes:
+        taken_ms: When the backup was taken.
+        is_exact: The ring had nothing of its own, and every log so far has kept its id.
+        in_ring: Returns the ring's raw row in some place, if the restore would keep that row.
+    """
+
+    def __init__(self, backup: Source, taken_ms: int, now_ms: int) -> None:
+        self.backup, self.taken_ms, self.now_ms = backup, taken_ms, now_ms
+        self.is_exact = False
+        self.in_ring: Callable[[Row], bytes] = lambda _: b""
+
+    def table(self, name: str) -> Table | None:
+        keyspace, _, table = name.partition(".")
+        return self.backup.schema.table(keyspace, table)
+
+    def keys(self, name: str) -> Iterator[bytes]:
+        """Yield the keys of a table's partitions, some of which may have no live row."""
+        table, start = self.table(name), b""
+        while table and (first := next(self.backup.records(table, start), None)):
+            prefix = partition_of(first[0])
+            yield key_of(prefix)
+            start = prefix + b"\xff"
+
+    def rows(
+        self, name: str, key: bytes, after: bytes = b"", before: bytes = b"\xff"
+    ) -> Iterator[Record]:
+        """Yield (suffix, row) for a partition's rows between two suffixes, without its claim."""
+        table, prefix = self.table(name), partition_prefix(key)
+        if table is not None:
+            passed = tombstones_before(self.backup, table, prefix + after)
+            found = chain(passed, self.backup.records(table, prefix + after))
+            own = takewhile(lambda record: record[0] < prefix + before, found)
+            for whole, raw in living(table, own, self.now_ms):
+                if (suffix := whole[len(prefix) :]) != CLAIM:
+                    yield suffix, raw
+
+    def row(self, name: str, key: bytes, suffix: bytes) -> bytes:
+        return dict(self.rows(name, key, suffix[:-1], suffix + b"\0")).get(suffix, b"")
+
+    def partition(self, name: str, key: bytes) -> Rows:
+        """Return a partition in the form that evaluators read, without scans."""
+        return _RowsInBackup(lambda suffix: self.row(name, key, suffix))
+
+    def positions(self, log: str, new_log: str) -> Iterator[Small]:
+        """Yield the places in a log of the backup, as places in the ring's `new_log`."""
+        for position in self._positions.get(log, ()):
+            yield from position.at(new_log)
+
+    @cached_property
+    def _positions(self) -> dict[str, list[Position]]:
+        found: dict[str, list[Position]] = {}
+        for positions in position_tables():
+            for position in positions.find(self):
+                found.setdefault(position.log, []).append(position)
+        return found
+
+
+class _RowsInBackup(Rows):
+    def __init__(self, read: Callable[[bytes], bytes]) -> None:
+        super().__init__({})
+        self._row = read
+
+    def _read(self, suffix: bytes) -> bytes:
+        return self._row(suffix)

@@ -1,1 +1,0 @@
-"""A node's part in backups: serving its checkpoints and running the schedule."""

@@ -1,0 +1,212 @@
+"""A restore that was stopped goes on; what was emptied since begins anew."""
+
+import json
+import shutil
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from anel.backup.restoring import restore as library
+from anel.cli.backup.restore import RestoreOptions, restore
+from anel.cli.backup.restore_link import RestoreLink
+from anel.cli.contact import Contact
+from anel.cli.failures import CommandFailed
+from anel.data import row
+from anel.data.consistency import ConsistencyLevel
+from anel.data.mutation import (
+    PARTITION_DELETION,
+    ROW,
+    Deletion,
+    encode,
+    encode_deletion,
+    prefix_of,
+)
+from anel.data.replication import simple
+from anel.data.schema.schema import AWS, Schema
+from anel.data.schema.schema_state import KeyspaceDefinition, TableDefinition
+from anel.data.token import murmur3_token
+from anel.doors.aws.restored import SNS_TOPIC
+from anel.doors.aws.sqs.restored import QUEUE
+from anel.doors.http.files.restored import FILE
+from anel.doors.kafka.restored import TOPIC, TRANSACTIONAL_ID
+from anel.doors.kit.backups.objects import Wanted, kinds
+from anel.doors.kit.changes.restored import SHARD
+from anel.doors.kit.objects.restored import BUCKETS, KEYS
+from anel.doors.resp.restored import SomeKeys
+from anel.errors import InvalidRequest, Unavailable
+from anel.storage.summary import after
+from anel.testing import cluster
+from tests.unit.backup.test_backup_set import KEY, PLAIN, SERIAL, STAMP, Kept, made, put
+
+ROWS = 1_200
+
+
+class Ring(Contact):
+    """A real ring of one node, which takes `patience` batches of rows and is then gone."""
+
+    def __init__(self, local):
+        super().__init__(["{}:{}".format(*local.nodes[0].address("http"))], "")
+        self._local = local
+        self.patience = 1 << 30
+        self.puts = 0
+
+    def rows(self):
+        def count():
+            node = self._local.nodes[0].server.node
+            tables = (node.schema.table("shop", name) for name in ("plain", "serial"))
+            pages = (
+                node.store.page(each.id, after(each.id), 9_999, 1 << 30) for each in tables
+            )
+            return [len(page.records) for page in pages]
+
+        return self._local.call(count)
+
+    def restores(self):
+        return self.get("/status")["restores"]
+
+    def interrupt(self, backup, patience, **changed):
+        self.patience = patience
+        with pytest.raises(Unavailable):
+            restore(self, options(backup, **changed), as_json=True)
+        self.patience = 1 << 30
+
+
+@pytest.fixture
+def ring(monkeypatch, request):
+    send = RestoreLink.put
+
+    def put_patiently(link, table, records):
+        if not ring.patience:
+            raise Unavailable(ConsistencyLevel.QUORUM, 2, 1)
+        ring.patience -= 1
+        ring.puts += 1
+        return send(link, table, records)
+
+    monkeypatch.setattr(RestoreLink, "put", put_patiently)
+    monkeypatch.setattr(library, "_SAVE_MS", -1_000)  # After each batch.
+    agreement = getattr(request, "param", "groups")
+    with cluster(1, store="memory", replication=1, agreement=agreement) as local:
+        ring = Ring(local)
+        yield ring
+
+
+@pytest.fixture
+def backup(tmp_path: Path) -> Path:
+    rows = [put(PLAIN, b"key%d" % number, b"v", 1) for number in range(ROWS)]
+    made(tmp_path, *([Kept([*rows, put(SERIAL, b"s", b"v", 1)])] * 2)).close()
+    return tmp_path / "backup"
+
+
+def options(backup: Path, **changed: Any) -> RestoreOptions:
+    given = RestoreOptions(backup, (), merge=False, partial=False, check=False, mib_per_s=None)
+    return given._replace(**changed)
+
+
+@pytest.mark.parametrize("ring", ["groups", "rounds"], indirect=True)
+def test_the_same_backup_resumes_from_another_folder(ring, backup, tmp_path, capsys):
+    ring.interrupt(backup, 2)
+    assert ring.rows() == [1_000, 0]
+    assert "resuming" not in capsys.readouterr().err
+    (unfinished,) = ring.restores()
+    restore(ring, options(shutil.move(backup, tmp_path / "elsewhere")), as_json=True)
+    assert f"resuming the restore {unfinished['id']}" in capsys.readouterr().err
+    assert (ring.rows(), ring.restores()) == ([ROWS, 1], [])
+    assert ring.puts == 4  # Two, then one for the rest of each table.
+    with pytest.raises(InvalidRequest, match="is not empty"):
+        restore(ring, options(tmp_path / "elsewhere"), as_json=True)
+
+
+def test_a_table_emptied_in_between_begins_anew(ring, backup):
+    ring.interrupt(backup, 2)
+    with closing(RestoreLink(ring.addresses)) as link:
+        link.empty("shop.plain")
+    restore(ring, options(backup), as_json=True)
+    assert ring.rows() == [ROWS, 1]
+
+
+def test_what_was_stopped_goes_on_though_another_selection_came_between(ring, backup):
+    ring.interrupt(backup, 2)
+    restore(ring, options(backup, only=Wanted("table", "shop.serial")), as_json=True)
+    assert [each["what"] for each in ring.restores()] == ["everything"]
+    restore(ring, options(backup), as_json=True)
+    assert ring.rows() == [ROWS, 1]
+
+
+def test_a_check_writes_nothing_and_counts(
+    ring: Ring, backup: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    capsys.readouterr()
+    restore(ring, options(backup, check=True), as_json=True)
+    assert json.loads(capsys.readouterr().out)["tables"]["shop.plain"] == {"rows": ROWS}
+    assert ring.puts == 0
+
+
+def test_a_keyspace_that_is_not_there_and_missing_copies_are_refused(
+    ring: Ring, backup: Path
+) -> None:
+    with pytest.raises(CommandFailed, match="no keyspace other"):
+        restore(ring, options(backup, keyspaces=("other",)), as_json=True)
+    with pytest.raises(CommandFailed, match="--partial"):
+        restore(ring, options(backup / "home0"), as_json=True)
+    restore(ring, options(backup / "home0", partial=True), as_json=True)
+    assert ring.rows()[0] == ROWS
+
+
+def test_rows_that_the_ring_does_not_account_for_fail_the_restore(ring, backup, monkeypatch):
+    monkeypatch.setattr(RestoreLink, "put", lambda *_: {"written": 499, "same": 0, "kept": 0})
+    with pytest.raises(CommandFailed, match=r"of 500 rows .* accounts for 499"):
+        restore(ring, options(backup), as_json=True)
+
+
+def test_a_deleted_row_stays_deleted_when_a_restore_resumes_in_its_partition(
+    ring: Ring, tmp_path: Path
+) -> None:
+    prefix = prefix_of(SERIAL.id, murmur3_token(b"p"), b"p")
+    live, deleted = (row.encode([row.liveness(stamp)]) for stamp in (30, 10))
+    records = [
+        (PARTITION_DELETION, encode_deletion(Deletion(20, 20))),
+        *((ROW + b"%04d" % number, live) for number in range(600)),
+        (ROW + b"deleted", deleted),
+    ]
+    made(tmp_path, *([Kept([encode(30, prefix, records)])] * 2)).close()
+    ring.interrupt(tmp_path / "backup", 1)
+    restore(ring, options(tmp_path / "backup"), as_json=True)
+    assert ring.rows() == [0, 600]
+
+
+def test_a_backup_that_may_be_torn_restores_with_a_warning(ring, backup, capsys):
+    restore(ring, options(backup), as_json=True)
+    printed = capsys.readouterr()
+    assert "not one instant" in printed.err
+    assert json.loads(printed.out)["is_instant"] is False
+
+
+def test_objects_are_restored_after_those_that_they_need():
+    order = kinds()
+    assert len({kind.noun for kind in order}) == len(order)  # The journal names them so.
+    assert {FILE, SHARD} <= set(order)
+    for first, then in (
+        (QUEUE, KEYS),
+        (SNS_TOPIC, KEYS),
+        (BUCKETS, KEYS),
+        (TOPIC, TRANSACTIONAL_ID),
+    ):
+        assert order.index(first) < order.index(then)
+
+
+def test_a_built_in_table_that_no_door_declares_cannot_be_merged(ring, tmp_path):
+    known = Schema().create_keyspace(AWS, KeyspaceDefinition(simple(3)), STAMP)
+    known = known.create_table(AWS, "novel", TableDefinition(KEY, serial=True), STAMP)
+    made(tmp_path, *([Kept(known=known)] * 2)).close()
+    with pytest.raises(CommandFailed, match=r"does not know the objects in anel_aws\.novel"):
+        restore(ring, options(tmp_path / "backup", merge=True), as_json=True)
+
+
+@pytest.mark.parametrize(
+    ("database", "said"), [(16, "invalid database 16"), (0, "no Redis keys")]
+)
+def test_keys_that_no_backup_or_not_this_one_has_are_refused(tmp_path, database, said):
+    with closing(made(tmp_path, Kept())) as found, pytest.raises(CommandFailed, match=said):
+        SomeKeys(found, database, [b"key"], [], is_database_0_single=False)

@@ -1,0 +1,74 @@
+"""A restore that cannot fit is refused beforehand, with the figures."""
+
+import pytest
+
+from anel.backup.restoring.room import require_room
+from anel.cli.failures import CommandFailed
+from anel.limits import DISK_HEADROOM_BYTES, MIB
+
+
+def ring(count, room_mib, used_mib=0):
+    node = {"id": "ab" * 16, "share": 1 / count, "disk_bytes": used_mib * MIB}
+    space = {"free_bytes": DISK_HEADROOM_BYTES + room_mib * MIB, "reclaimable_bytes": 0}
+    return [node | space] * count
+
+
+def refusal(nodes, stored_mib=1800, *, present=(), members=3, overlaps=False, **keyspaces):
+    """Each keyspace is given as its live MiB and its copies in the backup."""
+    keyspaces = keyspaces or {"shop": (600, 3)}
+    status = {
+        "nodes": nodes,
+        "keyspaces": [{"name": name, "replication": copies} for name, copies in present],
+    }
+    copies = {name: copies for name, (_, copies) in keyspaces.items()}
+    live = {name: mib * MIB for name, (mib, _) in keyspaces.items()}
+    try:
+        require_room(
+            status, copies, stored_mib * MIB, lambda: live, members=members, overlaps=overlaps
+        )
+    except CommandFailed as error:
+        return str(error)
+    return ""
+
+
+@pytest.mark.parametrize(("count", "need_mib"), [(1, 600), (3, 600), (6, 300)])
+def test_each_node_needs_room_for_its_share(count, need_mib):
+    assert not refusal(ring(count, need_mib + 1))
+    assert f"{need_mib}.0 MiB of data, and has room for 299.0 MiB" in refusal(ring(count, 299))
+
+
+def test_garbage_takes_no_room_and_compression_saves_some():
+    assert not refusal(ring(3, 101), shop=(100, 3))
+    assert not refusal(ring(3, 101), stored_mib=300)
+
+
+def test_each_keyspace_counts_with_its_own_copies():
+    mixed = {"stored_mib": 900, "logs": (600, 1), "shop": (100, 3)}
+    assert not refusal(ring(3, 301), **mixed)
+    assert "about 300.0 MiB" in refusal(ring(3, 299), **mixed)
+    assert "about 700.0 MiB" in refusal(ring(1, 699), **mixed)
+
+
+def test_a_keyspace_that_the_ring_has_keeps_its_copies():
+    assert not refusal(ring(3, 201), present=[("shop", 1)])
+    assert "about 600.0 MiB" in refusal(ring(3, 599), 600, shop=(600, 1), present=[("shop", 3)])
+
+
+def test_a_larger_ring_makes_the_copies_that_a_single_node_could_not():
+    assert "about 600.0 MiB" in refusal(ring(3, 599), 600, members=1)
+
+
+def test_a_backup_that_surely_fits_is_not_read():
+    status = {"nodes": ring(3, 601), "keyspaces": []}
+    require_room(
+        status, {"logs": 1, "shop": 3}, 1800 * MIB, pytest.fail, members=3, overlaps=False
+    )
+
+
+def test_what_a_resumed_restore_has_written_counts_as_room():
+    assert refusal(ring(3, 101, used_mib=500))
+    assert not refusal(ring(3, 101, used_mib=500), overlaps=True)
+
+
+def test_a_node_of_an_earlier_release_counts_as_having_room():
+    assert not refusal([{"share": 1.0}])

@@ -1,0 +1,121 @@
+"""A target in a bucket copes with broken downloads, repeated deletions and long listings."""
+
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from anel.backup.targets.stored import UnreadableError
+from anel.backup.targets.target import open_target
+from anel.cli.failures import CommandFailed
+from tests.kit.s3 import VARIABLES
+
+
+class Scripted(BaseHTTPRequestHandler):
+    """Sends the server's next answer: a status, a body, and how many bytes the body lacks."""
+
+    def do_GET(self):
+        status, body, lacking = self.server.answers.pop(0)
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(body) + lacking))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def do_DELETE(self):
+        self.do_GET()
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def answers():
+    return []
+
+
+@pytest.fixture
+def target(answers, monkeypatch):
+    for name, value in VARIABLES.items():
+        monkeypatch.setenv(name, value)
+    with ThreadingHTTPServer(("127.0.0.1", 0), Scripted) as server:
+        server.answers = answers
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
+        thread.start()
+        try:
+            yield open_target("s3://backups/shop", f"http://127.0.0.1:{server.server_port}")
+        finally:
+            server.shutdown()
+            thread.join()
+
+
+def error(status, code):
+    return status, f"<Error><Code>{code}</Code></Error>".encode(), 0
+
+
+def page(name, *, is_last, storage_class="STANDARD"):
+    more = "" if is_last else f"<NextContinuationToken>{name}</NextContinuationToken>"
+    text = (
+        f"<ListBucketResult><IsTruncated>{str(not is_last).lower()}</IsTruncated>{more}"
+        f"<Contents><Key>shop/{name}</Key><Size>1</Size>"
+        f"<StorageClass>{storage_class}</StorageClass>"
+        "<LastModified>2026-01-01T00:00:00.000Z</LastModified></Contents></ListBucketResult>"
+    )
+    return 200, text.encode(), 0
+
+
+def test_a_download_that_breaks_off_is_begun_again(target, answers):
+    answers += [(200, b"wh", 3)] * 4 + [(200, b"whole", 0)]
+    assert target.read("chunks/a") == b"whole"
+
+
+def test_a_download_is_given_up_after_five_tries(target, answers):
+    answers += [(200, b"wh", 3)] * 6
+    with pytest.raises(
+        CommandFailed, match="cannot be read: the download of chunks/a broke off"
+    ):
+        target.read("chunks/a")
+    assert len(answers) == 1
+
+
+def test_a_refused_download_is_not_repeated(target, answers):
+    answers += [error(403, "AccessDenied")] * 2
+    with pytest.raises(CommandFailed, match="AccessDenied"):
+        target.read("chunks/a")
+    assert len(answers) == 1
+
+
+def test_a_deletion_goes_on_after_objects_that_are_missing(target, answers):
+    answers += [error(404, "NoSuchKey"), (404, b"", 0), (204, b"", 0)]
+    target.delete(["a", "b", "c"])
+    assert not answers
+
+
+@pytest.mark.parametrize(("status", "code"), [(404, "NoSuchBucket"), (403, "AccessDenied")])
+def test_a_deletion_fails_for_any_other_error(target, answers, status, code):
+    answers.append(error(status, code))
+    with pytest.raises(CommandFailed, match=code):
+        target.delete(["a"])
+
+
+def test_a_listing_reports_each_page_before_it_asks_for_the_next(target, answers):
+    answers += [page("chunks/a", is_last=False), page("chunks/b", is_last=True)]
+    pages_left = []
+    listed = target.listing("chunks/", lambda: pages_left.append(len(answers)))
+    assert ([each.name for each in listed], pages_left) == (["chunks/a", "chunks/b"], [1, 0])
+
+
+@pytest.mark.parametrize(
+    ("storage_class", "is_archived"),
+    [("GLACIER", True), ("DEEP_ARCHIVE", True), ("GLACIER_IR", False), ("STANDARD_IA", False)],
+)
+def test_a_listing_tells_which_objects_are_archived(
+    target, answers, storage_class, is_archived
+):
+    answers.append(page("chunks/a", is_last=True, storage_class=storage_class))
+    assert [each.is_archived for each in target.listing("chunks/")] == [is_archived]
+
+
+def test_an_archived_object_is_unreadable(target, answers):
+    answers.append(error(403, "InvalidObjectState"))
+    with pytest.raises(UnreadableError, match="archived"):
+        target.read("chunks/a")
