@@ -3,7 +3,7 @@
 ::
 
     the group does not own a partition, or a truncation fences it    refused
-    a script is running on it                                        waits for the script
+    a script is running on it, or an entry in flight changes it      waits for that
     a transaction has locked it                                      waits briefly, then refused
     a bundled LOCK finds it locked                                   refused
 
@@ -13,7 +13,7 @@ one item for each partition, all under its id and in one entry.
 Source: CORRECTNESS 19; decision 0071.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple
 
@@ -57,7 +57,13 @@ class Changes(NamedTuple):
 
 
 class GroupEvaluation(Evaluation):
-    """An `Evaluation` at a group's leader, where a program may use all of the group's partitions."""
+    """An `Evaluation` at a group's leader, where a program may use all of the group's partitions.
+
+    Attributes:
+        unapplied: The partitions that entries in flight change, which a write may not open.
+    """
+
+    unapplied: Container[bytes] = ()
 
     def __init__(self, member: Member, own_since: int, pause: Callback = too_long) -> None:
         super().__init__(member.host, own_since, pause=pause)
@@ -159,7 +165,7 @@ class GroupEvaluation(Evaluation):
             or prefix[:TABLE_SIZE] in host.fences.standing
         ):
             raise ElsewhereError
-        if prefix in lead.convoys.by_scope:
+        if prefix in lead.convoys.by_scope or prefix in self.unapplied:
             raise HeldError(prefix, is_locked=False)
         if not may_be_locked:
             try:
