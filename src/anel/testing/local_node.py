@@ -2,7 +2,8 @@
 
 import asyncio
 from collections.abc import Callable
-from typing import Any
+from typing import Any, ClassVar
+from weakref import WeakSet
 
 from msgspec.structs import asdict, replace
 
@@ -30,6 +31,8 @@ class LocalNode:
         server: The node's internals. Use them only on the ring's loop.
     """
 
+    all: ClassVar[WeakSet["LocalNode"]] = WeakSet()  # Those of every ring in this process.
+
     def __init__(
         self,
         index: int,
@@ -51,6 +54,7 @@ class LocalNode:
         self._thread = thread
         self._tap = tap
         self._is_paused = False
+        LocalNode.all.add(self)
 
     def __repr__(self) -> str:
         return f"<node {self.index}: {self.state}, {self.url('resp')}>"

@@ -12,6 +12,7 @@
     --anel           runs a suite that was written for moto or Redis (`anel.testing.suite`)
     --anel-explore   runs each test again with every fault that its requests may meet
                      (`anel.testing.explore`)
+    --anel-races     runs each test again with two of its calls overlapping (`anel.testing.races`)
 
 pytest loads this in every run wherever Anel is installed, so the node's code is not imported
 until a test asks for a ring. For the same reason, this module must load with an old pytest: it
@@ -33,6 +34,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 import anel.testing.clock  # noqa: F401 - It reads the real time before a test can freeze it.
+from anel.testing import races
 from anel.testing.aws.environment import exported, variables_for
 from anel.testing.explore import PAIRS_DEFAULT
 from anel.testing.free_ports import HOST, FreePorts
@@ -97,26 +99,29 @@ def pytest_collection_finish(session: pytest.Session) -> None:
 def _add_explorer(
     config: pytest.Config, options: Namespace, *, has_replays: bool = False
 ) -> None:
-    """Register the plugin that injects faults, as soon as it is known to be needed."""
-    is_needed = options.anel_explore or options.anel_replay or has_replays
+    """Register the searches for faults and races, as soon as one is known to be needed."""
+    is_needed = options.anel_explore or options.anel_races or options.anel_replay or has_replays
     if is_needed and not config.pluginmanager.has_plugin("anel-explore"):
         if (
             not hasattr(pytest, "StashKey")
             or "wrapper" not in signature(pytest.hookimpl).parameters
         ):
             raise pytest.UsageError(
-                "--anel-explore, --anel-replay and the marker anel_replay need at least pytest 7 "
-                "and pluggy 1.2: pip install --upgrade pytest pluggy"
+                "--anel-explore, --anel-races, --anel-replay and the marker anel_replay "
+                "need at least pytest 7 and pluggy 1.2: pip install --upgrade pytest pluggy"
             )
         from anel.testing.explore.origins import Sources
         from anel.testing.explore.plugin import Explorer
         from anel.testing.explore.reruns import Reruns
+        from anel.testing.races.plugin import Racer
 
         packages = config.getini("anel_explore_packages")
         sources = Sources(config.rootpath, config.getini("python_files"), packages)
         explorer = Explorer(config, sources, is_on=options.anel_explore)
         config.pluginmanager.register(explorer, "anel-explore")
-        config.pluginmanager.register(Reruns(config, [explorer]))
+        racer = Racer(config, sources, is_on=options.anel_races)
+        config.pluginmanager.register(racer, "anel-races")
+        config.pluginmanager.register(Reruns(config, [explorer, racer]))
         if suite := config.pluginmanager.get_plugin("anel-suite"):
             suite.restart()
 
@@ -127,12 +132,13 @@ def pytest_configure(config: pytest.Config) -> None:
             "markers", f"{name}(nodes): the size of this test's {name} ring"
         )
     for text in (
-        "anel_replay(*faults): also run the test with each fault that --anel-explore has printed",
-        "anel_accept(*patterns): faults that --anel-explore leaves out, such as 'GetItem:stale'",
+        "anel_replay(*faults): also run the test with each fault or race that Anel has printed",
+        "anel_accept(*patterns): faults and races that fail no test, such as 'GetItem:stale'",
     ):
         config.addinivalue_line("markers", text)
-    if config.option.anel_update_baseline and not config.option.anel_explore:
-        raise pytest.UsageError("--anel-update-baseline needs --anel-explore")
+    is_searching = config.option.anel_explore or config.option.anel_races
+    if config.option.anel_update_baseline and not is_searching:
+        raise pytest.UsageError("--anel-update-baseline needs --anel-explore or --anel-races")
     _add_explorer(config, config.option)  # In case a conftest.py has loaded this plugin.
     if config.option.anel and not config.pluginmanager.has_plugin("anel-suite"):
         raise pytest.UsageError(
@@ -167,7 +173,15 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addini("anel_fakeredis", text, type="bool", default=False)
     text = "run each test again with every fault that its requests may meet"
     group.addoption("--anel-explore", action="store_true", help=text)
-    text = "run the tests with a fault that --anel-explore has printed"
+    text = "run each test again with two of its calls overlapping"
+    group.addoption("--anel-races", action="store_true", help=text)
+    text = f"how many pairs of calls to overlap for each test; by default {races.PAIRS_DEFAULT}"
+    group.addoption(
+        "--anel-race-pairs", metavar="N", type=int, default=races.PAIRS_DEFAULT, help=text
+    )
+    text = (
+        "run the tests with a fault or a race that --anel-explore or --anel-races has printed"
+    )
     group.addoption("--anel-replay", metavar="FAULT", default="", help=text)
     text = f"how many pairs of faults to try for each test; by default {PAIRS_DEFAULT}"
     group.addoption("--anel-pairs", metavar="N", type=int, default=PAIRS_DEFAULT, help=text)
@@ -175,13 +189,15 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--anel-seed", metavar="N", type=int, default=0, help=text)
     text = "when a run with faults counts as hung; by default 20 plus ten times a clean run"
     group.addoption("--anel-timeout", metavar="SECONDS", type=float, default=0, help=text)
-    text = "faults that --anel-explore leaves out in all tests, such as GetItem:stale"
+    text = "faults and races that all tests accept, such as GetItem:stale"
     parser.addini("anel_accept", text, type="args")
     text = "the file with the findings that fail no test; by default anel-baseline.txt"
     parser.addini("anel_baseline", text, default="anel-baseline.txt")
-    text = "add the findings of --anel-explore to the baseline instead of failing"
+    text = (
+        "add the findings of --anel-explore and --anel-races to the baseline instead of failing"
+    )
     group.addoption("--anel-update-baseline", action="store_true", help=text)
-    text = "installed packages that --anel-explore treats as the application"
+    text = "installed packages that --anel-explore and --anel-races treat as the application"
     parser.addini("anel_explore_packages", text, type="args")
 
 

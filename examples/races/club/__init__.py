@@ -1,0 +1,1 @@
+"""Ten small programs with one race each."""

@@ -1,0 +1,1 @@
+"""The programs of `club` without their races."""

@@ -1,0 +1,20 @@
+"""Finds races by overlapping two calls that a test makes, and comparing with the calls in turn.
+
+    requests.py   what a request of each client touches, and whether its condition has failed
+    hooks.py      hooks the clients, so that a request can be noted and held back
+    calls.py      finds the functions through which a test calls the application, and diverts them
+    copies.py     gives a repeated call arguments and a test client of its own
+    turns.py      runs two calls, one request at a time
+    stored.py     reads what the rings hold afterwards
+    values.py     turns results and data into plain values, and into text without what varies
+    runs.py       one run of a test, up to the two calls
+    judge.py      whether some order of the whole calls gives an outcome, or correct code may
+    search.py     which calls to overlap, and where
+    story.py      the sentences
+    plugin.py     `pytest --anel-races`
+
+Replays, markers and the baseline are those of `anel.testing.explore`. docs/howto/find-races.md is
+the manual, and decision 0113 gives the reasons.
+"""
+
+PAIRS_DEFAULT = 10  # For each test; a pair without a race takes about three runs.

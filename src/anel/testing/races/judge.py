@@ -1,0 +1,196 @@
+"""Decides whether overlapping calls have done what neither order of the whole calls does."""
+
+import re
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+from typing import NamedTuple
+
+from anel.testing.races.requests import Request
+from anel.testing.races.runs import Outcome
+from anel.testing.races.stored import Fact
+from anel.testing.races.values import Result, Word, masked, text_of, words_in
+
+_ID = re.compile(r"[\w-]{8,}")
+
+
+class _Entry(NamedTuple):
+    """A result or a fact without what varies; `call` is None for a fact."""
+
+    call: int | None
+    place: str
+    text: str
+
+
+class Difference(NamedTuple):
+    """How an outcome differs from the most similar order.
+
+    Attributes:
+        has_other_results: The calls have returned something else.
+        extra: The facts that only the overlap has.
+        missing: The facts that only the order has.
+    """
+
+    order: Outcome
+    has_other_results: bool
+    extra: list[Fact]
+    missing: list[Fact]
+
+
+class Judge:
+    """Compares outcomes with those of the calls in turn.
+
+    Whatever differs between equal runs is left out: single words such as ids, or else all that
+    is in the same place.
+
+    Args:
+        orders: For each order of the whole calls, the outcomes of one or more equal runs.
+    """
+
+    def __init__(self, orders: Sequence[Sequence[Outcome]], *, is_twin: bool) -> None:
+        self._orders = [runs[-1] for runs in orders]
+        self._is_twin = is_twin
+        self._stable = set[Word]().union(*(set.intersection(*map(_words, r)) for r in orders))
+        self._known = " ".join(word for _, word in self._stable)
+        self._noisy: set[tuple[int | None, str]] = set()
+        for first, *others in ([self._entries(run) for run in runs] for runs in orders):
+            for other in others:
+                self._noisy |= {each[:2] for each in (first - other) + (other - first)}
+
+    def difference(self, outcome: Outcome) -> Difference | None:
+        """Return None if some order gives the outcome."""
+        own = self._entries(outcome)
+
+        def distance(order: Outcome) -> int:
+            entries = self._entries(order)
+            return ((own - entries) + (entries - own)).total()
+
+        order = min(self._orders, key=distance)
+        if not distance(order):
+            return None
+        entries = self._entries(order)
+        extra, missing = own - entries, entries - own
+        places = {each.place for each in extra + missing if each.call is not None}
+        return Difference(
+            order,
+            "result" in places,
+            self._facts_among(outcome, extra),
+            self._facts_among(order, missing),
+        )
+
+    def is_correct(self, outcome: Outcome, alone: Callable[[int], Outcome | None]) -> bool:
+        """Return whether correct code may give an outcome although no order does.
+
+        Args:
+            alone: Returns the outcome of one call without the other.
+        """
+        if any(result.is_crash for result in outcome.results.values()):
+            return False
+        return any(
+            _has_retried(outcome.requests(call))
+            or self._has_seen_a_stage(outcome, call)
+            or (
+                self._has_given_way(outcome, call)
+                and self._is_as_if_alone(outcome, 1 - call, alone(1 - call))
+            )
+            for call in (0, 1)
+        )
+
+    def _has_given_way(self, outcome: Outcome, call: int) -> bool:
+        """Return whether a call has met the other's claim, and has stopped or said so."""
+        requests = outcome.requests(call)
+        refusals = [at for at, each in enumerate(requests) if each.is_refused]
+        is_second = call != outcome.schedule.first
+        if not refusals:  # It may have read a mark such as "in progress".
+            is_writer = any(map(_writes, self._usual_requests(call)))
+            return is_second and is_writer and not _writes(requests) and _has_found(requests)
+        usual = {
+            self._result(order.results[each])
+            for order in self._orders
+            for each in ((0, 1) if self._is_twin else (call,))
+        }
+        has_reported = self._result(outcome.results[call]) not in usual
+        # Work may be skipped in silence while the other call is doing it, but not afterwards.
+        return has_reported or (is_second and not _writes(requests[refusals[0] :]))
+
+    def _is_as_if_alone(self, outcome: Outcome, winner: int, alone: Outcome | None) -> bool:
+        """Return whether the winner's result, and each fact, are those of some run in turn."""
+        if alone is None:
+            return False
+        result = self._result(outcome.results[winner])
+        results = [*alone.results.values(), *(o.results[winner] for o in self._orders)]
+        is_noisy = (0 if self._is_twin else winner, "result") in self._noisy
+        if not is_noisy and result not in map(self._result, results):
+            return False
+        own, most, least = (self._stored(each) for each in (outcome, alone, alone))
+        for order in self._orders:
+            most, least = most | self._stored(order), least & self._stored(order)
+        return least <= own <= most
+
+    def _has_seen_a_stage(self, outcome: Outcome, call: int) -> bool:
+        """Return whether a reader has only seen one record as the other call stored it midway."""
+        reads, writes = outcome.requests(call), outcome.requests(1 - call)
+        if any(each.is_write for run in (reads, *self._usual_requests(call)) for each in run):
+            return False
+        shared = [read for read in reads if any(map(read.conflicts, writes))]
+        is_one_record = len({str(touch) for read in shared for touch in read.touches}) == 1
+
+        def rest(of: Outcome) -> Counter[_Entry]:
+            return Counter({e: n for e, n in self._entries(of).items() if e.call != call})
+
+        return is_one_record and _has_found(shared) and rest(outcome) in map(rest, self._orders)
+
+    def _usual_requests(self, call: int) -> list[list[Request]]:
+        return [order.requests(0 if self._is_twin else call) for order in self._orders]
+
+    def _entries(self, outcome: Outcome) -> Counter[_Entry]:
+        entries = [self._entry(fact) for fact in outcome.facts]
+        stored = " ".join(f"{fact.place} {fact.value}" for fact in outcome.facts)
+        for call, result in outcome.results.items():
+            # Ids vary, but it matters whether a call returns the one that is stored.
+            words = " ".join(word for _, word in words_in(result.value))
+            ids = {each for each in _ID.findall(words) if each not in self._known}
+            count = sum(each in stored for each in ids)
+            call = 0 if self._is_twin else call
+            entries += [
+                _Entry(call, "result", self._result(result)),
+                _Entry(call, "ids", str(count)),
+            ]
+        return Counter(each for each in entries if each[:2] not in self._noisy)
+
+    def _stored(self, outcome: Outcome) -> Counter[_Entry]:
+        return Counter({e: n for e, n in self._entries(outcome).items() if e.call is None})
+
+    def _entry(self, fact: Fact) -> _Entry:
+        is_stable = self._stable.__contains__
+        return _Entry(None, masked(fact.place, is_stable), text_of(fact.value, is_stable))
+
+    def _result(self, result: Result) -> str:
+        return f"{result.verb} {text_of(result.value, self._stable.__contains__)}"
+
+    def _facts_among(self, outcome: Outcome, entries: Counter[_Entry]) -> list[Fact]:
+        return [fact for fact in outcome.facts if self._entry(fact) in entries]
+
+
+def _words(outcome: Outcome) -> set[Word]:
+    values = [result.value for result in outcome.results.values()]
+    values += [part for fact in outcome.facts for part in fact[:2]]
+    return set(words_in(values))
+
+
+def _writes(requests: Iterable[Request]) -> bool:
+    return any(each.has_written for each in requests)
+
+
+def _has_found(reads: Sequence[Request]) -> bool:
+    """Return whether the last read has found something. A gap is no stage of the other's work."""
+    return bool(reads and reads[-1].answer)
+
+
+def _has_retried(requests: Sequence[Request]) -> bool:
+    """Return whether a write has failed its condition, and has succeeded on a later try."""
+    return any(
+        later.has_written and (later.site, later.target) == (refused.site, refused.target)
+        for at, refused in enumerate(requests)
+        if refused.is_refused
+        for later in requests[at + 1 :]
+    )

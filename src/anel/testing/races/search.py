@@ -1,0 +1,210 @@
+"""Chooses the calls to overlap and the points at which to try it, and confirms what it finds."""
+
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import cache
+from itertools import combinations
+from typing import NamedTuple
+
+from anel.testing.races.judge import Difference, Judge
+from anel.testing.races.requests import Frame, Request
+from anel.testing.races.runs import Call, Outcome, Overlap, Pair, Schedule
+
+# Each repeats the overlap and then the orders, so that a clock's tick shows in the orders too.
+_CONFIRMATIONS = 2
+
+
+class Race(NamedTuple):
+    """An overlap with an outcome that no order of the whole calls gives."""
+
+    pair: Pair
+    outcome: Outcome
+    difference: Difference
+    orders: list[Outcome]
+
+    @property
+    def before(self) -> list[Request]:
+        """The requests that the first call has made before the other one started."""
+        first, point, _ = self.outcome.schedule
+        return self.outcome.requests(first)[:point]
+
+    @property
+    def overtaken(self) -> Request:
+        """The first call's request that has come too late: a write, if it has made one."""
+        first, point, _ = self.outcome.schedule
+        rest = self.outcome.requests(first)[point:]
+        return next((each for each in rest if each.is_write), rest[0])
+
+    @property
+    def frames(self) -> tuple[Frame, ...]:
+        """Where the first call was overtaken. Two bugs may share a helper's line, but not these."""
+        return self.overtaken.frames
+
+
+@dataclass
+class Searched:
+    """The result for one test.
+
+    Attributes:
+        overlaps: How many schedules were tried, without their repetitions.
+        left_out: The pairs beyond the limit.
+        troubles: The pairs that could not be judged, with the reason.
+    """
+
+    races: list[Race] = field(default_factory=list)
+    pairs: int = 0
+    overlaps: int = 0
+    left_out: int = 0
+    troubles: list[tuple[Pair, str]] = field(default_factory=list)
+
+
+class _NoOutcomeError(Exception):
+    """A run has given nothing to compare."""
+
+
+def pairs_of(calls: Sequence[Call]) -> list[Pair]:
+    """Return the pairs that are worth overlapping, the most promising first.
+
+    Of calls that take the same path through the application, the first and the last get a twin:
+    one may find nothing stored yet, and the other may take the last place under a limit.
+    """
+    alike: dict[Hashable, list[Call]] = {}
+    for call in calls:
+        alike.setdefault(_path(call), []).append(call)
+    ends = dict.fromkeys(group[at] for at in (0, -1) for group in alike.values())
+    twins = [Pair(call, call) for call in ends if _points(call.requests, call.requests)]
+    others: dict[Hashable, Pair] = {}
+    for one, two in combinations(calls, 2):
+        is_shared = any(a.conflicts(b) for a in one.requests for b in two.requests)
+        if is_shared and not _is_repeated(one, two):
+            others.setdefault((_path(one), _path(two)), Pair(one, two))
+    return twins + sorted(others.values(), key=lambda pair: -sum(map(_is_writer, pair)))
+
+
+def search(
+    pairs: Sequence[Pair], run: Callable[[Pair, Schedule], Overlap], pairs_max: int
+) -> Searched:
+    result = Searched(left_out=max(len(pairs) - pairs_max, 0))
+    for pair in pairs[:pairs_max]:
+        result.pairs += 1
+        try:
+            _PairSearch(pair, run, result).search()
+        except _NoOutcomeError as error:
+            result.troubles.append((pair, str(error)))
+    return result
+
+
+class _PairSearch:
+    def __init__(
+        self, pair: Pair, run: Callable[[Pair, Schedule], Overlap], result: Searched
+    ) -> None:
+        self._pair = pair
+        self._run_test = run
+        self._result = result
+        self._orders: dict[int, list[Outcome]] = {0: []} if pair.is_twin else {0: [], 1: []}
+        self._alone = cache(
+            lambda call: self._run_test(pair, Schedule(call, is_alone=True)).outcome
+        )
+
+    def search(self) -> None:
+        known = {race.frames for race in self._result.races}
+        for schedule, rest in self._schedules():
+            if known & {each.frames for each in rest if each.is_write}:
+                continue  # That write is known to come too late.
+            self._result.overlaps += 1
+            if race := self._try(schedule):
+                self._result.races += [race] if race.frames not in known else []
+                return
+
+    def _schedules(self) -> Iterator[tuple[Schedule, list[Request]]]:
+        """Yield each overlap to try, with the first call's requests after its point."""
+        earlier, later = self._pair
+        firsts = {0: earlier.requests}
+        seen = [list(earlier.requests), list(later.requests)]
+        if not self._pair.is_twin:  # The later call may take another path if it comes first.
+            self._orders[1].append(reverse := self._run(Schedule(1)))
+            firsts[1] = reverse.requests(1)
+            seen = [[*each, *reverse.requests(call)] for call, each in enumerate(seen)]
+        for first, requests in firsts.items():
+            for point in _points(requests, seen[1 - first]):
+                yield Schedule(first, point), requests[point:]
+
+    def _try(self, schedule: Schedule) -> Race | None:
+        self._run_orders(1)
+        outcome = self._run(schedule)
+        if len(outcome.requests(schedule.first)) <= (schedule.point or 0):
+            return None  # The first call has taken another path, and has not been overtaken.
+        outcomes = [outcome]
+        if self._is_fine(outcomes, is_sure=False):
+            return None
+        self._run_orders(2)
+        for _ in range(_CONFIRMATIONS):
+            if self._is_fine(outcomes):
+                return None
+            outcomes.append(self._run(schedule))
+            self._run_orders(len(self._orders[0]) + 1)
+        if self._is_fine(outcomes):
+            return None
+        difference = self._judge().difference(outcome)
+        assert difference is not None
+        return Race(
+            self._pair, outcome, difference, [runs[-1] for runs in self._orders.values()]
+        )
+
+    def _is_fine(self, outcomes: list[Outcome], *, is_sure: bool = True) -> bool:
+        """Return whether one of some equal overlaps shows no race.
+
+        Unless `is_sure`, this spends no run on it.
+        """
+        judge, alone = self._judge(), self._alone if is_sure else lambda _: None
+        return any(
+            judge.difference(each) is None or judge.is_correct(each, alone) for each in outcomes
+        )
+
+    def _judge(self) -> Judge:
+        return Judge(list(self._orders.values()), is_twin=self._pair.is_twin)
+
+    def _run_orders(self, count: int) -> None:
+        """Run each order until it has `count` outcomes."""
+        for first, outcomes in self._orders.items():
+            while len(outcomes) < count:
+                outcomes.append(self._run(Schedule(first)))
+        result = self._orders[0][-1].results[0]
+        if result.has_raised and not self._pair.earlier.has_raised:
+            raise _NoOutcomeError(
+                f"in a thread of its own, the call {result.verb}: {result.value}"
+            )
+
+    def _run(self, schedule: Schedule) -> Outcome:
+        run = self._run_test(self._pair, schedule)
+        if run.outcome is None:
+            how = "one after the other" if schedule.point is None else "overlapping"
+            raise _NoOutcomeError(f"{how}, {run.trouble}")
+        return run.outcome
+
+
+def _points(requests: Sequence[Request], others: Sequence[Request]) -> list[int]:
+    """Return after how many of a call's requests another call may make a difference.
+
+    That takes a conflict with the request before the point, and with one after it. Points between
+    the same two lines, as in a loop, count once.
+    """
+    conflicts = [any(r.conflicts(each, is_same_run=False) for each in others) for r in requests]
+    points: dict[Hashable, int] = {}
+    for point in range(1, len(requests)):
+        if conflicts[point - 1] and any(conflicts[point:]):
+            points.setdefault((requests[point - 1].site, requests[point].site), point)
+    return list(points.values())
+
+
+def _path(call: Call) -> Hashable:
+    return tuple(dict.fromkeys(request.site for request in call.requests))
+
+
+def _is_writer(call: Call) -> bool:
+    return any(request.is_write for request in call.requests)
+
+
+def _is_repeated(one: Call, two: Call) -> bool:
+    """Return whether the later call is the earlier one's twin."""
+    return one.function.__code__ is two.function.__code__ and one.given == two.given

@@ -1,0 +1,239 @@
+"""Tells a race as a story: the two calls side by side, what a user would see, and the remedy."""
+
+import re
+from collections.abc import Iterator, Sequence
+
+from anel.testing.explore import RACE
+from anel.testing.explore.report import table, wrapped
+from anel.testing.explore.statements import shortened
+from anel.testing.races.judge import Difference
+from anel.testing.races.requests import Request
+from anel.testing.races.runs import Outcome, Pair
+from anel.testing.races.search import Race
+from anel.testing.races.stored import Fact
+from anel.testing.races.values import Plain, Result, text_of
+
+_VALUE_CHARS_MAX = 90
+_CELL_CHARS_MAX = 36  # Two columns and a file's name fit the report's width.
+_ROWS_MAX = 30
+_PLACES_MAX = 3
+_LONG_ID = re.compile(r"\b([0-9a-f]{4})[0-9a-f-]{20,}")
+
+_REMEDIES = {
+    "redis": "Decide and write in one step: with a command such as INCR, or SET with NX or XX, whose "
+    "reply tells who came first, with a script, or with WATCH before the read and MULTI around "
+    "the write.",
+    "dynamodb": "Let DynamoDB check what you have read: give the write a ConditionExpression, such "
+    "as attribute_not_exists or a version, and handle ConditionalCheckFailedException. To change "
+    "single attributes or to count, use UpdateItem with SET or ADD.",
+    "s3": 'Make the write conditional: IfNoneMatch="*" creates an object only once, and IfMatch '
+    "with the ETag that you have read replaces it only if it is unchanged. After "
+    "PreconditionFailed, read again or report the conflict.",
+    "cql": "Use a lightweight transaction: INSERT with IF NOT EXISTS, or UPDATE with IF and the "
+    "value that you have read. Look at was_applied, and read again or report the conflict.",
+    "sqs": "Claim the work with a conditional write before you send or handle its message, and go "
+    "on only if the claim succeeds. A FIFO queue also drops a second message with the same "
+    "MessageDeduplicationId for five minutes.",
+}
+_TAKE_ONCE = (
+    "Read and delete in one step with GETDEL, or go on only if the reply of DEL says that this "
+    "call has deleted the key."
+)
+_TOGETHER = {
+    "redis": "with MULTI and EXEC, or with a script",
+    "dynamodb": "with TransactWriteItems and TransactGetItems",
+    "cql": "with a batch on one partition",
+}
+
+
+def replay_of(pair: Pair) -> str:
+    return RACE + "+".join(dict.fromkeys(call.name for call in pair))
+
+
+def functions_of(race: Race) -> list[str]:
+    """Name each call by its outermost function in the application that the other lacks."""
+    first = race.outcome.schedule.first
+    others = race.outcome.requests(1 - first)
+    other = next((each for each in others if each.is_write), others[-1] if others else None)
+    stacks = [_functions(race.overtaken), _functions(other) if other else []]
+    names = []
+    for own, rest, call in zip(stacks, stacks[::-1], (first, 1 - first), strict=True):
+        distinct = [name for name in own if name not in rest] or own
+        names.append(distinct[0] if distinct else race.pair[call].function.__name__)
+    return names[:1] if race.pair.is_twin else names
+
+
+def _functions(request: Request) -> list[str]:
+    """Return the functions on a request's stack, without decorators and middleware."""
+    names = [frame.function for frame in request.frames]
+    wrappers = ("wrap", "decorat", "inner", "middleware", "dispatch", "__call__", "<")
+    return [n for n in names if not any(word in n.lower() for word in wrappers)] or names
+
+
+def pattern_of(race: Race) -> str:
+    return RACE + "+".join(sorted(set(functions_of(race))))
+
+
+def place_of(race: Race) -> str:
+    """Name the bug. One place counts as one bug."""
+    request, names = race.overtaken, _functions(race.overtaken)
+    if not request.frames:
+        return f"{request.operation} in {functions_of(race)[0]}"
+    return f"{request.operation} at {request.frames[-1].line} in {names[0]}"
+
+
+def entry_of(race: Race) -> str:
+    """Name a race for the baseline, without line numbers or the names of tests."""
+    request = race.overtaken
+    path = " > ".join(f"{frame.line.shown}::{frame.function}" for frame in request.frames)
+    text = request.frames[-1].line.text if request.frames else ""
+    return " ".join(filter(None, (pattern_of(race), path, request.operation, text)))
+
+
+def story(test: str, race: Race) -> str:
+    names = functions_of(race)
+    who = f"two calls of {names[0]}" if len(set(names)) == 1 else " and ".join(names)
+    seen, usual = _symptoms(race)
+    return "\n\n".join(
+        [
+            wrapped(f"{test} fails when {who} overlap: {_brief(seen)}."),
+            table(_side_by_side(race, names)),
+            table([("", *row) for row in _lines(race)]),
+            wrapped(f"One after the other, {_brief(usual)}."),
+            wrapped(_remedy(race)),
+        ]
+    )
+
+
+def _symptoms(race: Race) -> tuple[str, str]:
+    """Return what a user sees after the overlap, and what after the calls in turn."""
+    difference = race.difference
+    if difference.has_other_results:
+        orders = dict.fromkeys(_results(race, each) for each in race.orders)
+        return _results(race, race.outcome), "; or ".join(orders)
+    places = list(
+        dict.fromkeys(fact.place for fact in (*difference.extra, *difference.missing))
+    )
+    if not places:
+        return (
+            f"{_results(race, race.outcome)}, but not each of these is stored",
+            "each is stored",
+        )
+    seen, usual = zip(*(_at(place, difference) for place in places[:_PLACES_MAX]), strict=True)
+    more = [f"{len(places) - _PLACES_MAX} more places differ"] if places[_PLACES_MAX:] else []
+    return ", and ".join([*seen, *more]), ", and ".join(dict.fromkeys(usual))
+
+
+def _brief(text: str) -> str:
+    return _LONG_ID.sub(r"\1..", text)
+
+
+def _shown(value: Plain) -> str:
+    return shortened(_brief(text_of(value)), _VALUE_CHARS_MAX)
+
+
+def _results(race: Race, outcome: Outcome) -> str:
+    first = race.outcome.schedule.first
+    one, two = (_result(outcome.results[call]) for call in (first, 1 - first))
+    if one == two:
+        verb, _, rest = one.partition(" ")
+        return f"both {verb.removesuffix('s')} {rest}"
+    if len(set(names := functions_of(race))) == 1:
+        return f"one {one} and the other {two}"
+    return f"{names[0]} {one} and {names[1]} {two}"
+
+
+def _result(result: Result) -> str:
+    is_page = isinstance(result.value, str) and result.value.lstrip().startswith("<")
+    if result.verb != "returns" and (is_page or result.value == ""):
+        return result.verb
+    return f"{result.verb} {_shown(result.value)}"
+
+
+def _at(place: str, difference: Difference) -> tuple[str, str]:
+    """Say what a place holds after the overlap, and what after the calls in turn."""
+    found, wanted = (
+        [fact for fact in facts if fact.place == place]
+        for facts in (difference.extra, difference.missing)
+    )
+    verb = "gets" if place.startswith(("the channel", "the topic")) else "holds"
+    if not found:
+        return f"{place} lacks {_listed(wanted)}", f"{place} {verb} that"
+    if not wanted:
+        is_addition = any(fact.place == place for fact in difference.order.facts)
+        return f"{place} {'also ' * is_addition}{verb} {_listed(found)}", f"{place} does not"
+    one, two = found[0].value, wanted[0].value
+    if isinstance(one, dict) and isinstance(two, dict) and len(text_of(one)) > _VALUE_CHARS_MAX:
+        # Only the fields that differ.
+        found[0] = Fact(place, {name: v for name, v in one.items() if two.get(name, ...) != v})
+        wanted[0] = Fact(place, {name: v for name, v in two.items() if one.get(name, ...) != v})
+    return f"{place} {verb} {_listed(found)}", f"{place} {verb} {_listed(wanted)}"
+
+
+def _listed(facts: Sequence[Fact]) -> str:
+    if facts[0].is_remark:
+        return str(facts[0].value)
+    texts = [_shown(fact.value) for fact in facts if not fact.is_remark]
+    more = [f"{len(texts) - _PLACES_MAX} more"] if texts[_PLACES_MAX:] else []
+    return " and ".join([*texts[:_PLACES_MAX], *more])
+
+
+def _side_by_side(race: Race, names: list[str]) -> list[tuple[str, ...]]:
+    outcome, first = race.outcome, race.outcome.schedule.first
+    titles = names if len(set(names)) > 1 else ["first call", "second call"]
+    rows: list[tuple[str, ...]] = [("", "", *titles)]
+    start = max(outcome.events.index(race.before[-1]) - _ROWS_MAX // 3, 0)
+    rows += [("", f"({start} more)")] if start else []
+    for event in outcome.events[start : start + _ROWS_MAX]:
+        if isinstance(event, Request):
+            line = str(event.frames[-1].line).rpartition("/")[2] if event.frames else ""
+            call, text = event.caller, _request(event)
+        else:
+            line, call, text = "", event, _result(outcome.results[event])
+        cells = [shortened(_brief(text), _CELL_CHARS_MAX), ""]
+        rows.append(
+            (">" * (event is race.overtaken), line, *cells[:: 1 if call == first else -1])
+        )
+    if rest := outcome.events[start + _ROWS_MAX :]:
+        rows.append(("", f"({len(rest)} more)"))
+    return rows
+
+
+def _request(request: Request) -> str:
+    text = f"{request.operation} {request.target}".strip()
+    if request.error or (request.is_refused and request.service == "cql"):
+        return f"{text} -> {request.error or 'not applied'}"
+    if request.service == "redis":
+        return f"{text} -> {_shown(request.answer)}"
+    if request.is_write:
+        return text
+    if request.answer is True:  # An object of S3.
+        return text
+    return f"{text} -> {_shown(request.answer) if request.answer else 'nothing'}"
+
+
+def _lines(race: Race) -> Iterator[tuple[str, str]]:
+    """Yield the test's lines that make the calls, and the application's around the overlap."""
+    other = race.outcome.requests(1 - race.outcome.schedule.first)
+    requests = [*race.before[-1:], race.overtaken, *[r for r in other if r.is_write][:1]]
+    lines = [call.line for call in race.pair if call.line]
+    lines += sorted(frame.line for request in requests for frame in request.frames[-2:])
+    for line in dict.fromkeys(lines):
+        yield str(line), shortened(line.text, _VALUE_CHARS_MAX)
+
+
+def _remedy(race: Race) -> str:
+    write, last = race.overtaken, race.before[-1]
+    if any(fact.place.startswith("the queue") for fact in race.difference.extra):
+        return _REMEDIES["sqs"]
+    if write.operation in ("DEL", "UNLINK") and last.operation == "GET":
+        return _TAKE_ONCE
+    if last.is_write or not write.is_write:
+        how = _TOGETHER.get(write.service) if last.service == write.service else None
+        one_step = (
+            f"Make these requests one step, {how}"
+            if how
+            else "Hold a lock around these requests"
+        )
+        return f"{one_step}, or order them so that the data is valid after each one."
+    return _REMEDIES.get(last.service, _REMEDIES["sqs"])
