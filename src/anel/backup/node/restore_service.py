@@ -66,7 +66,7 @@ from anel.doors.http.restore import (
 )
 from anel.doors.kit.parts.sweeper import MARK
 from anel.doors.kit.peer_calls import SELF
-from anel.doors.resp.server.script_texts import digest_of
+from anel.doors.resp.programs.known_scripts import digest_of
 from anel.errors import (
     AnelError,
     CorruptData,

@@ -7,8 +7,7 @@ from anel.doors.kit.fanout import Done, Fanout, Start
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.local_strings import read_string, write_string
 from anel.doors.resp.plan import ACROSS_TAGS, MakePlan, Part, Plan, Spread, tags_differ
-from anel.doors.resp.programs.payload import one_command, replies_of, transaction
-from anel.doors.resp.programs.scripts import SCRIPT
+from anel.doors.resp.programs.payload import SCRIPT, one_command, replies_of, transaction
 from anel.doors.resp.protocol.failure import failure, too_large
 from anel.doors.resp.protocol.reply import OK, array
 from anel.doors.resp.submitting import TagProgram, run_in_group, run_program, run_together

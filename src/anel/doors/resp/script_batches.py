@@ -20,7 +20,7 @@ from anel.doors.resp.batching import batch_replies
 from anel.doors.resp.client import BatchedScript, Client, Lane
 from anel.doors.resp.plan import ACROSS_TAGS, Part
 from anel.doors.resp.programs.payload import Kind, Payload, encode, one_command
-from anel.doors.resp.submitting import run_program
+from anel.doors.resp.script_questions import run_scripts
 from anel.limits import KEY_BATCH_BYTES_MAX, RESP_PROGRAM_KEYS_MAX
 
 _KEY_BYTES = KEY_BATCH_BYTES_MAX // RESP_PROGRAM_KEYS_MAX  # So a batch's keys fit one program.
@@ -42,8 +42,12 @@ def lane_of(client: Client, keys: Sequence[bytes]) -> Lane | None:
     return Lane(client.database.number, client.protocol, rights, *place)
 
 
-def submit_script(client: Client, lane: Lane, part: Part, done: Done) -> None:
-    """Run a script after all that were submitted to its lane before."""
+def submit_script(client: Client, lane: Lane | None, part: Part, done: Done) -> None:
+    """Run a script after all that were submitted to its lane before, or at once if it has none."""
+    if lane is None:
+        payload = one_command(part.words, protocol=client.protocol, is_read=False)
+        run_scripts(client, part.tag, part.keys, payload, done, is_open=part.is_open)
+        return
     size_bytes = sum(map(len, part.words)) + _KEY_BYTES * len(part.keys)
     client.door.script_batcher.submit(lane, Request((client, part), size_bytes, done), _execute)
 
@@ -51,24 +55,20 @@ def submit_script(client: Client, lane: Lane, part: Part, done: Done) -> None:
 def _execute(lane: Lane, scripts: Sequence[BatchedScript], done: BatchDone) -> None:
     client, first = scripts[0]
     if len(scripts) == 1:
-        run_program(
+        run_scripts(
             client,
             first.tag,
             first.keys,
             one_command(first.words, protocol=lane.protocol, is_read=False),
             lambda answer: done((answer,) if isinstance(answer, bytes) else answer),
-            writes=True,
-            is_open=True,
         )
         return
     commands = [part.words for _, part in scripts]
-    run_program(
+    run_scripts(
         client,
         first.tag,
         list(dict.fromkeys([key for _, part in scripts for key in part.keys])),
         encode(Payload(Kind.BATCH, lane.protocol, False, (), commands)),
         lambda answer: done(batch_replies(answer)),
-        writes=True,
-        is_open=True,
         is_shared=any(other is not client for other, _ in scripts),
     )

@@ -7,7 +7,7 @@ questions, having changed nothing, and this node sends it again with the answers
 Scripts travel by their digests. A leader that lacks a text asks for it in the same way.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from copy import copy
 from functools import partial
 
@@ -18,9 +18,8 @@ from anel.doors.kit.fanout import Done
 from anel.doors.kit.ring import call, spawn
 from anel.doors.resp.client import Client
 from anel.doors.resp.flows import reply_of
-from anel.doors.resp.programs.payload import QUESTIONS, Payload, encode, read
+from anel.doors.resp.programs.payload import QUESTIONS, SCRIPT, Payload, encode, read
 from anel.doors.resp.programs.scripts import (
-    SCRIPT,
     TEXT_QUESTION,
     Question,
     script_in,
@@ -30,6 +29,8 @@ from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.pubsub.commands import pubsub
 from anel.doors.resp.pubsub.subscriptions import Kind
 from anel.doors.resp.server.server_info import info
+from anel.doors.resp.submitting import run_program
+from anel.doors.resp.write_effects import NOTHING
 from anel.errors import AnelError, InvalidRequest
 from anel.flow import gather
 from anel.limits import FANOUT_MAX, RESP_SCRIPT_QUESTION_ROUNDS_MAX
@@ -38,9 +39,27 @@ _KINDS = {b"publish": Kind.CHANNEL, b"spublish": Kind.SHARD}
 
 
 def run_scripts(
-    client: Client, submit: Callable[[bytes, Done], None], payload: bytes, done: Done
+    client: Client,
+    tag: bytes,
+    keys: Sequence[bytes],
+    payload: bytes,
+    done: Done,
+    *,
+    writes: bool = True,
+    is_open: bool = True,
+    is_shared: bool = False,
 ) -> None:
-    """Submit a payload with scripts, and resubmit it with answers while they have questions."""
+    """Do as `run_program`, and run the program again with answers while its scripts ask for them."""
+    submit = partial(
+        run_program,
+        client,
+        tag,
+        keys,
+        writes=writes,
+        is_open=is_open,
+        is_shared=is_shared,
+        did_nothing=_did_nothing,
+    )
 
     def on_result(result: bytes | AnelError) -> None:
         if isinstance(result, bytes) and result.startswith(QUESTIONS):
@@ -48,7 +67,11 @@ def run_scripts(
         else:
             done(result)
 
-    submit(_with_scripts(read(payload), text=None), on_result)
+    submit(_with_scripts(read(payload), text=None) if SCRIPT in payload else payload, on_result)
+
+
+def _did_nothing(result: bytes | AnelError) -> bool:
+    return isinstance(result, bytes) and (result in NOTHING or result.startswith(QUESTIONS))
 
 
 def _with_scripts(payload: Payload, **fields: object) -> bytes:

@@ -17,19 +17,17 @@ from anel.doors.resp.plan import ACROSS_TAGS
 from anel.doors.resp.programs.in_group import program_in_group
 from anel.doors.resp.programs.payload import (
     OTHER_TAGS,
+    SCRIPT,
     TOO_LARGE,
     Flag,
     Kind,
     framed,
-    is_versions,
     one_command,
     told,
     untold,
     with_flag,
 )
-from anel.doors.resp.programs.scripts import SCRIPT
 from anel.doors.resp.protocol.reply import OK
-from anel.doors.resp.script_questions import run_scripts
 from anel.doors.resp.weak_reads import WEAK_LEVELS, read_level
 from anel.doors.resp.write_effects import NOTHING, WriteEffects
 from anel.env import Callback
@@ -61,29 +59,11 @@ def run_program(
         did_nothing: Returns whether a write's result shows that nothing changed, in which case
             no blocked client is woken.
     """
-    has_script = SCRIPT in payload and not is_versions(payload)
     if writes:
-        write = WriteEffects(client, keys, has_script, is_shared, did_nothing, done)
+        write = WriteEffects(client, keys, SCRIPT in payload, is_shared, did_nothing, done)
         done = write.on_result
         if write.reports_changes:
             payload = with_flag(payload, Flag.TELLS)
-    if has_script:
-        submit = partial(_submit, client, tag, keys, writes=writes, is_open=is_open)
-        run_scripts(client, submit, payload, done)
-    else:
-        _submit(client, tag, keys, payload, done, writes=writes, is_open=is_open)
-
-
-def _submit(
-    client: Client,
-    tag: bytes,
-    keys: Sequence[bytes],
-    payload: bytes,
-    done: Done,
-    *,
-    writes: bool,
-    is_open: bool,
-) -> None:
     table, take = client.table, guarded(done, done)
     if tag == ACROSS_TAGS:
         _run_across_tags(client, keys, payload, take, writes=writes, is_open=is_open)

@@ -38,11 +38,12 @@ from anel.doors.resp.plan import (
     too_many_keys,
 )
 from anel.doors.resp.programs import payload
-from anel.doors.resp.programs.scripts import SCRIPT
+from anel.doors.resp.programs.payload import SCRIPT
 from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.reply import NULL_ARRAYS, OK, array, error
 from anel.doors.resp.pubsub.tracking_commands import note_read
 from anel.doors.resp.running import check_plan
+from anel.doors.resp.script_questions import run_scripts
 from anel.doors.resp.server.script_commands import note_queued
 from anel.doors.resp.shared_pipelines import is_done, share_pipeline
 from anel.doors.resp.submitting import TagProgram, run_in_group, run_program, run_together
@@ -271,7 +272,7 @@ class Execution(Operation):
     def _run_whole(self) -> None:
         tag, keys, asked, writes = self._program(self._whole_share)
         is_open = any(self._part(place).is_open for place in self._places)
-        run_program(
+        run_scripts(
             self.client, tag, keys, asked, self._ran_whole, writes=writes, is_open=is_open
         )
 
@@ -315,7 +316,7 @@ class Execution(Operation):
             done(failure(answer) if isinstance(answer, AnelError) else answer)
 
         is_open = any(self._part(place).is_open for place in share.places)
-        run_program(self.client, tag, keys, asked, take, writes=writes, is_open=is_open)
+        run_scripts(self.client, tag, keys, asked, take, writes=writes, is_open=is_open)
 
     def _take(self, index: int, answer: bytes) -> AnelError | None:
         places = self._shares[index].places

@@ -3,7 +3,9 @@
 from collections.abc import Callable
 from functools import partial
 
+from anel.doors.resp.commands.command_table import BY_NAME
 from anel.doors.resp.programs.evaluator import evaluate
+from anel.doors.resp.programs.rehearsal import run_commands
 from anel.doors.resp.programs.scripts import Script
 from anel.doors.resp.server.script_clock import ScriptClock
 from anel.doors.resp.server.script_runs import ScriptRunner
@@ -67,5 +69,7 @@ class Interpreters:
 
 def serve_scripts(node: FakeNode, lua: Interpreters, loaded: ScriptTexts | None = None) -> None:
     clock = ScriptClock(node.wall_us, node.now)
-    runner = ScriptRunner(lua, node.now_ns, clock, loaded or ScriptTexts())
-    node.programs.register_evaluator(Language.RESP, partial(evaluate, run_script=runner))
+    runner = ScriptRunner(lua, BY_NAME, node.now_ns, clock, loaded or ScriptTexts())
+    node.programs.register_evaluator(
+        Language.RESP, partial(evaluate, run=partial(run_commands, runner))
+    )

@@ -3,7 +3,7 @@
 import pytest
 
 from anel.doors.resp.programs import execution, scripts
-from anel.doors.resp.server.script_texts import digest_of
+from anel.doors.resp.programs.known_scripts import digest_of
 from anel.errors import InvalidRequest
 from anel.limits import PROGRAM_SHARING_MS, RESP_IN_FLIGHT_MAX
 from tests.unit.doors.resp.fake_lua import Interpreters, serve_scripts

@@ -9,9 +9,9 @@ from anel.doors.resp.acl.log import AclLog, Denial
 from anel.doors.resp.acl.rules import CommandNames, Selector
 from anel.doors.resp.client import Client
 from anel.doors.resp.commands.command import ONE_KEY, Command
+from anel.doors.resp.programs.known_scripts import called_by
 from anel.doors.resp.protocol.glob import Matcher, matcher
 from anel.doors.resp.protocol.reply import error
-from anel.doors.resp.server.script_commands import called_by
 
 _COMMAND, _KEY, _CHANNEL = "command", "key", "channel"
 _SORTS = (b"SORT", b"SORT_RO")
@@ -187,7 +187,7 @@ class Guard:
             return None
         if not command.words_min <= len(words) <= command.words_max:
             return None
-        names = [command.name, *called_by(command, words)]
+        names = [command.name, *called_by(command.name, words)]
         if len(words) > 1:
             argument = f"{command.name}|{words[1][:64].decode('latin-1').lower()}"
             if any(argument == each.name for each in command.subcommands):

@@ -7,31 +7,25 @@ the later commands of its transaction still run.
 Source: CORRECTNESS 14, 15 and 18.
 """
 
-from collections.abc import Mapping
-
-import msgspec
+from collections.abc import Callable, Mapping
 
 from anel.doors.resp.layout import ordered_key, plain_value, string_row, suffix_of
 from anel.doors.resp.programs import fetching, full_disks
 from anel.doors.resp.programs.execution import Execution
-from anel.doors.resp.programs.key_view import OtherTagError
+from anel.doors.resp.programs.key_view import OtherTagError, needs_groups
 from anel.doors.resp.programs.payload import (
     ANOTHER_CAME_FIRST,
     FORMAT,
     GET_WORDS,
     OTHER_TAGS,
-    QUESTIONS,
     SET_WORDS,
     Flag,
     Kind,
-    framed,
     read,
 )
-from anel.doors.resp.programs.rehearsal import Rehearsed, rehearse, run_again
-from anel.doors.resp.programs.scripts import SCRIPT, ConflictError, QuestionsError, RunScript
 from anel.doors.resp.protocol.reply import OK, bulk
-from anel.programs.program import Moment, Outcome
-from anel.programs.read_set import ReadSet
+from anel.errors import NotSupported
+from anel.programs.program import Evaluator, Moment, Outcome
 from anel.programs.rows import Rows
 
 _COMMAND = bytes((FORMAT, Kind.COMMAND))
@@ -50,20 +44,18 @@ See `WithShortPath`.
 """
 
 
+def run_commands(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
+    """Evaluate a payload of commands without the fast paths, and refuse any script in it."""
+    return execute(Execution(read(payload), rows, moment), _refuse_script)
+
+
 def evaluate(
-    payload: bytes,
-    rows: Mapping[bytes, bytes],
-    moment: Moment,
-    run_script: RunScript | None = None,
+    payload: bytes, rows: Mapping[bytes, bytes], moment: Moment, run: Evaluator = run_commands
 ) -> Outcome:
     """Evaluate a program; see `anel.programs.program.Evaluator`.
 
     Args:
-        run_script: Runs Lua; None if the node cannot.
-
-    Raises:
-        CorruptData: The payload or a row cannot be read.
-        UnreadyError: A script has to run first.
+        run: Replaces `run_commands` on a node that runs Lua (`anel.doors.resp.scripts`).
     """
     plain = None if moment.is_full else _plain(payload, rows, moment)
     if plain is not None:
@@ -71,57 +63,32 @@ def evaluate(
     if payload.startswith(fetching.FETCH):
         assert isinstance(rows, Rows)  # Only transactions send a fetch.
         return fetching.evaluate(payload, rows, moment)
-    return run_commands(payload, rows, moment, run_script)
+    return run(payload, rows, moment)
 
 
-def run_commands(
-    payload: bytes, rows: Mapping[bytes, bytes], moment: Moment, run_script: RunScript | None
-) -> Outcome:
-    """Evaluate a payload of commands as `evaluate` does, but without the fast paths."""
+def execute(execution: Execution, on_script: Callable[[Execution], None]) -> Outcome:
+    """Check the watched keys and execute the commands; `on_script` takes over at a script."""
+    payload, view = execution.payload, execution.view
     try:
-        return _run(payload, rows, moment, run_script)
+        if payload.kind is Kind.VERSIONS:
+            return Outcome(b"".join(map(view.version, payload.commands[0])))
+        for key, version in payload.watched:
+            if view.version(key) != version:
+                return Outcome(ANOTHER_CAME_FIRST)
+        if execution.advance():
+            on_script(execution)
     except OtherTagError:
         return Outcome(OTHER_TAGS)
-    except QuestionsError as asked:
-        return Outcome(QUESTIONS + msgspec.msgpack.encode(asked.questions))
-
-
-def _run(
-    payload: bytes, rows: Mapping[bytes, bytes], moment: Moment, run_script: RunScript | None
-) -> Outcome:
-    if isinstance(payload, Rehearsed) and isinstance(rows, Rows) and not moment.is_full:
-        kept = payload.outcome_on(rows, moment)
-        if kept is not None:
-            return kept
-    decoded = read(payload)
-    if moment.is_full and decoded.kind is Kind.BATCH:
-        return Outcome(framed(()))  # Its scripts come again singly, and so are judged singly.
-    reads = None
-    if (
-        SCRIPT in payload
-        and any(words[0] == SCRIPT for words in decoded.commands)
-        and isinstance(rows, Rows)
-        and not isinstance(rows, fetching.FetchedRows)  # Those are read anew for each run.
-        and decoded.kind is not Kind.VERSIONS
-    ):
-        rows = reads = ReadSet(rows)
-    execution = Execution(decoded, rows, moment)
-    view = execution.view
-    if decoded.kind is Kind.VERSIONS:
-        return Outcome(b"".join(map(view.version, decoded.commands[0])))
-    for key, version in decoded.watched:
-        if view.version(key) != version:
-            return Outcome(ANOTHER_CAME_FIRST)
-    try:
-        has_script = execution.advance()
-    except ConflictError:
-        raise run_again(decoded, len(execution.replies)) from None
-    if has_script:
-        raise rehearse(run_script, execution, reads)
     outcome = execution.outcome()
-    if moment.is_full:
-        full_disks.judge(decoded.commands, outcome.records, rows)
+    if execution.moment.is_full:
+        full_disks.judge(payload.commands, outcome.records, execution.rows)
     return outcome
+
+
+def _refuse_script(execution: Execution) -> None:
+    if not execution.view.reads_more:
+        raise needs_groups("Lua scripts")
+    raise NotSupported("this node runs no Lua scripts")
 
 
 def _plain(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome | None:

@@ -5,8 +5,16 @@ from collections.abc import Mapping, Sequence
 from anel.doors.resp.programs.changes import Change, changes
 from anel.doors.resp.programs.fetching import FetchedRows
 from anel.doors.resp.programs.key_view import KeyView
-from anel.doors.resp.programs.payload import TOO_LARGE, Flag, Kind, Payload, framed, told
-from anel.doors.resp.programs.scripts import RAN, SCRIPT, replay
+from anel.doors.resp.programs.payload import (
+    RAN,
+    SCRIPT,
+    TOO_LARGE,
+    Flag,
+    Kind,
+    Payload,
+    framed,
+    told,
+)
 from anel.doors.resp.programs.steps import run_step
 from anel.limits import RESP_ANSWER_BYTES_MAX
 from anel.programs.program import Moment, Outcome
@@ -21,11 +29,10 @@ class Execution:
         reply_bytes: The total size of the replies.
     """
 
-    __slots__ = ("_changes", "_rows", "payload", "replies", "reply_bytes", "view")
+    __slots__ = ("_changes", "moment", "payload", "replies", "reply_bytes", "rows", "view")
 
     def __init__(self, payload: Payload, rows: Mapping[bytes, bytes], moment: Moment) -> None:
-        self.payload = payload
-        self._rows = rows
+        self.payload, self.rows, self.moment = payload, rows, moment
         self.view = KeyView(
             rows,
             moment,
@@ -38,20 +45,13 @@ class Execution:
         self._changes: list[Change] = []
 
     def advance(self) -> bool:
-        """Execute commands up to a script that has not run; return whether there is one.
-
-        Raises:
-            ConflictError, QuestionsError: See `replay`.
-        """
+        """Execute commands up to the next script; return whether there is one."""
         view, tells = self.view, self.payload.flags & Flag.TELLS
         for words in self.payload.commands[len(self.replies) :]:
             if self.reply_bytes > RESP_ANSWER_BYTES_MAX:
                 break
-            if words[0] == SCRIPT:
+            if words[0] in (SCRIPT, RAN):
                 return True
-            if words[0] == RAN:
-                self.add(*replay(view, words))
-                continue
             view.chance += 1
             reply = run_step(view, words)
             if tells:
@@ -70,7 +70,7 @@ class Execution:
 
     def outcome(self) -> Outcome:
         """Return the answer and the writes of the commands that have been executed."""
-        payload, rows = self.payload, self._rows
+        payload, rows = self.payload, self.rows
         if self.reply_bytes > RESP_ANSWER_BYTES_MAX and payload.kind is not Kind.COMMAND:
             return Outcome(TOO_LARGE)
         answer = self.replies[0] if payload.kind is Kind.COMMAND else framed(self.replies)

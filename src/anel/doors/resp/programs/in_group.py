@@ -13,11 +13,10 @@ from functools import lru_cache, partial
 from anel.data.clustering import decode_bytes
 from anel.data.redis_rows import tag_of
 from anel.doors.resp.layout import SHORT_KEY_BYTES, prefix_of_tag
-from anel.doors.resp.programs import evaluator
+from anel.doors.resp.programs.evaluator import run_commands
 from anel.doors.resp.programs.payload import OTHER_TAGS, Flag, with_flag
-from anel.doors.resp.programs.scripts import RunScript
 from anel.programs.partitions import REFUSED, Partitions
-from anel.programs.program import Language, Moment, Outcome, Program
+from anel.programs.program import Evaluator, Language, Moment, Outcome, Program
 
 _KEY_END = b"\0\0"  # Zeros within a key are escaped.
 
@@ -44,15 +43,12 @@ _cached_prefix = lru_cache(maxsize=512)(_prefix)  # About 1 MiB at most.
 
 
 def evaluate(
-    payload: bytes,
-    rows: Mapping[bytes, bytes],
-    moment: Moment,
-    run_script: RunScript | None = None,
+    payload: bytes, rows: Mapping[bytes, bytes], moment: Moment, run: Evaluator = run_commands
 ) -> Outcome:
     """Evaluate a program; see `evaluator.evaluate`."""
     assert isinstance(rows, Partitions)
     rows.prefix_of = prefix_of = partial(_prefix_of_row, rows.table)
-    answer, records = evaluator.run_commands(payload, rows, moment, run_script)
+    answer, records = run(payload, rows, moment)
     if answer == OTHER_TAGS:
         return Outcome(REFUSED)
     return Outcome(

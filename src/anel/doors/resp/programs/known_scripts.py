@@ -11,6 +11,7 @@ Source: redis-py's documentation of `Lock`, django-redis's of `incr`, and what t
 import math
 from collections.abc import Callable
 from functools import partial
+from hashlib import sha1
 from itertools import islice
 from typing import NamedTuple, TypeAlias
 
@@ -158,3 +159,16 @@ def run(view: KeyView, words: list[bytes]) -> bytes:
     if script is None:
         raise RefusalError(_UNKNOWN)
     return script.run(view, words[3], words[4:])
+
+
+def digest_of(script: bytes) -> bytes:
+    """Return a script's SHA-1 in hexadecimal, which is its name in Redis."""
+    return sha1(script, usedforsecurity=False).hexdigest().encode()
+
+
+def called_by(name: str, words: list[bytes]) -> tuple[str, ...]:
+    """Return the commands that a built-in script calls; other scripts are checked as they run."""
+    if name not in {"eval", "evalsha"}:
+        return ()
+    script = SCRIPTS.get(digest_of(words[1]) if name == "eval" else words[1].lower())
+    return () if script is None else script.calls

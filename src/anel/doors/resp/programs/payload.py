@@ -39,6 +39,7 @@ TOO_LARGE = b"\2"
 TOLD = b"\3"
 OTHER_TAGS = b"\4"  # Nothing was done: the program needs a key of another hash tag.
 QUESTIONS = b"\5"  # Nothing was done: a script's questions follow, in MessagePack.
+SCRIPT, RAN = b"anel.script", b"anel.ran"  # The commands that stand for scripts.
 
 _KINDS = (1, 2, 3, 5)
 _HEAD = Struct(">BBBB")
@@ -137,11 +138,6 @@ def versions(keys: Words) -> bytes:
     parts = [_HEAD.pack(FORMAT, Kind.VERSIONS, 2, 1)]
     _put_words(parts, keys)
     return b"".join(parts)
-
-
-def is_versions(payload: bytes) -> bool:
-    """Return whether a payload asks for versions, so that its words are keys and not commands."""
-    return payload[1] == Kind.VERSIONS
 
 
 def _put_words(parts: list[bytes], words: Words) -> None:

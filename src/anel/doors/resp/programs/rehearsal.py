@@ -11,9 +11,10 @@
 Source: CORRECTNESS 16 and 18; decisions 0038 and 0096.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 
+import msgspec
 from msgspec.structs import replace
 
 from anel.data import row
@@ -21,20 +22,32 @@ from anel.data.mutation import ROW
 from anel.doors.resp.element_rows import element_of
 from anel.doors.resp.layout import lasting_head_of
 from anel.doors.resp.programs.changes import Change
+from anel.doors.resp.programs.evaluator import execute
 from anel.doors.resp.programs.execution import Execution
+from anel.doors.resp.programs.fetching import FetchedRows
 from anel.doors.resp.programs.key_view import is_head, needs_groups
-from anel.doors.resp.programs.payload import Kind, Payload, encode, read
-from anel.doors.resp.programs.scripts import (
+from anel.doors.resp.programs.payload import (
+    QUESTIONS,
     RAN,
+    SCRIPT,
+    Kind,
+    Payload,
+    encode,
+    framed,
+    read,
+)
+from anel.doors.resp.programs.scripts import (
     TEXT_QUESTION,
+    QuestionsError,
     Run,
     RunScript,
+    replay,
     run_in,
     script_in,
     words_of,
     words_of_run,
 )
-from anel.errors import AnelError, NotSupported, Overloaded
+from anel.errors import Overloaded
 from anel.limits import KEY_BATCH_BYTES_MAX, PROGRAM_SHARING_MS
 from anel.programs.program import Moment, Outcome, Prepared, UnreadyError
 from anel.programs.read_set import ReadSet, Reread
@@ -107,22 +120,58 @@ def _split(suffix: bytes, raw: bytes) -> tuple[object, int]:
     return replace(head, timestamp=0), head.timestamp
 
 
-def rehearse(
-    run: RunScript | None, execution: Execution, reads: ReadSet | None
-) -> UnreadyError | AnelError:
-    """Return the `UnreadyError` that goes on with an execution which has come to a script.
+def run_commands(
+    run: RunScript, payload: bytes, rows: Mapping[bytes, bytes], moment: Moment
+) -> Outcome:
+    """Evaluate a payload of commands that may include scripts.
 
-    If the script cannot run, return the error for the client instead.
+    Raises:
+        UnreadyError: A script has to run first.
     """
+    if isinstance(payload, Rehearsed) and isinstance(rows, Rows) and not moment.is_full:
+        kept = payload.outcome_on(rows, moment)
+        if kept is not None:
+            return kept
+    decoded = read(payload)
+    if moment.is_full and decoded.kind is Kind.BATCH:
+        return Outcome(framed(()))  # Its scripts come again singly, and so are judged singly.
+    reads = None
+    if (
+        SCRIPT in payload
+        and any(words[0] == SCRIPT for words in decoded.commands)
+        and isinstance(rows, Rows)
+        and not isinstance(rows, FetchedRows)  # Those are read anew for each run.
+        and decoded.kind is not Kind.VERSIONS
+    ):
+        rows = reads = ReadSet(rows)
+    try:
+        return execute(Execution(decoded, rows, moment), partial(_on_script, run, reads))
+    except QuestionsError as asked:
+        return Outcome(QUESTIONS + msgspec.msgpack.encode(asked.args))
+
+
+def _on_script(run: RunScript, reads: ReadSet | None, execution: Execution) -> None:
     if not execution.view.reads_more:
-        return needs_groups("Lua scripts")
-    if run is None:
-        return NotSupported("this node runs no Lua scripts")
+        raise needs_groups("Lua scripts")
+    if not _replay_runs(execution):
+        return
     if script_in(execution.payload.commands[len(execution.replies)]).runs >= _RUNS_MAX:
-        return Overloaded(
+        raise Overloaded(
             f"other clients changed the script's keys in each of {_RUNS_MAX} runs: retry"
         )
-    return UnreadyError(_Rehearsal(run, execution, reads).run_script)
+    raise UnreadyError(_Rehearsal(run, execution, reads).run_script)
+
+
+def _replay_runs(execution: Execution) -> bool:
+    """Execute commands up to a script that has not run; return whether there is one."""
+    while execution.advance():
+        words = execution.payload.commands[at := len(execution.replies)]
+        if words[0] == SCRIPT:
+            return True
+        if (replayed := replay(execution.view, words)) is None:
+            raise run_again(execution.payload, at)
+        execution.add(*replayed)
+    return False
 
 
 def run_again(payload: Payload, at: int) -> UnreadyError:
@@ -175,7 +224,7 @@ class _Rehearsal:
             prepared(self._payload(at + 1, is_kept=True))
             return
         try:
-            has_script = execution.advance()
+            has_script = _replay_runs(execution)
         except Exception:  # noqa: BLE001 - The program meets it again, and tells of it.
             prepared(self._payload(len(execution.replies), is_kept=False))
             return

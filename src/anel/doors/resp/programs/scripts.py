@@ -22,13 +22,13 @@ import msgspec
 
 from anel.doors.resp.programs.changes import MESSAGES, Change, changes
 from anel.doors.resp.programs.key_view import KeyView
+from anel.doors.resp.programs.payload import RAN, SCRIPT
 from anel.doors.resp.programs.steps import run_step
 from anel.doors.resp.protocol.reply import OK
 from anel.errors import CorruptData
 
 T = TypeVar("T")
 
-SCRIPT, RAN = b"anel.script", b"anel.ran"
 SETRESP = b"anel.setresp"  # A pseudo-command that sets the RESP version of later replies.
 _STEPS_PER_COMMAND = 4
 _UNHASHED_BYTES_MAX = 1 << 16
@@ -39,15 +39,7 @@ TEXT_QUESTION: Question = (b"anel.text",)
 
 
 class QuestionsError(Exception):
-    """A script called commands about the server, and must run again with their replies."""
-
-    def __init__(self, questions: Sequence[Question]) -> None:
-        super().__init__()
-        self.questions = questions
-
-
-class ConflictError(Exception):
-    """A script's commands got other replies when they were replayed, so it must run again."""
+    """A script must run again with the answers to its questions, which are the arguments."""
 
 
 class Script(msgspec.Struct, array_like=True, frozen=True):
@@ -201,23 +193,20 @@ def run_in(words: Sequence[bytes]) -> Run:
     return _read(words, Run)
 
 
-def replay(view: KeyView, words: Sequence[bytes]) -> tuple[bytes, Sequence[Change]]:
-    """Replay a script's commands, and return its reply and events.
+def replay(view: KeyView, words: Sequence[bytes]) -> tuple[bytes, Sequence[Change]] | None:
+    """Replay a script's commands; return its reply and events, or None if their replies differ.
 
     Raises:
-        ConflictError: The commands' replies have changed.
         QuestionsError: The script lacked answers about the server.
     """
     run = run_in(words)
     if run.questions:
-        raise QuestionsError(run.questions)
+        raise QuestionsError(*run.questions)
     commands = Commands(view, run.now_ms, run.chance)
     for command in run.commands:
         commands.run(command)
     commands.end()
-    if commands.replies != run.replies:
-        raise ConflictError
-    return run.reply, commands.changes
+    return (run.reply, commands.changes) if commands.replies == run.replies else None
 
 
 def _read(words: Sequence[bytes], form: type[T]) -> T:

@@ -14,16 +14,15 @@ from anel.doors.resp.commands.subcommand import run_subcommand
 from anel.doors.resp.databases import SPREAD, Database
 from anel.doors.resp.flows import in_flow
 from anel.doors.resp.plan import Part, Plan, Spread, plan_of
-from anel.doors.resp.programs.known_scripts import SCRIPTS
-from anel.doors.resp.programs.scripts import SCRIPT as RUN_LUA
+from anel.doors.resp.programs.known_scripts import SCRIPTS, digest_of
+from anel.doors.resp.programs.payload import SCRIPT as RUN_LUA
 from anel.doors.resp.programs.scripts import Script, words_of
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER
 from anel.doors.resp.protocol.inline import split_words
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Value, bulk, encode, error
-from anel.doors.resp.running import PartRun, check_plan, start_program
+from anel.doors.resp.running import PartRun, check_plan
 from anel.doors.resp.script_batches import lane_of, submit_script
-from anel.doors.resp.server.script_texts import digest_of
 from anel.errors import NotSupported
 from anel.limits import RESP_LINE_BYTES_MAX
 
@@ -42,14 +41,6 @@ def keys_of(words: list[bytes]) -> list[bytes]:
     """Return the keys among the words of EVAL or EVALSHA."""
     count = integer_of(words[2]) if len(words) > 2 else None
     return words[3 : 3 + count] if count is not None and 0 < count <= len(words) - 3 else []
-
-
-def called_by(command: Command, words: list[bytes]) -> tuple[str, ...]:
-    """Return the commands that a built-in script calls; other scripts are checked as they run."""
-    if command.name not in {"eval", "evalsha"}:
-        return ()
-    script = SCRIPTS.get(digest_of(words[1]) if command.name == "eval" else words[1].lower())
-    return () if script is None else script.calls
 
 
 def resolve(client: Client, words: list[bytes]) -> list[bytes] | bytes:
@@ -196,11 +187,8 @@ def _evaluate(find: Resolve, client: Client, words: list[bytes]) -> bytes | Oper
         return plan
     check_plan(client, plan)
     operation = PartRun(client)
-    operation.lane = lane = lane_of(client, plan.keys)
-    if lane is None:
-        start_program(client, plan, plan.parts[0], operation.done)
-    else:
-        submit_script(client, lane, plan.parts[0], operation.done)
+    operation.lane = lane_of(client, plan.keys)
+    submit_script(client, operation.lane, plan.parts[0], operation.done)
     return operation.reply or operation
 
 
@@ -239,7 +227,7 @@ def compile_script(
     found = script_of(client, text, [], [], only_compiles=True, function=function)
     plan = plan_script([*words_of(found), b"0"], client.database)
     assert isinstance(plan, Plan)
-    start_program(client, plan, plan.parts[0], done)
+    submit_script(client, None, plan.parts[0], done)
 
 
 def kill(client: Client, words: list[bytes]) -> bytes:

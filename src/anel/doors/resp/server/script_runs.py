@@ -9,8 +9,8 @@
 """
 
 import re
-from collections.abc import Callable, Sequence
-from functools import lru_cache
+from collections.abc import Callable, Mapping, Sequence
+from functools import lru_cache, partial
 from hashlib import sha256
 from typing import Protocol
 
@@ -21,7 +21,6 @@ from anel.doors.resp.acl.guard import Guard
 from anel.doors.resp.acl.log import AclLog
 from anel.doors.resp.acl.rules import CommandNames, Selector
 from anel.doors.resp.commands.command import Command
-from anel.doors.resp.commands.command_table import BY_NAME, TABLE
 from anel.doors.resp.databases import database_of
 from anel.doors.resp.layout import SHORT_KEY_BYTES, check_keys
 from anel.doors.resp.plan import tags_differ
@@ -90,6 +89,7 @@ class ScriptRunner:
     """Runs scripts on this node's rows; see `anel.doors.resp.programs.scripts.RunScript`.
 
     Args:
+        commands: The door's commands, by lower-case name.
         now_ns: The monotonic clock.
         clock: Answers TIME.
         loaded: The scripts that EVALSHA finds on this node.
@@ -98,13 +98,15 @@ class ScriptRunner:
     def __init__(
         self,
         interpreters: Interpreters,
+        commands: Mapping[str, Command],
         now_ns: Callable[[], int],
         clock: ScriptClock,
         loaded: ScriptTexts,
     ) -> None:
         self._interpreters = interpreters
         self._now_ns = now_ns
-        self._clock = clock
+        self.commands, self.clock = commands, clock
+        self.guard_of = lru_cache(maxsize=64)(partial(_guard, commands))
         self._loaded = loaded
         self._received = ScriptTexts()  # Libraries, and scripts that this node's door lacks.
 
@@ -116,7 +118,7 @@ class ScriptRunner:
             done(Run(script, 0, 0, (), b"", b"", False, (TEXT_QUESTION,)), ())
             return
         null, began_ns = NULLS[view.protocol], self._now_ns()
-        running = _Running(view, script, text, self._clock)
+        running = _Running(self, view, script, text)
 
         def ended(reply: bytes | AnelError) -> None:
             duration_ms = (self._now_ns() - began_ns) / 1e6
@@ -138,13 +140,14 @@ class ScriptRunner:
 class _Running:
     """One run of a script: validates its commands, runs them, and records the result."""
 
-    def __init__(self, view: KeyView, script: Script, text: bytes, clock: ScriptClock) -> None:
-        self._script, self._text = script, text
+    def __init__(
+        self, runner: ScriptRunner, view: KeyView, script: Script, text: bytes
+    ) -> None:
+        self._runner, self._script, self._text = runner, script, text
         self._database = database_of(script.tag)
-        self._guard = _guard(script.rights) if script.rights else None
+        self._guard = runner.guard_of(script.rights) if script.rights else None
         self._now_ms, self._chance = view.now_ms, view.chance
         self._takes_any_key = view.takes_any_key
-        self._clock = clock
         self._time_us = 0  # What TIME has answered; it stands still during a script.
         self._size = 0
         self._is_over = False
@@ -163,7 +166,9 @@ class _Running:
                 )
             if words[0] == SETRESP:
                 return self._step(words)
-            command = TABLE.by_word.get(words[0]) or TABLE.find(words)
+            command = self._runner.commands.get(words[0].lower().decode("latin-1"))
+            if command is None:
+                return _UNKNOWN
             if refusal := self._refusal(command, words):
                 return refusal
             # Nine in ten of a queue's commands need no plan.
@@ -174,8 +179,6 @@ class _Running:
             return failure(reason)
 
     def _refusal(self, command: Command, words: list[bytes]) -> bytes | None:
-        if not command.name:
-            return _UNKNOWN
         if not command.words_min <= len(words) <= command.words_max:
             return _WRONG_ARITY
         if "noscript" in command.flags and command.name not in {"ping", "echo"}:
@@ -193,7 +196,7 @@ class _Running:
         name = command.name
         match name:
             case "time":
-                self._time_us = self._time_us or self._clock.now_us()
+                self._time_us = self._time_us or self._runner.clock.now_us()
                 return time_reply(self._time_us)
             case "ping" if len(words) == 1:
                 return b"+PONG\r\n"
@@ -271,7 +274,6 @@ def _uses_receivers(text: bytes) -> bool:
     return not 0 < len(_PUBLISHING.findall(text)) == len(_PUBLISH_STATEMENT.findall(text))
 
 
-@lru_cache(maxsize=64)
-def _guard(rights: bytes) -> Guard:
+def _guard(commands: Mapping[str, Command], rights: bytes) -> Guard:
     selectors = msgspec.json.decode(rights, type=list[Selector])
-    return Guard(selectors, CommandNames(BY_NAME), BY_NAME, AclLog())
+    return Guard(selectors, CommandNames(commands), commands, AclLog())

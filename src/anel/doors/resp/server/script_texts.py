@@ -5,17 +5,11 @@ are in backups. Scripts from EVAL stay in memory only, because some clients gene
 each call.
 """
 
-from hashlib import sha1
-
 from anel.data.redis_rows import SCRIPTS_META
+from anel.doors.resp.programs.known_scripts import digest_of
 from anel.env import NodeId
 from anel.limits import RESP_SCRIPTS_BYTES_MAX
 from anel.storage.store import Store
-
-
-def digest_of(script: bytes) -> bytes:
-    """Return a script's SHA-1 in hexadecimal, which is its name in Redis."""
-    return sha1(script, usedforsecurity=False).hexdigest().encode()
 
 
 class ScriptTexts:

@@ -5,13 +5,13 @@ from collections.abc import Iterable
 from anel.doors.resp.client import REDIS_VERSION, Client, Operation
 from anel.doors.resp.commands.command import ADMIN, ANY_TIME, Command, subcommand
 from anel.doors.resp.commands.subcommand import refused, run_subcommand
+from anel.doors.resp.programs.known_scripts import digest_of
 from anel.doors.resp.protocol.failure import failure, wrong_arity
 from anel.doors.resp.protocol.glob import check_patterns, matcher
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Value, Verbatim, encode, error, time_reply
 from anel.doors.resp.pubsub.event_classes import read_classes
 from anel.doors.resp.pubsub.subscriptions import Kind
-from anel.doors.resp.server.script_texts import digest_of
 from anel.errors import NotReady
 from anel.limits import (
     REQUESTS_KEPT_MAX,

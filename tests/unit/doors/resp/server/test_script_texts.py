@@ -1,8 +1,9 @@
 """Loaded scripts outlast a restart; those that were flushed, evicted or only run do not."""
 
 from anel.doors.kit.peer_calls import SELF
+from anel.doors.resp.programs.known_scripts import digest_of
 from anel.doors.resp.server import script_texts
-from anel.doors.resp.server.script_texts import ScriptTexts, digest_of
+from anel.doors.resp.server.script_texts import ScriptTexts
 from tests.unit.storage.rows import open_store
 
 
