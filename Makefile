@@ -207,7 +207,7 @@ $(VENV)/.tools: $(VENV)/.runtime requirements/tools.txt
 	@$(INSTALL) -r requirements/tools.txt
 	@touch $@
 
-$(VENV)/.test: $(VENV)/.runtime requirements/test.txt requirements/tools.txt requirements/lab.txt requirements/certs.txt requirements/vectors.txt
+$(VENV)/.test: $(VENV)/.runtime requirements/test.txt requirements/tools.txt requirements/lab.txt requirements/certs.txt requirements/recipes.txt requirements/vectors.txt
 	@echo "Installing what the tests need into $(VENV)"
 	@$(INSTALL) -r requirements/test.txt
 	@touch $@
