@@ -19,7 +19,6 @@ from anel.doors.kafka.logs.access import LOGS
 from anel.doors.kafka.logs.commands import Part
 from anel.doors.kafka.logs.parts import LOG_PARTS, place_of
 from anel.doors.kit.object_rows import object_in
-from anel.node.own_states import Feature
 from anel.simulation.storms.kafka_storm import SEGMENT_BYTES, KafkaStorm
 from anel.simulation.workloads.client_flows import draw_tries
 from anel.simulation.workloads.kafka_clients import Client, RefusedError
@@ -44,8 +43,6 @@ def count_all_appends_as_large(patch):
 
 
 class PartsStorm(KafkaStorm):
-    feature = Feature.LOG_PARTS
-
     def __init__(self, script, **setup):
         super().__init__(script, **setup)
         self.topic_settings = {"segment.bytes": str(SEGMENT_BYTES[script.seed % 2])}

@@ -111,18 +111,6 @@ def test_the_layout_changes_both_ways_while_transactions_go_on():
         assert ring.world.run(1_000, lambda groups=groups: owners(ring) == groups)
 
 
-def test_nothing_new_is_used_beside_a_node_of_release_0_3():
-    ring = three_groups()
-    ring.ring.own_settings = lambda _: {"feature_level": 16}
-    ring.stop(2)
-    ring.start(2)
-    assert ring.world.run(5_000, lambda: not ring.groups(0).has_bundles)
-    refusals = []
-    ring.node(0).change_group_layout("per-set", refusals.append)
-    assert ring.world.run(5_000, lambda: bool(refusals))
-    assert "upgrade them" in refusals[0].text
-
-
 def test_a_lock_is_waited_out_without_taking_more_locks():
     ring = one_group()
     ring.groups(0).has_bundles = False

@@ -58,8 +58,7 @@ def test_a_leader_that_is_cut_off_on_a_busy_machine_is_still_replaced() -> None:
 def test_a_new_ring_has_every_feature_before_any_gossip(monkeypatch) -> None:
     monkeypatch.setattr("anel.membership.membership.Membership.on_gossip", lambda *_: None)
     node = WholeRing(3, rows=0).node(0)
-    members = list(node.ring.members)
     assert [each for each in node.membership.endpoints() if "release" in each.states] == [
         node.membership.own
     ]
-    assert all(node.history.lacking(feature, members) == [] for feature in Feature)
+    assert all(node.history.all_support(feature) for feature in Feature)

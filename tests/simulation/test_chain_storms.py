@@ -12,15 +12,13 @@ import pytest
 from anel.data.token import leaf_end
 from anel.metadata import log_voters
 from anel.metadata.change_draft import Draft
-from anel.node.own_states import Feature
-from anel.node.parts import NodeParts
 from anel.ring import chain
 from anel.ring.next_members import Newcomer
 from anel.ring.ring_view import RingView
 from anel.simulation.checkers.layout import LayoutChecker
 from anel.simulation.script import Kind, Step
 from anel.simulation.storms.swarm_script import SwarmScript, draw_swarm_script
-from tests.simulation.test_chains import restart, town_of
+from tests.simulation.test_chains import town_of
 from tests.simulation.test_swarm_storms import play, scripts_where
 
 CAUGHT_WITHIN = 3
@@ -142,13 +140,3 @@ def test_a_chain_that_moves_the_tokens_of_a_setting_is_caught(monkeypatch):
     )
     join = partial(town.ring.add, tokens=(leaf_end(77),))
     assert "moved unasked" in complaints_after(town, join, 0, 1, 2, 3)
-
-
-def test_a_conversion_beside_release_0_3_is_caught(monkeypatch):
-    town = town_of("...", is_chain=False)
-    restart(town, 2, feature_level=Feature.QUIET_GROUPS)
-    monkeypatch.setattr(NodeParts, "_lacking_chains", lambda _: [])
-    town.ring.crash(0), town.ring.start(0)
-    town.world.run(3_000)
-    convert = partial(town.ask, partial(town.node(0).change_requests.lay_out, True))
-    assert "release 0.3" in complaints_after(town, convert, 0, 1, 2)

@@ -7,7 +7,6 @@ import pytest
 from anel.data.replication import simple
 from anel.data.token import leaf_end
 from anel.errors import InvalidRequest, NotReady
-from anel.node.own_states import Feature
 from anel.ring.layout import shared_machine
 from anel.ring.ring_view import Location
 from anel.simulation.ring import view_of
@@ -166,17 +165,3 @@ def test_a_conversion_needs_every_node():
     assert isinstance(
         town.outcome(partial(town.node(0).change_requests.lay_out, True)), NotReady
     )
-
-
-def test_chains_and_machines_wait_for_the_last_node_of_release_0_3():
-    town = town_of("...", is_chain=False)
-    restart(town, 2, feature_level=Feature.QUIET_GROUPS)
-    outcome = town.outcome(partial(town.node(0).change_requests.lay_out, True))
-    assert "upgrade them first" in str(outcome)
-    town.ring.add(machine="d")
-    assert town.world.run(WAIT_MS, lambda: "upgrade" in town.node(3).admission.waiting_for)
-    assert not town.node(0).ring.view.has_layout
-    restart(town, 2)
-    town.becomes(0, 1, 2, 3)
-    older = add(town, feature_level=Feature.QUIET_GROUPS)
-    assert "upgrade the node" in refusal_of(town, older)

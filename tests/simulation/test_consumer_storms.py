@@ -16,7 +16,6 @@ from anel.doors.kafka.groups.consumers import Consumers
 from anel.doors.kafka.groups.rebalance import Rebalancer
 from anel.doors.kafka.groups.reconciler import Reconciler
 from anel.doors.kafka.groups.rows import Share
-from anel.node.own_states import Feature
 from anel.simulation.checkers.kafka import COPIERS
 from anel.simulation.storms.conditional_storm import any_scripted
 from anel.simulation.storms.consumer_storm import ConsumerStorm
@@ -203,15 +202,3 @@ def test_a_story_ends_well(story, monkeypatch):
 def test_a_planted_bug_is_caught(story, plant, complaint, monkeypatch):
     plant(monkeypatch)
     assert complaint in "\n".join(Mixed(story, monkeypatch).run().complaints)
-
-
-def test_the_protocol_is_refused_while_a_node_lacks_it(monkeypatch):
-    async def story(run):
-        await run.owner().poll()
-
-    monkeypatch.setattr(Mixed, "feature", Feature.KAFKA)
-    run = Mixed(story, monkeypatch)
-    run.ring.own_settings = lambda it: (
-        {"feature_level": Feature.QUIET_GROUPS} if it.index else {}
-    )
-    assert "UNSUPPORTED_VERSION" in "\n".join(run.run().complaints)

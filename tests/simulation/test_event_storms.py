@@ -22,7 +22,6 @@ from anel.doors.kit.objects.store import ObjectStore
 from anel.functions.event_poller import EventPoller
 from anel.functions.function import Result
 from anel.functions.runner import Runner
-from anel.node.own_states import Feature
 from anel.simulation.script import Kind, Step
 from anel.simulation.scripted import DDL_MS_MAX
 from anel.simulation.storms.queue_storm import arn
@@ -88,7 +87,7 @@ class Handler:
 
 
 class EventStorm(ServiceStorm):
-    service, subject, key_counts, feature = "events", "keys", (1,), Feature.OBJECTS
+    service, subject, key_counts = "events", "keys", (1,)
     call_ms = 200
 
     def __init__(self, script):

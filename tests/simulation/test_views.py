@@ -7,9 +7,7 @@ import pytest
 
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.cql.call import Rows
-from anel.errors import InvalidRequest, Unavailable
-from anel.node.own_states import Feature
-from anel.node.ring_history import RingHistory
+from anel.errors import Unavailable
 from tests.kit.shop import Shop
 from tests.simulation.test_index_cases import Replicas, quiet  # noqa: F401 - A fixture.
 
@@ -157,28 +155,3 @@ def test_a_read_needs_its_level_in_every_range_unless_it_names_the_partition_of_
     assert at_one == list(range(12))
     kinds = {type(refusal(shop, f"SELECT * FROM g.local WHERE k = {k}")) for k in range(12)}
     assert kinds == {Rows, Unavailable}
-
-
-def test_nothing_that_an_earlier_release_would_misread_is_created_beside_one(
-    monkeypatch,
-) -> None:
-    shop = shop_with(
-        "CREATE TABLE g.x (k int, c int, v text, e vector<float, 2>, PRIMARY KEY (k, c))"
-    )
-    monkeypatch.setattr(
-        RingHistory,
-        "lacking",
-        lambda _, feature, nodes: list(nodes)[:1] * (feature is Feature.VIEWS),
-    )
-    for text in (
-        f"CREATE MATERIALIZED VIEW g.y AS SELECT * FROM g.x {NOT_NULL} PRIMARY KEY (v, k, c)",
-        "CREATE CUSTOM INDEX ON g.x (v) USING 'SASIIndex'",
-        "CREATE INDEX ON g.x (e) USING 'sai'",
-        "CREATE TABLE g.m (k int PRIMARY KEY, v int MASKED WITH DEFAULT)",
-        "ALTER TABLE g.x ADD m int MASKED WITH DEFAULT",
-        "ALTER TABLE g.x ALTER v MASKED WITH DEFAULT",
-    ):
-        answer = refusal(shop, text)
-        assert isinstance(answer, InvalidRequest)
-        assert "need the present release on all nodes" in answer.text
-    shop.ask("CREATE INDEX ON g.x (v) USING 'sai'")

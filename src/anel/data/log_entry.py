@@ -41,7 +41,7 @@ class EntryKind(IntEnum):
     CONFIGURATION = 1
     SCHEMA = 2
     RING = 3  # The complete next view of the ring.
-    ROLES = 4  # The new state of roles; only once all nodes know `Feature.ROLES`.
+    ROLES = 4  # The new state of roles.
     GROUPS = 5  # The keyspaces that use Raft groups; only in rings that have groups.
 
 

@@ -99,7 +99,7 @@ class Status(IntEnum):
     OUTBID = 10  # Paxos only: a later ballot was promised.
     FAILED = 11  # PAXOS_RUN only: the reply's body is the error.
     TOO_OLD = 12  # Issued before what was purged: a late copy of something long decided.
-    OK_LONG = 13  # READ_PAGE only: OK, with LONG_RECORDs. Nodes of earlier releases drop it.
+    OK_LONG = 13  # READ_PAGE only: OK, with LONG_RECORDs.
     NOT_INDEXED = 14  # The index or the view does not have all rows here yet.
     NEEDS_NUMPY = 15  # READ_NEAREST only.
 
@@ -128,8 +128,7 @@ READ_ROW = Struct(">BQI")  # type, request, ring epoch; then the record's store 
 READ_ROW_REPLY = Struct(">BQB")  # type, request, status; then the row's bytes, none if absent.
 READ_PAGE = Struct(">BQIBIIH")  # type, request, epoch, backward, records, bytes, start size;
 # then start key and end key. Several partitions may lie between them. With LONG_START added to
-# backward, the size has four bytes of its own before the start: no table has that name for nodes
-# of earlier releases, so they refuse.
+# backward, the size has four bytes of its own before the start.
 LONG_START = 2
 READ_PAGE_REPLY = Struct(">BQBBI")  # type, request, status, more, count; then count records:
 RECORD = Struct(">HI")  # key size, value size; then key and value.

@@ -33,21 +33,15 @@ class Draft:
 
     It starts from the change in progress if there is one, and otherwise from the current ring.
 
-    Args:
-        older: The nodes whose release knows neither chains nor machines.
-
     Attributes:
         what: A description of each request that has altered the draft.
         rooms: How many bytes each node that asks to join can hold, if it has said so.
     """
 
-    def __init__(
-        self, view: RingView, membership: Membership, keyspaces: Placements, older: list[NodeId]
-    ) -> None:
+    def __init__(self, view: RingView, membership: Membership, keyspaces: Placements) -> None:
         self._view = view
         self._membership = membership
         self._keyspaces = keyspaces
-        self._older = [] if view.has_layout else older
         present = view if view.change is None else view.change
         self._members = self._with_machines(present.members)
         self._placed = self._placed_now(present.placed)
@@ -62,7 +56,6 @@ class Draft:
         """Add a node, or let it replace a dead one."""
         if any((m.node, m.address) == newcomer[:2] for m in self._members):
             return  # A retry after a lost reply.
-        self._check_releases(newcomer)
         if newcomer.replaces_machine:
             newcomer = newcomer._replace(replaces=self._replaced_by(newcomer))
         here = tuple(map(self._where_now, self._members))
@@ -80,8 +73,6 @@ class Draft:
         self._members = tuple(present.get(member.node, member) for member in members)
         if newcomer.room_bytes >= 0:
             self.rooms[newcomer.node] = newcomer.room_bytes
-        if not newcomer.knows_chains:
-            self._older = [*self._older, newcomer.node]
 
     def leave(self, node: bytes) -> None:
         """Take a live node's tokens away, so that it hands over its rows and can leave."""
@@ -126,8 +117,6 @@ class Draft:
             return
         if view.change is not None:
             raise NotReady(f"the ring is changing ({view.change.what}): retry when it is done")
-        if self._older:
-            raise InvalidRequest(self._upgrade_first("chains"))
         if dead := [m.node for m in view.members if self._states_of(m.node) is None]:
             raise NotReady(
                 f"nodes {', '.join(map(short, dead))} are down or still starting, and "
@@ -186,22 +175,6 @@ class Draft:
         if any(member.node not in staying for member in view.members):
             raise NotReady(f"a dead node's rows must be copied first ({view.change.what})")
 
-    def _check_releases(self, newcomer: Newcomer) -> None:
-        has_layout = self._is_chain or any(member.machine for member in self._members)
-        if not newcomer.knows_chains and (has_layout or self._view.has_layout):
-            raise InvalidRequest(
-                "the ring has a chain of tokens or named machines, which this node's release "
-                "does not support: upgrade the node"
-            )
-        if newcomer.machine and self._older:
-            raise NotReady(self._upgrade_first("machines"))
-
-    def _upgrade_first(self, unknown: str) -> str:
-        return (
-            f"nodes {', '.join(map(short, self._older))} run a release without support for "
-            f"{unknown}; upgrade them first (anel status)"
-        )
-
     def _replaced_by(self, newcomer: Newcomer) -> bytes:
         """Choose the dead node of `replaces_machine` to replace; return b"" if none is left."""
         name = newcomer.replaces_machine
@@ -246,8 +219,6 @@ class Draft:
 
     def _with_machines(self, members: Members) -> Members:
         """Return the members with their current machine names, which a restart may have changed."""
-        if self._older:
-            return members
         return tuple(
             msgspec.structs.replace(member, machine=self._machine_of(member))
             for member in members

@@ -56,7 +56,6 @@ class RingChangeRequests:
     """The ring changes that were requested through this node and are not yet in the log.
 
     Args:
-        lacking_chains: Lists the nodes whose release knows neither chains nor machines.
         shortage: Describes a node that has no room for a change (`anel.node.fitting`), if any.
     """
 
@@ -68,7 +67,6 @@ class RingChangeRequests:
         log: RingLog,
         *,
         keyspaces: Placements,
-        lacking_chains: Callable[[], list[NodeId]],
         shortage: Callable[[RingView, Change, Mapping[NodeId, int]], str],
     ) -> None:
         self._env = env
@@ -76,7 +74,6 @@ class RingChangeRequests:
         self._membership = membership
         self._log = log
         self._keyspaces = keyspaces
-        self._lacking_chains = lacking_chains
         self._shortage = shortage
         self._requests: dict[str, _Request] = {}
         self._is_gathering = False
@@ -125,7 +122,7 @@ class RingChangeRequests:
 
     def _draft(self) -> Draft:
         view = self._ring.view
-        return Draft(view, self._membership, self._keyspaces, self._lacking_chains())
+        return Draft(view, self._membership, self._keyspaces)
 
     def _enqueue(self, name: str, apply: Apply, done: Done) -> None:
         if not self._ring.is_formed:
@@ -240,7 +237,6 @@ class RingChangeRequests:
                 asked.capacity,
                 asked.machine,
                 asked.replaces_machine,
-                asked.knows_chains,
                 asked.room_bytes,
             )
             self.join(newcomer, answer)

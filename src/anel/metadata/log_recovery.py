@@ -265,8 +265,7 @@ class LogRecovery:
             )
         if silent:
             return NotReady(
-                f"these nodes do not answer, or run an earlier release: {_names(silent)}; "
-                "nothing was done, retry soon"
+                f"these nodes do not answer: {_names(silent)}; nothing was done, retry soon"
             )
         return None
 

@@ -17,7 +17,7 @@ Source: CORRECTNESS 20 and 21; decision 0019.
 """
 
 import logging
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection
 from functools import partial
 from typing import Protocol
 
@@ -135,13 +135,8 @@ class RingChanges:
         what = f"without {', '.join(map(short, lost))}: {view.change.what}"
         self._propose_next(view, what, lambda view: view.accepting(lost), done)
 
-    def change_group_layout(
-        self, is_per_set: bool, older: Sequence[NodeId], done: Done
-    ) -> None:
-        """Propose a view with one Raft group per replica set, or one per primary of a set.
-
-        The request is refused if there are `older` nodes, whose release has only one layout.
-        """
+    def change_group_layout(self, is_per_set: bool, done: Done) -> None:
+        """Propose a view with one Raft group per replica set, or one per primary of a set."""
 
         def make(_: Stamp) -> tuple[str, bytes] | None:
             view = self._ring.view
@@ -154,11 +149,6 @@ class RingChanges:
             if view.change is not None:
                 raise InvalidRequest(
                     f"the ring is changing ({view.change.what}): retry when it is done"
-                )
-            if older:
-                raise InvalidRequest(
-                    f"nodes {', '.join(map(short, older))} run a release that has only one layout "
-                    "of groups; upgrade them (anel status), then retry"
                 )
             what = "set of replicas" if is_per_set else "primary of a set of replicas"
             return f"one Raft group for each {what}", encode(view.regrouped())

@@ -3,27 +3,20 @@
 An entry holds the complete new value of each role that it changes, or None for a dropped role. It
 is rebuilt whenever another entry came first, so the second of two conflicting changes is refused.
 
-A release without `Feature.ROLES` would halt at such an entry. So none is proposed until every
-member advertises that feature; until then no role can be created and nobody can log in. Grants
-on names wait for `Feature.NAMED_GRANTS` in the same way: an earlier release would ignore them.
-
 Source: decisions 0028 and 0078.
 """
-
-from collections.abc import Callable
 
 import msgspec
 
 from anel.data.log_entry import EntryKind
 from anel.data.schema.schema_state import Stamp
-from anel.env import Callback, NodeId, short
+from anel.env import Callback
 from anel.errors import CorruptData, InvalidRequest, RequestFailed, RequestRefused
 from anel.limits import ROLES_BYTES_MAX
 from anel.metadata.log import RingLog
 from anel.metadata.log_gossip import LogGossip
-from anel.security.permissions import pattern_of
 from anel.security.role import Role
-from anel.security.roles import Changes, Done, Make, Roles
+from anel.security.roles import Done, Make, Roles
 from anel.storage.store import Store
 
 META = b"roles"  # On disk: never change.
@@ -34,28 +27,13 @@ _state_decoder = msgspec.msgpack.Decoder(list[Role])
 
 
 class RoleBook(Roles):
-    """This node's copy of the roles, and the applier of ROLES entries.
+    """This node's copy of the roles, and the applier of ROLES entries."""
 
-    Args:
-        lacking: Lists the members whose release does not support roles.
-        lacking_names: Lists those whose release does not support grants on names.
-    """
-
-    def __init__(
-        self,
-        store: Store,
-        log: RingLog,
-        gossip: LogGossip,
-        *,
-        lacking: Callable[[], list[NodeId]],
-        lacking_names: Callable[[], list[NodeId]],
-    ) -> None:
+    def __init__(self, store: Store, log: RingLog, gossip: LogGossip) -> None:
         super().__init__()
         self._store = store
         self._log = log
         self._gossip = gossip
-        self._lacking = lacking
-        self._lacking_names = lacking_names
         self._encoded = b""  # Empty until there has been an entry.
 
     def load(self) -> None:
@@ -85,13 +63,9 @@ class RoleBook(Roles):
         """Change roles. `done` receives None once the change is durable here and sent to peers."""
 
         def entry(_: Stamp) -> tuple[str, bytes] | None:
-            if not self._encoded:
-                _check_releases("roles", self._lacking())
             changes = make()
             if not changes:
                 return None
-            if self._adds_names(changes):
-                _check_releases("grants on names and prefixes", self._lacking_names())
             body = _encoder.encode(changes)
             if len(self._encoded) + len(body) > ROLES_BYTES_MAX and any(changes.values()):
                 raise InvalidRequest(
@@ -109,13 +83,6 @@ class RoleBook(Roles):
                 done(outcome)
 
         self._log.propose(EntryKind.ROLES, entry, decided)
-
-    def _adds_names(self, changes: Changes) -> bool:
-        return any(
-            pattern_of(path) and path not in (self.get(role.name) or Role("")).permissions
-            for role in filter(None, changes.values())
-            for path in role.permissions
-        )
 
     # ------------------------------------------------------------------ the log's applier
 
@@ -151,12 +118,3 @@ class RoleBook(Roles):
         self._encoded = encoded
         gone = {role.name: None for role in self}
         self.take(gone | {role.name: role for role in roles})
-
-
-def _check_releases(what: str, lacking: list[NodeId]) -> None:
-    if lacking:
-        raise InvalidRequest(
-            f"{what} need all nodes to run a release that supports them; these do not or "
-            f"have not responded: {', '.join(map(short, lacking))}; upgrade them (anel "
-            "status), then retry"
-        )

@@ -61,7 +61,7 @@ class Push(msgspec.Struct, frozen=True, array_like=True):
     """SCHEMA_PUSH: a schema to merge, which includes every change up to the position in `log`."""
 
     schema: bytes
-    log: LogReport | None = None  # None if the sender's release predates the log.
+    log: LogReport
 
 
 class PullSchema(msgspec.Struct, frozen=True, array_like=True):
@@ -105,8 +105,6 @@ class SchemaBook(SchemaChanges):
 
     Args:
         now: The node's hybrid logical clock.
-        lacking_indexes: Lists the nodes whose release does not support indexes.
-        lacking_order: Lists the nodes whose release does not support `Schema.created_until`.
 
     Attributes:
         schema: The current schema.
@@ -123,17 +121,13 @@ class SchemaBook(SchemaChanges):
         *,
         is_alive: Callable[[NodeId], bool],
         now: Callable[[], int],
-        lacking_indexes: Callable[[], list[NodeId]],
-        lacking_order: Callable[[], list[NodeId]],
-        lacking_views: Callable[[], list[NodeId]] = list,
     ) -> None:
-        super().__init__(ring, lacking_indexes, lacking_views)
+        super().__init__(ring)
         self._env = env
         self._store = store
         self._requests = requests
         self._is_alive = is_alive
         self._now = now
-        self._lacking_order = lacking_order
         self._pulling: dict[NodeId, bool] = {}
         self._heard: dict[NodeId, str] = {}
         # The digest that each peer is known to have synced.
@@ -229,9 +223,6 @@ class SchemaBook(SchemaChanges):
         if known is not None:
             self._take(self.schema.truncated(known, at))
 
-    def _later(self, delay_ms: int, callback: Callable[[], None]) -> None:
-        self._env.set_timer(delay_ms, callback)
-
     def change(self, what: str, change: Change, done: Done) -> None:
         if not self._ring.is_formed:
             done(NotReady("the node has no ring yet"))
@@ -262,8 +253,8 @@ class SchemaBook(SchemaChanges):
     def _begins_order(self, schema: Schema, delta: Schema) -> bool:
         """Return whether this change should set `Schema.created_until` for the first time.
 
-        From then on the schema need not remember dropped tables. Earlier releases cannot read such
-        a schema, so the switch waits until many drops are remembered (CORRECTNESS 13).
+        From then on the schema need not remember dropped tables. Releases before 0.3 cannot read
+        such a schema, so the switch waits until many drops are remembered (CORRECTNESS 13).
         """
         has_drops = any(
             state.drops or any(table.drops for table in state.tables.values())
@@ -273,7 +264,6 @@ class SchemaBook(SchemaChanges):
             has_drops
             and not schema.created_until
             and len(schema.dropped_tables()) >= DROPPED_TABLES_REMEMBERED
-            and not self._lacking_order()
         )
 
     def _check_size(self, schema: Schema, delta_bytes: int) -> None:
@@ -349,13 +339,11 @@ class SchemaBook(SchemaChanges):
         The reply omits changes that arrive during the sync, since those may not be durable.
         """
         push = body_of(message, Push)
-        if push.log is not None:
-            self._news.hear(msgspec.structs.replace(push.log, is_whole=False))
+        self._news.hear(msgspec.structs.replace(push.log, is_whole=False))
         # If equal, the log entries have already brought everything.
         if push.schema != self._encoded:
             self._take(self.schema.merge(decode(push.schema)))
-        if push.log is not None:
-            self._news.hear(push.log)
+        self._news.hear(push.log)
         taken = self._encoded
         request = request_of(message)
 

@@ -7,16 +7,13 @@ validated again, so a client whose change conflicts gets an error at once.
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Sequence
-from functools import partial
 from typing import TypeAlias
 
 from anel.data.dynamodb_rows import KEYSPACE as DYNAMODB
 from anel.data.replication import MovingReplication, Replication, simple, target_of
 from anel.data.schema.built_in import RANK_CHOSEN
-from anel.data.schema.keyspace import Table
 from anel.data.schema.schema import (
     OWNERS,
-    IndexDefinition,
     Keyspace,
     KeyspaceDefinition,
     Schema,
@@ -24,17 +21,12 @@ from anel.data.schema.schema import (
     check_replication,
 )
 from anel.data.schema.schema_restore import conflict, with_missing
-from anel.derived.text_search import is_sasi
-from anel.derived.vectors import similarity_of
-from anel.env import NodeId, short
 from anel.errors import InvalidRequest, RequestFailed, RequestRefused
 from anel.metadata.schema_index import SchemaIndex
 from anel.ring.layout import shared_machine, shared_machine_reason
 from anel.ring.placement import REDIS_COPIES, kept, spread
 from anel.ring.ring import Ring
 from anel.ring.ring_view import Placed, places_of
-
-_ASK_AGAIN_MS = 200
 
 Done: TypeAlias = Callable[[RequestRefused | RequestFailed | None], None]
 """Receives None once every live node has the change on disk, or an error."""
@@ -45,33 +37,16 @@ Place: TypeAlias = Callable[[str, Replication, Done], None]
 
 
 class SchemaChanges(SchemaIndex, ABC):
-    """The operations that change the schema. A subclass implements `change` with the log.
+    """The operations that change the schema. A subclass implements `change` with the log."""
 
-    Args:
-        lacking_indexes: Lists the nodes whose release does not support indexes.
-        lacking_views: Lists the nodes whose release does not support views, masks, SASI indexes and
-            vector indexes.
-    """
-
-    def __init__(
-        self,
-        ring: Ring,
-        lacking_indexes: Callable[[], list[NodeId]],
-        lacking_views: Callable[[], list[NodeId]],
-    ) -> None:
+    def __init__(self, ring: Ring) -> None:
         super().__init__()
         self._ring = ring
         self._move_copies: Place
-        self._lacking_indexes = lacking_indexes
-        self._lacking_views = lacking_views
 
     @abstractmethod
     def change(self, what: str, change: Change, done: Done) -> None:
         """Decide a change in the log, apply it and spread it; `what` is the entry's summary."""
-
-    @abstractmethod
-    def _later(self, delay_ms: int, callback: Callable[[], None]) -> None:
-        """Run a callback after a delay."""
 
     def create_keyspace(
         self,
@@ -156,51 +131,6 @@ class SchemaChanges(SchemaIndex, ABC):
             return
         self._move_copies(name, placement, go_on)
 
-    def create_index(
-        self, keyspace: str, table: str, name: str, definition: IndexDefinition, *, done: Done
-    ) -> None:
-        """Create an index, with a default name if `name` is empty. Each node builds its part."""
-        create = partial(
-            self.change,
-            f"create index on {keyspace}.{table}",
-            lambda schema, stamp: schema.create_index(keyspace, table, name, definition, stamp),
-            done,
-        )
-        self._when_supported("indexes", self._lacking_indexes, create, done)
-
-    def change_if_upgraded(self, what: str, change: Change, done: Done) -> None:
-        """Make a change that earlier releases would misread; refuse it if any node runs one."""
-        features = "views, masks, SASI indexes and vector indexes"
-        self._when_supported(
-            features, self._lacking_views, partial(self.change, what, change, done), done
-        )
-
-    def _when_supported(
-        self,
-        features: str,
-        lacking: Callable[[], list[NodeId]],
-        then: Callable[[], None],
-        done: Done,
-        tries: int = 20,
-    ) -> None:
-        """Call `then` once all nodes advertise a feature, or fail after `tries` checks.
-
-        A node that has just started takes about a second to advertise its features.
-        """
-        nodes = lacking()
-        if not nodes:
-            then()
-        elif tries > 1:
-            again = partial(self._when_supported, features, lacking, then, done, tries - 1)
-            self._later(_ASK_AGAIN_MS, again)
-        else:
-            done(
-                InvalidRequest(
-                    f"{features} need the present release on all nodes; these run an earlier one: "
-                    f"{', '.join(map(short, nodes))}"
-                )
-            )
-
     def restore(self, backup: Schema, done: Done) -> None:
         """Create the keyspaces, tables and types of a backup that do not exist yet."""
 
@@ -219,9 +149,7 @@ class SchemaChanges(SchemaIndex, ABC):
                 stamp.at,
             )
 
-        tables = [table for keyspace in backup.keyspaces() for table in keyspace.tables]
-        commit = self.change_if_upgraded if any(map(_needs_upgrade, tables)) else self.change
-        commit("restore what a backup has", change, done)
+        self.change("restore what a backup has", change, done)
 
     # ------------------------------------------------------------------ placement
 
@@ -281,9 +209,3 @@ def replication_in(placed: Sequence[Placed], keyspace: Keyspace, drops: int) -> 
         if (each.keyspace, each.drops) == (keyspace.name, drops):
             return each.replication
     return keyspace.replication
-
-
-def _needs_upgrade(table: Table) -> bool:
-    return bool(table.views or table.masks) or any(
-        is_sasi(index.class_name) or similarity_of(table, index) for index in table.indexes
-    )

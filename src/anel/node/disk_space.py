@@ -124,7 +124,7 @@ class DiskSpace:
             self._flow.close()
 
     def of(self, node: NodeId) -> Space | None:
-        """Return a node's figures, or None if it has gossiped none, as earlier releases do."""
+        """Return a node's figures, or None if it has gossiped none."""
         if node == self._services.node:
             return self.own
         endpoint = self._membership.endpoint(node)

@@ -24,7 +24,7 @@ from anel.errors import ConfigurationError, CorruptData, ProtocolError, UnknownF
 from anel.internode.messages import REPLY, request_of
 from anel.metadata.change_requests import Done
 from anel.node import door_calls
-from anel.node.own_states import Feature, rows_in, states_of
+from anel.node.own_states import rows_in, states_of
 from anel.node.parts import NodeParts
 from anel.node.ring_history import UPGRADED
 from anel.node.settings import NodeSettings
@@ -192,8 +192,7 @@ class Node(NodeParts):
 
     def change_group_layout(self, layout: GroupLayout, done: Done) -> None:
         """Switch the ring to another layout of Raft groups, to which the ranges are handed over."""
-        older = self._without(Feature.BUNDLES)
-        self.ring_changes.change_group_layout(layout == "per-set", older, done)
+        self.ring_changes.change_group_layout(layout == "per-set", done)
 
     def when_ready(self, callback: Callback) -> None:
         """Call back once the node is ready; at once if it already is."""
@@ -352,10 +351,8 @@ class Node(NodeParts):
         return is_empty and self.leftovers.is_clean and self.groups.holds_nothing()
 
     def _follow_releases(self) -> None:
-        self.groups.has_quiet_groups = self.history.all_support(Feature.QUIET_GROUPS)
-        self.groups.has_bundles = self.settings.bundles and self.history.all_support(
-            Feature.BUNDLES
-        )
+        self.groups.has_quiet_groups = True
+        self.history.update()
         if self.history.is_upgraded and UPGRADED not in self.membership.own.states:
             self.membership.update(**{UPGRADED: 1})
 

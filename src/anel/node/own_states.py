@@ -1,4 +1,4 @@
-"""The state that a node gossips about itself, and feature checks on the state of its peers."""
+"""The state that a node gossips about itself, and checks on the state of its peers."""
 
 from collections.abc import Iterable
 from enum import IntEnum
@@ -15,62 +15,21 @@ _ENCRYPTION_KEYS = "encryption_keys"  # Between nodes: never change.
 
 
 class Feature(IntEnum):
-    """Capabilities that earlier releases lack. A node gossips the highest one that it supports.
+    """The gate for what the previous release lacks. A node gossips the highest that it has.
 
-    Use a feature only once `RingHistory` says that all nodes support it.
+    Use a new message or stored form only once `RingHistory` says that all nodes have its gate. The
+    next release deletes that gate, and adds its own (decision 0101).
     """
 
-    LONG_KEYS = 1  # Keys over 65,535 bytes; prepared statement ids independent of USE.
-    ROLES = 2  # ROLES entries in the ring's log.
-    DOOR_CALLS = 3  # The DOOR message; Redis programs that report what they changed.
-    FILES = 4  # Programs in the language FILES.
-    INDEXES = 5  # A schema with indexes, and reads that use them.
-    GROUPS = 6  # Raft groups, and the switch to them from Paxos rounds.
-    RESTORE_KEYS = 7  # Programs that restore Redis keys with their elements.
-    DYNAMODB = 8  # Programs on DynamoDB's items, and its indexes.
-    ORDERED_CREATIONS = 9  # A schema that forgets dropped tables.
-    QUEUES = 10  # Programs on the queues of SQS and the topics of SNS.
-    RESP_FUNCTIONS = 11  # Redis's libraries of functions, and CLIENT PAUSE.
-    VIEWS = 12  # CQL's views, masks, SASI and vector indexes; paging states of format 2.
-    REDIS_TRANSACTIONS = 13  # Locks on the partitions of Redis's keys.
-    KAFKA = 14  # Programs on Kafka's topics, logs, groups and transactions.
-    CHANGE_TOPICS = 15  # CQL programs that record their changes.
-    QUIET_GROUPS = 16  # Reads at replicas, and groups that go quiet while they are idle.
-    TABLE_IDS = 17  # The option in which a CQL table keeps the id of WITH ID.
-    AWS_SETTINGS = 18  # Encryption and recovery in a table's settings; a topic's message size.
-    LEADER_EPOCHS = 19  # Kafka's leader epoch rises, and is stored with the topics.
-    BUNDLES = 20  # Cross-partition programs; views with one group for each replica set.
-    SHARD_HANDOVERS = 21  # Nodes ask each other for the shards of functions, and invoke them.
-    NAMED_GRANTS = 22  # Grants on one queue, topic, group or transactional id, or on a prefix.
-    CHAINS = 23  # Ring views with a chain of tokens, or with named machines.
-    CHECKPOINTS = 24  # The CHECKPOINT message, for backups of one instant.
-    OBJECTS = 25  # Programs on the buckets and objects of S3.
-    TRANSACTION_EPOCHS = 26  # Programs that end a Kafka transaction's epoch, or abort it.
-    LOG_PARTS = 27  # Kafka's logs move their older batches into parts.
-    CONSUMER_PROTOCOL = 28  # Kafka's groups with the consumer protocol of KIP-848.
-    PUBLIC_OBJECTS = 29  # What S3's buckets show to everyone; Lambda's client context.
-    SCRIPT_BATCHES = 30  # Redis's scripts travel in batches, and by their digests.
-    RESTORE_CLAIMS = 31  # Restores claim objects, and keep their progress in the ring.
-    SHORT_LEASES = 32  # Requests renew their leases on parts; dropped streams are erased.
-    APPENDED_PARTS = 33  # Kafka's large batches are written as parts at once.
     RELEASE_0_6 = 34  # The messages and stored forms that release 0.6 adds.
+
+
+PREVIOUS_LEVEL = min(Feature) - 1  # What the previous release gossips.
 
 
 def level_of(settings: NodeSettings) -> int:
     """Return the highest feature that a node supports."""
     return int(settings.feature_level or max(Feature))
-
-
-def nodes_without(
-    feature: Feature, nodes: Iterable[NodeId], membership: Membership
-) -> list[NodeId]:
-    """Return the nodes that lack a feature, or have not yet gossiped their feature level."""
-    told = {node: membership.endpoint(node) for node in nodes if node != membership.own.node}
-    return [
-        node
-        for node, each in told.items()
-        if each is None or int(each.states.get("level", 0)) < feature
-    ]
 
 
 def nodes_without_key(

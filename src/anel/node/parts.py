@@ -44,7 +44,7 @@ from anel.node.disk_space import RECLAIM, DiskSpace
 from anel.node.door_calls import DoorCalls, SharedTraces
 from anel.node.fitting import shortage
 from anel.node.membership_check import MembershipCheck
-from anel.node.own_states import Feature, level_of, nodes_without
+from anel.node.own_states import level_of
 from anel.node.purge_barrier import PurgeBarrier
 from anel.node.ring_history import RingHistory
 from anel.node.settings import NodeSettings
@@ -185,7 +185,6 @@ class NodeParts:
                 lagging=self.lagging,
                 groups=self.groups,
                 group_keyspaces=self.group_keyspaces,
-                lacking_groups=partial(self._without, Feature.GROUPS),
             )
         return self.loaded_rounds
 
@@ -210,9 +209,6 @@ class NodeParts:
             self.ring,
             is_alive=self.membership.is_alive,
             now=self.clock.now,
-            lacking_indexes=partial(self._without, Feature.INDEXES),
-            lacking_views=partial(self._without, Feature.VIEWS),
-            lacking_order=partial(self._without, Feature.ORDERED_CREATIONS),
         )
         self.traces = SharedTraces(env, self.requests, self.membership)
         self.door_calls = DoorCalls(env, self.requests, self.membership)
@@ -275,6 +271,7 @@ class NodeParts:
             ),
             on_rows_received=lambda: self.leftovers.rows_came(),
         )
+        self.groups.has_bundles = settings.bundles
         self._raft_engine = RaftEngine(services, self.groups)
         single_copy = SingleCopy(
             services, self.proposers.is_settled, self.groups.local_reads.read_row
@@ -366,7 +363,6 @@ class NodeParts:
             capacity=settings.capacity,
             machine=settings.machine,
             replaces_machine=settings.replaces_machine,
-            knows_chains=level_of(settings) >= Feature.CHAINS,
         )
         self.admission = Admission(
             env,
@@ -377,7 +373,6 @@ class NodeParts:
             learn_schema=self.schema.pull,
             learn_fence=self.purging.learn_from,
             learn_history=self.history.learn,
-            all_know_machines=partial(self.history.all_support, Feature.CHAINS),
             room_bytes=self.disk_space.room_bytes,
         )
         self.membership_check = MembershipCheck(env, self.ring)
@@ -399,13 +394,7 @@ class NodeParts:
             log=self.log,
             unfinished=self._unfinished_log,
         )
-        self.roles = RoleBook(
-            store,
-            self.log,
-            self.log_gossip,
-            lacking=partial(self._without, Feature.ROLES),
-            lacking_names=partial(self._without, Feature.NAMED_GRANTS),
-        )
+        self.roles = RoleBook(store, self.log, self.log_gossip)
         self.log_recovery = LogRecovery(
             env=env,
             store=store,
@@ -426,7 +415,6 @@ class NodeParts:
             self.membership,
             self.log,
             keyspaces=self.schema.placed,
-            lacking_chains=self._lacking_chains,
             shortage=partial(shortage, self._repair, self.disk_space),
         )
         self.ring_changes = RingChanges(
@@ -528,19 +516,6 @@ class NodeParts:
             or not self.leftovers.is_clean
             or not self.groups.is_in_place()
         )
-
-    def _without(self, feature: Feature) -> list[NodeId]:
-        everyone = [member.node for member in self.ring.view.everyone]
-        return self.history.lacking(feature, everyone)
-
-    def _lacking_chains(self) -> list[NodeId]:
-        """List the nodes that may not support chains. A joining node is listed until it gossips."""
-        view = self.ring.view
-        members = [member.node for member in view.members]
-        coming = [member.node for member in view.next_members if member.node not in members]
-        older = self.history.lacking(Feature.CHAINS, members)
-        own = [self.settings.node] * (level_of(self.settings) < Feature.CHAINS)
-        return own + older + nodes_without(Feature.CHAINS, coming, self.membership)
 
     def _told_of_purge(self, node: NodeId) -> str | None:
         endpoint = self.membership.endpoint(node)

@@ -5,17 +5,17 @@ that has been down since this node started is assumed to have the feature level 
 had before. A node that joins takes that level from its seeds, because it serves before it has heard
 any gossip.
 
-A ring that an earlier release has served also keeps some of that release's defaults. Its nodes
+A ring that release 0.1 or 0.2 has served also keeps some of that release's defaults. Its nodes
 gossip that, so nodes that join later keep them too.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 
 import msgspec
 
 from anel.env import NodeId
 from anel.membership.membership import Membership
-from anel.node.own_states import Feature, nodes_without
+from anel.node.own_states import Feature
 from anel.ring.ring import Ring
 from anel.storage.store import Store
 
@@ -66,7 +66,7 @@ class RingHistory:
 
     @property
     def is_upgraded(self) -> bool:
-        """Whether a release older than `Feature.REDIS_TRANSACTIONS` has ever served the ring."""
+        """Whether release 0.1 or 0.2 has ever served the ring."""
         return self._history.is_upgraded
 
     def all_support(self, feature: Feature) -> bool:
@@ -74,16 +74,6 @@ class RingHistory:
         if self._updated_epoch != self._ring.epoch:
             self.update()
         return self._history.level >= feature
-
-    def lacking(self, feature: Feature, nodes: Iterable[NodeId]) -> list[NodeId]:
-        """Return the nodes that lack a feature.
-
-        A node that has not gossiped yet is assumed to have the ring's remembered level.
-        """
-        silent_or_older = nodes_without(feature, nodes, self._membership)
-        if not silent_or_older or not self.all_support(feature):
-            return silent_or_older
-        return [node for node in silent_or_older if self._states_of(node) is not None]
 
     def _states_of(self, node: NodeId) -> Mapping[str, str | int] | None:
         """Return what a node has gossiped, or None if that does not include its release yet."""
@@ -107,7 +97,6 @@ class RingHistory:
             else:
                 level = min(level, int(states.get("level", 0)))
                 is_upgraded |= bool(states.get(UPGRADED))
-        is_upgraded |= level < Feature.REDIS_TRANSACTIONS
         if (level, is_upgraded) != (history.level, history.is_upgraded):
             self._keep(_History(level, is_upgraded))
         self._updated_epoch = self._ring.epoch

@@ -141,7 +141,7 @@ class Acceptor:
         ask = unpack_ask(message)
         report = partial(self._report, peer, MessageType.PAXOS_PREPARE, request_of(message))
         if self.is_single_copy(ask.prefix):
-            # The proposer runs an earlier release, or its ring view is stale.
+            # The proposer's ring view is stale.
             report(Report(Status.RECOVERING))
         else:
             self.prepare(ask, report)

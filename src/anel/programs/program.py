@@ -29,23 +29,23 @@ class Language(IntEnum):
     LOG = 3  # The ring's log (`anel.metadata.log_program`).
     NOTHING = 4  # A no-op, used as a barrier behind earlier programs.
     RESTORE = 5  # Rows of a backup, written only where none exist.
-    FILES = 6  # File names; needs `Feature.FILES` on all nodes.
-    RESTORE_KEYS = 7  # Redis keys of a backup; since `Feature.RESTORE_KEYS`.
-    DYNAMODB = 8  # Items of DynamoDB tables; since `Feature.DYNAMODB`.
+    FILES = 6  # File names.
+    RESTORE_KEYS = 7  # Redis keys of a backup.
+    DYNAMODB = 8  # Items of DynamoDB tables.
     STREAM = 9  # The streams of tables' changes: their shards, and outboxes.
-    QUEUE = 10  # The queues of SQS; since `Feature.QUEUES`, like the next.
+    QUEUE = 10  # The queues of SQS.
     AWS_DOCUMENT = 11  # The list of queues, and the topics of SNS.
-    KAFKA_LOG = 13  # The logs of topics; since `Feature.KAFKA`, like all of its languages.
+    KAFKA_LOG = 13  # The logs of topics.
     KAFKA_GROUP = 14  # Consumer groups.
     DYNAMODB_TOKEN = 15  # Idempotency tokens of DynamoDB's transactions.
     TRANSACTION = 16  # The steps of a transaction over several partitions.
     KAFKA_TRANSACTION = 17  # The records of Kafka's transactional ids.
-    RESP_FUNCTIONS = 18  # Redis's libraries of functions; since `Feature.RESP_FUNCTIONS`.
+    RESP_FUNCTIONS = 18  # Redis's libraries of functions.
     KAFKA_TOPICS = 19  # The catalog of topics.
-    BUNDLE = 20  # Programs on several partitions of one group; since `Feature.BUNDLES`.
+    BUNDLE = 20  # Programs on several partitions of one group.
     RESP_ACROSS_TAGS = 21  # Redis commands on any keys of one group; likewise.
-    OBJECTS = 22  # The buckets and objects of S3; since `Feature.OBJECTS`.
-    RESTORE_SWAP = 23  # Objects of a backup; since `Feature.RESTORE_CLAIMS`.
+    OBJECTS = 22  # The buckets and objects of S3.
+    RESTORE_SWAP = 23  # Objects of a backup.
     EXTERNAL = 255  # Reserved for a door that is registered from outside this package.
 
 

@@ -75,7 +75,7 @@ class Lacking(Struct, array_like=True, frozen=True):
             only says that the XOR differs.
         records: The records that the asker lacks, or has in another version.
         absent: The indexes of the asker's digests that match no record here, 2 bytes each.
-        xor: The XOR of the hashes of all records below `resume`; earlier releases omit it.
+        xor: The XOR of the hashes of all records below `resume`.
     """
 
     verdict: Verdict
@@ -238,7 +238,7 @@ class Finder:
             if not start < told.resume <= upto:
                 return "the peer answered about another range"
             absent = _places(told, page.records)
-            if not told.xor or told.xor == _held_by_peer(told, page.records, hashes, absent):
+            if told.xor == _held_by_peer(told, page.records, hashes, absent):
                 return Difference(
                     told.resume,
                     {key: value for key, value in told.records if start <= key < told.resume},

@@ -122,7 +122,7 @@ class States(Protocol):
 
 
 def read_progress(text: str | None) -> PurgeProgress | None:
-    """Parse a gossiped state; return None if the node has sent none, as old releases do."""
+    """Parse a gossiped state; return None if the node has sent none."""
     parts = (text or "").split(" ")
     return PurgeProgress(*map(int, parts)) if len(parts) == len(PurgeProgress._fields) else None
 

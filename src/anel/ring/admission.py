@@ -58,8 +58,6 @@ class Admission:
         learn_fence: Adopts a member's purge bounds; returns False if it provides none.
         learn_history: Receives the ring's feature level, and whether an earlier release has
             served the ring.
-        all_know_machines: Returns whether the ring's feature level says that all members support
-            named machines.
         room_bytes: Returns how much this node's disk can hold, or -1.
 
     Attributes:
@@ -77,7 +75,6 @@ class Admission:
         learn_schema: Callable[[NodeId, Callable[[bool], None]], None],
         learn_fence: Callable[[NodeId], Coroutine[Signal[Any], None, bool]],
         learn_history: Callable[[int, bool], None],
-        all_know_machines: Callable[[], bool],
         room_bytes: Callable[[], int],
     ) -> None:
         self._env = env
@@ -93,7 +90,6 @@ class Admission:
         self._learn_schema = learn_schema
         self._learn_fence = learn_fence
         self._learn_history = learn_history
-        self._all_know_machines = all_know_machines
 
     def first_view(self, *, is_chain: bool = False) -> RingView:
         """Return the view of a new ring whose only member is this node.
@@ -167,8 +163,6 @@ class Admission:
         # with it: a member is one wherever it listens by now.
         if known is not None and (known.address == own.address or self._store.recovering):
             return await self._enter(view)
-        if (own.machine or own.replaces_machine) and not self._all_know_machines():
-            return "some nodes run a release without support for machines; upgrade them first"
         for member in view.members:
             self._env.learn(member.node, member.address)
         await pause(self._env, LINK_WAIT_MS)
@@ -217,8 +211,7 @@ class Admission:
             own.capacity,
             own.machine,
             own.replaces_machine,
-            own.knows_chains,
-            self._room_bytes(),
+            room_bytes=self._room_bytes(),
         )
         reason = "no member of the ring answers"
         for member in view.members:

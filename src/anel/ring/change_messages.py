@@ -43,8 +43,8 @@ class Join(msgspec.Struct, frozen=True, array_like=True):
     capacity: Annotated[float, Meta(gt=0)] = 1.0
     machine: _Machine = ""
     replaces_machine: _Machine = ""
-    knows_chains: bool = False
-    room_bytes: int = -1  # For rows, if it knows. Release 0.4 ignores it.
+    knows_chains: bool = True  # Always; release 0.5 expects to hear it.
+    room_bytes: int = -1  # For rows, if it knows.
 
 
 class Joined(msgspec.Struct, frozen=True, array_like=True):

@@ -44,7 +44,6 @@ class Newcomer(NamedTuple):
         machine: The name of the machine that it shares with other nodes, or empty.
         replaces_machine: The name of a dead machine, if it replaces one of that machine's nodes;
             otherwise empty.
-        knows_chains: Its release can read a view with a chain or named machines.
         room_bytes: How much its disk can hold, or -1 if that is unknown.
     """
 
@@ -57,7 +56,6 @@ class Newcomer(NamedTuple):
     capacity: float = 1.0
     machine: str = ""
     replaces_machine: str = ""
-    knows_chains: bool = True
     room_bytes: int = -1
 
     def member(self, tokens: Sequence[int], *, is_chain: bool) -> Member:

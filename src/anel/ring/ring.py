@@ -41,12 +41,12 @@ class Pulled(msgspec.Struct, frozen=True, array_like=True):
     Attributes:
         view: The encoded ring view; empty if the asker has the same one, or the sender has none.
         level, is_upgraded: The ring's feature level, and whether an earlier release has served it
-            (`anel.node.ring_history`). Release 0.2 sends neither.
+            (`anel.node.ring_history`).
     """
 
     view: bytes
-    level: int = 0
-    is_upgraded: bool = True
+    level: int
+    is_upgraded: bool
 
 
 class Ring:

@@ -11,9 +11,6 @@ sends one of the messages below.
     GROUP_ROUNDS               migration.on_ask
 """
 
-from collections.abc import Callable
-
-from anel.env import NodeId
 from anel.metadata.log import RingLog
 from anel.metadata.log_gossip import LogGossip
 from anel.metadata.schema import SchemaBook
@@ -32,9 +29,6 @@ from anel.rounds.switch import AgreementSwitch
 
 class RoundsParts:
     """Builds and connects the parts of `anel.rounds` for one node.
-
-    Args:
-        lacking_groups: Lists the members whose release does not support Raft groups.
 
     Attributes:
         engine: Runs programs by Paxos.
@@ -56,7 +50,6 @@ class RoundsParts:
         lagging: Lagging,
         groups: Groups,
         group_keyspaces: Keyspaces,
-        lacking_groups: Callable[[], list[NodeId]],
     ) -> None:
         self.engine = RoundsEngine(proposers, runner)
         self.pruning = Pruning(
@@ -75,7 +68,6 @@ class RoundsParts:
             group_keyspaces,
             tell_all=log_gossip.tell_all,
             keyspaces=schema.keyspaces,
-            lacking=lacking_groups,
         )
         self.migration = RoundsMigration(repair, proposers.acceptor, groups)
 

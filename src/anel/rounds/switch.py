@@ -15,7 +15,7 @@ from collections.abc import Callable
 from anel.data.log_entry import EntryKind
 from anel.data.schema.keyspace import Keyspace
 from anel.data.schema.schema_state import Stamp
-from anel.env import Callback, NodeId, short
+from anel.env import Callback
 from anel.errors import InvalidRequest, RequestFailed, RequestRefused
 from anel.membership.membership import Membership
 from anel.metadata.change_requests import Done
@@ -33,7 +33,6 @@ class AgreementSwitch:
         numbers: The keyspaces that have Raft groups.
         tell_all: Announces a new entry of the ring's log to the other nodes.
         keyspaces: Lists the schema's keyspaces.
-        lacking: Lists the members whose release does not support Raft groups.
     """
 
     def __init__(
@@ -46,7 +45,6 @@ class AgreementSwitch:
         *,
         tell_all: Callback,
         keyspaces: Callable[[], list[Keyspace]],
-        lacking: Callable[[], list[NodeId]],
     ) -> None:
         self._ring = ring
         self._membership = membership
@@ -54,7 +52,6 @@ class AgreementSwitch:
         self._groups = groups
         self._numbers = numbers
         self._keyspaces = keyspaces
-        self._lacking = lacking
         self._tell_all = tell_all
         self._is_ending = False
 
@@ -68,12 +65,6 @@ class AgreementSwitch:
             if view.change is not None:
                 raise InvalidRequest(
                     f"the ring is changing ({view.change.what}): retry when it is done"
-                )
-            if lacking := self._lacking():
-                raise InvalidRequest(
-                    "Raft groups need all nodes to run a release that supports them; these do "
-                    f"not or have not responded: {', '.join(map(short, lacking))}; upgrade them "
-                    "(anel status), then retry"
                 )
             return "replicas agree by Raft groups", encode(view.by_groups())
 

@@ -145,7 +145,7 @@ class LocalKafka(FreshRing):
 
             async def flow() -> None:
                 try:
-                    await broker.check_ring()
+                    broker.check_ring()
                     ended.set_result(await steps(broker))
                 except KafkaError as refusal:
                     ended.set_exception(ValueError(refusal.message or Code(refusal.code).name))

@@ -5,10 +5,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from anel.data.log_entry import EntryKind
 from anel.errors import AnelError, ChangeUnknown, InvalidRequest, LogUnavailable
 from anel.metadata import roles as role_agreement
-from anel.node.own_states import Feature
 from anel.security.role import Role
 from tests.kit.ring import WholeRing
 
@@ -75,38 +73,6 @@ def test_who_joins_learns_of_all_roles_before_anybody_logs_in_there() -> None:
     node = town.ring.machines[3].node
     assert node is not None
     assert list(node.roles) == [Role("ana")]
-
-
-def test_while_a_node_does_not_know_roles_there_are_none() -> None:
-    town = RoleRing()
-    other = town.node(0).membership.endpoint(town.node(2).settings.node)
-    assert other is not None
-    other.states["level"] = 1
-    outcome = town.make(0, Role("ana"))
-    assert isinstance(outcome, InvalidRequest)
-    assert "upgrade them" in outcome.text
-    # An earlier release stops at a kind that it does not know, in states as in entries.
-    assert EntryKind.ROLES not in town.node(0).log.snapshot().states
-    assert town.make(1, Role("ana")) is None
-    assert EntryKind.ROLES in town.node(1).log.snapshot().states
-    assert town.make(0, Role("bob")) is None  # All must have known them for there to be any.
-
-
-def test_grants_on_names_wait_for_every_node_but_other_changes_do_not() -> None:
-    town = RoleRing()
-    other = town.node(0).membership.endpoint(town.node(2).settings.node)
-    assert other is not None
-    other.states["level"] = Feature.NAMED_GRANTS - 1
-    ana = Role("ana").granted("queue*/orders-", "SELECT")
-    outcome = town.make(0, ana)
-    assert isinstance(outcome, InvalidRequest)
-    assert "grants on names and prefixes need all nodes" in outcome.text
-    assert town.make(0, Role("bob").granted("data/anel_aws", "SELECT")) is None
-    assert town.make(1, ana) is None
-    roles, changed = town.node(0).roles, ana.granted("data", "SELECT")
-    town.world.run(2_000)
-    other.states["level"] = Feature.NAMED_GRANTS - 1
-    assert town.ask(lambda done: roles.change("grant", lambda: {"ana": changed}, done)) is None
 
 
 @pytest.mark.parametrize("seed", range(8))

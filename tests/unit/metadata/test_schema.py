@@ -6,16 +6,13 @@ import pytest
 
 from anel.data import row
 from anel.data.mutation import one_row, prefix_of
-from anel.data.replication import Replication, simple
+from anel.data.replication import Replication
 from anel.data.schema import schema_view
 from anel.data.schema.built_in import RANK_CHOSEN
 from anel.data.schema.schema import (
     REDIS_TABLE_ID,
     Column,
-    KeyspaceDefinition,
-    Stamp,
     TableDefinition,
-    encode,
 )
 from anel.data.schema.schema_bytes import StatesEncoder
 from anel.env import NodeId, short
@@ -61,8 +58,6 @@ class SchemaNode(RingNode):
             self.ring,
             is_alive=lambda peer: peer not in self.away,
             now=self.env.wall_us,
-            lacking_order=list,
-            lacking_indexes=list,
         )
         log = SharedLog(self.env, self.id, [] if entries is None else entries, self.book.apply)
         self.book.connect(log, log, place=self._move_copies)
@@ -213,17 +208,6 @@ def test_of_two_clients_that_create_the_same_at_once_one_is_told_that_it_is_ther
 ) -> None:
     outcomes = town.ask(town.create(0, "shop", 2), town.create(1, "shop", 2))
     assert [type(outcome) for outcome in outcomes] == [type(None), AlreadyExists]
-
-
-def test_the_schema_of_a_release_before_the_log_is_merged(town: Town) -> None:
-    before, node = town.nodes[0].book.digest, town.nodes[1]
-    schema = node.book.schema.create_keyspace(
-        "old", KeyspaceDefinition(simple(1)), Stamp(5, node.id)
-    )
-    message = pack_control(MessageType.SCHEMA_PUSH, 7, (encode(schema),))
-    town.nodes[0].receive(node.id, message)
-    assert town.nodes[0].book.keyspace("old") is not None
-    assert town.nodes[0].book.digest != before
 
 
 def test_of_two_tables_created_differently_at_once_one_client_is_told(town: Town) -> None:
@@ -439,8 +423,8 @@ def test_who_has_synced_a_change_is_known_everywhere_before_gossip_tells(town: T
     assert town.nodes[0].book.digest != before
 
 
-def test_a_node_of_an_earlier_release_is_heard_of_by_gossip_alone(town: Town) -> None:
-    del town.nodes[2].handlers[MessageType.SCHEMA_AGREED]  # It drops what it does not know.
+def test_a_node_that_misses_the_agreement_hears_of_it_by_gossip(town: Town) -> None:
+    del town.nodes[2].handlers[MessageType.SCHEMA_AGREED]
     before = town.nodes[0].book.digest
     assert town.ask(town.create(1, "shop")) == [None]
     town.world.run(10)

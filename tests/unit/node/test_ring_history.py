@@ -1,9 +1,8 @@
 """What a node remembers of its ring's releases."""
 
-from anel.internode.messages import REPLY, MessageType, body_of, pack_control, request_of
+from anel.internode.messages import MessageType
 from anel.node import node, own_states, ring_history
-from anel.node.own_states import Feature
-from anel.ring.ring import Pulled
+from anel.node.own_states import PREVIOUS_LEVEL, Feature
 from tests.kit.groups import GroupRing
 
 
@@ -18,9 +17,9 @@ def test_a_restarted_node_knows_the_features_of_a_member_that_stays_down():
 
 def test_an_old_member_turns_a_feature_off():
     ring = GroupRing()
-    ring.node(1).membership.update(level=own_states.Feature.GROUPS)
-    assert ring.world.run(5_000, lambda: not ring.node(0).history.all_support(Feature.DYNAMODB))
-    assert ring.node(0).history.is_upgraded
+    ring.node(1).membership.update(level=PREVIOUS_LEVEL)
+    assert ring.world.run(5_000, lambda: not ring.node(0).history.all_support(max(Feature)))
+    assert not ring.node(0).history.is_upgraded
 
 
 def test_asking_for_a_feature_does_not_go_through_the_members_again(monkeypatch):
@@ -61,24 +60,11 @@ def test_a_node_that_joins_a_new_ring_has_all_features_at_once():
 
 def test_a_node_that_joins_during_an_upgrade_keeps_to_the_features_of_the_ring(monkeypatch):
     def states_of(*arguments):
-        return own_states.states_of(*arguments) | {"level": Feature.GROUPS}
+        return own_states.states_of(*arguments) | {"level": PREVIOUS_LEVEL}
 
     monkeypatch.setattr(node, "states_of", states_of)
     ring = GroupRing()
     ring.world.run(3_000)
     new = joined(ring)
-    assert not new.history.all_support(Feature.REDIS_TRANSACTIONS)
-    assert not new.groups.has_quiet_groups
-    assert new.history.is_upgraded
-
-
-def test_a_node_that_joins_through_an_earlier_release_assumes_no_feature():
-    def as_of_release_0_2(message):
-        if message[0] != MessageType.RING_PULL | REPLY:
-            return message
-        body = [body_of(message, Pulled).view]
-        return pack_control(message[0], request_of(message), body)
-
-    history = joined(GroupRing(), as_of_release_0_2).history
-    assert not history.all_support(Feature.REDIS_TRANSACTIONS)
-    assert history.is_upgraded
+    assert not new.history.all_support(max(Feature))
+    assert not new.history.is_upgraded

@@ -1,8 +1,6 @@
 """Idle groups go quiet, and wake when they are needed."""
 
 from anel.internode.messages import MessageType
-from anel.node import node
-from anel.node.own_states import Feature
 from anel.simulation.checkers.sequential import Add
 from tests.kit.groups import GroupRing
 
@@ -58,14 +56,6 @@ def test_a_restarted_follower_deposes_no_quiet_leader():
     town.start(2)
     town.world.run(5_000)
     assert (town.leaders(), town.member(0).log.term) == ([0], term)
-
-
-def test_no_group_is_quiet_beside_an_earlier_release(monkeypatch):
-    real = node.states_of
-    monkeypatch.setattr(node, "states_of", lambda *of: real(*of) | {"level": Feature.GROUPS})
-    town = GroupRing()
-    town.world.run(6_000)
-    assert not town.member(0).is_quiet
 
 
 def test_followers_wait_longer_for_a_leader_that_has_announced_long_work():

@@ -88,7 +88,7 @@ class Broker:
         """Return a random producer id of 53 bits, so that it fits a JavaScript number."""
         return int.from_bytes(self.draw(7), "big") >> 3
 
-    async def check_ring(self) -> None:
+    def check_ring(self) -> None:
         """Refuse a request while this node is stopping, or if its ring cannot serve the door."""
         if not self.backend.ready:
             raise NotReady("the node is stopping; use another node")

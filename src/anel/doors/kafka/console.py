@@ -62,7 +62,7 @@ def _guard(kind: Kind, view: _View) -> _View:
                 raise request.not_found()
             return Sheet(note="There is nothing yet. Connect with any Kafka client.")
         try:
-            await broker.check_ring()
+            broker.check_ring()
             return await view(broker, request)
         except KafkaError as error:
             raise InvalidRequest(str(error)) from None

@@ -276,7 +276,7 @@ async def _run(handler: Handler, call: Call, request: Message) -> Message | None
     measured.describe(handler.api.name, target, call.client.principal, (RESOURCE,))
     try:
         if handler.needs_login:
-            await call.broker.check_ring()
+            call.broker.check_ring()
         response = await measured.follow(handler.run(call, request))
         code, message = _first_error(response or {})
     except Exception as raised:  # noqa: BLE001 - It fails this request alone.

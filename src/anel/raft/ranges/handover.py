@@ -53,11 +53,11 @@ class OpenReply(msgspec.Struct, frozen=True, array_like=True):
 
     Attributes:
         sealed: The stamp of the seal that was opened, or 0 for "ready".
-        target: The id of the group that replies; None from a node of an older release.
+        target: The id of the group that replies.
     """
 
     sealed: int
-    target: int | None = None
+    target: int
 
 
 class Handover:
@@ -187,5 +187,5 @@ class Handover:
         """Propose `Drop` if the target has opened the ranges, or note that it is ready."""
         if sealed:
             self._propose(Drop(sealed))
-        elif self._move is not None and target in (None, self._move[0].id):
+        elif self._move is not None and target == self._move[0].id:
             self._ready_ns = self._host.env.now_ns()

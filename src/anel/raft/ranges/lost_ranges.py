@@ -56,15 +56,14 @@ class RangesReply(msgspec.Struct, frozen=True, array_like=True):
     Attributes:
         spans: See `Groups.claimed_spans`.
         owned: (group id, first leaf, last leaf, stamp of the opening) for the ranges being served.
-            None from a node of an older release.
         moving: (first leaf, last leaf, stamp of the seal) for the ranges that this node is handing
             over, or could still open.
     """
 
     epoch: int
     spans: tuple[Span, ...]
-    owned: tuple[tuple[int, int, int, int], ...] | None = None
-    moving: tuple[tuple[int, int, int], ...] = ()
+    owned: tuple[tuple[int, int, int, int], ...]
+    moving: tuple[tuple[int, int, int], ...]
 
 
 class LostRanges:
@@ -229,13 +228,13 @@ class LostRanges:
         """
         orphans = self._orphans()
         replies = await self._poll_everyone(self._ring.epoch)
-        if replies is None or any(each.owned is None for each in replies):
+        if replies is None:
             return
         for member, leaving in orphans:
             ownership, id_ = member.log.ownership, member.group.id
             if member.lead is None or ownership.leaving != leaving:
                 continue
-            opened = (run[1:] for each in replies for run in each.owned or ())
+            opened = (run[1:] for each in replies for run in each.owned)
             unopened = without(leaving.spans, _after(leaving.sealed, opened))
             moving = _after(leaving.sealed, (run for each in replies for run in each.moving))
             if not unopened or ownership.last_opened.get(id_, 0) >= leaving.sealed:
@@ -262,7 +261,7 @@ class LostRanges:
         in_place = [
             (*span, since)
             for each in replies.values()
-            for group, first, last, since in each.owned or ()
+            for group, first, last, since in each.owned
             for span in groups.assigned_to(group, (first, last))
         ]
         for member in groups.stranded():

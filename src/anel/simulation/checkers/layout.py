@@ -3,7 +3,6 @@
     machines    no row has two copies on one machine while there are enough machines
     pins        a chain leaves a node the tokens of its settings
     leaves      every token is the end of a leaf
-    releases    no node of release 0.3 is given a view with a chain or a named machine
 
 Machines and tokens are taken from the nodes' settings, not from what the view says of them.
 """
@@ -12,7 +11,6 @@ from anel.data.replication import Replication, target_of
 from anel.data.token import is_leaf_end
 from anel.env import NodeId
 from anel.node.node import Node
-from anel.node.own_states import Feature, level_of
 from anel.node.settings import NodeSettings
 from anel.ring.ring_view import RingView
 from anel.simulation.ring import SimulatedRing
@@ -42,8 +40,6 @@ class LayoutChecker:
 
     def _ring_changed(self, node: Node) -> None:
         view = node.ring.view
-        if view.has_layout and level_of(node.settings) < Feature.CHAINS:
-            self._ring.complaints.append("a node of release 0.3 got a chain or a named machine")
         if view.epoch <= self._epoch or view.change is not None:
             return
         before, self._stable, self._epoch = self._stable, view, view.epoch

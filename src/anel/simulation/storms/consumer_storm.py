@@ -16,7 +16,6 @@ from anel.doors.kafka.errors import Code
 from anel.doors.kafka.groups import apis
 from anel.doors.kafka.groups.assignors import ASSIGNORS
 from anel.limits import KAFKA_SESSION_MS_MIN
-from anel.node.own_states import Feature
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.checkers.kafka import COPIERS, SOURCE
 from anel.simulation.checkers.kafka_owners import OwnerHistory
@@ -40,7 +39,6 @@ class ConsumerStorm(KafkaStorm):
 
     service = "consumers"
     key_counts: ClassVar[tuple[int, ...]] = (2, 3, 5)
-    feature = Feature.CONSUMER_PROTOCOL
     quiet_ms = 0  # `KafkaStorm` watches the ring at rest, which would be much of a seed's cost.
 
     def __init__(self, script: Script, **setup: Unpack[Setup]) -> None:

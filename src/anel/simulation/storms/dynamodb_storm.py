@@ -18,7 +18,6 @@ from anel.data.schema.schema import AWS
 from anel.doors.aws.errors import AwsError
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.changes.outbox import outbox_in
-from anel.node.own_states import Feature
 from anel.programs.transactions.locks import lock_in
 from anel.programs.transactions.steps import State, status_in
 from anel.simulation.checkers.bank import Key, Request, Result
@@ -42,7 +41,6 @@ class DynamoDbStorm(ServiceStorm, bank.Customers[Try]):
     service = "dynamodb"
     subject = "accounts in DynamoDB"
     key_counts: ClassVar[tuple[int, ...]] = (4, 10, 12)
-    feature = Feature.DYNAMODB
 
     def __init__(self, script: Script, **setup: Unpack[Setup]) -> None:
         super().__init__(script, **setup)

@@ -24,7 +24,6 @@ from anel.data.schema.schema import KAFKA
 from anel.doors.kafka.apis.topics import CREATE_TOPICS
 from anel.doors.kafka.logs.parts import LOG_PARTS
 from anel.doors.kafka.topics.catalog import TOPICS
-from anel.node.own_states import Feature
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.checkers.kafka import (
     COPIERS,
@@ -65,7 +64,6 @@ class KafkaStorm(ServiceStorm):
     service = "kafka"
     subject = "partitions in each of Kafka's topics"
     key_counts: ClassVar[tuple[int, ...]] = (1, 2, 3)
-    feature = Feature.KAFKA
 
     def __init__(self, script: Script, **setup: Unpack[Setup]) -> None:
         super().__init__(script, **setup)

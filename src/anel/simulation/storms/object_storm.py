@@ -23,7 +23,6 @@ from anel.doors.kit.ring import spawn
 from anel.errors import AnelError, InternalError, RequestFailed
 from anel.files.rows import LISTS, cells_of
 from anel.flow import Signal
-from anel.node.own_states import Feature
 from anel.simulation.checkers import linearizability
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.checkers.sequential import (
@@ -64,7 +63,6 @@ class ObjectStorm(ServiceStorm):
     service = "objects"
     subject = "keys in S3"
     key_counts: ClassVar[tuple[int, ...]] = (2, 4, 8)
-    feature = Feature.OBJECTS
 
     def __init__(self, script: Script, **setup: Unpack[Setup]) -> None:
         super().__init__(script, **setup)

@@ -27,7 +27,6 @@ from anel.doors.aws.service import ACCOUNT
 from anel.doors.aws.shapes import Json
 from anel.doors.aws.sqs.commands import is_fifo
 from anel.doors.aws.sqs.follow_ups import QUEUES
-from anel.node.own_states import Feature
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.checkers.queues import Call, QueueHistory, Route, Sending
 from anel.simulation.ring import Machine
@@ -74,7 +73,6 @@ class QueueStorm(ServiceStorm, QueueClients[Try]):
     service = "queues"
     subject = "FIFO groups in SQS"
     key_counts: ClassVar[tuple[int, ...]] = (1, 2, 4)
-    feature = Feature.QUEUES
     has_functions = True
 
     def __init__(self, script: Script, **setup: Unpack[Setup]) -> None:

@@ -15,7 +15,6 @@ from typing import ClassVar, Unpack
 from anel.data.mutation import STATIC, suffix_in
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.derived.due_index import by_due_cell
-from anel.node.own_states import Feature
 from anel.simulation.checkers.bank import Result
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.ring import Machine, SimulatedRing
@@ -35,7 +34,6 @@ class RedisStorm(ServiceStorm):
     service = "redis"
     subject = "strings and as many lists in Redis"
     key_counts: ClassVar[tuple[int, ...]] = (2, 3, 6)
-    feature = Feature.REDIS_TRANSACTIONS
 
     def __init__(self, script: Script, **setup: Unpack[Setup]) -> None:
         super().__init__(script, **setup)

@@ -26,7 +26,6 @@ from anel.backup.reading.copies import Copies, NodeCopy
 from anel.backup.restoring.restore import Plan, discard
 from anel.backup.restoring.runs import Journal, Run, runs_in
 from anel.errors import AnelError, CommandFailed, NoSpace, RequestFailed
-from anel.node.own_states import Feature
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.restores import SimulatedLink, plan_for, restore
 from anel.simulation.script import Fault, Script, Step
@@ -81,7 +80,6 @@ class RestoreStorm(ServiceStorm):
     service = "restores"
     subject = "ring"
     key_counts: ClassVar[tuple[int, ...]] = (1,)
-    feature = Feature.RELEASE_0_6
     quiet_ms = 0
 
     def __init__(self, script: Script, **setup: Any) -> None:

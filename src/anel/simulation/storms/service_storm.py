@@ -10,7 +10,6 @@ from random import Random
 from typing import ClassVar
 
 from anel.data.consistency import ConsistencyLevel
-from anel.node.own_states import Feature, nodes_without
 from anel.programs.transactions.coordinator import TransactionCounters
 from anel.ring.ring_view import RingView
 from anel.simulation.ring import SYNC_MS_MAX, SimulatedRing, view_of
@@ -68,14 +67,11 @@ class ServiceStorm(Scripted):
     Attributes:
         service, subject: See `ServiceScript`.
         key_counts: The values that `options.keys` is drawn from.
-        feature: The feature that the service needs. Clients start once every node knows that
-            all others support it.
     """
 
     service: ClassVar[str]
     subject: ClassVar[str]
     key_counts: ClassVar[tuple[int, ...]]
-    feature: ClassVar[Feature]
 
     @classmethod
     def draw_script(
@@ -149,10 +145,12 @@ class ServiceStorm(Scripted):
 
     def _knows_all_releases(self) -> bool:
         ids = [machine.settings.node for machine in self.ring.machines]
-        return not any(
-            nodes_without(self.feature, ids, machine.node.membership)
+        return all(
+            (endpoint := machine.node.membership.endpoint(each)) and "level" in endpoint.states
             for machine in self.ring.machines
             if machine.node is not None
+            for each in ids
+            if each != machine.settings.node
         )
 
     def _judge(self, healed_ms: float) -> Verdict:

@@ -84,8 +84,8 @@ class SwarmScript(Script):
         vnodes: The number of tokens per node.
         is_inspected: The idle nodes are inspected afterwards, which doubles a short storm's cost.
         group_layout: The initial layout of Raft groups.
-        old_nodes: The number of nodes that start with the features of release 0.3. A restart
-            upgrades them.
+        old_nodes: The number of nodes that start with the features of the previous release. A
+            restart upgrades them.
         guesses_wrong: Coordinators assume that all partitions belong to one group, as if ranges
             had just moved.
         is_chain: The ring begins with a chain of tokens.
@@ -137,7 +137,7 @@ class SwarmScript(Script):
         if self.guesses_wrong:
             parts.append("wrong guesses about groups")
         if self.old_nodes:
-            parts.append(f"{self.old_nodes} nodes as in release 0.3")
+            parts.append(f"{self.old_nodes} nodes as in the previous release")
         if self.datacenters > 1:
             parts.append(f"{self.datacenters} datacenters")
         if self.settings:

@@ -12,9 +12,7 @@ from typing import Any, Unpack
 from anel.data.token import leaf_end
 from anel.limits import LEAVES
 from anel.node.node import Node
-from anel.node.own_states import Feature
-from anel.programs.partitions import REFUSED
-from anel.programs.program import CROSS_PARTITION, Outcome
+from anel.node.own_states import PREVIOUS_LEVEL
 from anel.ring.ring_view import Location, RingView
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.checkers.inspection import strays
@@ -33,8 +31,6 @@ from anel.simulation.storms.services import SERVICES
 from anel.simulation.storms.swarm_script import MACHINE_NAMES, SETTINGS, SwarmScript
 from anel.simulation.storms.transfer_storm import TransferStorm
 from anel.simulation.workloads.conditional_clients import Workload, partition_of
-
-_LEVEL_OF_0_3 = Feature.QUIET_GROUPS
 
 
 class ScriptedCollections(Scripted, CollectionStorm):
@@ -74,8 +70,6 @@ class SwarmStorm(ServiceStorm):
         workloads: The storms that supply the clients, by name.
     """
 
-    feature = _LEVEL_OF_0_3
-
     def __init__(self, script: SwarmScript, **setup: Unpack[Setup]) -> None:
         self._drawn = script
         super().__init__(script, **setup)
@@ -86,7 +80,6 @@ class SwarmStorm(ServiceStorm):
             self.clients = self.workloads["plain"].clients
         self.ring.own_settings = self._draw_settings
         self.ring.group_layout, self.ring.bundles = script.group_layout, True
-        self.ring.preparations.append(self._forget_new_languages)
         if script.guesses_wrong:
             self.ring.preparations.append(_guess_one_group)
         self._trouble_of[Kind.REGROUP] = self._regroup
@@ -137,23 +130,12 @@ class SwarmStorm(ServiceStorm):
         chosen = (SETTINGS[name] for name in self._drawn.settings if random.random() < 0.5)
         own = {name: value for settings in chosen for name, value in settings.items()}
         if machine.index < self._drawn.old_nodes and machine.generation == 1:
-            own["feature_level"] = _LEVEL_OF_0_3
+            own["feature_level"] = PREVIOUS_LEVEL
         return own
-
-    def _forget_new_languages(self, node: Node) -> None:
-        def complain(payload: bytes, rows: object, moment: object) -> Outcome:
-            del payload, rows, moment
-            self.ring.complaints.append("a node of release 0.3 got a cross-partition program")
-            return Outcome(REFUSED)
-
-        if node.settings.feature_level is not None:
-            for language in sorted(CROSS_PARTITION):
-                node.programs.register_evaluator(language, complain)
 
     def _regroup(self, step: Step) -> None:
         """Ask a node once to switch to the other group layout; it may refuse."""
         nodes = [each.node for each in self.ring.living() if each.node and each.serves]
-        nodes = [node for node in nodes if node.settings.feature_level is None]
         if nodes:
             node = nodes[step.number % len(nodes)]
             is_per_set = node.ring.view.has_group_per_set

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from functools import partial
 from typing import ClassVar, Unpack
 
-from anel.node.own_states import Feature
 from anel.simulation.checkers.bank import Result
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.script import Script
@@ -23,7 +22,6 @@ class TransferStorm(ServiceStorm):
     service = "transfers"
     subject = "accounts in Redis"
     key_counts: ClassVar[tuple[int, ...]] = (2, 4, 6, 12)
-    feature = Feature.REDIS_TRANSACTIONS
 
     def __init__(self, script: Script, **setup: Unpack[Setup]) -> None:
         super().__init__(script, **setup)

@@ -222,11 +222,10 @@ class Changing:
             if alteration.through not in living:
                 self._alter(alteration, latest)
         for conversion in self._conversions[:1]:
-            upgraded = [node for node in living if node.settings.feature_level is None]
-            if upgraded and conversion.through not in living:
-                conversion.through = through = max(upgraded, key=lambda node: node.ring.epoch)
+            if conversion.through not in living:
+                conversion.through = latest
                 done = partial(self._on_converted, conversion)
-                through.change_requests.lay_out(conversion.is_chain, done)
+                latest.change_requests.lay_out(conversion.is_chain, done)
         for wish in list(self._wishes):
             machine = wish.machine
             if not latest.ring.view.concerns(machine.settings.node):

@@ -83,19 +83,15 @@ def _merged(old: Mapping[str, str], new: Mapping[str, str]) -> dict[str, str]:
     return {name: value for name, value in {**old, **new}.items() if value}
 
 
-async def _topic_attributes(
-    context: Context, name: str, given: Mapping[str, str]
-) -> dict[str, str]:
+def _topic_attributes(context: Context, name: str, given: Mapping[str, str]) -> dict[str, str]:
     attributes = _checked(given, _OF_FIFO_TOPIC if is_fifo(name) else _OF_TOPIC)
     if attributes.get("KmsMasterKeyId"):
         context.caller.check_unenforced("Encryption (KmsMasterKeyId)", invalid)
-    if size := attributes.get("MaximumMessageSize"):
-        if not _SIZE.fullmatch(size) or not 1_024 <= int(size) <= SNS_MESSAGE_BYTES_MAX:
-            raise invalid(
-                "Attributes Reason: MaximumMessageSize: must be from 1024 to "
-                f"{SNS_MESSAGE_BYTES_MAX}"
-            )
-        await context.broker.ring.require_feature("MaximumMessageSize", "AWS_SETTINGS")
+    size = attributes.get("MaximumMessageSize")
+    if size and not (_SIZE.fullmatch(size) and 1_024 <= int(size) <= SNS_MESSAGE_BYTES_MAX):
+        raise invalid(
+            f"Attributes Reason: MaximumMessageSize: must be from 1024 to {SNS_MESSAGE_BYTES_MAX}"
+        )
     return attributes
 
 
@@ -120,7 +116,7 @@ async def create_topic(context: Context, form: Form) -> Json:
     wants_fifo = given.get("FifoTopic", "").lower() == "true"
     if not NAME.fullmatch(name) or is_fifo(name) != wants_fifo:
         raise invalid("Topic Name")
-    attributes = _merged({}, await _topic_attributes(context, name, given))
+    attributes = _merged({}, _topic_attributes(context, name, given))
     tags = _tags({}, form)
     defaults = {"ContentBasedDeduplication": "false"} if wants_fifo else {}
 
@@ -159,7 +155,7 @@ async def get_topic_attributes(context: Context, form: Form) -> Json:
 
 async def set_topic_attributes(context: Context, form: Form) -> Json:
     name = topic_in(form)
-    attributes = await _topic_attributes(context, name, _one_attribute(form))
+    attributes = _topic_attributes(context, name, _one_attribute(form))
 
     def change(topic: Topic) -> None:
         topic.attributes = _merged(topic.attributes, attributes)

@@ -59,7 +59,7 @@ class Kind(IntEnum):
     COMMANDS = 2
     VERSIONS = 3
     FETCH = 4
-    BATCH = 5  # Since `Feature.SCRIPT_BATCHES`.
+    BATCH = 5
 
 
 class Flag:

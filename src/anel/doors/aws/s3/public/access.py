@@ -26,7 +26,6 @@ from anel.doors.kit.objects.records import (
 )
 from anel.security.permissions import Permission
 
-FEATURE = "PUBLIC_OBJECTS"
 # The kinds of documents that can keep something from being public. On disk: never change.
 BLOCK, OWNERSHIP = "publicAccessBlock", "ownershipControls"
 # The content of ACL and OBJECT_ACLS; a private bucket has neither.

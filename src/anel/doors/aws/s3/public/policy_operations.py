@@ -24,7 +24,6 @@ async def put_policy(call: Call) -> Response:
     except UnenforcedError as reason:
         call.caller.check_unenforced(f"A bucket policy with {reason}", unenforced)
         publishes = False
-    await call.store.ring.require_feature("A bucket policy", access.FEATURE)
     await access.configure(call, POLICY, document, publishes=publishes)
     return empty(status=204)
 
