@@ -95,6 +95,11 @@ class Machine:
 
     def start(self) -> None:
         """Start the node; return once it can stand in for another."""
+        self.launch()
+        self.wait_until_ready()
+
+    def launch(self) -> None:
+        """Start the node without waiting for it."""
         command = [*self._inside, sys.executable, "-P", "-c", _MAIN]
         with (self.folder / "voice").open("ab") as voice:
             self._process = subprocess.Popen(
@@ -104,6 +109,13 @@ class Machine:
                 stderr=voice,
                 env={**os.environ, "PYTHONPATH": str(self.sources)},
             )
+
+    def exit_code(self) -> int:
+        """Wait until the node has stopped by itself."""
+        assert self._process is not None
+        return self._process.wait(HANG_SECONDS)
+
+    def wait_until_ready(self) -> None:
         try:
             wait_until(self._is_ready)
         except AssertionError as error:

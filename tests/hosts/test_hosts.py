@@ -3,9 +3,6 @@
 `make hosts` runs it, as root.
 """
 
-import io
-import subprocess
-import tarfile
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -16,10 +13,9 @@ import pytest
 from tests.hosts.clients import Access, Load
 from tests.hosts.machines import PASSWORD, PASSWORDS, USER, Machine, anel
 from tests.hosts.network import cut, mend, network
+from tests.promises.old_release import RELEASE_0_1, RELEASE_0_5, sources
 
 HOSTS = 3
-FIRST = "060e0a0"  # The first release: loopback only.
-FORMER = "0c67c2a"  # The first commit whose nodes serve other machines.
 ROOT = Path(__file__).parents[2]
 
 
@@ -50,15 +46,6 @@ def add_superuser(machine: Machine) -> None:
     """Make the first role, as whoever can read the node's folder may."""
     order = ("role", "add", USER, "--superuser", "--password-file", "-", "--data", "anel-node")
     anel(*order, folder=machine.folder, typed=PASSWORD + "\n")
-
-
-def release(commit: str, folder: Path) -> Path:
-    """Lay the sources of a commit beside the machines."""
-    archive = ["git", "-C", str(ROOT), "archive", commit, "src"]
-    packed = subprocess.run(archive, capture_output=True, check=True).stdout
-    with tarfile.open(fileobj=io.BytesIO(packed)) as sources:
-        sources.extractall(folder / commit, filter="data")
-    return folder / commit / "src"
 
 
 def begin(machines: list[Machine]) -> None:
@@ -97,7 +84,7 @@ def test_a_cut_cable_and_a_lost_host_lose_nothing(folder: Path) -> None:
 
 def test_hosts_are_upgraded_one_after_the_other(folder: Path) -> None:
     access = Access(authority=folder / "certs/ca.crt")
-    former = release(FORMER, folder)
+    former = sources(folder, RELEASE_0_5)
     with running([Machine(n, folder, sources=former) for n in range(HOSTS)]) as machines:
         begin(machines)
         with Load(machines, access) as load:
@@ -112,14 +99,13 @@ def test_hosts_are_upgraded_one_after_the_other(folder: Path) -> None:
 
 def test_a_loopback_ring_of_the_first_release_gets_passwords_and_tls(folder: Path) -> None:
     authority = folder / "certs/ca.crt"
-    first = release(FIRST, folder)
+    first = sources(folder, RELEASE_0_1)
     machines = [Machine(n, folder, is_host=False, sources=first) for n in range(HOSTS)]
 
     def restart_all(*, more: str = "", tls: str = "") -> None:
         for machine in machines:
             others = tuple(other for other in machines if other is not machine)
             machine.configure(seeds=others, more=more, tls=tls)
-            machine.sources = ROOT / "src"
             machine.restart()
 
     with running(machines):
@@ -127,10 +113,15 @@ def test_a_loopback_ring_of_the_first_release_gets_passwords_and_tls(folder: Pat
             machine.configure(seeds=tuple(machines[:number]))
             machine.start()
         plain, known, safe = Access(False), Access(True), Access(True, authority)
+        for machine in machines:  # The first release is upgraded with downtime.
+            machine.stop()
+        for machine in machines:
+            machine.sources = ROOT / "src"
+            machine.launch()
+        for machine in machines:
+            machine.wait_until_ready()
         loads = [Load(machines, plain, "plain")]
         with loads[0] as load:
-            load.go_on()
-            restart_all()
             load.go_on()
             restart_all(more='passwords = "optional"')
             add_superuser(machines[0])

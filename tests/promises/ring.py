@@ -100,7 +100,7 @@ class Ring:
         file = self.data.parent / "password"
         file.write_text(login.password)
         command = ("role", "add", login.name, "--password-file", file, *options)
-        # A new ring refuses roles until its nodes have heard of each other's releases.
+        # A new ring of an earlier release refuses roles until its nodes have heard of each other's releases.
         wait_until(lambda: self._run(*command).returncode == 0)
 
     def _facts(self, node: int) -> dict[str, Any]:

@@ -13,6 +13,8 @@ from importlib import import_module
 from types import MappingProxyType, ModuleType
 from typing import NamedTuple
 
+from anel import __version__
+from anel.internode.releases import floor_of
 from anel.registry import DOORS
 from tests.promises.clients import Clients
 
@@ -23,7 +25,7 @@ OPERATIONS = (
     *("restore", "merge", "purge"),
     *("kill", "lost_disk", "join", "leave", "replace"),
     *("rights", "requests", "failures", "status"),
-    *("upgrade", "upgrade_from_0_3"),
+    "upgrade",
 )
 
 
@@ -40,12 +42,14 @@ class Sample:
     Attributes:
         name: Unique among all doors.
         exempt: The operations whose promise this kind does not keep, on purpose.
+        since: The first release whose rings can hold the sample; 0.3 stands for earlier ones too.
         is_in_0_2: Release 0.2 had this kind. `tests/formats` holds what it wrote of the
             sample, so run `tests.formats.make_samples` after changing `write` or `read`.
     """
 
     name: str
     exempt: Mapping[str, Manual] = MappingProxyType({})
+    since = (0, 3)
     is_in_0_2 = False
 
     def write(self, clients: Clients) -> None:
@@ -77,4 +81,5 @@ def samples(*operations: str) -> list[Sample]:
         for module in modules().values()
         for sample in module.SAMPLES
         if sample.exempt.keys().isdisjoint(operations)
+        if "upgrade" not in operations or sample.since <= floor_of(__version__)
     ]

@@ -6,10 +6,9 @@ Grammar, all numbers big-endian::
     body     = [ wall(8) ] { size(4) message(size) }                 # length bytes in all
 
 The checksum covers the clock and the body, and is seeded with the flags. The only flag,
-HAS_WALL, says that the body begins with the sender's wall clock (`anel.data.timestamp`); it is
-sent only to peers whose hello has one too. The reserved bytes are zero. A frame that breaks any
-of this is never repaired or skipped: the link is closed, because what follows cannot be trusted
-either. A frame holds at least one message.
+HAS_WALL, says that the body begins with the sender's wall clock (`anel.data.timestamp`). The
+reserved bytes are zero. A frame that breaks any of this is never repaired or skipped: the link is
+closed, because what follows cannot be trusted either. A frame holds at least one message.
 """
 
 from collections.abc import Sequence

@@ -13,8 +13,9 @@ from struct import Struct
 
 import msgspec
 
-from anel.env import Address
+from anel.env import Address, NodeId, short
 from anel.errors import PeerRefused, RemoteProtocolError
+from anel.internode.releases import is_too_old, upgrade_advice
 from anel.limits import CLOCK_DRIFT_MS_MAX, CLOCK_LEAD_DAYS_MAX
 
 MAGIC = b"ANEL"
@@ -51,7 +52,7 @@ class Hello(msgspec.Struct, frozen=True):
         process: Eight random bytes drawn at startup, to detect another process with the same
             id.
         clock_us: Its hybrid clock.
-        release: Anel's version, for display.
+        release: Anel's version (`anel.internode.releases`).
         wall_us: Its wall clock; 0 from releases that do not send it.
     """
 
@@ -71,6 +72,12 @@ class Hello(msgspec.Struct, frozen=True):
     def address(self) -> Address:
         """The address at which other nodes reach the sender."""
         return (self.host, self.port)
+
+    @property
+    def name(self) -> str:
+        """The sender's short id and its address, for messages."""
+        node = f"node {short(NodeId(self.node_id))}" if self.node_id else "the node"
+        return f"{node} at {_at(self)}"
 
     @property
     def only_asks(self) -> bool:
@@ -119,8 +126,8 @@ def encode_hello(hello: Hello) -> bytes:
 
 def encode_refusal(refusal: Refusal) -> bytes:
     """Build a refusal; a long reason is shortened."""
-    short = msgspec.structs.replace(refusal, reason=refusal.reason[:_REASON_CHARACTERS_MAX])
-    return _encode(_Kind.REFUSAL, msgspec.msgpack.encode(short))
+    brief = msgspec.structs.replace(refusal, reason=refusal.reason[:_REASON_CHARACTERS_MAX])
+    return _encode(_Kind.REFUSAL, msgspec.msgpack.encode(brief))
 
 
 class GreetingDecoder:
@@ -184,6 +191,8 @@ def check_hello(own: Hello, peer: Hello) -> None:
             f"another ring: the peer at {_at(peer)} belongs to a ring of the same name that "
             "began separately; start one of them anew with the other's addresses as seeds"
         )
+    if is_too_old(peer.release, own.release):
+        raise PeerRefused(upgrade_advice(peer.name, peer.release, own.release))
     conflict = clock_conflict(own, peer)
     if conflict is not None and conflict.is_lead:
         raise PeerRefused(

@@ -17,12 +17,6 @@ from tests.kit.queues import Queue
 from tests.process.kit.waiting import wait_until
 from tests.promises.sample import SECRET, Manual, Sample
 
-_S3_IS_NEW = Manual("howto/upgrade.md", "S3 is refused until all nodes run release 0.4")
-_PUBLIC_IS_NEW = Manual(
-    "howto/upgrade.md",
-    "Bucket policies and public ACLs are refused",
-)
-
 
 @cache
 def client(clients, service="dynamodb"):
@@ -329,13 +323,7 @@ class UnenforcedSettings(Sample):
 
     name = "aws-unenforced-settings"
     table = "promised.encrypted"
-    exempt = MappingProxyType(
-        {
-            "upgrade_from_0_3": Manual(
-                "howto/upgrade.md", "DynamoDB's settings for encryption and recovery"
-            )
-        }
-    )
+    since = (0, 4)
 
     def write(self, clients):
         encryption = {"Enabled": True, "KMSMasterKeyId": "key"}
@@ -417,11 +405,9 @@ class WaitingEvents(Sample):
     item = MappingProxyType({"TableName": "promised.events", "Key": {"p": {"S": "events"}}})
     # A ring has up to four nodes. What they hold in memory could run even if the queue were lost.
     events_per_round = 5
+    since = (0, 4)
     exempt = MappingProxyType(
         {
-            "upgrade_from_0_3": Manual(
-                "howto/upgrade.md", "Asynchronous invocations of functions are refused"
-            ),
             # The rings of these operations run no functions; `Queues` covers the storage.
             **dict.fromkeys(
                 ("rights", "requests", "failures", "status"),
@@ -475,7 +461,7 @@ class Objects(Sample):
 
     name = "s3-objects"
     bucket = "promised-objects"
-    exempt = MappingProxyType({"upgrade_from_0_3": _S3_IS_NEW})
+    since = (0, 4)
 
     def write(self, clients):
         s3, place = client(clients, "s3"), {"Bucket": self.bucket}
@@ -524,7 +510,7 @@ class PublicObjects(Sample):
 
     name = "s3-public"
     place = MappingProxyType({"Bucket": "promised-public"})
-    exempt = MappingProxyType(dict.fromkeys(("upgrade", "upgrade_from_0_3"), _PUBLIC_IS_NEW))
+    since = (0, 5)
 
     def write(self, clients):
         s3 = client(clients, "s3")

@@ -8,13 +8,13 @@ from types import MappingProxyType
 
 from cassandra import Unauthorized
 
-import anel
 from anel.doors.kafka.apis.acls import CREATE_ACLS, DELETE_ACLS, DESCRIBE_ACLS
 from anel.doors.kafka.apis.configs import DESCRIBE_CONFIGS, TOPIC
 from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.groups.apis import OFFSET_DELETE
 from anel.doors.kafka.logs import batches
 from anel.doors.kafka.logs.records import ZSTD
+from anel.internode.releases import release_of
 from anel.limits import KAFKA_LARGE_BYTES, KAFKA_LARGE_STREAK
 from tests.kit.kafka import Wire, checked, records_in
 from tests.kit.kafka_groups import Consumer, Member, Producer, position, read_committed
@@ -99,7 +99,7 @@ class CompactedTopic(Sample):
 class LongLog(Sample):
     """A log that has outgrown its rows: parts with an aborted transaction, some of them deleted.
 
-    Under release 0.3 its batches stay in rows, and they move once the last node is upgraded.
+    Under release 0.3 its batches stay in rows, and they move after the upgrade.
     """
 
     name = "kafka-long-log"
@@ -135,7 +135,7 @@ class LongLog(Sample):
 class LargeAppends(Sample):
     """Large batches that were written as parts at once, behind deleted ones and before a row.
 
-    While a node runs an earlier release, they are appended as rows.
+    Releases before 0.5 append them as rows.
     """
 
     name = "kafka-large-appends"
@@ -145,7 +145,7 @@ class LargeAppends(Sample):
         kafka.create(self.name, retention_ms=-1)
         append_streak(clients, self.name)
         nodes = json.loads(clients.http("GET", "/status").body)["nodes"]
-        if all(node["release"] == anel.__version__ for node in nodes):
+        if all(release_of(node["release"]) >= (0, 5) for node in nodes):
             wait_until(lambda: appends_parts(clients, self.name))
         kafka.append(self.name, (_SECRET, b"small"))
         checked(kafka.delete_records(self.name, 2))
@@ -209,14 +209,7 @@ class ConsumerGroup(Sample):
     """A member with a pattern that keeps its epoch, a partition that it gives up, and offsets."""
 
     name = "kafka-consumer-group"
-    exempt = MappingProxyType(
-        {
-            "upgrade_from_0_3": Manual(
-                "howto/upgrade.md",
-                "Consumers with `group.protocol=consumer` are refused until then",
-            )
-        }
-    )
+    since = (0, 4)
 
     def write(self, clients):
         kafka = wire(clients)
@@ -320,12 +313,9 @@ class Acls(Sample):
     """Grants on a name and on a prefix, one of them revoked, and what they allow."""
 
     name = "kafka-acls"
+    since = (0, 4)
     exempt = MappingProxyType(
         {
-            "upgrade_from_0_3": Manual(
-                "howto/upgrade.md",
-                "Grants on one queue, topic, bucket or function",
-            ),
             **dict.fromkeys(
                 ("requests", "failures"),
                 Manual(

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+from anel import __version__
 from anel.cli.admin.status import LEAD_SHOWN_S, lead_text
 from anel.cli.contact import find
 from anel.cli.doctor.finding import Finding
@@ -14,20 +15,15 @@ from anel.cli.machine.plan import listened
 from anel.config import NodeConfig
 from anel.env import Address
 from anel.errors import AnelError, ConfigurationError
-from anel.internode.handshake import QUESTION, GreetingDecoder, Hello, Refusal, encode_hello
+from anel.internode.handshake import Hello
+from anel.internode.releases import is_too_old, upgrade_advice
 from anel.limits import CLOCK_DRIFT_MS_MAX
 from anel.runtime.identity import node_of
-from anel.runtime.net.certificates import NODE_NAME, read_credentials
+from anel.runtime.net.asking import ask_hello
 from anel.runtime.net.reached import reached
 from anel.runtime.net.sockets import bind
 from anel.supervisors.data_folder import DataFolder
 from anel.supervisors.ports import holder
-
-PATIENCE_S = 3.0
-
-
-class OldRelease(Exception):  # noqa: N818
-    """The node is running, but its release does not support the doctor's query."""
 
 
 class Heard(NamedTuple):
@@ -66,7 +62,7 @@ def _ask_own(config: NodeConfig) -> Heard | None:
     assert address is not None
     try:
         heard = None if own is None else ask(config, address)
-    except (OSError, AnelError, OldRelease):
+    except (OSError, AnelError):
         return None
     return heard if heard is not None and heard.hello.node_id == own else None
 
@@ -106,9 +102,6 @@ def _seed(config: NodeConfig, seed: Address) -> Iterator[Finding]:
     name = "seed {}:{}".format(*seed)
     try:
         heard = ask(config, seed)
-    except OldRelease:
-        text = f"{name} answers; its release does not report its clock"
-        yield Finding("ok", "network", text)
     except socket.gaierror as error:
         text = f"{name}: the name does not resolve ({error.strerror}): check DNS or /etc/hosts"
         yield Finding("problem", "network", text)
@@ -130,6 +123,9 @@ def _answer_of(config: NodeConfig, name: str, heard: Heard) -> Finding:
             f"{config.cluster_name!r}: correct seeds or cluster_name"
         )
         return Finding("problem", "network", text)
+    if is_too_old(heard.hello.release, __version__):
+        text = upgrade_advice(name, heard.hello.release, __version__)
+        return Finding("problem", "network", text)
     if abs(heard.ahead_ms) > CLOCK_DRIFT_MS_MAX:
         way = "ahead of" if heard.ahead_ms > 0 else "behind"
         text = (
@@ -141,41 +137,18 @@ def _answer_of(config: NodeConfig, name: str, heard: Heard) -> Finding:
     return Finding("ok", "network", f"{name} answers, release {heard.hello.release}")
 
 
-def _link_to(config: NodeConfig, address: Address) -> socket.socket:
-    """Connect to a node as this one would: with its certificate, if it has one."""
-    link = socket.create_connection(address, PATIENCE_S)
-    if config.tls.between_nodes == "off":
-        return link
-    context = read_credentials(config.tls).to_nodes
-    assert context is not None
-    return context.wrap_socket(link, server_hostname=NODE_NAME)
-
-
 def ask(config: NodeConfig, address: Address) -> Heard:
     """Ask a node for its identity, on its internode port.
 
     Raises:
         OSError: The address cannot be reached.
-        AnelError: The peer is not an Anel node.
-        OldRelease: The node refused the query.
+        AnelError: The peer is not an Anel node, or refuses the question.
     """
-    decoder = GreetingDecoder()
-    with _link_to(config, address) as link:
-        asked_us = time.time_ns() // 1000
-        link.sendall(encode_hello(QUESTION))
-        while True:
-            data = link.recv(4096)
-            if not data:
-                raise ConnectionError("it closed the connection")
-            found = decoder.receive(data)
-            if found is not None:
-                break
+    asked_us = time.time_ns() // 1000
+    hello = asyncio.run(ask_hello(config, address))
     answered_us = time.time_ns() // 1000
-    greeting = found[0]
-    if isinstance(greeting, Refusal):
-        raise OldRelease
     # The node read its clock between our two readings. Only the part of the difference outside
     # that interval counts, so that a slow answer does not look like clock skew.
-    theirs_us = greeting.wall_us or greeting.clock_us
+    theirs_us = hello.wall_us or hello.clock_us
     ours_us = min(max(theirs_us, asked_us), answered_us)
-    return Heard(greeting, (theirs_us - ours_us) // 1000)
+    return Heard(hello, (theirs_us - ours_us) // 1000)

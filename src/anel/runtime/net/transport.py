@@ -51,7 +51,7 @@ _log = logging.getLogger("anel.transport")
 DIAL_TIMEOUT_S = 2.0
 BACKOFF_MIN_S = 0.05
 BACKOFF_MAX_S = 1.0
-CONFLICT_S = 5 * BACKOFF_MAX_S  # A lasting clock conflict recurs at every dial.
+CONFLICT_S = 5 * BACKOFF_MAX_S  # A lasting conflict recurs at every dial.
 ACCEPTED_MAX = 4 * NODES_MAX  # Two lanes from each peer, and as many while they are replaced.
 ACCEPTED_PER_PEER_MAX = 4  # For each lane: a peer may redial before a break is noticed here.
 KNOCK = bytes((MessageType.PING | REPLY,)) + bytes(8)  # A reply to no request; it is ignored.
@@ -160,6 +160,7 @@ class Transport:
         self._blocked: dict[NodeId, None] = {}
         # With the time at which each was last seen.
         self._clock_conflicts: dict[NodeId, tuple[ClockConflict, float]] = {}
+        self._refused: dict[bytes, tuple[Hello, float]] = {}
         self._complaints = Complaints(_log, loop.time)
         self._listener: asyncio.Server | None = None
         self._log_buffer: LogBuffer | None = None
@@ -331,8 +332,6 @@ class Transport:
             return  # Flushed by `answered`, or dropped by `lost`.
         if self._log_buffer is not None and not self._log_buffer.write_out():
             return
-        if clock[1] and not connection.takes_wall:
-            clock = clock[0], 0
         if peer.queue and connection.can_write():  # Otherwise `writable` flushes it.
             messages, peer.queue = peer.queue, []
             is_small = peer.queued_bytes <= FRAME_TARGET_BYTES
@@ -427,7 +426,7 @@ class Transport:
         """Check the hello of a dialled peer, and decide whether to keep the link."""
         own = self.own_hello()
         self._note_clocks(hello.node_id, clock_conflict(own, hello))
-        check_hello(own, hello)
+        self._check(own, hello)
         expected, peer_id = connection.peer, NodeId(hello.node_id)
         if expected is not None and expected != peer_id:
             raise PeerRefused(
@@ -448,7 +447,6 @@ class Transport:
         connection.peer = peer_id
         connection.process = hello.process
         connection.has_bulk_lane = hello.lane is not Lane.ONLY
-        connection.takes_wall = bool(hello.wall_us)
         self._clock_conflicts.pop(peer_id, None)
         peer.cancel_retry()
         peer.connection = connection
@@ -461,6 +459,22 @@ class Transport:
         _log.info("link up node=%s address=%s:%d", short(peer_id), *hello.address)
         self._node.link_up(peer_id, hello.address)
         self._flush_peer(peer, self._node.clock.for_frame())
+
+    def _check(self, own: Hello, hello: Hello) -> None:
+        """Raise `PeerRefused` if the two nodes may not link, and remember the refused peer."""
+        self._refused.pop(hello.node_id, None)
+        try:
+            check_hello(own, hello)
+        except PeerRefused:
+            self._refused[hello.node_id] = hello, self._loop.time()
+            if len(self._refused) > NODES_MAX:
+                del self._refused[next(iter(self._refused))]
+            raise
+
+    def refused_peers(self) -> list[Hello]:
+        """List the hellos that this node has refused lately."""
+        since_s = self._loop.time() - CONFLICT_S
+        return [hello for hello, at_s in self._refused.values() if at_s > since_s]
 
     def _note_clocks(self, peer: bytes, conflict: ClockConflict | None) -> None:
         if conflict is not None and peer in self._peers:
@@ -567,7 +581,7 @@ class Transport:
         if is_own(own, hello):
             return Refusal("this is the node itself", own=True)
         try:
-            check_hello(own, hello)
+            self._check(own, hello)
             self._supersede(NodeId(hello.node_id), hello)
         except PeerRefused as error:
             who = f"refused {hello.host}:{hello.port}"  # Its source port differs each time.

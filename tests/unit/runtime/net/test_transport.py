@@ -499,19 +499,16 @@ def test_a_stranger_is_dialled_back_again_while_it_is_connected_and_not_after(
     loop.run_until_complete(story())
 
 
-@pytest.mark.parametrize("is_old_release", [False, True])
-def test_frames_carry_the_wall_clock_only_to_peers_that_tell_theirs(
-    loop, make_peer, is_old_release
-):
+def test_frames_carry_the_wall_clock(loop, make_peer):
     async def story():
         one, two = await make_peer(1), await make_peer(2)
         one.set_hello(wall_us=one.hello.clock_us)
-        two.set_hello(wall_us=0 if is_old_release else one.hello.clock_us)
+        two.set_hello(wall_us=one.hello.clock_us)
         one.env.learn(two.id, two.address)
         await until(lambda: one.up)
         one.clock.wall_us = 77
         assert one.env.send(two.id, MESSAGE)
         await until(lambda: two.received)
-        assert two.clock.merged_walls == [0 if is_old_release else 77]
+        assert two.clock.merged_walls == [77]
 
     loop.run_until_complete(story())

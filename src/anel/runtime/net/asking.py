@@ -1,0 +1,64 @@
+"""Asks the node at an internode address for its hello, without linking with it."""
+
+import asyncio
+import ssl
+
+from anel.config import NodeConfig
+from anel.env import Address
+from anel.errors import PeerRefused
+from anel.internode.handshake import (
+    GREETING_BYTES_MAX,
+    QUESTION,
+    GreetingDecoder,
+    Hello,
+    Refusal,
+    encode_hello,
+)
+from anel.runtime.net.certificates import NODE_NAME, read_credentials
+
+PATIENCE_S = 3.0
+
+
+async def ask_hello(config: NodeConfig, address: Address) -> Hello:
+    """Ask a node who it is, with the certificate that `config` names, if any.
+
+    Raises:
+        OSError: The address cannot be reached, or does not answer in time.
+        PeerRefused: The node refused the question, as release 0.1 does.
+        RemoteProtocolError: The peer is not an Anel node.
+    """
+    try:
+        greeting = await asyncio.wait_for(_greeting_at(config, address), PATIENCE_S)
+    except TimeoutError:
+        raise TimeoutError("timed out") from None
+    if isinstance(greeting, Refusal):
+        raise PeerRefused(greeting.reason)
+    return greeting
+
+
+async def _greeting_at(config: NodeConfig, address: Address) -> Hello | Refusal:
+    decoder = GreetingDecoder()
+    reader, writer = await _connect(config, address)
+    try:
+        writer.write(encode_hello(QUESTION))
+        while data := await reader.read(GREETING_BYTES_MAX):
+            if found := decoder.receive(data):
+                return found[0]
+    finally:
+        writer.transport.abort()  # A clean close of TLS would wait for the peer.
+    raise ConnectionError("it closed the connection")
+
+
+async def _connect(
+    config: NodeConfig, address: Address
+) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    if config.tls.between_nodes != "off":
+        context = read_credentials(config.tls).to_nodes
+        try:
+            return await asyncio.open_connection(
+                *address, ssl=context, server_hostname=NODE_NAME
+            )
+        except (ssl.SSLError, ConnectionResetError, ConnectionAbortedError):
+            if config.tls.between_nodes == "required":
+                raise
+    return await asyncio.open_connection(*address)

@@ -1,0 +1,39 @@
+"""A gate between releases lasts for one release (decision 0101)."""
+
+import re
+
+import pytest
+
+import anel
+from anel.internode.releases import floor_of, release_of
+from anel.node.own_states import Feature
+from tests.process.kit.up_process import ROOT
+from tests.promises import old_release
+
+NAMES_A_GATE = re.compile(r'(?:\bFeature\.|all_nodes_support\("|require_feature\([^()]*")([A-Z]\w+)')
+
+
+def gate_of(version):
+    return "RELEASE_{}_{}".format(*release_of(version))
+
+
+def outlived(version):
+    """List the gates that a release of this version must not have, wherever they are named."""
+    texts = (path.read_text("utf-8") for path in (ROOT / "src").rglob("*.py"))
+    named = {name for text in texts for name in NAMES_A_GATE.findall(text)}
+    return sorted({*Feature.__members__, *named} - {gate_of(version)})
+
+
+def test_no_gate_outlives_its_release():
+    assert outlived(anel.__version__) == [], "every peer has them: delete them and their fallbacks"
+
+
+
+def test_the_present_gate_is_caught_in_the_next_release():
+    major, minor = release_of(anel.__version__)
+    assert outlived(f"{major}.{minor + 1}.0") == [gate_of(anel.__version__)]
+
+
+def test_the_floor_is_the_last_release_that_was_recorded():
+    recorded = [name for name in vars(old_release) if name.startswith("RELEASE_")]
+    assert recorded[-1] == "RELEASE_{}_{}".format(*floor_of(anel.__version__))
