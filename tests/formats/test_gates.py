@@ -2,15 +2,15 @@
 
 import re
 
-import pytest
-
 import anel
 from anel.internode.releases import floor_of, release_of
 from anel.node.own_states import Feature
 from tests.process.kit.up_process import ROOT
 from tests.promises import old_release
 
-NAMES_A_GATE = re.compile(r'(?:\bFeature\.|all_nodes_support\("|require_feature\([^()]*")([A-Z]\w+)')
+NAMES_A_GATE = re.compile(
+    r'(?:\bFeature\.|all_nodes_support\("|require_feature\([^()]*")([A-Z]\w+)'
+)
 
 
 def gate_of(version):
@@ -25,8 +25,9 @@ def outlived(version):
 
 
 def test_no_gate_outlives_its_release():
-    assert outlived(anel.__version__) == [], "every peer has them: delete them and their fallbacks"
-
+    assert outlived(anel.__version__) == [], (
+        "every peer has them: delete them and their fallbacks"
+    )
 
 
 def test_the_present_gate_is_caught_in_the_next_release():

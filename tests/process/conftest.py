@@ -23,7 +23,9 @@ def may_have_own_network() -> bool:
 # Left out, not skipped, since nothing that CI could install gives root or the history.
 collect_ignore = [] if may_have_own_network() else ["faults/test_partition.py"]
 collect_ignore += (
-    [] if shutil.which("git") and is_in_history(RELEASE_0_1) else ["ring/test_switch.py"]
+    []
+    if shutil.which("git") and is_in_history(RELEASE_0_1)
+    else ["ring/test_floor.py", "ring/test_switch.py"]
 )
 
 

@@ -245,12 +245,13 @@ class NodeConfig(Strict, frozen=True):
     def new_agreement(self) -> Agreement:
         """Whether a ring that this node founds uses Raft groups or Paxos rounds.
 
-        Rings of release 0.1 that list their members in the settings use rounds, and their id
-        depends on that.
+        Only rounds keep LOCAL_SERIAL within a datacenter. For an `initial_ring` that an earlier
+        release has founded, see `anel.runtime.founding`.
         """
         if self.agreement != "auto":
             return self.agreement
-        return "rounds" if self.initial_ring else "groups"
+        datacenters = {member.datacenter for member in self.initial_ring}
+        return "rounds" if len(datacenters) > 1 else "groups"
 
     @property
     def new_group_layout(self) -> GroupLayout:

@@ -112,7 +112,7 @@ def initial_ring(config: NodeConfig) -> RingView | None:
     named: tuple[object, ...] = (config.cluster_name, unnamed)
     # Nodes with different agreement settings get different ring ids, and never connect.
     if config.new_agreement != "rounds":
-        named += (config.agreement, config.replication)
+        named += (config.new_agreement, config.replication)
     if config.redis_database_0 != "spread":
         named += (config.redis_database_0,)
     if config.new_agreement == "groups" and config.new_group_layout != "per-primary":

@@ -11,8 +11,10 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
+from anel import __version__
 from anel.env import NodeId, short
 from anel.errors import ConfigurationError, DiskFailed, UnknownFormat
+from anel.internode.releases import release_of
 from anel.runtime.process_settings import process_folders
 from anel.storage.folder import write_durably
 
@@ -29,6 +31,7 @@ class Identity(NamedTuple):
         has_store: Whether a store was ever created here. If so, a missing store counts as
             damage.
         has_left: Whether the node has left its ring permanently.
+        release: The version that last started here; releases before 0.6 record none.
     """
 
     node: NodeId
@@ -36,6 +39,7 @@ class Identity(NamedTuple):
     cluster_name: str
     has_store: bool = False
     has_left: bool = False
+    release: str = __version__
 
 
 def begin_life(
@@ -136,6 +140,12 @@ def has_left(data: Path) -> bool:
     return identity is not None and identity.has_left
 
 
+def is_first_start(data: Path) -> bool:
+    """Return whether this release has never started on the folder."""
+    identity = _read(data)
+    return identity is None or release_of(identity.release) < release_of(__version__)
+
+
 def shared_folder_remedy(data: Path) -> str:
     """Return advice on rejoining for a process 0 that has left its ring.
 
@@ -172,6 +182,7 @@ def _write(data: Path, identity: Identity) -> None:
         "generation": identity.generation,
         "cluster_name": identity.cluster_name,
         "has_store": identity.has_store,
+        "release": identity.release,
         **({"has_left": True} if identity.has_left else {}),
     }
     path = data / _NAME
@@ -203,6 +214,7 @@ def _read(data: Path) -> Identity | None:
                 str(kept["cluster_name"]),
                 bool(kept.get("has_store")),
                 bool(kept.get("has_left")),
+                str(kept.get("release", "")),
             )
     except FileNotFoundError:
         return None

@@ -44,10 +44,12 @@ from anel.runtime.born import settings_of
 from anel.runtime.cpu_wait import CpuWait
 from anel.runtime.encryption_file import read_encryption_keys
 from anel.runtime.env import RuntimeEnv
+from anel.runtime.first_start import meet_ring
+from anel.runtime.founding import Founding
 from anel.runtime.host.door_backend import DoorBackend, sweep_when_ready
 from anel.runtime.host.door_host import DoorHost
 from anel.runtime.host.languages import teach, teach_scripts
-from anel.runtime.identity import STORE, Identity, begin_life, next_life
+from anel.runtime.identity import STORE, Identity, begin_life, is_first_start, next_life
 from anel.runtime.leaving import Departure, leave
 from anel.runtime.lua.processes import LuaProcesses
 from anel.runtime.machine import THIS_MACHINE, Machine
@@ -143,6 +145,7 @@ class NodeServer:
         self._siblings = siblings
         self._store_kind: StoreKind = store
         self._disk = OwnStore(config, loop, machine, kind=store, fatal=self._fatal)
+        self._founding = Founding(config)
         self._on_fatal = on_fatal
         self._data = Path(config.data)
         self._faults_at = str(self._data.absolute()) if config.faults else ""
@@ -203,14 +206,16 @@ class NodeServer:
         """Open the store, start the node, listen for peers. The doors open by themselves.
 
         Raises:
-            ConfigurationError: A port or the folder is in use, or a setting contradicts the
-                folder.
+            ConfigurationError: A port or the folder is in use, a setting contradicts the
+                folder, or the ring runs a release that is too old.
             UnknownFormat: Another release wrote the folder.
             StorageError: The store cannot be opened.
         """
         assert self._node is None, "started twice"
         if self.departure is not None:
             raise ConfigurationError(self.departure.text)
+        if self._store_kind == "rocks" and is_first_start(self._data):
+            self._founding.hear(await meet_ring(self.config))
         if await self._starts(is_last=False):
             return
         # Retry outside the `except` block: the error's frames would keep the store's files
@@ -345,7 +350,7 @@ class NodeServer:
         )
         self._encryption = read_encryption_keys(config.encryption_keys)
         settings = settings_of(
-            config,
+            self._founding.config_for(store),
             identity,
             self.reached[INTERNODE],
             doors,
@@ -629,7 +634,9 @@ class NodeServer:
         self._keep_reserve()
         if self._node is not None and self._node.is_ready:
             self._node.disk_space.look()
-        store = self.store
+        store, links = self.store, self.transport
+        if self._node is not None and store is not None and links is not None:
+            self._founding.look(self._node, store, links)
         if store is not None and store.found_corrupt and self._restarting is None:
             log.error(
                 "store damaged: %s; restarting, then recovering from the other replicas",

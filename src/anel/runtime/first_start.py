@@ -1,0 +1,80 @@
+"""Looks at a node's ring before this release first changes the node's folder.
+
+A node that could link with none of its ring would only take the folder out of service, and an
+earlier release might not open it again. So it stops, with the folder as it was.
+
+Source: decision 0101.
+"""
+
+import asyncio
+from contextlib import closing
+from pathlib import Path
+
+from anel import __version__
+from anel.config import NodeConfig
+from anel.env import Address
+from anel.errors import AnelError, ConfigurationError, PeerRefused
+from anel.internode.handshake import Hello
+from anel.internode.releases import is_too_old, release_of, upgrade_advice
+from anel.ring.ring import META
+from anel.ring.ring_view import RingView, decode
+from anel.runtime.identity import STORE
+from anel.runtime.net.asking import ask_hello
+from anel.storage.store_copy import StoreCopy
+
+
+async def meet_ring(config: NodeConfig) -> list[Hello]:
+    """Return the hellos of the running nodes that the folder or the settings name.
+
+    Raises:
+        ConfigurationError: One of them is below the floor, and none runs this release. If one does,
+            the ring has been upgraded, and the old node is only a member that has returned late.
+    """
+    view = _stored_view(Path(config.data))
+    addresses = [
+        *(member.address for member in (view.everyone if view else ())),
+        *(member.endpoint for member in config.initial_ring),
+        *config.seed_addresses,
+    ]
+    others = [each for each in dict.fromkeys(addresses) if each != config.advertised]
+    hellos = [
+        hello
+        for hello in await asyncio.gather(*(_hello_at(config, each) for each in others))
+        if hello is not None
+        and hello.cluster_name == config.cluster_name
+        and (view is None or hello.ring_id in (view.ring_id, b""))
+    ]
+    old = next((hello for hello in hellos if is_too_old(hello.release, __version__)), None)
+    own = release_of(__version__)
+    if old is not None and all(release_of(hello.release) < own for hello in hellos):
+        advice = upgrade_advice(old.name, old.release, __version__)
+        raise ConfigurationError(f"{advice}. Nothing in {config.data} was changed")
+    return hellos
+
+
+async def _hello_at(config: NodeConfig, address: Address) -> Hello | None:
+    try:
+        return await ask_hello(config, address)
+    except PeerRefused as refusal:
+        # Release 0.1 takes the question for the hello of another cluster, and names its own.
+        is_ours = f"this node belongs to {config.cluster_name!r}" in refusal.text
+        return (
+            Hello(config.cluster_name, b"", b"", 0, b"", *address, 0, "0.1")
+            if is_ours
+            else None
+        )
+    except (OSError, AnelError):
+        return None  # If it is old and returns, its handshakes are refused.
+
+
+def _stored_view(data: Path) -> RingView | None:
+    """Read the ring's view from a folder without writing to it."""
+    database = data / STORE / "live" / "db"
+    if not database.exists():
+        return None
+    try:
+        with closing(StoreCopy(database)) as store:
+            kept = store.get_meta(META)
+        return None if kept is None else decode(kept)
+    except AnelError:
+        return None  # The node meets the same error when it opens the store, and handles it.

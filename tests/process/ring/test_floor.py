@@ -1,0 +1,212 @@
+"""Real nodes of release 0.4 meet this release, and rings with `initial_ring` meet both others."""
+
+import json
+import shutil
+from contextlib import ExitStack, closing
+from hashlib import sha256
+
+import pytest
+import redis
+
+from anel.data.token import leaf_end
+from anel.limits import LEAVES
+from tests.hosts.machines import SOURCES, Machine
+from tests.process.kit.counting import client_of
+from tests.process.kit.node_process import free_ports
+from tests.process.kit.waiting import wait_until
+from tests.promises.clients import NO_LOGIN, Clients
+from tests.promises.old_release import RELEASE_0_4, RELEASE_0_5, sources
+from tests.promises.sample import SECRET, samples
+
+DOORS = ("resp", "http", "cql", "aws", "kafka", "internode")
+PATIENT = "limits.read_timeout_ms = 20000\nlimits.write_timeout_ms = 20000\n"
+ONE_OF_EACH = ("redis-functions", "cql-viewed", "dynamodb-items", "sqs-queues")
+ONE_OF_EACH += ("s3-objects", "kafka-topic", "files")
+
+
+@pytest.fixture
+def machines(tmp_path):
+    """Three machines that have not been configured yet."""
+    with free_ports(3 * len(DOORS)) as ports, ExitStack() as stack:
+        ring = [Machine(number, tmp_path, is_host=False) for number in range(3)]
+        for machine in ring:
+            machine.addresses = {door: ("127.0.0.1", ports.pop()) for door in DOORS}
+            stack.callback(machine.lose)
+        yield ring
+
+
+def start(machines, release):
+    for machine in machines:
+        machine.sources = release
+        machine.launch()
+    for machine in machines:
+        machine.wait_until_ready()
+
+
+def stop(machines):
+    for machine in machines:
+        machine.stop()
+
+
+def clients_of(machine):
+    ports = {door: port for door, (_, port) in machine.addresses.items()}
+    return Clients(ports, NO_LOGIN, None, needs_login=False)
+
+
+def status(machine):
+    with clients_of(machine) as clients:
+        return json.loads(clients.http("GET", "/status").body)
+
+
+def states(machine):
+    return sorted(node["state"] for node in status(machine)["nodes"])
+
+
+def ask(machine, *words):
+    with closing(client_of(machine.addresses["resp"])) as client:
+        return client.execute_command(*words)
+
+
+def log_of(machine):
+    return (machine.folder / "anel-node/anel.log").read_text()
+
+
+def digests(machine):
+    """Return a digest of each file in a node's folder, but for its log."""
+    files = (path for path in (machine.folder / "anel-node").rglob("*") if path.is_file())
+    return {
+        path: sha256(path.read_bytes()).digest() for path in files if path.name != "anel.log"
+    }
+
+
+def is_at_rest(machine):
+    report = status(machine)
+    nodes = [(node["state"], node["in_sync"]) for node in report["nodes"]]
+    return nodes == [("up", True)] * 3 and not report["change"]
+
+
+@pytest.fixture
+def release_0_4(machines, tmp_path):
+    """Start a ring of 0.4 whose first node has no seeds; return that release's sources."""
+    old = sources(tmp_path, RELEASE_0_4)
+    for number, machine in enumerate(machines):
+        machine.configure(seeds=tuple(machines[:number]), more=PATIENT)
+        start([machine], old)
+    wait_until(lambda: all(map(is_at_rest, machines)))
+    assert ask(machines[0], "SET", "key", "of 0.4")
+    return old
+
+
+def test_a_node_stops_on_the_folder_of_a_running_0_4_ring_and_leaves_it_as_it_was(
+    machines, release_0_4
+):
+    founder = machines[0]  # Only its store knows the other members.
+    founder.lose()
+    before = digests(founder)
+    founder.sources = SOURCES
+    founder.launch()
+    assert founder.exit_code() != 0
+    advice = (founder.folder / "voice").read_text()
+    assert "runs 0.4.0" in advice
+    assert "node by node through 0.5" in advice
+    assert any(machine.node_id[:8] in advice for machine in machines[1:])
+    assert digests(founder) == before
+    start([founder], release_0_4)
+    assert ask(founder, "GET", "key") == b"of 0.4"
+
+
+def test_a_member_that_slept_through_the_upgrade_stops_nobody_and_is_upgraded_later(
+    machines, release_0_4
+):
+    *upgraded, late = machines
+    late.lose()
+    stop(upgraded)
+    start(upgraded, SOURCES)
+    assert ask(upgraded[0], "SET", "key", "of 0.6")
+
+    late.launch()
+    named = f"node {late.node_id[:8]} at "
+    wait_until(lambda: all(named in log_of(machine) for machine in upgraded))
+    wait_until(lambda: "release too old" in log_of(late))
+    upgraded[0].restart()
+    for machine in upgraded:
+        assert ask(machine, "GET", "key") == b"of 0.6"
+        wait_until(lambda machine=machine: states(machine) == ["dead", "up", "up"])
+
+    late.stop()
+    start([late], SOURCES)
+    wait_until(lambda: all(map(is_at_rest, machines)))
+    upgraded[0].stop()  # Now it is needed for a majority.
+    assert ask(late, "GET", "key") == b"of 0.6"
+    assert ask(late, "SET", "key", "of all")
+
+
+def list_members(machines, more=""):
+    """Write settings with an `initial_ring`, and without an agreement."""
+    members = "".join(
+        '[[initial_ring]]\nnode_id = "{}"\naddress = "{}:{}"\ntokens = [{}]\n'.format(
+            f"{number + 1:02}" * 16,
+            *each.addresses["internode"],
+            leaf_end(number * LEAVES // 3),
+        )
+        for number, each in enumerate(machines)
+    )
+    for number, machine in enumerate(machines):
+        own = f'node_id = "{f"{number + 1:02}" * 16}"\n'
+        machine.configure(more=PATIENT + more + own + members)
+
+
+def test_a_new_ring_with_initial_ring_serves_all_five_protocols(machines):
+    list_members(machines)
+    start(machines, SOURCES)
+    chosen = [each for each in samples() if each.name in ONE_OF_EACH]
+    assert len(chosen) == len(ONE_OF_EACH)
+    with clients_of(machines[0]) as first, clients_of(machines[2]) as last:
+        for sample in chosen:
+            sample.write(first)
+            assert SECRET in repr(sample.read(last)), sample.name
+
+
+@pytest.mark.parametrize("who_is_first", ["the ring", "the node"])
+def test_a_ring_of_0_5_keeps_its_rounds_on_a_node_that_has_lost_its_disk(
+    machines, tmp_path, who_is_first
+):
+    list_members(machines)
+    start(machines, sources(tmp_path, RELEASE_0_5))
+    assert ask(machines[0], "SET", "key", "of 0.5")
+    stop(machines)
+    *others, lost = machines
+    shutil.rmtree(lost.folder / "anel-node")
+    lost.sources = SOURCES
+    if who_is_first == "the node":  # It guesses wrong, and must remember that it has guessed.
+        for starts in (1, 2):
+            lost.stop()
+            lost.launch()
+            wait_until(lambda starts=starts: log_lines(lost, "node ready") == starts)
+        start(others, SOURCES)
+    else:
+        start(others, SOURCES)
+        lost.launch()
+    wait_until(lambda: is_at_rest(others[0]))
+    lost.wait_until_ready()
+    assert ask(lost, "GET", "key") == b"of 0.5"
+    with pytest.raises(redis.ResponseError, match="Raft groups"):
+        ask(lost, "LPUSH", "list", "element")
+
+
+def log_lines(machine, words):
+    exists = (machine.folder / "anel-node/anel.log").exists()
+    return log_of(machine).count(words) if exists else 0
+
+
+def test_a_node_of_0_5_with_an_empty_disk_cannot_empty_a_new_ring(machines, tmp_path):
+    list_members(machines)
+    *ring, stray = machines
+    start(ring, SOURCES)
+    assert ask(ring[0], "LPUSH", "list", "element") == 1
+    stray.sources = sources(tmp_path, RELEASE_0_5)
+    stray.launch()
+    wait_until(lambda: all(log_lines(each, "another ring") for each in ring))
+    ring[0].restart()
+    assert ask(ring[0], "LRANGE", "list", 0, -1) == [b"element"]
+    assert not any(log_lines(each, "store damaged") for each in ring)
