@@ -50,6 +50,7 @@ NOT_RUN = [
     ),
     ("come-from-localstack", "anel up --detach", "tests/process/commands/test_up.py runs it"),
     ("find-retry-bugs", "", "tests/process/testing/explore runs it"),
+    ("find-races", "", "tests/process/testing/races runs it"),
     (".*", "make run$", "tools/try_readmes.py runs it"),
     (".*", "pip install ", "the tests install the pinned versions instead"),
     (".*", r"\s*(struck|problem|warning) ", "it is output"),
