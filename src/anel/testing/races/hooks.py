@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from contextvars import ContextVar
-from functools import partial, wraps
+from functools import wraps
 from types import FrameType
 from typing import Any, TypeAlias
 from unittest.mock import patch
@@ -29,7 +29,6 @@ from anel.testing.races.requests import (
 
 Describe: TypeAlias = Callable[..., Request | None]
 
-_DOORS = {"redis": "resp", "cql": "cql"}  # All other services are behind "aws".
 _METHODS: dict[str, dict[str, Describe]] = {
     "botocore.client.BaseClient": {"_make_api_call": aws_call},
     "aiobotocore.client.AioBaseClient": {"_make_api_call": aws_call},
@@ -159,8 +158,7 @@ class Hooks:
 
     @contextmanager
     def _sending(self, request: Request, call: Caller | None) -> Iterator[Callable[..., None]]:
-        received = partial(_received_bytes, _DOORS.get(request.service, "aws"))
-        before = received()
+        find_node = _receiver_of(request)
         try:
             with unnoted():
                 yield request.finish
@@ -168,8 +166,7 @@ class Hooks:
             request.finish(None, error)
             raise
         finally:
-            nodes = (node for node, count in received().items() if count != before.get(node, 0))
-            self._on_request(request, next(nodes, None))
+            self._on_request(request, find_node())
             if call is not None:
                 call.answered(request)
 
@@ -205,7 +202,17 @@ def _outcome(future: Any) -> tuple[Any, Exception | None]:
         return None, error
 
 
-def _received_bytes(door: str) -> dict[LocalNode, int]:
-    nodes = (node for node in list(LocalNode.all) if node.server.is_running)
-    listeners = ((node, node.server.listeners.get(door)) for node in nodes)
-    return {node: listener.traffic.input_bytes for node, listener in listeners if listener}
+def _receiver_of(request: Request) -> Callable[[], LocalNode | None]:
+    """Return a function that tells, after a request, which node of this process has got it."""
+    nodes = [node for node in list(LocalNode.all) if node.server.is_running]
+    if request.service == "cql":  # The driver may send it later, from its own thread.
+        known = {(host.endpoint.address, host.endpoint.port) for host in request.client.hosts}
+        return lambda: next((node for node in nodes if node.address("cql") in known), None)
+
+    # A client's address tells nothing, since `--anel` diverts it and a mock may answer instead.
+    def received_bytes(node: LocalNode) -> int:
+        listener = node.server.listeners.get("resp" if request.service == "redis" else "aws")
+        return listener.traffic.input_bytes if listener else 0
+
+    before = {node: received_bytes(node) for node in nodes}
+    return lambda: next((node for node in nodes if received_bytes(node) != before[node]), None)

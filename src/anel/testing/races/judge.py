@@ -168,7 +168,8 @@ class Judge:
         return f"{result.verb} {text_of(result.value, self._stable.__contains__)}"
 
     def _facts_among(self, outcome: Outcome, entries: Counter[_Entry]) -> list[Fact]:
-        return [fact for fact in outcome.facts if self._entry(fact) in entries]
+        facts = {self._entry(fact): fact for fact in outcome.facts}
+        return [facts[entry] for entry in entries.elements() if entry in facts]
 
 
 def _words(outcome: Outcome) -> set[Word]:

@@ -4,21 +4,25 @@ import re
 from collections.abc import Collection, Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from fnmatch import fnmatchcase
+from math import inf
 from types import CodeType
 from typing import Any
 from unittest.mock import patch
 
 import pytest
 
+from anel.testing.clock import monotonic
 from anel.testing.explore import RACE
 from anel.testing.explore.findings import Findings
 from anel.testing.explore.origins import Sources
+from anel.testing.explore.plugin import interrupted_after
 from anel.testing.explore.report import plural, steps, wrapped
 from anel.testing.explore.reruns import (
     Reports,
     commands,
     conclude,
     has_passed,
+    is_debugged,
     joined,
     run_once,
 )
@@ -45,6 +49,7 @@ class Racer:
         self._discovery = Discovery(sources)
         self._running: tuple[Run, Hooks, Collection[CodeType]] | None = None
         self._runs = 0
+        self._timeout_s = inf
         self._aws_clients: dict[tuple[str, ...], Any] = {}
         self._findings = Findings(config, "race")
         config.pluginmanager.register(self._findings)
@@ -74,8 +79,12 @@ class Racer:
         self._sources.assign(item.path, "test")
         self._functions.forget_closures()
         self._discovery, self._runs = Discovery(self._sources), 1
+        started_s = monotonic()
         with self._hooked(self._discovery, ()):
             yield
+        usual_s = monotonic() - started_s
+        default_s = 0 if is_debugged(self._config) else _PATIENCE_S + _SLOWDOWN_MAX * usual_s
+        self._timeout_s = self._config.option.anel_timeout or default_s or inf
 
     def replay(self, item: pytest.Item, text: str) -> Reports:
         with self.watching(item):
@@ -132,12 +141,10 @@ class Racer:
         self, item: pytest.Item, survey: Survey, pairs: Sequence[Pair], pairs_max: int
     ) -> Searched:
         def run(pair: Pair, schedule: Schedule) -> Overlap:
-            usual_s = sum(call.seconds for call in pair)
-            timeout_s = (
-                self._config.option.anel_timeout or _PATIENCE_S + _SLOWDOWN_MAX * usual_s
-            )
             stores = Stores(self._aws_clients)
-            overlap = Overlap(self._sources, stores, survey.written, pair, schedule, timeout_s)
+            overlap = Overlap(
+                self._sources, stores, survey.written, pair, schedule, self._timeout_s
+            )
             self._run(item, overlap)
             return overlap
 
@@ -173,6 +180,9 @@ class Racer:
             for function in self._functions.of(entries):
                 diversions.enter_context(diverted(function, run.enter))
             diversions.enter_context(patch.object(run, "is_in_test", True))
+            if run is not self._discovery and self._timeout_s < inf:
+                # The test may hang before its two calls, which have their own limit.
+                diversions.enter_context(interrupted_after(2 * self._timeout_s))
             return (yield)
 
     def _attach(

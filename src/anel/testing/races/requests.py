@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from anel.doors.resp.commands.command import Command
 from anel.doors.resp.commands.command_table import TABLE
 from anel.testing.explore.origins import Line
 from anel.testing.races.values import Plain, plain, text_of
@@ -12,7 +13,7 @@ from anel.testing.races.values import Plain, plain, text_of
 _MAY_WRITE = ("eval", "evalsha", "fcall")
 _PUBLISHES = ("publish", "spublish")
 # With these, an empty reply means that another client has come first.
-_CLAIMS = re.compile(r".*nx|.*pop.*|.*rem|.*move|h?del|getdel|unlink|sadd|eval|evalsha|fcall")
+_CLAIMS = re.compile(r".*pop.*|.*rem|.*move|h?del|getdel|unlink|sadd|eval|evalsha|fcall")
 _AWS_SERVICES = ("dynamodb", "s3", "sqs", "sns")
 _AWS_READS = ("Get", "Head", "List", "Describe", "Query", "Scan", "BatchGet", "TransactGet")
 _AWS_REFUSALS = re.compile(
@@ -122,12 +123,8 @@ class Request:
             )
         elif self.service == "redis":
             self.answer = plain(answer)
-            commands = self.content if isinstance(self.content, list) else []
-            answers = answer if self.operation in ("EXEC", "PIPELINE") else [answer]
-            self.is_refused = bool(commands and answers) and all(
-                _is_claim(words) and not reply
-                for words, reply in zip(commands[:1], answers, strict=False)
-            )
+            replies = answer if self.operation in ("EXEC", "PIPELINE") else [answer]
+            self.is_refused = _has_lost(self.content, replies or [])
         elif self.service == "cql":
             self.answer = rows = plain(answer.current_rows)
             if (answer.column_names or [""])[0] == "[applied]" and isinstance(rows, list):
@@ -163,7 +160,7 @@ def _redis(client: Any, commands: Sequence[Sequence[Any]], operation: str) -> Re
             keys = command.keys_of(words)
         if keys or command.needs_data or command.name in _MAY_WRITE:
             touches += [Touch(key.decode(errors="replace")) for key in keys or [b""]]
-        is_write |= "write" in command.flags or command.name in (*_MAY_WRITE, *_PUBLISHES)
+        is_write |= _is_write(command)
     if not touches:
         return None
     operation = operation or encoded[0][0].decode().upper()
@@ -177,10 +174,23 @@ def _encoded(word: Any) -> bytes:
     return bytes(word) if isinstance(word, bytes | memoryview) else str(word).encode()
 
 
-def _is_claim(words: Plain) -> bool:
-    assert isinstance(words, list)
-    name, *rest = (str(word).lower() for word in words)
-    return bool(_CLAIMS.fullmatch(name)) or "nx" in rest[1:]
+def _has_lost(commands: Any, replies: Sequence[Any]) -> bool:
+    """Return whether the first write has failed its NX, or no write has taken anything."""
+    writes = [
+        (str(name).lower(), [str(word).lower() for word in rest], bool(reply))
+        for (name, *rest), reply in zip(commands, replies, strict=False)
+        if _is_write(TABLE.find([str(name).encode()]))
+    ]
+    if not writes or writes[0][2]:
+        return False
+    name, rest, _ = writes[0]
+    if name.endswith("nx") or not {"nx", "xx"}.isdisjoint(rest[1:]):
+        return True
+    return all(_CLAIMS.fullmatch(name) and not reply for name, _, reply in writes)
+
+
+def _is_write(command: Command) -> bool:
+    return "write" in command.flags or command.name in (*_MAY_WRITE, *_PUBLISHES)
 
 
 def aws_call(client: Any, operation_name: str, api_params: Mapping[str, Any]) -> Request | None:
@@ -192,7 +202,7 @@ def aws_call(client: Any, operation_name: str, api_params: Mapping[str, Any]) ->
     if service == "dynamodb":
         touches = list(_items(given)) or [Touch("")]
         if "Statement" in given:
-            is_write = not given["Statement"].lstrip().upper().startswith("SELECT")
+            is_write = not str(given["Statement"]).lstrip().upper().startswith("SELECT")
     elif service == "s3":
         key = {"Key": given["Key"]} if "Key" in given and "CopySource" not in given else {}
         touches = [Touch(str(given.get("Bucket", "")), key)]

@@ -137,7 +137,7 @@ class Discovery(Run):
     def on_request(self, request: Request, node: LocalNode | None) -> None:
         if self.is_in_test and (found := set(entries_of_request(self._sources, self._thread))):
             self.entries |= found
-            self.has_writes |= request.is_write
+            self.has_writes |= request.is_write and node is not None
 
 
 class _Diverting(Run, ABC):

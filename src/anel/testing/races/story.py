@@ -161,7 +161,10 @@ def _at(place: str, difference: Difference) -> tuple[str, str]:
         return f"{place} lacks {_listed(wanted)}", f"{place} {verb} that"
     if not wanted:
         is_addition = any(fact.place == place for fact in difference.order.facts)
-        return f"{place} {'also ' * is_addition}{verb} {_listed(found)}", f"{place} does not"
+        return (
+            f"{place} {'also ' * is_addition}{verb} {_listed(found)}",
+            f"{place} does not {verb[:-1]} that",
+        )
     one, two = found[0].value, wanted[0].value
     if isinstance(one, dict) and isinstance(two, dict) and len(text_of(one)) > _VALUE_CHARS_MAX:
         # Only the fields that differ.

@@ -8,7 +8,7 @@ harm: every order of the requests is one that may happen.
 import asyncio
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from typing import Any
 from unittest.mock import patch
 
@@ -86,7 +86,8 @@ class Turns:
         sides = [self._first, self._other(self._first)][: len(starts)]
         unstarted = dict(zip(sides, starts, strict=True))
         deadline_s = monotonic() + timeout_s
-        with self.changed:
+        with self.changed, ExitStack() as ending:
+            ending.callback(self._abandon)
             while any(side.result is None for side in sides):
                 turn, other = self._turn, self._other(self._turn)
                 is_stuck = turn.polls > _POLLS_MAX and not self._is_overlapping
@@ -99,9 +100,11 @@ class Turns:
                     patience = _BLOCKED_TICKS if turn.in_flight else _SILENT_TICKS
                     if self._silent_ticks > patience + 2 * usual_s / _TICK_S:
                         self._pass(self._turn)
-            self._is_over = True
-            self.changed.notify_all()
             return all(side.result is not None for side in sides)
+
+    def _abandon(self) -> None:
+        self._is_over = True
+        self.changed.notify_all()
 
     def admit(self, side: Side, request: Request) -> bool:
         with self.changed:

@@ -1,0 +1,89 @@
+"""What `--anel-races` blames and what it does not, and what one can do with a finding."""
+
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from tests.process.kit.exploring import run_pytest, values
+
+VAULT = """\
+def reveal(store):
+    secret = store.get("door")
+    store.delete("door")
+    return secret
+"""
+TEST = """\
+import os, pytest, redis, vault
+
+{markers}
+def test_reveal():
+    with redis.from_url(os.environ["REDIS_URL"]) as store:
+        store.set("door", "1234")
+        assert vault.reveal(store) == b"1234"
+"""
+
+
+def failure(case):
+    found = [each.text for each in case if each.tag in ("failure", "error")]
+    return " ".join(" ".join(found).split())
+
+
+@pytest.fixture
+def vault(tmp_path):
+    def run(*arguments, markers="", code=VAULT):
+        (tmp_path / "pytest.ini").write_text("[pytest]\nanel_redis_ports = none\n")
+        (tmp_path / "vault.py").write_text(code)
+        (tmp_path / "test_vault.py").write_text(TEST.format(markers=markers))
+        return run_pytest(tmp_path, tmp_path, "--anel", *arguments)["test_reveal"]
+
+    return run
+
+
+def test_racy_code_is_blamed_and_correct_code_is_not(tmp_path):
+    run = partial(run_pytest, Path(__file__).parent / "project", tmp_path)
+    cases = run("--anel", "--anel-races")
+    assert len(cases) > 40
+    found = {name: values(case, "anel_race_bugs") for name, case in cases.items()}
+    assert found == {name: ["1" if "racy" in name else "0"] for name in cases}
+    assert all(values(case, "anel_race_overlaps") != ["0"] for case in cases.values())
+    remarks = [remark for case in cases.values() for remark in values(case, "anel_remark")]
+    assert remarks == [
+        "test_plain[acquire] could not judge race:acquire:1: one after the other, they did not "
+        "both end"
+    ]
+
+
+def test_a_race_is_replayed(vault):
+    assert "both return '1234'" in failure(vault("--anel-replay=race:reveal:1"))
+
+
+def test_a_kept_race_fails_ordinary_runs_until_it_is_fixed(vault):
+    marker = '@pytest.mark.anel_replay("race:reveal:1")'
+    assert "both return '1234'" in failure(vault(markers=marker))
+    fixed = "def reveal(store):\n    return store.getdel('door')\n"
+    assert not failure(vault(markers=marker, code=fixed))
+
+
+@pytest.mark.parametrize(
+    ("race", "complaint"),
+    [("race:reveal:2", "makes no calls that race:reveal:2"), ("race:reveal", "invalid race")],
+)
+def test_a_kept_race_that_names_no_call_fails(vault, race, complaint):
+    assert complaint in failure(vault(markers=f'@pytest.mark.anel_replay("{race}")'))
+
+
+def test_an_accepted_race_fails_no_test(vault):
+    case = vault("--anel-races", markers='@pytest.mark.anel_accept("race:reveal", "stale")')
+    assert (failure(case), values(case, "anel_race_accepted")) == ("", ["1"])
+
+
+def test_the_baseline_accepts_a_race_that_has_moved_but_not_one_of_another_caller(
+    vault, tmp_path
+):
+    both = ("--anel-races", "--anel-explore", "--anel-pairs=0")
+    assert not failure(vault(*both, "--anel-update-baseline"))
+    assert "race:reveal vault.py::reveal DEL" in (tmp_path / "anel-baseline.txt").read_text()
+    assert not failure(vault(*both, code=f"\n\n{VAULT}"))
+    other_caller = f"{VAULT}\ntake = reveal\ndef reveal(store):\n    return take(store)\n"
+    assert "overlap" in failure(vault("--anel-races", "-n1", code=other_caller))
