@@ -39,7 +39,7 @@ WAITING := -n 3 $(BY_FILE) --no-loadscope-reorder
 # Followed by names: puts those of the programs that this machine lacks into .venv/bin.
 PROGRAMS := sh tools/install_programs.sh $(VENV)
 
-.PHONY: help run tools demo example test pythons process steady promises clients failover objects ledger orders retries shop-up shop shop-test sim hosts image containers files soak soak-tests browser pictures check format bench docs readmes howtos wheel windows macos ci clean
+.PHONY: help run tools demo example test pythons process steady promises clients failover objects ledger orders retries races shop-up shop shop-test sim hosts image containers files soak soak-tests browser pictures check format bench docs readmes howtos wheel windows macos ci clean
 
 help:  ## List these targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -96,8 +96,11 @@ endif
 orders: $(VENV)/.tools $(VENV)/.quix  ## Event sourcing and Quix Streams on Kafka's port: examples/orders
 	@exec $(BIN)/python -m examples.orders --quix $(VENV)/quix/bin/python
 
-retries: $(VENV)/.test  ## Find the eight bugs of examples/retries with pytest --anel-explore
+retries: $(VENV)/.test  ## Find the eleven bugs of examples/retries with pytest --anel-explore
 	cd examples/retries && ../../$(BIN)/python -m pytest -q --anel-explore $(ARGS) || [ $$? = 1 ]  # 1: it has found bugs.
+
+races: $(VENV)/.test  ## Find the ten races of examples/races with pytest --anel-races
+	cd examples/races && ../../$(BIN)/python -m pytest -q --anel-races $(ARGS) || [ $$? = 1 ]  # 1: it has found races.
 
 shop-up: $(VENV)/.shop $(VENV)/.basket  ## Run the shop of examples/shop until Ctrl-C
 	@$(PROGRAMS) traefik

@@ -84,6 +84,6 @@ def test_the_baseline_accepts_a_race_that_has_moved_but_not_one_of_another_calle
     both = ("--anel-races", "--anel-explore", "--anel-pairs=0")
     assert not failure(vault(*both, "--anel-update-baseline"))
     assert "race:reveal vault.py::reveal DEL" in (tmp_path / "anel-baseline.txt").read_text()
-    assert not failure(vault(*both, code=f"\n\n{VAULT}"))
+    assert not failure(vault("--anel-races", code=f"\n\n{VAULT}"))
     other_caller = f"{VAULT}\ntake = reveal\ndef reveal(store):\n    return take(store)\n"
     assert "overlap" in failure(vault("--anel-races", "-n1", code=other_caller))
