@@ -3,6 +3,23 @@
 groups:
   - name: anel
     rules:
+      # The verdict of `anel status` and of the console. The alerts after these two name causes.
+      - alert: AnelFailing
+        expr: max(anel_health) == 2
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The ring is failing: some requests cannot be served"
+          description: "`anel status` says what fails, why, and what to do next."
+
+      - alert: AnelAtRisk
+        expr: max(anel_health) >= 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The ring has not been well for ten minutes"
+          description: "`anel status` says what one more failure would stop, why, and what to do next."
+
       - alert: AnelNodeDown
         expr: up{job="anel"} == 0
         for: 2m

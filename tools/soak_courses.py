@@ -16,6 +16,7 @@ from anel.simulation.storms.backup_storm import backup_storm
 from anel.simulation.storms.bucket_storm import BucketStorm
 from anel.simulation.storms.conditional_storm import ConditionalVerdict
 from anel.simulation.storms.disk_storm import BatchStorm, batch_storm, disk_storm
+from anel.simulation.storms.health_storm import HealthStorm, health_storm
 from anel.simulation.storms.restore_storm import restore_storm
 from anel.simulation.storms.script_storm import script_storm
 from anel.simulation.storms.service_storm import ServiceVerdict
@@ -245,6 +246,16 @@ def count_batches(_options: SimOptions, run: Scripted, _verdict: Verdict) -> Cou
     }
 
 
+def count_health(_options: SimOptions, run: Scripted, _verdict: Verdict) -> Counts:
+    """Count the seconds in which the verdicts were put to the test."""
+    assert isinstance(run, HealthStorm)
+    return {
+        "storms with a long outage": run.verdicts.judged > 0,
+        "seconds judged": run.verdicts.judged,
+        "seconds with a detour": run.verdicts.detours,
+    }
+
+
 COURSES = {
     "swarm": Course(swarm, count_swarm),
     "chains": Course(chains, count_swarm),
@@ -257,6 +268,7 @@ COURSES = {
     "backups": Course(SimOptions, count_backups, backup_storm),
     "disks": Course(SimOptions, count_backups, disk_storm),
     "disk-batches": Course(SimOptions, count_batches, batch_storm),
+    "health": Course(SimOptions, count_health, health_storm),
     "scripts": Course(SimOptions, count_service, script_storm),
     "restores": Course(SimOptions, count_backups, restore_storm),
     "rounds": Course(rounds, count_rounds),

@@ -166,6 +166,8 @@ class FunctionFailed(RequestRefused, code="Q9"):
 class RequestFailed(AnelError, code="X1"):
     """The ring could not do what was asked."""
 
+    is_clients_fault = False  # A healthy ring would have failed this request too.
+
 
 class Unavailable(RequestFailed, code="X2"):
     """Too few replicas are alive. Nothing was sent: a retry is safe."""
@@ -194,6 +196,8 @@ class Overloaded(RequestFailed, code="X3"):
 
 class Locked(Overloaded, code="X16"):
     """A transaction held the partition for the whole wait. Nothing was done: a retry is safe."""
+
+    is_clients_fault = True
 
 
 class NotReady(RequestFailed, code="X4"):
@@ -304,6 +308,12 @@ class ReplicaFailure(NamedTuple):
     reason: int = 0
 
 
+class ClientsFailure(ReplicaFailure):
+    """The failure of a healthy replica: a row would be too large, or has too many tombstones."""
+
+    __slots__ = ()
+
+
 class Unconfirmed(RequestFailed, code="X11"):
     """A schema change is committed and will spread, but some nodes have not confirmed it."""
 
@@ -335,6 +345,7 @@ class Failed(RequestFailed, code="X10"):
         self.required = required
         self.received = received
         self.failures = failures
+        self.is_clients_fault = any(isinstance(each, ClientsFailure) for each in failures)
 
 
 class WriteFailed(Failed, code="X8"):

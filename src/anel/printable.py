@@ -62,3 +62,10 @@ def duration_text(seconds: float) -> str:
         if seconds >= 2 * size:
             return f"{seconds / size:.0f} {unit}"
     return f"{seconds:.1f} seconds"
+
+
+def percent_text(share: float) -> str:
+    """Write a share as a whole percentage, which is 0 or 100 only if the share is."""
+    if 0 < share < 0.01:
+        return "less than 1 %"
+    return f"{min(round(100 * share), 99 if share < 1 else 100)} %"

@@ -169,6 +169,9 @@ class FixedMembership:
     def is_alive(self, node: NodeId) -> bool:
         return node not in self.dead
 
+    def is_hampered(self, node: NodeId) -> bool:
+        return False
+
     def is_recovering(self, node: NodeId) -> bool:
         return node in self.recovering
 

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from anel.cli.contact import Contact
+from anel.printable import printable
 from anel.supervisors.data_folder import DataFolder
 
 Node = dict[str, Any]
@@ -26,8 +27,11 @@ def process_name(node: Node) -> str:
 
 
 def short_name(node: Node) -> str:
-    """Return a node's number, or else MACHINE/PROCESS, or else an empty string."""
-    return str(node["node"]) if "node" in node else process_name(node)
+    """Return a node's number, or else its name in the status, or "" if it has only an id."""
+    if "node" in node:
+        return str(node["node"])
+    name = process_name(node) or printable(node.get("name", ""))  # Release 0.5 reports none.
+    return "" if name == node["id"][:8] else name
 
 
 def node_names(contact: Contact, folder: DataFolder) -> dict[str, str]:

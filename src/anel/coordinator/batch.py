@@ -5,6 +5,7 @@
     a partition has too few replicas    Unavailable: nothing was done
     logged: BATCH_STORE to two nodes    (on other racks if possible; this node if too few are up)
       both have it on disk              send each mutation as an ordinary write
+      one is late                       ask another node, or else use this one's disk
       all refuse it                     Overloaded: nothing was done
       timeout or broken link            WriteTimeout of type BATCH_LOG: it may still be applied
     every mutation has W acks           reply to the client
@@ -18,6 +19,7 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from anel.coordinator.batch_write import BatchWrite, Delivery
+from anel.coordinator.disk_wait import DiskWait
 from anel.coordinator.services import Failure, Services
 from anel.coordinator.write import Written
 from anel.data.consistency import ConsistencyLevel
@@ -138,6 +140,7 @@ class LoggedBatch:
         "_here",
         "_is_delivered",
         "_kept",
+        "_late",
         "_level",
         "_may_be_kept",
         "_mutations",
@@ -176,6 +179,7 @@ class LoggedBatch:
         self._had_candidates = False
         self._asked: list[NodeId] = []
         self._waiting: list[NodeId] = []
+        self._late: list[NodeId] = []  # Those of the waiting that no longer hold it up.
         self._kept = 0
         self._may_be_kept = False
         self._wanted = 0
@@ -199,6 +203,16 @@ class LoggedBatch:
             self._request = services.requests.start(self, services.write_timeout_ms)
             for _ in range(self._wanted):
                 self._ask_next()
+            services.patience.add(self._pass_over_late)
+        self._check_kept()
+
+    def _pass_over_late(self) -> None:
+        """Look for other holders, because the disks or links of the silent ones may have failed."""
+        if self._ended:
+            return
+        for node in [node for node in self._waiting if node not in self._late]:
+            self._late.append(node)
+            self._ask_next()
         self._check_kept()
 
     def _ask_next(self) -> None:
@@ -209,7 +223,9 @@ class LoggedBatch:
             if services.env.send(node, message):
                 self._asked.append(node)
                 self._waiting.append(node)
-                return
+                if not services.liveness.is_hampered(node):
+                    return
+                self._late.append(node)
 
     def on_reply(self, peer: NodeId, message: bytes) -> None:
         """Handle a node's reply to BATCH_STORE."""
@@ -237,21 +253,28 @@ class LoggedBatch:
         if self._ended:
             return
         self._ended = True
+        self._time_out()
+
+    def _time_out(self) -> None:
         self._done(self._timeout())
 
     def _timeout(self) -> WriteTimeout:
         return WriteTimeout(self._level, self._wanted, self._kept, write_type="BATCH_LOG")
 
     def _check_kept(self) -> None:
-        if self._ended or self._waiting:
+        is_awaited = any(node not in self._late or not self._kept for node in self._waiting)
+        if self._ended or (is_awaited and self._kept < HOLDERS):
             return
-        self._services.requests.finish(self._request)
+        services = self._services
+        services.requests.finish(self._request)
         self._ended = True
         if self._kept >= HOLDERS:
             self._write()
         elif self._kept or self._may_keep_alone():
             # With no second holder in reach, this node's disk is the second copy.
-            self._here.keep(self._batch, self._value, self._take_own)
+            timeout_ms = services.write_timeout_ms
+            take = DiskWait(services.requests, timeout_ms, self._take_own, self._time_out)
+            self._here.keep(self._batch, self._value, take)
         else:
             self._refuse()
 
@@ -345,7 +368,10 @@ class LoggedBatch:
 
 
 def holders_for(services: Services) -> list[NodeId]:
-    """Return the live peers that could log a batch: same datacenter and other racks first."""
+    """Return the live peers that could log a batch: same datacenter and other racks first.
+
+    Those whose disk or link is known to have failed come last.
+    """
     self_id = services.self_id
     token_map = services.ring.token_map
     place_of = token_map.place_of
@@ -358,7 +384,7 @@ def holders_for(services: Services) -> list[NodeId]:
             others.remove(node)
             others.insert(1, node)
             break
-    return others
+    return sorted(others, key=services.liveness.is_hampered)
 
 
 def when_located(services: Services, parts: Sequence[Part], then: Callback) -> None:

@@ -18,6 +18,7 @@ from anel.coordinator.batch import (
     when_located,
 )
 from anel.coordinator.credit import Credit
+from anel.coordinator.disk_wait import DiskWait
 from anel.coordinator.index_page import IndexPage, IndexScan
 from anel.coordinator.merged_page import MergedPage
 from anel.coordinator.page import Extent, OwnPage, PageDone, PageOperation
@@ -28,6 +29,7 @@ from anel.coordinator.read import OwnRead, ReadOperation, RowDone
 from anel.coordinator.replica import Replica
 from anel.coordinator.scan_walk import ScanWalk, TakePage, Walked
 from anel.coordinator.services import (
+    PATIENCE_MS,
     RETRY_MS,
     SPECULATE_MS,
     BeforePage,
@@ -44,7 +46,7 @@ from anel.data.mutation import KEY_TOKEN, MUTATION_TOKEN, TOKEN_BIAS, token_of_k
 from anel.data.schema.schema import Keyspace, Table
 from anel.data.timestamp import HybridClock
 from anel.derived.index_search import Lookup
-from anel.env import Env, NodeId
+from anel.env import Callback, Env, NodeId
 from anel.errors import NoSpace, Overloaded, UnknownTable
 from anel.internode.messages import Origin, Status
 from anel.internode.requests import Requests
@@ -114,6 +116,7 @@ class Coordinator:
             Later(env, SPECULATE_MS),
             Later(env, RETRY_MS),
             Later(env, WRITE_HELD_MS),
+            Later(env, PATIENCE_MS),
             Credit(env),
             before_page=before_page,
             permits=Permits(in_flight_max),
@@ -174,14 +177,33 @@ class Coordinator:
             return
         clock = self._clock
         if clock.last_us > clock.ceiling_us:
-            # Wait until the clock's durable ceiling covers the timestamp (CORRECTNESS 9).
-            clock.when_covered(
+            self._when_covered(
                 lambda: self._write(
                     services.present(keyspace), mutation, level, permit, server_stamped
-                )
+                ),
+                permit,
             )
         else:
             self._write(keyspace, mutation, level, permit, server_stamped)
+
+    def _when_covered(self, begin: Callback, done: Written) -> None:
+        """Begin a write once the clock's durable ceiling covers its timestamp (CORRECTNESS 9)."""
+
+        def refuse() -> None:
+            done(
+                Overloaded(
+                    "this node's disk does not finish its writes (anel status); nothing was done, "
+                    "retry at another node"
+                )
+            )
+
+        if self._replica.is_stalled:
+            refuse()
+        else:
+            timeout_ms = self.services.write_timeout_ms
+            self._clock.when_covered(
+                DiskWait(self.services.requests, timeout_ms, begin, refuse)
+            )
 
     def _write(
         self,
@@ -211,7 +233,8 @@ class Coordinator:
                     single_copy.on_ack(status, dominant)
 
             origin = _CLIENT if server_stamped else _CLIENT_STAMPED
-            self._replica.mutate(self._ring.epoch, origin, mutation, on_ack)
+            in_time = services.await_own_write(level, on_ack, done)
+            self._replica.mutate(self._ring.epoch, origin, mutation, in_time)
         elif keyspace.first_copy:
             load(FIRST_COPY)(
                 services, keyspace, mutation, done, server_stamped=server_stamped
@@ -258,7 +281,7 @@ class Coordinator:
         write = partial(self._batch, parts, level, permit, server_stamped, logged)
         begin = partial(when_located, services, parts, write)
         if clock.last_us > clock.ceiling_us:
-            clock.when_covered(begin)
+            self._when_covered(begin, permit)
         else:
             begin()
 
@@ -328,7 +351,8 @@ class Coordinator:
                 permit(value)
                 return
             own = OwnRead(services, keyspace, table, level, key, permit)
-            self._replica.read_row(self._ring.epoch, key, own.take)
+            take = services.await_own_read(level, own.take, permit)
+            self._replica.read_row(self._ring.epoch, key, take)
         else:
             ReadOperation(services, keyspace, table, level, key, permit).start()
 

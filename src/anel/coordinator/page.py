@@ -92,7 +92,8 @@ class OwnPage:
             extent.start,
             extent.end,
         )
-        services.replica.read_page(request, self.take)
+        take = services.await_own_read(self._level, self.take, self._done)
+        services.replica.read_page(request, take)
 
     def take(self, status: Status, more: bool, records: list[Record]) -> None:
         """Handle the local replica's reply."""

@@ -15,6 +15,7 @@ from anel.errors import (
     Overloaded,
     ReadFailed,
     ReadTimeout,
+    RequestFailed,
     RequestRefused,
     Unavailable,
     WriteFailed,
@@ -75,13 +76,14 @@ class Permits:
             not counted here.
     """
 
-    __slots__ = ("begun", "failed", "in_flight", "limit")
+    __slots__ = ("_faults", "begun", "failed", "in_flight", "limit")
 
     def __init__(self, limit: int) -> None:
         self.in_flight = 0
         self.limit = limit
         self.begun: dict[Kind, int] = dict.fromkeys(get_args(Kind), 0)
         self.failed = {error.code: 0 for error in _EXPECTED}
+        self._faults: dict[str, int] = {}
 
     def admit(
         self, kind: Kind | None, done: Callable[[Outcome | Overloaded], None], weight: int = 1
@@ -105,5 +107,13 @@ class Permits:
         return None
 
     def count_failure(self, error: AnelError) -> None:
-        if not isinstance(error, RequestRefused):
-            self.failed[error.code] = self.failed.get(error.code, 0) + 1
+        if isinstance(error, RequestRefused):
+            return
+        self.failed[error.code] = self.failed.get(error.code, 0) + 1
+        if not (isinstance(error, RequestFailed) and error.is_clients_fault):
+            self._faults[error.code] = self._faults.get(error.code, 0) + 1
+
+    def take_faults(self) -> dict[str, int]:
+        """Return how many requests have failed through the ring's fault since the last call."""
+        faults, self._faults = self._faults, {}
+        return faults

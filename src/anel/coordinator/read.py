@@ -30,7 +30,7 @@ _OVERLAID = int(Status.OVERLAID)
 
 
 class OwnRead:
-    """The fast path for one row when the local replica alone is enough; it needs no timeout.
+    """The fast path for one row when the local replica alone is enough.
 
     On damage or covering tombstones it falls back to `ReadOperation`.
     """

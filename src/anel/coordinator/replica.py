@@ -135,6 +135,7 @@ class Replica:
         fences: Pauses a table's requests during a truncation.
         bounds: The time before which writes are refused, because tombstones have been purged.
         room: Which nodes lack disk space.
+        is_stalled: Whether mutations are refused because an fsync hangs.
         tracer: The node's tracer. Reads and writes of a traced request become steps of it.
     """
 
@@ -162,6 +163,7 @@ class Replica:
         self.half_applied: dict[bytes, int] = {}
         self.scans = ScanTurns(env)
         self.tracer = Tracer(env.wall_us)
+        self.is_stalled = False
         self.mutations = 0
         self.reads = 0
         self.pages = 0
@@ -172,6 +174,18 @@ class Replica:
     def is_recovering(self) -> bool:
         """Whether the store is being refilled after damage, and so counts in no quorum."""
         return self.store.recovering
+
+    def stall(self) -> None:
+        """Refuse mutations until the running fsync has ended, since it has outlasted their timeout.
+
+        Their coordinators then keep hints at once, and no callbacks pile up here.
+        """
+        if not self.is_stalled:
+            self.is_stalled = True
+            self.when_durable(self._resume)
+
+    def _resume(self) -> None:
+        self.is_stalled = False
 
     def when_durable(self, callback: Callable[[], None]) -> None:
         """Call back once everything written so far, including hints, has been fsynced."""
@@ -325,8 +339,8 @@ class Replica:
         ):
             return
         try:
-            if self.room.turns_away(mutation):
-                raise DiskFailed("this node takes only deletions")
+            if self.is_stalled or self.room.turns_away(mutation):
+                raise DiskFailed("the disk hangs, or has room only for deletions")
             self.mutations += 1
             dominant = store.apply(mutation, origin == _CLIENT)
         except (InvalidRequest, CorruptData, DiskFailed, Overloaded) as error:

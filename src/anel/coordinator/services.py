@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import TypeAlias
 
 from anel.coordinator.credit import Credit
+from anel.coordinator.disk_wait import DiskWait, Results
 from anel.coordinator.permits import Permits
 from anel.coordinator.ports import RingMap, RingPort, SchemaPort
 from anel.coordinator.quorums import Quorums
@@ -16,7 +17,15 @@ from anel.data.schema.schema import Keyspace, Table
 from anel.data.timestamp import HybridClock
 from anel.derived.vectors import NEEDS_EXTRA
 from anel.env import Callback, Env, NodeId
-from anel.errors import ReplicaFailure, RequestFailed, RequestRefused, Unavailable
+from anel.errors import (
+    ClientsFailure,
+    ReadTimeout,
+    ReplicaFailure,
+    RequestFailed,
+    RequestRefused,
+    Unavailable,
+    WriteTimeout,
+)
 from anel.internode.messages import Status
 from anel.internode.requests import Requests
 from anel.membership.membership import Membership
@@ -26,6 +35,7 @@ Failure: TypeAlias = RequestRefused | RequestFailed
 """The error of a failed request, which is passed to its callback instead of being raised."""
 
 SPECULATE_MS = 50  # After this a read asks one more replica; well above a sync under load.
+PATIENCE_MS = 500  # A quarter of a write's timeout, so that another holder has time too.
 RETRY_MS = 20  # Long enough to pull a newer ring view before a request is resent.
 
 BeforePage: TypeAlias = Callable[
@@ -43,7 +53,7 @@ _REFUSALS = {
     Status.OVERLOADED: "overloaded, try again after a pause",
     Status.TOO_LARGE: "the row would exceed 16 MiB, write less into one row",
     Status.DAMAGED: "the stored data is damaged, see anel status",
-    Status.DISK_FAILED: "the disk refuses writes, see anel status and free some space",
+    Status.DISK_FAILED: "the disk refuses writes: it is full or hangs, see anel status",
     Status.TOO_MANY_TOMBSTONES: "too many tombstones in this partition",
     Status.TOO_OLD: "newer deletions were purged in the meantime, write again",
     Status.NOT_INDEXED: "the index is still being built, try again after a pause",
@@ -52,6 +62,7 @@ _REFUSALS = {
 }
 
 _REASONS = {Status.TOO_MANY_TOMBSTONES: 1, Status.UNKNOWN_TABLE: 4, Status.NOT_INDEXED: 6}
+_OF_CLIENTS = (Status.TOO_LARGE, Status.TOO_MANY_TOMBSTONES, Status.NEEDS_NUMPY)
 
 
 class Later:
@@ -104,6 +115,7 @@ class Services:
         late: Runs speculative retries of reads after SPECULATE_MS.
         retry: Repeats requests after RETRY_MS, when ring views differed.
         held: Answers writes after WRITE_HELD_MS, while a replica is behind (`credit`).
+        patience: Passes over the holders of a logged batch that are silent for PATIENCE_MS.
         stretch: The factor by which a busy machine lengthens timeouts; `*_timeout_ms` include it.
     """
 
@@ -120,6 +132,7 @@ class Services:
     late: Later
     retry: Later
     held: Later
+    patience: Later
     credit: Credit
     before_page: BeforePage
     permits: Permits
@@ -162,6 +175,28 @@ class Services:
 
         self.ring.locate(token, keyspace.replication, located)
 
+    def await_own_write(
+        self,
+        level: ConsistencyLevel,
+        take: Callable[[*Results], None],
+        fail: Callable[[WriteTimeout], None],
+    ) -> DiskWait[*Results]:
+        """Return a callback for the local replica's ack, which fails the write if it is late."""
+        timeout_ms = self.write_timeout_ms
+        return DiskWait(
+            self.requests, timeout_ms, take, lambda: fail(WriteTimeout(level, 1, 0))
+        )
+
+    def await_own_read(
+        self,
+        level: ConsistencyLevel,
+        take: Callable[[*Results], None],
+        fail: Callable[[ReadTimeout], None],
+    ) -> DiskWait[*Results]:
+        """Return a callback for the local replica's rows, which may have to wait for an fsync."""
+        timeout_ms = self.read_timeout_ms
+        return DiskWait(self.requests, timeout_ms, take, lambda: fail(ReadTimeout(level, 1, 0)))
+
     def keyspace_of(self, table_id: bytes) -> Keyspace | None:
         """Return the keyspace of a table, or None if the table does not exist."""
         table = self.schema.table_by_id(table_id)
@@ -187,6 +222,18 @@ class Services:
         Args:
             able: Those of the `replicas` that count towards quorums.
         """
+        error = self._unavailable(quorum, level, replicas, able)
+        # The level asks for more replicas than the keyspace has.
+        error.is_clients_fault = 0 < len(replicas) == len(able)
+        return error
+
+    def _unavailable(
+        self,
+        quorum: Quorum | Joint,
+        level: ConsistencyLevel,
+        replicas: Sequence[NodeId],
+        able: Sequence[NodeId],
+    ) -> Unavailable:
         datacenter_of = self.ring.token_map.datacenter_of
         if isinstance(quorum, Joint):
             alive = quorum.tally(able, datacenter_of.get)
@@ -228,6 +275,8 @@ def failures_of(
 ) -> list[ReplicaFailure]:
     """Return each refusing replica's host, with its reason code in the CQL native protocol."""
     return [
-        ReplicaFailure(token_map.host_of.get(node, ""), _REASONS.get(status, 0))
+        (ClientsFailure if status in _OF_CLIENTS else ReplicaFailure)(
+            token_map.host_of.get(node, ""), _REASONS.get(status, 0)
+        )
         for node, status in refusals
     ]

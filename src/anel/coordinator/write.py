@@ -43,10 +43,7 @@ _ORIGINS = (Origin.CLIENT_STAMPED, Origin.CLIENT)  # Indexed by `server_stamped`
 
 
 class SingleCopyWrite:
-    """A write whose only replica is this node, so that it needs no message, timeout or hint.
-
-    It waits only for the local fsync, which either succeeds or ends the process.
-    """
+    """A write whose only replica is this node, so that it needs no message or hint."""
 
     __slots__ = (
         "_done",
@@ -84,9 +81,8 @@ class SingleCopyWrite:
                 return
             self._reissues += 1
             self._mutation = reissued(services, self._mutation, dominant)
-            services.replica.mutate(
-                services.ring.epoch, Origin.CLIENT, self._mutation, self.on_ack
-            )
+            on_ack = services.await_own_write(self._level, self.on_ack, self._done)
+            services.replica.mutate(services.ring.epoch, Origin.CLIENT, self._mutation, on_ack)
             return
         if status == _WRONG_EPOCH:
             self._wait_for_epoch()

@@ -22,6 +22,7 @@ from anel.env import Env, NodeId, Timer
 from anel.internode.messages import REPLY, MessageType, body_of, pack_control, request_of
 from anel.internode.requests import Requests
 from anel.membership.endpoint import News, NodeBytes
+from anel.membership.links import Links
 from anel.membership.suspicion import LocalHealth
 from anel.membership.timing import Timing
 
@@ -79,6 +80,7 @@ class Detector:
 
     Attributes:
         health: This node's local health (Lifeguard).
+        links: The links on which direct probes were lost.
         stretch: The factor by which a busy machine lengthens timeouts.
         probes: How many probes began.
         misses: How many of them nobody answered.
@@ -91,6 +93,7 @@ class Detector:
         self.judge = judge
         self.timing = timing
         self.health = LocalHealth()
+        self.links = Links()
         self.stretch = 1
         self.probes = 0
         self.misses = 0
@@ -193,6 +196,9 @@ class _Probe:
             detector.health.better()
             if peer == self._target:
                 detector.judge.answered(peer)
+                detector.links.answered(peer, detector.env.now_ns())
+            else:
+                detector.links.lost(self._target, detector.env.now_ns(), is_alive=True)
         else:
             self._nacks += 1
             if self._nacks == self._asked:
@@ -235,6 +241,7 @@ class _Probe:
         detector = self._detector
         self._end()
         detector.misses += 1
+        detector.links.lost(self._target, detector.env.now_ns(), is_alive=False)
         if self._nacks < self._asked:
             detector.health.worse()
         detector.judge.missed(self._target)

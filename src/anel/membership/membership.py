@@ -44,6 +44,8 @@ class Membership:
         when_outlived: Called with this node's new generation once two peers (or the only peer)
             report a later run of this node than this process. That means that its data folder is an
             old copy, or a new one.
+        stalled: The members whose durable writes outlast their timeout, so that requests should not
+            wait for them. `anel.node.health.monitor` keeps this up to date.
         gossips: How many gossip messages this node has sent.
         suspicions: How many times this node has marked a member as suspect.
         deaths: How many times this node has marked a member as dead.
@@ -89,6 +91,7 @@ class Membership:
         self.when_down: list[Callable[[NodeId], None]] = []
         self.when_changed: list[Callable[[NodeId, list[str]], None]] = []
         self.when_outlived: list[Callable[[int], None]] = []
+        self.stalled: list[NodeId] = []
         self.gossips = 0
         self.suspicions = 0
         self.deaths = 0
@@ -123,6 +126,10 @@ class Membership:
         endpoint = self._known.get(node)
         return endpoint is not None and bool(endpoint.states.get("recovering"))
 
+    def is_hampered(self, node: NodeId) -> bool:
+        """Return whether a live member would not acknowledge this node's writes in time."""
+        return node in self.stalled or self.detector.links.is_cut(node)
+
     def endpoint(self, node: NodeId) -> Endpoint | None:
         """Return what is known of a member."""
         return self._known.get(node)
@@ -141,6 +148,11 @@ class Membership:
         if changed:
             for listener in self.when_changed:
                 listener(self._own.node, changed)
+
+    def gossip_with_all(self) -> None:
+        """Gossip with every live member now, because a state should not wait for its turn."""
+        for peer in self._live:
+            self._gossip_with(peer)
 
     def unheard(self) -> list[NodeId]:
         """List the live members that have not answered since this node's start or `leave` call.
@@ -195,6 +207,7 @@ class Membership:
         for node in [node for node in self._known if node not in members and node != own]:
             self._drop_suspicion(node)
             self._rumours.forget(node)
+            self.detector.links.forget(node)
             self._answered.pop(node, None)
             del self._known[node]
             self._env.forget(node)
@@ -317,11 +330,20 @@ class Membership:
             target = self._order.next(live)
             if target is not None:
                 self.detector.probe(target)
+        if self.detector.links.lossy:
+            self._probe_lossy_link()
         if live:
             self._gossip_with(self._env.random.choice(live))
         if self._dead:
             self._dead_at += 1
             self._gossip_with(self._dead[self._dead_at % len(self._dead)])
+
+    def _probe_lossy_link(self) -> None:
+        peer = self.detector.links.overdue(self._env.now_ns())
+        if peer in self._live:
+            self.detector.probe(peer)
+        elif peer is not None:  # A probe ended after the peer had died or left.
+            self.detector.links.forget(peer)
 
     def _count(self) -> None:
         # Build new lists rather than change them: `ProbeOrder` detects changes by identity.
@@ -385,6 +407,8 @@ class Membership:
             endpoint.alive_until_ns = self._env.now_ns()
         if (was is Standing.DEAD) != (endpoint.standing is Standing.DEAD):
             self._count()
+        if restarted or Standing.DEAD in (was, news.standing):
+            self.detector.links.forget(endpoint.node)
         self._rumours.spread(news)
         self._drop_suspicion(endpoint.node)
         if news.standing is Standing.SUSPECT:

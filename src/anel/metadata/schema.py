@@ -23,6 +23,7 @@ from typing import Protocol
 
 import msgspec
 
+from anel.coordinator.disk_wait import DiskWait
 from anel.data.log_entry import EntryKind
 from anel.data.schema.built_in import RANK_CHOSEN, redis_schema, with_own_tables
 from anel.data.schema.schema import Schema, Stamp, Table, decode, difference, digest_of, encode
@@ -104,6 +105,7 @@ class SchemaBook(SchemaChanges):
     """This node's schema, and the applier of SCHEMA entries.
 
     Args:
+        is_stalled: Returns whether a node's disk hangs, so that a change does not wait for it.
         now: The node's hybrid logical clock.
 
     Attributes:
@@ -120,6 +122,7 @@ class SchemaBook(SchemaChanges):
         ring: Ring,
         *,
         is_alive: Callable[[NodeId], bool],
+        is_stalled: Callable[[NodeId], bool] = lambda _: False,
         now: Callable[[], int],
     ) -> None:
         super().__init__(ring)
@@ -127,6 +130,7 @@ class SchemaBook(SchemaChanges):
         self._store = store
         self._requests = requests
         self._is_alive = is_alive
+        self._is_stalled = is_stalled
         self._now = now
         self._pulling: dict[NodeId, bool] = {}
         self._heard: dict[NodeId, str] = {}
@@ -290,11 +294,22 @@ class SchemaBook(SchemaChanges):
         waiting = [True, True]  # For this node's disk, and for the others.
         confirmed: Replies[Schema | None] = {}
 
+        is_synced_here = True
+
+        def awaited(found: Replies[Schema | None]) -> list[NodeId]:
+            # A stalled node has the change in memory at once, and can never confirm it.
+            return [node for node in living if node not in found and not self._is_stalled(node)]
+
         def answered(found: Replies[Schema | None]) -> None:
             confirmed.update(found)
             for peer, theirs in found.items():
                 self._agreed[peer] = self._learn(theirs) or pushed
             come(1)
+
+        def time_out() -> None:
+            nonlocal is_synced_here
+            is_synced_here = False
+            come(0)
 
         def come(which: int) -> None:
             waiting[which] = False
@@ -302,8 +317,10 @@ class SchemaBook(SchemaChanges):
                 synced()
 
         def synced() -> None:
-            self._tell_agreed(pushed, living)
-            behind = [short(node) for node in living if node not in confirmed]
+            if is_synced_here:
+                self._tell_agreed(pushed, living)
+            behind = [short(node) for node in awaited(confirmed)]
+            behind += [short(self._ring.self_id)] * (not is_synced_here)
             if behind:
                 done(
                     Unconfirmed(
@@ -322,8 +339,10 @@ class SchemaBook(SchemaChanges):
             read=_known_schema,
             timeout_ms=PUSH_TIMEOUT_MS,
             done=answered,
+            is_enough=lambda found: not awaited(found),
         )
-        self._store.when_durable(partial(come, 0), forced=True)
+        in_time = DiskWait(self._requests, PUSH_TIMEOUT_MS, partial(come, 0), time_out)
+        self._store.when_durable(in_time, forced=True)
 
     def _tell_agreed(self, digest: str, living: list[NodeId]) -> None:
         holders = [peer for peer in living if self._agreed.get(peer) == digest]

@@ -1,9 +1,9 @@
 """Whether a node is cut off from most of its ring, so that its clients are better off elsewhere."""
 
-from anel.node.node import Node
+from anel.node.parts import NodeParts
 
 
-def is_cut_off(node: Node) -> bool:
+def is_cut_off(node: NodeParts) -> bool:
     """Return whether this node considers more than half of the token owners dead.
 
     They may in fact be alive, and able to serve this node's clients. Suspects do not count,

@@ -24,6 +24,7 @@ from anel.errors import ConfigurationError, CorruptData, ProtocolError, UnknownF
 from anel.internode.messages import REPLY, request_of
 from anel.metadata.change_requests import Done
 from anel.node import door_calls
+from anel.node.health.verdict import Health
 from anel.node.own_states import rows_in, states_of
 from anel.node.parts import NodeParts
 from anel.node.ring_history import UPGRADED
@@ -56,6 +57,7 @@ class Node(NodeParts):
         worker: Runs the arithmetic of vector indexes off the event loop; without one it runs inline.
 
     Attributes:
+        health: Measures whether it can serve, and judges its ring.
         is_ready: Whether it serves clients.
         refused: The error with which the ring refused to admit it, if any.
         when_refused: Callbacks that receive that error.
@@ -66,6 +68,7 @@ class Node(NodeParts):
         self, env: Env, store: Store, settings: NodeSettings, worker: Syncer | None = None
     ) -> None:
         super().__init__(env, store, settings, worker)
+        self.health = Health(self)
         self.is_ready = False
         self.refused: ConfigurationError | None = None
         self.when_refused: list[Callable[[ConfigurationError], object]] = []
@@ -147,6 +150,7 @@ class Node(NodeParts):
         self._follow_releases()
         self._tell_figures()
         self._tell_self()
+        self.health.monitor.start()
         self.membership.start()
         self.hint_replay.start()
         self.batch_replay.start()
@@ -338,6 +342,7 @@ class Node(NodeParts):
             self.disk_space.refresh()
             self.membership_check.beat()
         self._tell_self()
+        self.health.beat()
         self.log_gossip.log_changed()
         self.log_gossip.beat()
         self.lost_ranges.on_timer()

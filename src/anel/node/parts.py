@@ -208,6 +208,7 @@ class NodeParts:
             self.requests,
             self.ring,
             is_alive=self.membership.is_alive,
+            is_stalled=lambda node: node in self.membership.stalled,
             now=self.clock.now,
         )
         self.traces = SharedTraces(env, self.requests, self.membership)

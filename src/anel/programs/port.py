@@ -7,7 +7,7 @@ from anel.coordinator.services import Failure
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Keyspace, Table
 from anel.env import NodeId
-from anel.errors import AnelError
+from anel.errors import AnelError, OutcomeUnknown
 from anel.programs.program import Evaluator, Language, Program
 
 Ran: TypeAlias = Callable[[bytes | AnelError], None]
@@ -30,6 +30,9 @@ class ProgramRequest(NamedTuple):
     done: Ran
     deadline_ns: int
 
+
+Overwritten: TypeAlias = Callable[[bool | OutcomeUnknown], None]
+"""Receives the outcome of `SingleCopyPort.overwrite`."""
 
 RowRead: TypeAlias = Callable[[bytes | None, int], None]
 """Receives a raw row and the wall clock for its expiry, or None if a program must read it."""
@@ -57,7 +60,7 @@ class SingleCopyPort(Protocol):
         prefix: bytes,
         suffix: bytes,
         row_at: Callable[[int], bytes],
-        done: Callable[[bool], None],
+        done: Overwritten,
     ) -> bool:
         """Write one row without reading it first.
 
@@ -65,7 +68,8 @@ class SingleCopyPort(Protocol):
             prefix, suffix: The partition's and the row's part of the store key.
             row_at: Builds the raw row for a given timestamp.
             done: Receives True once the row is durable, or False if the write did not take
-                effect and the caller must run a program instead.
+                effect and the caller must run a program instead, or an error if the fsync
+                has not ended in time.
 
         Returns:
             False if the fast path does not apply. Then `done` is never called.

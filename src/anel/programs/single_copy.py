@@ -10,14 +10,16 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
+from anel.coordinator.disk_wait import DiskWait, Results
 from anel.coordinator.services import Services
 from anel.data import row
+from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import one_row, token_of_key
 from anel.data.schema.keyspace import Table
-from anel.errors import AnelError
+from anel.errors import AnelError, OutcomeUnknown
 from anel.internode.messages import Origin, Status
 from anel.limits import MIB, ROW_BYTES_MAX
-from anel.programs.port import RowRead
+from anel.programs.port import Overwritten, RowRead
 from anel.programs.preparing import Preparing
 
 _WRITTEN_AT_ONCE = MIB  # Bytes in one batch, so that large values are not in memory twice.
@@ -53,7 +55,7 @@ class SingleCopy:
         self._clock = services.clock
         self._locked = services.replica.locked
         self._overwrites = Overwrites(services)
-        # `read` and `overwrite` cannot fail: they leave every failure to a program.
+        # `read` and `overwrite` leave every failure but a timeout to a program.
         self._begun = services.permits.begun
         self.preparing = Preparing(services.env)
 
@@ -100,7 +102,7 @@ class SingleCopy:
         prefix: bytes,
         suffix: bytes,
         row_at: Callable[[int], bytes],
-        done: Callable[[bool], None],
+        done: Overwritten,
     ) -> bool:
         clock = self._clock
         if (
@@ -126,7 +128,8 @@ class SingleCopy:
             done(status is _OK and dominant is None)
 
         self._begun["writes"] += 1
-        self._replica.mutate(self._ring.epoch, Origin.CLIENT, mutation, on_ack)
+        in_time = self._overwrites.await_sync(on_ack, [done]) if store.waits else on_ack
+        self._replica.mutate(self._ring.epoch, Origin.CLIENT, mutation, in_time)
         return True
 
 
@@ -135,7 +138,7 @@ class _Overwrite(NamedTuple):
     prefix: bytes
     key: bytes
     row_at: Callable[[int], bytes]
-    done: Callable[[bool], None]
+    done: Overwritten
 
 
 class Overwrites:
@@ -145,6 +148,7 @@ class Overwrites:
     """
 
     def __init__(self, services: Services) -> None:
+        self._services = services
         self._env = services.env
         self._clock = services.clock
         self._ring = services.ring
@@ -164,8 +168,8 @@ class Overwrites:
         gathered, self._gathered = self._gathered, []
         store, first = self._store, self._clock.several(len(gathered))
         rows: dict[bytes, tuple[bytes, bytes]] = {}
-        written: list[Callable[[bool], None]] = []
-        refused: list[Callable[[bool], None]] = []
+        written: list[Overwritten] = []
+        refused: list[Overwritten] = []
         size, locked = 0, self._replica.locked
         tables = {each.table.id for each in gathered}
         if (
@@ -199,7 +203,7 @@ class Overwrites:
         _tell(refused, is_written=False)
 
     def _store_rows(
-        self, rows: dict[bytes, tuple[bytes, bytes]], written: list[Callable[[bool], None]]
+        self, rows: dict[bytes, tuple[bytes, bytes]], written: list[Overwritten]
     ) -> None:
         if not rows:
             return
@@ -209,9 +213,24 @@ class Overwrites:
             self._env.post(partial(_tell, written, is_written=False))
             return
         self._replica.mutations += len(written)
-        self._store.when_durable(partial(_tell, written, is_written=True))
+        tell = partial(_tell, written, is_written=True)
+        self._store.when_durable(self.await_sync(tell, written))
+
+    def await_sync(
+        self, take: Callable[[*Results], None], waiting: list[Overwritten]
+    ) -> DiskWait[*Results]:
+        """Return a callback for the end of an fsync, which fails these writes if it is late."""
+        services = self._services
+
+        def time_out() -> None:
+            for done in waiting:
+                error = OutcomeUnknown(ConsistencyLevel.SERIAL, 1, 0)
+                services.permits.count_failure(error)
+                done(error)
+
+        return DiskWait(services.requests, services.write_timeout_ms, take, time_out)
 
 
-def _tell(waiting: list[Callable[[bool], None]], *, is_written: bool) -> None:
+def _tell(waiting: list[Overwritten], *, is_written: bool) -> None:
     for done in waiting:
         done(is_written)

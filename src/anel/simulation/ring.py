@@ -70,6 +70,9 @@ class Machine:
     skew_us: int = 0
     generation: int = 0
     sync_ms: float = 0.0  # Overrides the ring's `sync_ms_max` if it is greater.
+    hung_syncs: list[Callable[[], object]] | None = (
+        None  # While its disk hangs, those that wait.
+    )
     stamp_us: int = 0  # The greatest timestamp that its node has sent, across restarts.
     is_gone: bool = False  # It has left the ring or was removed, permanently.
     env: SimEnv | None = None
@@ -208,6 +211,9 @@ class SimulatedRing:
     def _sync(self, index: int, complete: Callable[[], None]) -> None:
         self.syncs += 1
         machine = self.machines[index]
+        if machine.hung_syncs is not None:
+            machine.hung_syncs.append(partial(self.world.schedule, 0, complete, machine.env))
+            return
         span = max(self.sync_ms_max, machine.sync_ms) - SYNC_MS_MIN
         delay_ns = int((SYNC_MS_MIN + machine.random.random() * span) * MS)
         self.world.schedule(delay_ns, complete, machine.env)
@@ -325,6 +331,18 @@ class SimulatedRing:
         )
         machine.store.start_recovering("its disk was taken away")
         self.start(index)
+
+    def hang_disk(self, index: int) -> None:
+        """Let no fsync of a machine end until `mend_disk`, also after a restart."""
+        machine = self.machines[index]
+        machine.hung_syncs = machine.hung_syncs or []
+
+    def mend_disk(self, index: int) -> None:
+        """End `hang_disk`."""
+        machine = self.machines[index]
+        waiting, machine.hung_syncs = machine.hung_syncs or [], None
+        for end in waiting:
+            end()
 
     def crash_all(self) -> None:
         """Kill every node at one instant."""

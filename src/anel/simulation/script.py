@@ -57,6 +57,7 @@ class Kind(StrEnum):
     SLOW_NODE = "slow node"
     STALL = "stall"
     SLOW_SYNC = "slow sync"
+    HUNG_DISK = "hung disk"
     FAILED_SYNC = "failed sync"
     FULL_DISK = "full disk"
     ROT = "rot"
@@ -140,6 +141,7 @@ class Step:
             Kind.SLOW_NODE: f"{node} takes {self.amount} ms for each event, for {self.ms} ms",
             Kind.STALL: f"{node} is paused for {self.ms} ms",
             Kind.SLOW_SYNC: f"syncs of {node} take up to {self.amount:.0f} ms for {self.ms} ms",
+            Kind.HUNG_DISK: f"no sync of {node} ends for {self.ms} ms",
             Kind.FAILED_SYNC: f"the next sync of {node} fails; it restarts after {self.ms} ms",
             Kind.FULL_DISK: f"the disk of {node} is full for {self.ms} ms",
             Kind.ROT: f"a bit flips in a record of {node}",

@@ -38,6 +38,7 @@ class GroupCommit:
             run.
         gather: Schedules a callback slightly later, to delay a sync so that it covers more
             writes. If None, syncs begin at once.
+        now_ns: The monotonic clock, by which syncs are timed.
 
     Attributes:
         fresh: The keys written since the last sync began. The store adds them if `tracks` is
@@ -48,6 +49,7 @@ class GroupCommit:
     """
 
     __slots__ = (
+        "_began_ns",
         "_begin",
         "_dropped",
         "_ended_within",
@@ -61,6 +63,8 @@ class GroupCommit:
         "_is_running",
         "_is_syncing",
         "_last_begin_ns",
+        "_longest_ns",
+        "_now_ns",
         "_syncing",
         "_waiting",
         "durability",
@@ -75,8 +79,12 @@ class GroupCommit:
         durability: Durability,
         fatal: Callable[[BaseException], None],
         gather: Callable[[Callable[[], None]], object] | None = None,
+        now_ns: Callable[[], int] = int,
     ) -> None:
         self.durability = durability
+        self._now_ns = now_ns
+        self._began_ns = 0
+        self._longest_ns: int | None = None
         self._fatal = fatal
         self._gather = gather or _at_once
         self._dropped: tuple[bytes, ...] = ()  # Tables whose removal is not durable yet.
@@ -161,6 +169,11 @@ class GroupCommit:
         if not (self._is_syncing or self._is_gathering) and self._has_unsynced():
             self._sync()
 
+    def take_times(self) -> tuple[int | None, int | None]:
+        """Implement `Store.take_sync_times`."""
+        longest_ns, self._longest_ns = self._longest_ns, None
+        return longest_ns, self._now_ns() - self._began_ns if self._is_syncing else None
+
     def fail(self, error: BaseException) -> None:
         """Stop as if a sync had failed, and schedule the call of `fatal`."""
         self.close()
@@ -179,7 +192,7 @@ class GroupCommit:
     def _sync(self) -> None:
         self._is_gathering = False
         while not (self.is_closed or self._is_held):
-            self._is_syncing = True
+            self._is_syncing, self._began_ns = True, self._now_ns()
             self._syncing, self._waiting = self._waiting, []
             self.syncing_keys, self.fresh = self.fresh, self.syncing_keys
             self._ended_within = False
@@ -208,6 +221,7 @@ class GroupCommit:
 
     def _run_callbacks(self) -> None:
         self._is_syncing = False
+        self._longest_ns = max(self._longest_ns or 0, self._now_ns() - self._began_ns)
         self.syncing_keys.clear()
         if self._dropped:
             self._dropped = tuple(table for table in self._dropped if table in self.fresh)

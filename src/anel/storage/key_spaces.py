@@ -98,6 +98,10 @@ class KeySpaces(ABC):
         """Return the free space of the store's disk, or None if it has no limit."""
         return None
 
+    def free_inodes(self) -> int | None:
+        """Return how many more files the store's file system can create, if it has a limit."""
+        return None
+
     def has_room(self, size_bytes: int) -> bool:
         """Return whether the disk has room for a write that could as well wait."""
         return True

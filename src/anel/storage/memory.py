@@ -72,7 +72,7 @@ class MemoryStore(RecordStore):
         self.has_refused = False
         self.is_slow = False
         self._is_open = True
-        super().__init__(now_ns, GroupCommit(durability, fatal or _raise))
+        super().__init__(now_ns, GroupCommit(durability, fatal or _raise, now_ns=now_ns))
         self.commit.begin_with(self._begin_sync, lambda: bool(self.undo))
         self._get = self._records.values.get
 

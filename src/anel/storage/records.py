@@ -269,6 +269,10 @@ class RecordStore(KeySpaces):
         """Whether every applied write is synced, or the durability setting needs no sync."""
         return not (self.commit.fresh or self.commit.syncing_keys)
 
+    def take_sync_times(self) -> tuple[int | None, int | None]:
+        """Return how long fsyncs have taken; see `Store`."""
+        return self.commit.take_times()
+
     def hold_syncs(self) -> None:
         """Report no new write as durable; see `Store`."""
         self.commit.hold()

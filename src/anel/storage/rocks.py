@@ -55,6 +55,7 @@ from anel.storage.space.guard import SpaceGuard
 from anel.storage.store import LARGE_VALUE_BYTES, Changes, Page, Record, RowChanges
 from anel.storage.summary import DIRTY_STATE, LEAF_STATE, after, leaf_bounds
 from anel.storage.syncer import Syncer
+from anel.system.files import free_inodes
 
 _SIZE_PERIOD_NS = 1_000_000_000
 _GARBAGE_PERIOD_NS = 2 * _SIZE_PERIOD_NS
@@ -178,7 +179,7 @@ class RocksStore(RecordStore):
             except BaseException:
                 folder.close()
                 raise
-            commit = GroupCommit(durability, fatal, gather)
+            commit = GroupCommit(durability, fatal, gather, now_ns)
             has_buffer = buffers_log and not is_group
             return cls(
                 folder,
@@ -236,6 +237,13 @@ class RocksStore(RecordStore):
         with suppress(FileNotFoundError):  # If the folder was removed, the next flush says so.
             self._free_bytes = shutil.disk_usage(self._live).free
         return self._free_bytes
+
+    def free_inodes(self) -> int | None:
+        """Return how many more files the store's file system can create, if it has a limit."""
+        try:
+            return free_inodes(self._live)
+        except FileNotFoundError:  # As in `free_bytes`.
+            return None
 
     def has_room(self, size_bytes: int) -> bool:
         """Return whether the disk has room for a write that could as well wait."""

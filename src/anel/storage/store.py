@@ -226,6 +226,13 @@ class Store(Protocol):
         `none` the callback runs at once, before this returns, unless `forced` asks for it.
         """
 
+    def take_sync_times(self) -> tuple[int | None, int | None]:
+        """Return two durations in nanoseconds, each None if there is no such fsync.
+
+        The first is that of the longest fsync that has ended since the last call, and the second
+        the age of the running one.
+        """
+
     def hold_syncs(self) -> None:
         """Until `release_syncs`, do not report any new write as durable.
 
@@ -359,6 +366,9 @@ class Store(Protocol):
 
     def free_bytes(self) -> int | None:
         """Return the free space of the store's disk, or None if it has no limit."""
+
+    def free_inodes(self) -> int | None:
+        """Return how many more files the store's file system can create, if it has a limit."""
 
     def has_room(self, size_bytes: int) -> bool:
         """Return whether the disk has room for a write that could as well wait."""

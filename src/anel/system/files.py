@@ -66,6 +66,14 @@ def allocate(descriptor: int, size: int) -> None:
         os.posix_fallocate(descriptor, 0, size)
 
 
+def free_inodes(path: StrPath) -> int | None:
+    """Return how many more files a file system can create; None if it has no such limit."""
+    if sys.platform == "win32":
+        return None
+    found = os.statvfs(path)
+    return found.f_favail if found.f_files else None  # Btrfs reports no inodes at all.
+
+
 def sync_file(path: StrPath) -> None:
     """Make a file's content durable."""
     # Windows flushes only what is open for writing.

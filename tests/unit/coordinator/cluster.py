@@ -270,6 +270,9 @@ class Node:
     def is_alive(self, node: NodeId) -> bool:
         return node[0] - 1 not in self.cluster.dead
 
+    def is_hampered(self, node: NodeId) -> bool:
+        return False
+
     def is_recovering(self, node: NodeId) -> bool:
         return self.knows_recovering and self.cluster.nodes[node[0] - 1].store.recovering
 

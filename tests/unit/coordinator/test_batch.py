@@ -227,14 +227,24 @@ def test_a_batch_that_a_lost_node_may_keep_is_not_said_to_be_undone() -> None:
     assert cluster.nodes[0].coordinator.in_flight == 0
 
 
+def test_a_batch_goes_on_without_one_silent_keeper() -> None:
+    cluster = Cluster()
+    cluster.nodes[1].disk.pause()
+    outcome = cluster.nodes[0].put_batch(VALUES)
+    cluster.advance(WRITE_TIMEOUT_MS // 2)
+    assert outcome == [None]
+    assert held(cluster.nodes[0]) == held(cluster.nodes[2]) == list(VALUES.values())
+
+
 def test_silent_keepers_time_the_batch_out_as_batch_log() -> None:
     cluster = Cluster()
     cluster.nodes[1].disk.pause()
+    cluster.nodes[2].disk.pause()
     outcome = cluster.nodes[0].put_batch(VALUES)
     cluster.advance(WRITE_TIMEOUT_MS + 1)
     (failure,) = outcome
     assert isinstance(failure, WriteTimeout)
-    assert (failure.write_type, failure.required, failure.received) == ("BATCH_LOG", 2, 1)
+    assert (failure.write_type, failure.required, failure.received) == ("BATCH_LOG", 2, 0)
     assert held(cluster.nodes[0]) == [None] * 3
     assert cluster.nodes[0].coordinator.in_flight == 0
 

@@ -1,4 +1,4 @@
-"""`anel status`: the nodes' states, available consistency levels, lag and what to do next."""
+"""`anel status`: the verdict, the nodes' states, available consistency levels, lag and what to do next."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 
+from anel.cli.admin.verdict import effect_lines, joined_verdict, measurements_text, trouble_in
 from anel.cli.contact import Contact, ask_all
 from anel.cli.failures import EXIT_FAILED, EXIT_WELL, CommandFailed
 from anel.cli.node_numbers import by_number, numbered, process_name, short_name
@@ -94,7 +95,9 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
         key=_naturally,
     )
     report["problems"] = [by_number(line, report["nodes"]) for line in problems]
-    troubled = next((own for own in owns.values() if own.get("problems")), report)
+    troubled = max((report, *owns.values()), key=trouble_in)
+    report["health"] = joined_verdict(troubled, owns.values(), report["nodes"])
+    report["measurements"] = {id_: own.get("measurements") for id_, own in owns.items() if id_}
     report["next_step"] = by_number(troubled["next_step"], report["nodes"])
     report["machines"] = machines_of(report["nodes"])
     report["change"] = latest_change([report, *filter(None, answers.values())])
@@ -242,12 +245,16 @@ def status_text(report: dict[str, Any], more: Sequence[tuple[str, str]] = ()) ->
         counts = (
             f"{sum(each['up'] for each in machines)} of {len(machines)} machines up, {counts}"
         )
-    title = f"Ring {printable(report['cluster_name'])}: {counts}, epoch {report['epoch']}"
+    health = report.get("health")
+    ring = printable(report["cluster_name"]) + (f" is {health['state']}" if health else "")
+    title = "\n".join(
+        [f"Ring {ring}: {counts}, epoch {report['epoch']}", *effect_lines(health)]
+    )
     head = ("node", "machine", "id", "state", "in sync", "share", "rows", "disk", "hints kept")
     rows = [
         (
             str(node.get("node", "-")),
-            printable(process_name(node) or node.get("machine") or "-"),
+            printable(process_name(node) or node.get("machine") or _host(node) or "-"),
             node["id"][:8],
             _state(node),
             _sync(node),
@@ -287,6 +294,10 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
     pairs = [("works now", _works(report["keyspaces"])), ("replication", "\n".join(behind))]
     if report.get("overloads"):
         pairs.insert(0, ("load", "\n".join(report["overloads"])))
+    told = (*report.get("problems", ()), *report.get("overloads", ()))
+    causes = (report.get("health") or {}).get("causes", ())
+    if others := [line for line in causes if line not in told]:
+        pairs.insert(0, ("cause", "\n".join(others)))
     if report.get("problems"):
         pairs.insert(0, ("problem", "\n".join(report["problems"])))
     if report.get("warnings"):
@@ -295,6 +306,7 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
         pairs.append(("clock", lead_text(report["clock_lead_seconds"])))
     if any(node.get("free_bytes", UNKNOWN) >= 0 for node in nodes):
         pairs.append(("disk space", _space(nodes)))
+    pairs.append(("measured", measurements_text(report, nodes)))
     if report["change"]:
         pairs.append(("changing", change_text(report["change"], nodes)))
     if report["chord"]:
@@ -399,6 +411,11 @@ def _place(node: dict[str, Any]) -> tuple[str, int, str, int]:
     return node.get("machine", ""), number, host, int(port) if port.isdecimal() else 0
 
 
+def _host(node: dict[str, Any]) -> str:
+    """Return a node's host if sentences call it by that."""
+    return "" if "node" in node else short_name(node)
+
+
 def _share(node: dict[str, Any]) -> str:
     """Format a node's share of the ring, and its capacity unless that is 1."""
     capacity = node.get("capacity", 1.0)
@@ -410,7 +427,7 @@ def _state(node: dict[str, Any]) -> str:
     """Format a node's state as the console does, plus the state of its local process."""
     state: str = node["state"]
     if state not in (*DOWN, "silent"):
-        return state
+        return f"{state} (disk {node['disk']})" if node.get("disk") else state
     seen_as = node.get("seen_as", UP)
     return f"{state} (seen as up)" if seen_as == UP else f"{seen_as} ({state})"
 

@@ -31,6 +31,8 @@ async def _check(call: Call) -> Response:
         raise not_built("Asking whether a node may be taken down")
     if call.path != _LIVE and call.store.backend.is_cut_off:
         raise S3Error("ServiceUnavailable", "This node cannot reach most of its ring")
+    if call.path != _LIVE and call.store.backend.is_detoured:
+        raise S3Error("ServiceUnavailable", "Other nodes serve what this one cannot")
     if call.path != _LOCALSTACK:
         return empty()
     # With a space after each colon, since scripts search for `"s3": "running"`.

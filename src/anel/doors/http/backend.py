@@ -5,6 +5,7 @@ users' scripts rely on them, so fields may be added but never renamed. Tokens ar
 a JavaScript number cannot hold 64 bits.
 """
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from typing import Annotated, Any, Literal, NamedTuple, Protocol, TypeAlias
 
@@ -45,6 +46,10 @@ class NodeReport(msgspec.Struct):
         hints: How many hints it stores for other nodes; -1 while unknown.
         in_sync: It has compared all its ranges with all replicas since it started.
         damage: The damage that its store has detected; empty if there is none.
+        name: What sentences call it: its number, "db1/2" for a machine's process, the name of a
+            machine or host that it has to itself, or else the beginning of its id.
+        disk: `slow` or `stalled` if its durable writes take long; otherwise empty.
+        is_detoured: It sends its clients to other nodes, which serve what it cannot.
     """
 
     id: str
@@ -71,15 +76,25 @@ class NodeReport(msgspec.Struct):
     free_bytes: int = -1
     reclaimable_bytes: int = -1
     full_in_seconds: int = -1
+    name: str = ""
+    disk: str = ""
+    is_detoured: bool = False
 
-    @property
-    def name(self) -> str:
-        """The display name: its number, "db1/2" for a machine's process, or its short id."""
-        if self.number is not msgspec.UNSET:
-            return str(self.number)
-        return (
-            self.id[:8] if self.process is msgspec.UNSET else f"{self.machine}/{self.process}"
-        )
+    def __post_init__(self) -> None:
+        self.name = self.name or self.id[:8]
+
+
+def name_nodes(nodes: Sequence[NodeReport]) -> None:
+    """Give each of a ring's nodes its one `name`."""
+    places = [node.machine or node.host.partition(".")[0] for node in nodes]
+    counts = Counter(places)
+    for node, place in zip(nodes, places, strict=True):
+        if node.number is not msgspec.UNSET:
+            node.name = str(node.number)
+        elif node.process is not msgspec.UNSET:
+            node.name = f"{node.machine}/{node.process}"
+        elif place and counts[place] == 1 < len(nodes):
+            node.name = place
 
 
 class KeyspaceReport(msgspec.Struct):
@@ -155,6 +170,54 @@ class LookupsReport(msgspec.Struct):
     ranges: int
 
 
+class HealthReport(msgspec.Struct):
+    """The answering node's verdict on the ring.
+
+    Attributes:
+        state: `well`, `at risk` or `failing`.
+        effect: What fails, or what one more failure would stop; empty if the ring is well.
+        since_seconds: For how long the node has seen the ring in this state.
+        causes: What is wrong, one sentence each, the most urgent first.
+        unmeasured: The ids of the live nodes that report no measurements, as in release 0.5.
+    """
+
+    state: str = "well"
+    effect: str = ""
+    since_seconds: int = 0
+    causes: list[str] = []
+    unmeasured: list[str] = []
+
+
+class LinkReport(msgspec.Struct):
+    """The answering node's latest probes of one peer.
+
+    Attributes:
+        round_trip_ms: Their smoothed round trip; null until one has been answered.
+        loss: The share of them that was not answered.
+    """
+
+    node: str
+    round_trip_ms: float | None
+    loss: float
+
+
+class MeasurementsReport(msgspec.Struct):
+    """What the answering node has measured in the last seconds.
+
+    Attributes:
+        fsync_ms: Its longest fsync, even if that has not ended.
+        free_inodes: How many more files its file system can create; null if it has no limit.
+        leaderless_groups: In how many Raft groups it hears no leader, although a majority is up.
+        failed_share: The share of its clients' requests that failed through the ring's fault.
+    """
+
+    fsync_ms: float = 0.0
+    free_inodes: int | None = None
+    leaderless_groups: int = 0
+    failed_share: float = 0.0
+    links: list[LinkReport] = []
+
+
 class StatusReport(msgspec.Struct):
     """The ring as one node sees it.
 
@@ -199,10 +262,12 @@ class StatusReport(msgspec.Struct):
     backup: BackupReport | None = None
     overloads: list[str] = []
     restores: list[RestoreReport] = []
+    health: HealthReport = msgspec.field(default_factory=HealthReport)
+    measurements: MeasurementsReport = msgspec.field(default_factory=MeasurementsReport)
 
 
 def node_names(status: StatusReport) -> dict[str, str]:
-    """Return each node's display name by id: "node 2", or "node 5a3f90c1" without a number."""
+    """Return each node's display name by id, such as "node 2" or "node db1"."""
     return {node.id: f"node {node.name}" for node in status.nodes}
 
 
@@ -394,8 +459,8 @@ class AdminBackend(Protocol):
         """Whether the node has loaded its store and ring, and serves requests."""
 
     @property
-    def is_cut_off(self) -> bool:
-        """Whether this node considers most of the ring dead (`anel.node.cut_off`)."""
+    def detour(self) -> str:
+        """Why `/readyz?quorum` fails although the node is ready, or an empty string."""
 
     @property
     def waits_for(self) -> str:

@@ -184,8 +184,8 @@ class Endpoints:
 
     def _readyz(self, request: Request) -> Response:
         reason = self._backend.waits_for
-        if not reason and "quorum" in request.query and self._backend.is_cut_off:
-            reason = "the node cannot reach most of its ring; use another node"
+        if not reason and "quorum" in request.query and (detour := self._backend.detour):
+            reason = f"{detour}; use another node"
         return failure(NotReady(reason)) if reason else _json({"ready": True})
 
     def _lookup(self, request: Request) -> Response:

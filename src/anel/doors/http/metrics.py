@@ -58,6 +58,13 @@ class Metric(NamedTuple):
 # door registers its own.
 _TABLE: Final = {
     "anel_ready": "1 while the node serves clients, else 0.",
+    "anel_health": "This node's verdict on the ring: 0 well, 1 at risk, 2 failing.",
+    "anel_detoured": "1 while the node sends its clients to others, which serve what it cannot, else 0.",
+    "anel_fsync_seconds": "Longest of this node's latest fsyncs, even if it has not ended.",
+    "anel_groups_leaderless": "Raft groups in which this node hears no leader, although a majority is up.",
+    "anel_disk_free_inodes": "Files that the node's file system can still create; +Inf if it has no limit.",
+    "anel_link_round_trip_seconds": "Longest smoothed round trip to a live peer.",
+    "anel_link_loss": "Greatest share of recent probes that a live peer did not answer directly.",
     "anel_uptime_seconds": "Seconds since the process started.",
     "anel_certificate_ends_seconds": "Expiry time of the node's TLS certificate, in Unix time; 0 without TLS.",
     "anel_clock_lead_seconds": "How far this node's write timestamps are ahead of its wall clock, as after a wrong clock was corrected.",

@@ -38,6 +38,7 @@ class NodePlace(NamedTuple):
         is_self: It is the local node.
         number: The node's number from its settings, if any; it may not be unique.
         down_ms: For how long `is_up` has been false.
+        is_detoured: It sends its clients to other nodes, which serve what it cannot.
     """
 
     node: NodeId
@@ -47,6 +48,7 @@ class NodePlace(NamedTuple):
     is_self: bool
     number: int | None = None
     down_ms: int = 0
+    is_detoured: bool = False
 
 
 class Backend(Protocol):
@@ -194,6 +196,10 @@ class Backend(Protocol):
     @property
     def is_recovering(self) -> bool:
         """This node has lost its data and is being refilled; at first it knows no tables."""
+
+    @property
+    def is_detoured(self) -> bool:
+        """Another node serves what this one cannot (`anel.node.health.detour`)."""
 
     @property
     def is_cut_off(self) -> bool:

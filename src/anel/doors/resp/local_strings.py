@@ -11,7 +11,8 @@ from typing import TypeVar
 from anel.doors.resp.client import Client
 from anel.doors.resp.layout import KeyType, head_of, plain_value, string_row
 from anel.doors.resp.protocol.failure import WRONG_TYPE, failure
-from anel.errors import CorruptData
+from anel.errors import CorruptData, OutcomeUnknown
+from anel.programs.port import Overwritten
 
 T = TypeVar("T")
 
@@ -45,9 +46,7 @@ def string_in(raw: bytes, client: Client, now_ms: Callable[[], int]) -> bytes:
     return b"$%d\r\n%b\r\n" % (len(value), value)
 
 
-def write_string(
-    client: Client, key: bytes, value: bytes, done: Callable[[bool], None]
-) -> bool:
+def write_string(client: Client, key: bytes, value: bytes, done: Overwritten) -> bool:
     """Overwrite a key of any type with a string that does not expire.
 
     Args:
@@ -62,8 +61,8 @@ def write_string(
     if events.are_wanted:
         return False
 
-    def written(is_written: bool) -> None:
-        if is_written:  # A client may have subscribed in the meantime.
+    def written(is_written: bool | OutcomeUnknown) -> None:
+        if is_written is True:  # A client may have subscribed in the meantime.
             events.changed(client.database.number, b"set", key, by=client)
         done(is_written)
 

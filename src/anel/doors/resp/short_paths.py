@@ -19,7 +19,7 @@ from anel.doors.resp.running import PartRun, run_planned, start_program
 from anel.doors.resp.submitting import QUORUM, SERIAL
 from anel.doors.resp.weak_reads import may_read_weakly
 from anel.doors.resp.write_effects import NOTHING, WriteEffects
-from anel.errors import AnelError
+from anel.errors import AnelError, OutcomeUnknown
 from anel.programs.program import Language, Program
 
 
@@ -59,12 +59,14 @@ class _ShortWay(PartRun):
         self._plan = plan
         self._words = words
 
-    def written(self, is_written: bool) -> None:
+    def written(self, is_written: bool | OutcomeUnknown) -> None:
         """Reply OK, or fall back to a program if the row had a later timestamp."""
-        if is_written:
+        if is_written is True:
             self.finish(OK)
-        else:
+        elif is_written is False:
             self._run_program()
+        else:
+            self.done(is_written)
 
     def read(self, raw: bytes | None, now_ms: int) -> None:
         """Reply from the local replica's row, or fall back to a program if `raw` is None."""

@@ -5,10 +5,9 @@ import re
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from functools import cache, partial
 
-from msgspec import UNSET
-
 from anel import __version__
-from anel.data.consistency import ConsistencyLevel, quorum
+from anel.data.consistency import ConsistencyLevel
+from anel.data.dynamodb_rows import KEYSPACE as DYNAMODB
 from anel.data.redis_rows import tag_of
 from anel.data.replication import Replication, by_datacenter
 from anel.data.schema.schema import OWNERS, S3, Keyspace
@@ -27,6 +26,7 @@ from anel.doors.http.backend import (
     RingReport,
     RingWish,
     StatusReport,
+    name_nodes,
 )
 from anel.doors.http.backup import BackupPort, backup_measures
 from anel.doors.http.buckets.buckets import Buckets
@@ -45,17 +45,19 @@ from anel.internode.handshake import ClockConflict
 from anel.membership.endpoint import Endpoint, Standing
 from anel.node.cut_off import is_cut_off
 from anel.node.disk_space import RECLAIM
+from anel.node.health.availability import Availability
+from anel.node.health.causes import overload_texts
+from anel.node.health.vitals import vitals_of
 from anel.node.node import Node
 from anel.registry import DOORS
 from anel.ring.partitioner import Murmur3Partitioner, arc_end
 from anel.runtime.admin.copies import read_copies
 from anel.runtime.admin.disks import disk_warnings
 from anel.runtime.admin.fault_relay import FaultRelay
+from anel.runtime.admin.health import health_measures, health_report, measurements_report
 from anel.runtime.admin.key_lookup import REDIS, partition_key
 from anel.runtime.admin.machines import shared_machine_warnings
 from anel.runtime.admin.measures import node_measures
-from anel.runtime.admin.overload import overloads
-from anel.runtime.admin.problems import problems_of
 from anel.runtime.admin.restoring import Restoring
 from anel.runtime.admin.ring_orders import (
     about_to_be,
@@ -78,6 +80,7 @@ _ALL_LEVELS = (  # For a ring with several datacenters. Serial levels are not re
     ConsistencyLevel.LOCAL_QUORUM,
     ConsistencyLevel.EACH_QUORUM,
 )
+_OF_A_MAJORITY = (ConsistencyLevel.LOCAL_QUORUM, ConsistencyLevel.EACH_QUORUM)
 _STATES = {Standing.ALIVE: "up", Standing.SUSPECT: "suspect", Standing.DEAD: "dead"}
 _SHORT_ID = re.compile(r"\b[0-9a-f]{8}\b")
 
@@ -116,7 +119,7 @@ class NodeAdmin:
         self._waits_for = waits_for
         self._lag_ms = lag_ms
         self._own_measures = own_measures
-        self._clock_conflicts = clock_conflicts
+        node.health.clock_conflicts = clock_conflicts
         self._faults_at = faults_at
         self._function_states = function_states
         self.functions = Functions(node.door_calls)
@@ -141,9 +144,11 @@ class NodeAdmin:
         return self._is_ready()
 
     @property
-    def is_cut_off(self) -> bool:
-        """Whether this node sees most of the ring as dead (`anel.node.cut_off`)."""
-        return is_cut_off(self._node)
+    def detour(self) -> str:
+        """Why clients are better off at another node, or "" if they are not."""
+        if is_cut_off(self._node):
+            return "the node cannot reach most of its ring"
+        return self._node.health.detour.reason
 
     @property
     def waits_for(self) -> str:
@@ -155,6 +160,7 @@ class NodeAdmin:
         node = self._node
         ring = node.ring
         is_formed = ring.is_formed
+        verdict = node.health.verdict()
         report = StatusReport(
             cluster_name=self._cluster_name,
             ring_id=ring.view.ring_id.hex() if is_formed else "",
@@ -162,7 +168,7 @@ class NodeAdmin:
             node=node.settings.node.hex(),
             release=__version__,
             is_ready=self._is_ready(),
-            nodes=[self._node_report(member) for member in self._members()],
+            nodes=list(self._node_reports().values()),
             keyspaces=self.keyspaces(),
             loop_lag_ms=self._lag_ms(),
             log=self._log(),
@@ -171,18 +177,18 @@ class NodeAdmin:
             chord=node.chord.lookups_report() if node.settings.routing == "chord" else None,
             faults_at=self._faults_at,
             warnings=shared_machine_warnings(node) + disk_warnings(node),
-            overloads=overloads(node.membership),
+            overloads=overload_texts(node.membership.endpoints()),
             functions=self._function_states(),
             backup=self.backups.report() if self.backups else None,
             restores=self.restoring.unfinished(),
             clock_lead_seconds=round(node.clock.lead_us / 1e6, 3),
+            problems=[each.text for each in verdict.findings if each.is_problem],
+            health=health_report(verdict),
+            measurements=measurements_report(node),
         )
         report.behind = list(self._behind(report))
-        problems = problems_of(node, self._clock_conflicts())
-        report.problems = [problem.text for problem in problems]
-        remedy = problems[0].remedy if problems else ""
-        report.next_step = remedy or _next_step(report, node.refill.waiting_for)
-        _call_by_number(report)
+        report.next_step = verdict.findings[0].remedy if verdict.findings else _routine(report)
+        _call_by_name(report)
         return report
 
     def _debt(self) -> DebtReport:
@@ -277,13 +283,14 @@ class NodeAdmin:
         self._node.chord.trace(report, bits, done, start)
 
     def keyspaces(self) -> list[KeyspaceReport]:
-        levels = cache(self._levels)  # Most keyspaces have the same replication.
+        absent = self._node.health.verdict().absent
+        levels = cache(partial(self._levels, absent))  # Most keyspaces have one replication.
         return [
             KeyspaceReport(
                 name=keyspace.name,
                 replication=keyspace.replication_factor,
                 first_copy=keyspace.first_copy,
-                levels=levels(keyspace.replication, is_redis=keyspace.name == REDIS),
+                levels=levels(keyspace.replication, is_agreed=_is_agreed(keyspace)),
                 tables=[table.name for table in keyspace.tables],
                 is_own=keyspace.name in OWNERS,
             )
@@ -356,16 +363,21 @@ class NodeAdmin:
         yield from self._own_measures()
         yield from backup_measures(self.backups.report() if self.backups else None)
         yield from node_measures(self._node)
+        yield from health_measures(self._node)
 
     def _replicas(self, token: int, keyspace: Keyspace) -> list[NodeReport]:
         if not self._node.ring.is_formed:
             return []
         replicas = self._node.ring.replicas(token, keyspace.replication)
-        return [self._node_report(replica) for replica in replicas]
+        reports = self._node_reports()
+        return [reports[replica] for replica in replicas]
 
-    def _members(self) -> list[NodeId]:
+    def _node_reports(self) -> dict[NodeId, NodeReport]:
         ring = self._node.ring
-        return list(ring.token_map.nodes) if ring.is_formed else [self._node.settings.node]
+        members = ring.token_map.nodes if ring.is_formed else [self._node.settings.node]
+        reports = {member: self._node_report(member) for member in members}
+        name_nodes(list(reports.values()))
+        return reports
 
     def _node_report(self, node_id: NodeId) -> NodeReport:
         node = self._node
@@ -407,39 +419,22 @@ class NodeAdmin:
             name: address for name, address in self._node.settings.doors if name in DOORS
         }
 
-    def _counts(self, node_id: NodeId) -> bool:
-        node = self._node
-        if node_id == node.settings.node:
-            return not node.store.recovering
-        return node.membership.is_alive(node_id) and not node.membership.is_recovering(node_id)
+    def _levels(
+        self, absent: Sequence[NodeId], replication: Replication, *, is_agreed: bool
+    ) -> dict[str, float]:
+        """Return the share of the keys at which each level works.
 
-    def _levels(self, replication: Replication, *, is_redis: bool) -> dict[str, float]:
+        Args:
+            is_agreed: Requests are programs, which need a majority of all datacenters together.
+        """
         ring = self._node.ring
         if not ring.is_formed:
             return {}
-        token_map = ring.token_map
-        answering = {node: self._counts(node) for node in token_map.nodes}
-        # These nodes cannot rejoin their Raft groups until the log records their new disks.
-        is_agreed = is_redis and self._node.groups.is_on
-        outsiders = self._node.log.voters.lost_for_good() if is_agreed else []
-        answering.update(dict.fromkeys(outsiders, False))
-        tokens_by_able: dict[tuple[NodeId, ...], int] = {}
-        total = 0
-        for part in token_map.ranges(replication):
-            able = tuple(sorted(node for node in part.replicas if answering[node]))
-            tokens_by_able[able] = tokens_by_able.get(able, 0) + part.end - part.start
-            total += part.end - part.start
-        datacenter_of = token_map.datacenter_of
-        local = datacenter_of[self._node.settings.node]
+        keys = Availability(ring.token_map, replication, self._node.settings.node)
         shares = {}
-        for level in _LEVELS if len(token_map.datacenters) == 1 else _ALL_LEVELS:
-            wanted = quorum(level, replication, local)
-            tokens = sum(
-                tokens
-                for able, tokens in tokens_by_able.items()
-                if wanted.tally(able, datacenter_of.get) >= wanted.required
-            )
-            shares[level.name] = round(tokens / total, 6)
+        for level in _LEVELS if len(ring.token_map.datacenters) == 1 else _ALL_LEVELS:
+            also = [ConsistencyLevel.QUORUM] if is_agreed and level in _OF_A_MAJORITY else []
+            shares[level.name] = round(keys.share([level, *also], absent), 6)
         return shares
 
     def _behind(self, report: StatusReport) -> Iterator[str]:
@@ -510,9 +505,18 @@ def _describe(report: NodeReport, endpoint: Endpoint) -> None:
     report.hints = int(states.get("hints", -1))
     report.in_sync = endpoint.is_alive and bool(int(states.get("in_sync", 0)))
     report.damage = str(states.get("damage", ""))
+    if endpoint.is_alive and (vitals := vitals_of(endpoint)) is not None:
+        report.disk = vitals.disk.name.lower() if vitals.disk else ""
+        report.is_detoured = vitals.is_detoured
 
 
-def _call_by_number(report: StatusReport) -> None:
+def _is_agreed(keyspace: Keyspace) -> bool:
+    """Return whether a keyspace belongs to a door whose requests are programs."""
+    is_of_door = keyspace.name in OWNERS or keyspace.name == DYNAMODB
+    return is_of_door and any(table.is_serial for table in keyspace.tables)
+
+
+def _call_by_name(report: StatusReport) -> None:
     """Replace short node ids in a status report with names such as `node 2` or `db1/2`."""
     numbers = {node.id[:8]: node.name for node in report.nodes}
 
@@ -523,6 +527,8 @@ def _call_by_number(report: StatusReport) -> None:
     report.problems = [said(line) for line in report.problems]
     report.warnings = [said(line) for line in report.warnings]
     report.next_step = said(report.next_step)
+    report.health.effect = said(report.health.effect)
+    report.health.causes = [said(line) for line in report.health.causes]
     report.overloads = [said(line) for line in report.overloads]
     if report.change is not None:
         report.change.what = said(report.change.what)
@@ -531,32 +537,10 @@ def _call_by_number(report: StatusReport) -> None:
             part.waiting_for = said(part.waiting_for)
 
 
-def _next_step(report: StatusReport, waiting_for: str) -> str:
-    down = [node for node in report.nodes if node.state == "dead"]
-    running = {node.machine for node in report.nodes if node.state != "dead"}
-    if lost := [node.machine for node in down if node.machine and node.machine not in running]:
-        return (
-            f"start machine {lost[0]} again. If it is lost for good: start a new one with the "
-            f'setting replaces = "{lost[0]}", or `anel remove {lost[0]}`'
-        )
-    if down and all(node.process is not UNSET for node in down):
-        return (
-            f"machine {down[0].machine} restarts node {down[0].id[:8]} by itself; if the node "
-            "stays down, the machine's anel.log says why"
-        )
-    if down:
-        names = " and ".join(f"node {node.id[:8]} ({node.address})" for node in down)
-        return (
-            f"start {names} again. If lost for good: `anel replace` (on separate machines: "
-            "the setting `replaces`) or `anel remove`"
-        )
+def _routine(report: StatusReport) -> str:
+    """Return the next step in a ring in which nothing is wrong."""
     if any(node.state == "joining" for node in report.nodes):
         return "wait until the node has joined; its log says what it waits for"
-    damaged = [node for node in report.nodes if node.damage and node.state == "recovering"]
-    if waiting_for:
-        return f"unblock the recovery, which waits for {waiting_for}"
-    if damaged:
-        return "wait until the damaged node is refilled; all other nodes must be up meanwhile"
     if report.change is not None:
         return "keep all nodes running until the ring change has ended"
     return ""

@@ -6,37 +6,9 @@ from math import inf
 from anel.env import NodeId, short
 from anel.limits import DISK_FULL_SOON_S
 from anel.node.disk_space import Level, Space
+from anel.node.health import causes
 from anel.node.node import Node
 from anel.printable import duration_text
-
-_EFFECTS = {
-    Level.SHORT: "is short of disk space",
-    Level.FULL: "has no room for new data",
-    Level.EXHAUSTED: "has no room for new data, and takes only deletions",
-}
-
-
-def lack_of_space(node: Node) -> tuple[str, str] | None:
-    """Return what a lack of space does to the ring and how to end it, or None if none lacks it.
-
-    The text has no figures, so that all nodes report the same one.
-    """
-    short_nodes = [(each, space) for each, space in _spaces(node) if space.level >= Level.SHORT]
-    if not short_nodes:
-        return None
-    text = "; ".join(
-        f"node {short(each)} {_EFFECTS[Level(space.level)]}" for each, space in short_nodes
-    )
-    if _refuses_writes(node):
-        text += ": writes that add data are refused"
-    remedy = "delete data, add a node, or give the nodes more disk space"
-    if away := [each for each in node.ring.members if not node.membership.is_alive(each)]:
-        names = " and ".join(f"node {short(each)}" for each in away)
-        remedy = (
-            f"start {names} again: deleted rows cannot be purged without it. If it is lost, use "
-            f"`anel replace`, or `anel remove` if the others have room for its data. Then {remedy}"
-        )
-    return text, remedy
 
 
 def disk_warnings(node: Node) -> list[str]:
@@ -64,11 +36,7 @@ def _spaces(node: Node) -> list[tuple[NodeId, Space]]:
     return [(each, space) for each in live if (space := node.disk_space.of(each))]
 
 
-def _refuses_writes(node: Node) -> bool:
-    room = node.replica.room
-    replications = {keyspace.replication for keyspace in node.schema.keyspaces()}
-    return bool(room.full) and any(
-        room.are_full(part.replicas)
-        for replication in replications
-        for part in node.ring.token_map.ranges(replication)
-    )
+def lack_of_space(node: Node) -> tuple[str, str] | None:
+    """Return what a lack of space does to the ring and how to end it, or None if none lacks it."""
+    evidence = causes.Evidence(node, node.membership.endpoints(), {}, ())
+    return next(((each.text, each.remedy) for each in causes.lack_of_space(evidence)), None)

@@ -8,13 +8,11 @@ import logging
 from collections.abc import Callable, Mapping
 
 from anel.doors.kit.admission import Overload
-from anel.env import short
 from anel.limits import ADMISSION_STANDING_MS
 from anel.membership.membership import Membership
+from anel.node.health.causes import OVERLOAD
 from anel.runtime.log_lines import Complaints
 from anel.runtime.net.listener import Listener
-
-_STATE = "overload"  # Between nodes: never change.
 
 log = logging.getLogger("anel.server")
 
@@ -39,18 +37,9 @@ class OverloadWatch:
             if (overload := admission.overload())
         )
         if text:
-            self._complaints.say(f"this node is overloaded: {text}", about=_STATE)
-        if text != membership.own.states.get(_STATE, ""):
-            membership.update(**{_STATE: text})
-
-
-def overloads(membership: Membership) -> list[str]:
-    """Return a sentence for each live node that is overloaded."""
-    return [
-        f"node {short(each.node)} is overloaded: {text}"
-        for each in membership.endpoints()
-        if each.is_alive and (text := each.states.get(_STATE))
-    ]
+            self._complaints.say(f"this node is overloaded: {text}", about=OVERLOAD)
+        if text != membership.own.states.get(OVERLOAD, ""):
+            membership.update(**{OVERLOAD: text})
 
 
 def _described(door: str, overload: Overload) -> str:

@@ -6,14 +6,13 @@ the next node were stopped any earlier, some clients would be left without a nod
 
 Failures of other nodes do not count against it. Once ready, it stays ready until it stops or
 its store is damaged, so that a restarting peer does not take this node out of service too. The
-exception is a problem that needs an operator (`anel.runtime.admin.problems`).
+exception is a problem that needs an operator (`anel.node.health.causes`).
 """
 
 from collections.abc import Callable
 
 from anel.env import short
 from anel.node.node import Node
-from anel.runtime.admin.problems import problems_of
 
 # cassandra-driver reconnects up to 2 s after it learns of a start, which itself takes a second.
 CLIENTS_RETURN_MS = 5_000
@@ -44,9 +43,9 @@ class Readiness:
             return waiting_for or "the node is starting or stopping"
         if node.store.recovering:
             return "the node's store is being refilled after damage"
-        for problem in problems_of(node):
-            if problem.stops_service:
-                return f"{problem.text}; {problem.remedy}"
+        for finding in node.health.findings():
+            if finding.stops_service:
+                return f"{finding.text}; {finding.remedy}"
         if self._was_ready:
             return ""
         own = node.ring.view.member(node.settings.node)

@@ -108,6 +108,11 @@ class DoorBackend:
         return is_cut_off(self._node)
 
     @property
+    def is_detoured(self) -> bool:
+        """Whether another node serves what this one cannot (`anel.node.health.detour`)."""
+        return bool(self._node.health.detour.reason)
+
+    @property
     def dead_nodes(self) -> Sequence[NodeId]:
         """The members that the failure detector has declared dead."""
         return self._node.membership.dead
@@ -165,9 +170,8 @@ class DoorBackend:
                 told = endpoint.states.get("number")
                 number = told if isinstance(told, int) else None
                 bus_port, down_ms = endpoint.address[1], node.membership.down_ms(endpoint)
-                found.append(
-                    NodePlace(each, address, bus_port, is_up, each == own, number, down_ms)
-                )
+                place = NodePlace(each, address, bus_port, is_up, each == own, number, down_ms)
+                found.append(place._replace(is_detoured=node.health.is_detoured(each)))
         return found
 
 

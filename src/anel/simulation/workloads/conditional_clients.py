@@ -346,8 +346,10 @@ class ConditionalClients:
                 done(bulk(value))
             return value is not None
 
-        def ended(is_written: bool) -> None:
-            if is_written:
+        def ended(is_written: bool | OutcomeUnknown) -> None:
+            if isinstance(is_written, OutcomeUnknown):
+                done(is_written)
+            elif is_written:
                 done(OK)
             elif machine.node is node:
                 by_program()

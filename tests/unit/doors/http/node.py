@@ -75,7 +75,7 @@ class FakeNode:
 
     def __init__(self) -> None:
         self.is_ready = True
-        self.waits_for = ""
+        self.waits_for = self.detour = ""
         self.nodes = [
             NodeReport("aa" * 16, "127.0.0.1:7000", "up", is_self=True, share=0.5, rows=1234),
             NodeReport("bb" * 16, "127.0.0.1:7001", "dead", share=0.5, damage="<b>bits</b>"),

@@ -112,7 +112,7 @@ class FakeNode:
         self.is_database_0_single = self.is_upgraded = False
         self.uses_raft = True
         self.down: list[int] = []
-        self.is_cut_off = False
+        self.is_cut_off = self.is_detoured = False
         self.dead_nodes: list[NodeId] = []
 
     def places(self, door: str) -> list[NodePlace]:

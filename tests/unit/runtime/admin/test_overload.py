@@ -3,7 +3,8 @@
 from types import SimpleNamespace
 
 from anel.doors.kit.admission import Overload
-from anel.runtime.admin.overload import OverloadWatch, overloads
+from anel.node.health.causes import overload_texts
+from anel.runtime.admin.overload import OverloadWatch
 
 
 def test_an_overload_is_logged_once_and_gossiped_while_it_lasts(caplog):
@@ -18,8 +19,8 @@ def test_an_overload_is_logged_once_and_gossiped_while_it_lasts(caplog):
         "is overloaded: 1,200 connections wait at the resp port, where most requests come from "
         "10.0.0.7 (90 %), 10.0.0.8 (10 %)"
     )
-    assert overloads(membership) == [f"node abababab {told}"]
+    assert overload_texts(membership.endpoints()) == [f"node abababab {told}"]
     assert caplog.messages == [f"this node {told}"]
     now.s, now.overload = 40, None
     watch.look(membership)
-    assert overloads(membership) == []
+    assert overload_texts(membership.endpoints()) == []

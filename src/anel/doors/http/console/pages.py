@@ -8,8 +8,6 @@ from functools import cache
 from html import escape
 from pathlib import Path
 
-from msgspec import UNSET
-
 from anel.doors.http.backend import NodeReport, StatusReport
 from anel.doors.http.failure import failure
 from anel.doors.kit.http import JSON, Response
@@ -52,12 +50,14 @@ def console_page(status: StatusReport, user: str) -> Response:
 {logout}
 </header>
 <div id="loading" role="status"></div>
+<section id="verdict" aria-label="Health"></section>
 <div id="notice" role="alert"></div>
 <main id="page" tabindex="-1">
 <noscript>
-<h1>{_text(status.cluster_name)}</h1>
+<h1>{_text(f"{status.cluster_name} is {status.health.state}")}</h1>
+<p>{_text(status.health.effect)}</p>
 <ul>{"".join(map(_node_item, status.nodes))}</ul>
-<ul>{"".join(f"<li>{_text(line)}</li>" for line in (*status.problems, *status.overloads, *status.behind))}</ul>
+<ul>{"".join(f"<li>{_text(line)}</li>" for line in (*status.health.causes, *status.behind))}</ul>
 <p>{_text(status.next_step)}</p>
 <p>The rest of the console needs JavaScript.</p>
 </noscript>
@@ -124,8 +124,7 @@ def _document(title: str, body: str) -> bytes:
 
 
 def _node_item(node: NodeReport) -> str:
-    name = node.id[:8] if node.number is UNSET else node.number
-    return f"<li>{_text(f'node {name} at {node.address} is {node.state}')}</li>"
+    return f"<li>{_text(f'node {node.name} at {node.address} is {node.state}')}</li>"
 
 
 def _text(text: str) -> str:

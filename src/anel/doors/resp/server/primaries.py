@@ -19,16 +19,22 @@ def machines(backend: Backend) -> list[NodePlace]:
     for place in sorted(backend.places("resp"), key=lambda place: place.bus_port):
         first = by_address.setdefault(place.address, place)
         by_address[place.address] = first._replace(
-            is_up=first.is_up or place.is_up, is_self=first.is_self or place.is_self
+            is_up=first.is_up or place.is_up,
+            is_self=first.is_self or place.is_self,
+            is_detoured=first.is_detoured or place.is_detoured,
         )
     return list(by_address.values())
 
 
 def ranked(places: Iterable[NodePlace], host: str) -> list[NodePlace]:
-    """List the live nodes, starting with a host's primary, and then the others."""
+    """List the live nodes, starting with a host's primary, and then the others.
 
-    def rank(place: NodePlace) -> tuple[bool, bytes]:
-        return not place.is_up, blake2b(place.node, key=key, digest_size=8).digest()
+    Of the live ones, those that send their clients away come last.
+    """
+
+    def rank(place: NodePlace) -> tuple[bool, bool, bytes]:
+        lot = blake2b(place.node, key=key, digest_size=8).digest()
+        return not place.is_up, place.is_detoured, lot
 
     key = host.encode()[:64]
     return sorted(places, key=rank)

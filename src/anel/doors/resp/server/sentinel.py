@@ -3,9 +3,11 @@
 Some clients ask a sentinel whenever they connect, and others only listen to its events. So a node
 does three things for the hosts that are known to use Sentinel:
 
-- When another node dies or leaves the ring, it publishes +sdown and +switch-master to them.
-- While it names no primary, it refuses their commands with -READONLY, as a demoted primary does.
-- When it is cut off from its ring, it closes their connections.
+- When another node dies, leaves the ring or sends its clients away, it publishes +sdown and
+  +switch-master to them.
+- While it names no primary or sends its clients away, it refuses their commands with -READONLY, as a
+  demoted primary does.
+- When it is cut off from its ring or begins to send its clients away, it closes their connections.
 
 Source: Redis's "Sentinel client spec", and decision 0097.
 """
@@ -61,7 +63,7 @@ class Sentinel:
         self._clients = clients
         self._hosts: dict[str, None] = {}  # The most recently seen last.
         self._living: list[Address] = []
-        self._was_cut_off = False
+        self._was_unfit = False
         calls.functions["sentinel_host"] = self._add_host
 
     def nodes_for(self, host: str) -> list[NodePlace]:
@@ -86,14 +88,16 @@ class Sentinel:
 
         After the former, clients keep their connection, and a worker of Celery exits.
         """
-        if client.host not in self._hosts or client.is_readonly or self.nodes_for(client.host):
+        if client.host not in self._hosts or client.is_readonly:
+            return refusal
+        if self.nodes_for(client.host) and not self._backend.is_detoured:
             return refusal
         return b"-READONLY " + refusal.removeprefix(NO_REPLICAS)
 
     def _add_host(self, peer: NodeId, host: str) -> None:
         if not self._hosts:
             self._living = self._living_addresses()
-            self._was_cut_off = self._backend.is_cut_off
+            self._was_unfit = self._is_unfit()
             self._backend.set_timer(RESP_SENTINEL_TICK_MS, self._tick)
         self._hosts.pop(host, None)
         self._hosts[host] = None
@@ -102,8 +106,8 @@ class Sentinel:
 
     def _tick(self) -> None:
         self._backend.set_timer(RESP_SENTINEL_TICK_MS, self._tick)
-        was_cut_off, self._was_cut_off = self._was_cut_off, self._backend.is_cut_off
-        if self._was_cut_off and not was_cut_off:
+        was_unfit, self._was_unfit = self._was_unfit, self._is_unfit()
+        if self._was_unfit and not was_unfit:
             for client in self._users():
                 if not client.is_readonly:  # Its reads go on at level ONE.
                     client.end()
@@ -113,6 +117,9 @@ class Sentinel:
                 if address not in living:
                     self._publish_switch(address)
             self._living = living
+
+    def _is_unfit(self) -> bool:
+        return self._backend.is_cut_off or self._backend.is_detoured
 
     def _publish_switch(self, dead: Address) -> None:
         """Name each host's primary, whichever node died: a client may have been sent to any."""
@@ -133,4 +140,5 @@ class Sentinel:
     def _living_addresses(self) -> list[Address]:
         """Suspects count as living, or a node that is being cut off would call clients to itself."""
         dead = self._backend.dead_nodes
-        return [each.address for each in self._backend.places("resp") if each.node not in dead]
+        places = self._backend.places("resp")
+        return [each.address for each in places if not (each.node in dead or each.is_detoured)]

@@ -6,8 +6,8 @@
 import { get, pageLink, repeat } from "./api.js";
 import { cluster, refreshCluster, refreshFunctions } from "./cluster.js";
 import { h, patch } from "./dom.js";
-import { plural } from "./format.js";
-import { errorBanner, stateBadge } from "./widgets.js";
+import { healthBadges, verdictBanner } from "./verdict.js";
+import { errorBanner } from "./widgets.js";
 
 const PAGES = {
   overview: "Overview",
@@ -140,7 +140,8 @@ function draw() {
   patch(document.getElementById("notice"), errorBanner(cluster.error && `${cluster.error} ${stale}`));
   if (!current) return;
   patch(document.getElementById("pages"), navigation());
-  patch(document.getElementById("health"), health());
+  patch(document.getElementById("health"), healthBadges());
+  patch(document.getElementById("verdict"), verdictBanner());
   patch(document.getElementById("page"), current.view());
 }
 
@@ -150,17 +151,6 @@ function navigation() {
     .map(([name, title]) =>
       h("a", { href: pageLink(name), "aria-current": name === current.name ? "page" : null }, title),
     );
-}
-
-function health() {
-  if (cluster.error) return stateBadge({ sign: "?", tone: "warn", state: "no answer" });
-  const { nodes } = cluster;
-  const worst = nodes.find((node) => node.tone === "bad") ?? nodes.find((node) => node.tone === "warn");
-  const up = nodes.filter((node) => node.state === "up").length;
-  const state = `${up} of ${nodes.length} up`;
-  const failing = cluster.failingFunctions.length;
-  if (worst || !failing) return stateBadge({ ...(worst ?? nodes[0]), state });
-  return stateBadge({ sign: "!", tone: "bad", state: `${state}, ${plural(failing, "function")} failing` });
 }
 
 async function refresh() {

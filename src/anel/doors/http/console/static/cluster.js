@@ -78,27 +78,14 @@ export function machineOf(node) {
 }
 
 function describe(node, place, all = []) {
-  const mark = node.node == null ? letters(place) : String(node.node);
+  const mark = String(node.node ?? node.name ?? node.id.slice(0, 8));
   const machines = [...new Set(all.map(machineOf))];
   const coloured = all.length <= COLOURS ? place : machines.indexOf(machineOf(node));
   return {
     ...node,
     ...(STATES[node.state] ?? STATES.suspect),
     mark,
-    name: node.node == null ? `${ownName(node, all)} (${mark})` : `node ${mark}`,
+    name: `node ${mark}`,
     colour: place != null && machines.length <= COLOURS ? `c${coloured}` : "grey",
   };
-}
-
-function ownName(node, all) {
-  if (node.machine && node.process != null) return `${node.machine}/${node.process}`;
-  const host = (each) => each.machine || each.host?.split(".")[0];
-  const isUnique = host(node) && all.filter((each) => host(each) === host(node)).length === 1;
-  return isUnique ? host(node) : `node ${node.id.slice(0, 8)}`;
-}
-
-// In pictures, a node without a number goes by A to Z, AA, AB and so on.
-function letters(place) {
-  if (place == null) return "?";
-  return (place >= 26 ? letters(Math.floor(place / 26) - 1) : "") + String.fromCharCode(65 + (place % 26));
 }

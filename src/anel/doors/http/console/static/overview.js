@@ -40,7 +40,6 @@ export function open(page) {
     ),
     functionsBanner(),
     backupBanner(),
-    overloadBanner(),
     movementCard(),
     h("div.columns", ringCard(), traffic()),
     backlog(),
@@ -145,10 +144,12 @@ function nodesCard({ protocols = [], memory_bytes: memory = {} } = {}) {
     nodeLabel(node),
     node.is_self && h("span.note", " (this\u00a0one)"),
     node.damage && h("p.bad", node.damage),
+    node.disk && h("p.warn", `Its disk is ${node.disk}.`),
+    node.is_detoured && h("p.warn", "It sends its clients to other nodes."),
   ];
   const host = (node) => [
     node.host && h("div.host", node.host),
-    h("div.address", node.address, (node.node ?? node.process) == null && ` · ${node.id.slice(0, 8)}`),
+    h("div.address", node.address),
   ];
   const columns = [
     { title: "Node", class: "wraps", cell: name },
@@ -198,12 +199,6 @@ function backupBanner() {
     ? `The latest one failed: ${backup.error}`
     : `One is due every ${duration(backup.interval_seconds)}.`;
   return h("p.banner.bad", { role: "alert" }, `${last} `, withCode(reason));
-}
-
-function overloadBanner() {
-  const lines = cluster.status.overloads.map((line) => `${capitalized(line)}.`);
-  if (!lines.length) return h("p", { hidden: true }); // Keeps the place.
-  return h("p.banner.warn", { role: "status" }, lines.join("\n"));
 }
 
 function functionsBanner() {

@@ -10,6 +10,7 @@ export const BAND_INNER = 178;
 const BAND_OUTER = 204;
 const SEAM_TURNS = 0.0012;
 const DIGIT_TURNS = 0.011; // An arc needs this much room for each digit of its node's number.
+const BAND_DIGITS_MAX = 3; // A longer name is wider than the band, so the colour must do.
 const CIRCLE_NODES_MAX = 10; // More nodes are laid out in a grid.
 const GRID_WIDTH = 244;
 
@@ -45,12 +46,13 @@ export function band(isChosen) {
     const start = turnOfToken(vnodes.at(index - 1).token) - (index ? 0 : 1);
     const seam = Math.min(SEAM_TURNS, (end - start) / 12);
     const middle = polar((start + end) / 2, (BAND_INNER + BAND_OUTER) / 2);
+    const hasRoom = node.mark.length <= BAND_DIGITS_MAX && end - start > DIGIT_TURNS * node.mark.length;
     const emphasis = isChosen && (isChosen(vnode) ? "chosen" : "faded");
     return svg(
       "g.arc",
       { class: [node.colour, node.state, emphasis] },
       svg("path", { d: bandPath(start + seam, end - seam, BAND_INNER, BAND_OUTER) }),
-      end - start > DIGIT_TURNS * node.mark.length && svg("text", middle, node.mark),
+      hasRoom && svg("text", middle, node.mark),
     );
   });
   return svg("g", arcs);
@@ -117,7 +119,7 @@ export function disc(node, centre, radius, { caption, emphasis, onclick } = {}) 
     { class: classes, transform: `translate(${xy(centre)})`, onclick },
     svg("title", `${node.name}: ${node.state}`),
     svg("circle", { r: radius }),
-    svg("text", { "font-size": Math.min(radius, 7 + radius / 2) }, node.mark),
+    svg("text", { "font-size": Math.min(radius, 7 + radius / 2, (3 * radius) / node.mark.length) }, node.mark),
     node.state !== "up" && sign,
     caption && svg("text.caption", { y: centre.y < -1 ? -radius - 13 : radius + 13 }, caption),
   );

@@ -83,10 +83,10 @@ export function stateBadge({ state, sign, tone }) {
   return h("span.badge", { class: tone }, h("span", { "aria-hidden": true }, sign), state);
 }
 
-/** Returns what replicas lack, and what the operator should do about it. */
+/** Returns what replicas lack, and the next step unless the verdict's banner shows it. */
 export function replicationCard(...more) {
-  const { behind, problems, next_step: nextStep, debt } = cluster.status;
-  const lines = [...problems, ...behind];
+  const { behind, health, next_step: nextStep, debt } = cluster.status;
+  const lines = [...behind];
   if (debt.writes) lines.unshift(`this node knows of ${plural(debt.writes, "write")} that a replica lacks`);
   const items = lines.map((line) => h("li", withCode(`${capitalized(line)}.`)));
   return card(
@@ -94,7 +94,7 @@ export function replicationCard(...more) {
     lines.length
       ? h("ul.lines.bounded", { tabindex: 0, "aria-label": "What replicas lack" }, items)
       : h("p.good", "✓ All writes are fully replicated."),
-    nextStep && h("p.note", "Next: ", withCode(nextStep)),
+    nextStep && health.state === "well" && h("p.note", "Next: ", withCode(nextStep)),
     more,
   );
 }

@@ -1,0 +1,85 @@
+"""The verdict in `anel status`: the gravest of those that the nodes give, and their measurements."""
+
+from collections.abc import Iterable
+from typing import Any, TypeAlias
+
+from anel.cli.node_numbers import Node, by_number
+from anel.printable import duration_text, percent_text
+
+Report: TypeAlias = dict[str, Any]
+
+_LOSS_SHOWN = 0.2  # A peer that pauses for a moment loses less.
+_STATES = ("well", "at risk", "failing")
+# What the command sees of a node's process, or of its HTTP port, before the other nodes notice.
+_UNNOTICED = {"stopped": "is stopped", "paused": "is paused", "silent": "does not answer"}
+
+
+def trouble_in(report: Report) -> tuple[int, bool, bool]:
+    """Return a key by which the report of the node that sees most trouble is the greatest."""
+    health = report.get("health")  # Release 0.5 gives no verdict.
+    state = _STATES.index(health["state"]) if health else 0
+    return state, bool(report.get("problems")), bool(health)
+
+
+def joined_verdict(
+    gravest: Report, reports: Iterable[Report], nodes: list[Node]
+) -> Report | None:
+    """Return the verdict of the gravest report; None if no node that answered gives one."""
+    health: Report | None = gravest.get("health")
+    if not health:
+        return None
+    alike = (each["health"] for each in reports if each.get("health"))
+    # A node that has restarted does not know for how long the ring has been like this.
+    since_s = max(each["since_seconds"] for each in alike if each["state"] == health["state"])
+    unnoticed = [
+        f"node {node['id'][:8]} {_UNNOTICED[node['state']]}"
+        for node in nodes
+        if node["state"] in _UNNOTICED and node["seen_as"] == "up"
+    ]
+    if unnoticed and health["state"] == "well":
+        effect = "the other nodes have not yet noticed a failure"
+        health, since_s = health | {"state": "at risk", "effect": effect}, 0
+    return health | {
+        "since_seconds": since_s,
+        "effect": by_number(health["effect"], nodes),
+        "causes": [by_number(line, nodes) for line in (*health["causes"], *unnoticed)],
+    }
+
+
+def effect_lines(health: Report | None) -> list[str]:
+    """Return the sentence under the title, if the ring is not well."""
+    if not health or not (effect := health["effect"]):
+        return []
+    since_s = health["since_seconds"]
+    since = (
+        f" It has been {health['state']} for {duration_text(since_s)}." if since_s > 1 else ""
+    )
+    return [f"{effect[0].upper()}{effect[1:]}.{since}"]
+
+
+def measurements_text(report: Report, nodes: list[Node]) -> str:
+    """Describe the worst disk and the worst link, and name the nodes that measure nothing."""
+    if not report.get("health"):
+        return (
+            "nothing, and there is no verdict: the nodes that answered run an earlier release"
+        )
+    measured = {id_[:8]: own for id_, own in report["measurements"].items() if own}
+    slowest = max(measured, key=lambda id_: measured[id_]["fsync_ms"])
+    lines = [
+        f"the longest recent fsync is {measured[slowest]['fsync_ms']:,.1f} ms, on node {slowest}"
+    ]
+    links = [
+        (link, f"from node {id_} to node {link['node'][:8]}")
+        for id_, own in measured.items()
+        for link in own["links"]
+    ]
+    if timed := [each for each in links if each[0]["round_trip_ms"] is not None]:
+        link, ends = max(timed, key=lambda each: each[0]["round_trip_ms"])
+        lines.append(f"the longest round trip is {link['round_trip_ms']:,.1f} ms, {ends}")
+    if lossy := [each for each in links if each[0]["loss"] >= _LOSS_SHOWN]:
+        link, ends = max(lossy, key=lambda each: each[0]["loss"])
+        lines.append(f"{percent_text(link['loss'])} of the probes {ends} are lost")
+    if older := report["health"]["unmeasured"]:
+        names = " and ".join(f"node {id_[:8]}" for id_ in older)
+        lines.append(f"an earlier release, which measures nothing, runs on {names}")
+    return by_number("\n".join(lines), nodes)

@@ -1,0 +1,47 @@
+// The verdict on the ring's health, at the top of every page. The node judges; this only shows it.
+
+import { cluster, nodeById } from "./cluster.js";
+import { h } from "./dom.js";
+import { capitalized, duration, listed, plural } from "./format.js";
+import { stateBadge, withCode } from "./widgets.js";
+
+const LOOKS = {
+  well: { sign: "●", tone: "good" },
+  "at risk": { sign: "▲", tone: "warn" },
+  failing: { sign: "✕", tone: "bad" },
+};
+
+/** Returns the verdict in a word, for the header. A user's failing function is not the ring's fault. */
+export function healthBadges() {
+  if (cluster.error) return stateBadge({ sign: "?", tone: "warn", state: "no answer" });
+  const { nodes, failingFunctions, status } = cluster;
+  const up = nodes.filter((node) => node.state === "up").length;
+  const functions = failingFunctions.length ? `, ${plural(failingFunctions.length, "function")} failing` : "";
+  const state = `${capitalized(status.health.state)}: ${up} of ${nodes.length} up${functions}`;
+  return stateBadge({ ...LOOKS[status.health.state], state });
+}
+
+/** Returns what is wrong, why, and what to do next; or a note on the nodes that measure nothing. */
+export function verdictBanner() {
+  if (cluster.error) return null;
+  const { health, next_step: nextStep } = cluster.status;
+  const older = health.unmeasured.map((id) => nodeById(id).name);
+  const note =
+    older.length > 0 && h("p.note", `An earlier release, which measures nothing, runs on ${listed(older)}.`);
+  if (health.state === "well") return note;
+  const since = health.since_seconds > 1 && h("span.note", ` for ${duration(health.since_seconds)}`);
+  const line = (title, content) => h("div", h("dt", title), h("dd", content));
+  const sentence = (text) => h("p", withCode(`${capitalized(text)}.`));
+  return h(
+    "div.banner.verdict",
+    { class: LOOKS[health.state].tone },
+    h("p", h("b", `The ring is ${health.state}`), since),
+    h(
+      "dl",
+      line(health.state === "failing" ? "What fails" : "The risk", sentence(health.effect)),
+      line("Why", health.causes.map(sentence)),
+      line("Next step", sentence(nextStep)),
+    ),
+    note,
+  );
+}

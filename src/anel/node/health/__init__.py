@@ -1,0 +1,12 @@
+"""Whether a ring can serve: what each node measures, and the one verdict that follows from it.
+
+::
+
+    gauges     this node's disk, links, leaders and failed requests, measured every second
+    vitals     what it gossips of those measurements
+    causes     findings, from the vitals of all nodes and from what is known of the ring
+    verdict    well, at risk or failing; the status, the console and the metrics show it
+    detour     sends this node's clients to another one that serves better
+
+Source: decisions 0109 and 0110.
+"""

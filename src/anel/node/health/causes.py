@@ -1,0 +1,347 @@
+"""Everything that keeps a ring from being well, with its explanation and its remedy.
+
+To add a cause, write a function that yields its findings, and put it into `CAUSES`. The status, the
+console, the metric and the alerts then know it. Texts name nodes as `node` and the short id, which
+the views replace with their names. A problem's text has no figures, so that all nodes report the
+same one.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from anel.env import NodeId, address_text, short
+from anel.internode.handshake import ClockConflict
+from anel.limits import CLOCK_DRIFT_MS_MAX, CLOCK_LEAD_DAYS_MAX
+from anel.membership.endpoint import Endpoint, Standing
+from anel.metadata.change_draft import MACHINE
+from anel.node.disk_space import Level
+from anel.node.health.vitals import Disk, Vitals
+from anel.node.parts import NodeParts
+from anel.printable import duration_text, percent_text
+
+OVERLOAD = "overload"  # The state in which a node gossips it. Between nodes: never change.
+
+_FAILING_SHARE = 0.01  # Of a node's requests. Fewer failures only put the ring at risk.
+_SPACE_EFFECTS = {
+    Level.SHORT: "is short of disk space",
+    Level.FULL: "has no room for new data",
+    Level.EXHAUSTED: "has no room for new data, and takes only deletions",
+}
+
+
+class Finding(NamedTuple):
+    """One thing that is wrong. Any finding puts the ring at risk.
+
+    Attributes:
+        text: What is wrong.
+        remedy: What an operator should do about it.
+        absent: The nodes that count in no quorum because of it. The verdict works out which keys
+            that stops, or leaves without a spare copy.
+        failure: What else fails because of it, and for which share; then the ring is failing.
+        is_problem: Something does not work although the nodes are up, so `anel status` exits with 1.
+        stops_service: This node fails `/readyz` until an operator has acted.
+    """
+
+    text: str
+    remedy: str
+    absent: Sequence[NodeId] = ()
+    failure: str = ""
+    is_problem: bool = False
+    stops_service: bool = False
+
+
+class Evidence(NamedTuple):
+    """What one node knows of its ring.
+
+    Attributes:
+        members: All nodes, in order of their ids.
+        ailing: The vitals of the live ones that have measured something wrong.
+        clock_conflicts: The peers with which this node cannot connect because of clock skew.
+    """
+
+    node: NodeParts
+    members: Sequence[Endpoint]
+    ailing: dict[NodeId, Vitals]
+    clock_conflicts: Iterable[ClockConflict]
+
+
+def wrong_clocks(evidence: Evidence) -> Iterator[Finding]:
+    for conflict in evidence.clock_conflicts:
+        ahead, behind = _name(NodeId(conflict.ahead)), _name(NodeId(conflict.behind))
+        gap = duration_text(conflict.by_ms / 1000)
+        if conflict.is_lead:
+            text = (
+                f"a wrong clock has left the timestamps of {ahead} {gap} ahead, so {behind} "
+                f"refuses it (at most {CLOCK_LEAD_DAYS_MAX} days are accepted)"
+            )
+            remedy = "stop the nodes on the smaller side, and replace them: `anel replace`"
+        else:
+            text = (
+                f"the clock of {ahead} is {gap} ahead of that of {behind}, which refuses it "
+                f"(at most {CLOCK_DRIFT_MS_MAX} ms are allowed)"
+            )
+            remedy = "synchronise the clocks (NTP); the nodes then reconnect by themselves"
+        yield Finding(text, remedy, is_problem=True)
+
+
+def log_without_majority(evidence: Evidence) -> Iterator[Finding]:
+    node = evidence.node
+    if not (lost := node.log.voters.lost_for_good()):
+        return
+    text = (
+        f"the ring's log lost its majority with the disk{'s' * (len(lost) > 1)} of "
+        f"{_names(lost)}: the schema and the ring cannot change"
+    )
+    # A node with a new disk needs an entry in the ring log to rejoin its Raft groups.
+    outsiders = lost if node.groups.is_on else []
+    if outsiders:
+        text += ", and Redis commands and conditional writes that need those replicas fail"
+    yield Finding(
+        text,
+        "run `anel ring --begin-log-anew`",
+        absent=outsiders,
+        failure="the schema and the ring cannot change",
+        is_problem=True,
+        stops_service=node.settings.node in outsiders
+        or 2 * len(outsiders) >= len(node.ring.members),
+    )
+
+
+def lack_of_space(evidence: Evidence) -> Iterator[Finding]:
+    node = evidence.node
+    effects = [
+        f"{_name(each.node)} {_SPACE_EFFECTS[Level(space.level)]}"
+        for each in evidence.members
+        if (space := node.disk_space.of(each.node)) and space.level and each.is_alive
+    ]
+    if not effects:
+        return
+    text, failure = "; ".join(effects), ""
+    if refused := _share_without_room(node):
+        text += ": writes that add data are refused"
+        failure = f"writes that add data are refused for {keys_text(refused)}"
+    remedy = "delete data, add a node, or give the nodes more disk space"
+    if away := node.membership.dead:
+        remedy = (
+            f"start {_names(away)} again: deleted rows cannot be purged without it. If it is lost, "
+            "use `anel replace`, or `anel remove` if the others have room for its data. "
+            f"Then {remedy}"
+        )
+    yield Finding(text, remedy, failure=failure, is_problem=True)
+
+
+def _share_without_room(node: NodeParts) -> float:
+    shares = [0.0]
+    for replication in dict.fromkeys(each.replication for each in node.schema.keyspaces()):
+        ranges = node.ring.token_map.ranges(replication)
+        sizes = [(part.end - part.start, part.replicas) for part in ranges]
+        full = sum(size for size, replicas in sizes if node.replica.room.are_full(replicas))
+        shares.append(full / sum(size for size, _ in sizes))
+    return max(shares)
+
+
+def lack_of_inodes(evidence: Evidence) -> Iterator[Finding]:
+    for node, vitals in evidence.ailing.items():
+        if vitals.lacks_inodes:
+            yield Finding(
+                f"the file system of {_name(node)} is running out of inodes, and the node stops "
+                "once it cannot create a file",
+                f"delete other files from the file system of {_name(node)}; `df -i` counts them",
+                is_problem=True,
+            )
+
+
+def stalled_disks(evidence: Evidence) -> Iterator[Finding]:
+    for node, vitals in evidence.ailing.items():
+        if vitals.disk is Disk.STALLED:
+            yield Finding(
+                f"the disk of {_name(node)} does not finish its writes in time",
+                f"check the disk of {_name(node)} (`dmesg`, `iostat -x`). The node returns by "
+                "itself once the disk does; if the disk is broken, stop the node and replace it",
+                absent=[node],
+                is_problem=True,
+            )
+
+
+def dead_nodes(evidence: Evidence) -> Iterator[Finding]:
+    if not (ids := evidence.node.membership.dead):
+        return
+    dead = [each for each in evidence.members if each.node in ids]
+    machines = {each.node: _machine_of(evidence.node, each) for each in evidence.members}
+    running = [name for node, name in machines.items() if node not in ids]
+    if lost := [name for node in ids if (name := machines[node]) and name not in running]:
+        remedy = (
+            f"start machine {lost[0]} again. If it is lost for good: start a new one with the "
+            f'setting replaces = "{lost[0]}", or `anel remove {lost[0]}`'
+        )
+    elif all("process" in each.states for each in dead):
+        remedy = (
+            f"machine {machines[ids[0]]} restarts {_name(ids[0])} by itself; if the node stays "
+            "down, the machine's anel.log says why"
+        )
+    else:
+        names = " and ".join(f"{_name(it.node)} ({address_text(it.address)})" for it in dead)
+        remedy = (
+            f"start {names} again. If lost for good: `anel replace` (on separate machines: "
+            "the setting `replaces`) or `anel remove`"
+        )
+    yield Finding(f"{_names(ids)} {'are' if len(ids) > 1 else 'is'} down", remedy, absent=ids)
+
+
+def _machine_of(node: NodeParts, endpoint: Endpoint) -> str:
+    member = node.ring.view.member(endpoint.node)
+    return str(endpoint.states.get(MACHINE, member.machine if member else ""))
+
+
+def refills(evidence: Evidence) -> Iterator[Finding]:
+    node = evidence.node
+    for each in evidence.members:
+        if not (each.states.get("recovering") and each.is_alive):
+            continue
+        remedy = "wait until the damaged node is refilled; all other nodes must be up meanwhile"
+        if node.refill.waiting_for:
+            remedy = f"unblock the recovery, which waits for {node.refill.waiting_for}"
+        yield Finding(f"{_name(each.node)} is being refilled after damage", remedy, [each.node])
+
+
+def cut_links(evidence: Evidence) -> Iterator[Finding]:
+    for ends in _links(evidence, lambda vitals: vitals.cut_from):
+        yield Finding(
+            f"{_names(ends)} are up, but do not reach each other",
+            f"repair the network between {_names(ends)}: check routes and firewalls",
+            is_problem=True,
+        )
+
+
+def lossy_links(evidence: Evidence) -> Iterator[Finding]:
+    cut = _links(evidence, lambda vitals: vitals.cut_from)
+    for ends in _links(evidence, lambda vitals: vitals.loses_to):
+        if ends not in cut:
+            yield Finding(
+                f"many messages between {_names(ends)} are lost or late",
+                f"check the network between {_names(ends)}, and the load of both",
+            )
+
+
+def _links(
+    evidence: Evidence, peers_of: Callable[[Vitals], Sequence[str]]
+) -> list[tuple[NodeId, NodeId]]:
+    """List the pairs of live nodes of which one complains of the other."""
+    if not evidence.ailing:
+        return []
+    living = {each.node.hex(): each.node for each in evidence.members if each.is_alive}
+    pairs = (
+        (min(node, living[peer]), max(node, living[peer]))
+        for node, vitals in evidence.ailing.items()
+        for peer in peers_of(vitals)
+        if peer in living
+    )
+    return sorted(dict.fromkeys(pairs))
+
+
+def missing_leaders(evidence: Evidence) -> Iterator[Finding]:
+    for node, vitals in evidence.ailing.items():
+        if vitals.leaderless:
+            yield Finding(
+                f"{_name(node)} hears no leader for some of its keys",
+                f"check the network and the load of {_name(node)} and of its peers",
+                is_problem=True,
+            )
+
+
+def silent_nodes(evidence: Evidence) -> Iterator[Finding]:
+    """A node that starts presumes the others alive, but knows nothing until they have gossiped."""
+    silent = [
+        each.node
+        for each in evidence.members
+        if each.standing is Standing.SUSPECT or (not each.states and each.is_alive)
+    ]
+    for node in silent:
+        yield Finding(
+            f"{_name(node)} does not answer",
+            f"check that {_name(node)} runs and can be reached",
+        )
+
+
+def unfinished_starts(evidence: Evidence) -> Iterator[Finding]:
+    """A node answers probes from its start, but gossips its release only once it serves."""
+    for each in [it for it in evidence.members if "release" not in it.states]:
+        if each.states and each.is_alive:
+            yield Finding(
+                f"{_name(each.node)} has not finished its start",
+                f"wait for {_name(each.node)}; if it takes long, read its log and check its disk",
+            )
+
+
+def slow_disks(evidence: Evidence) -> Iterator[Finding]:
+    for node, vitals in evidence.ailing.items():
+        if vitals.disk is Disk.SLOW:
+            yield Finding(
+                f"the disk of {_name(node)} is slow: its fsyncs take a good part of a write's "
+                "timeout",
+                f"check the disk of {_name(node)}, and what else uses it (`iostat -x`)",
+            )
+
+
+def overloads(evidence: Evidence) -> Iterator[Finding]:
+    remedy = "slow down the clients that send most, or add a node; `anel top` shows their keys"
+    return (Finding(text, remedy) for text in overload_texts(evidence.members))
+
+
+def overload_texts(members: Sequence[Endpoint]) -> list[str]:
+    """Return a sentence for each live node at which clients wait for their turn."""
+    return [
+        f"{_name(each.node)} is overloaded: {each.states[OVERLOAD]}"
+        for each in members
+        if each.states.get(OVERLOAD) and each.is_alive
+    ]
+
+
+def failed_requests(evidence: Evidence) -> Iterator[Finding]:
+    """Whatever the cause is, known or not, it shows here once clients meet it."""
+    failing = {node: each for node, each in evidence.ailing.items() if each.failed_share}
+    if not failing:
+        return
+    worst = max(failing, key=lambda node: failing[node].failed_share)
+    share, code = failing[worst].failed_share, failing[worst].failed_code
+    is_many = share >= _FAILING_SHARE
+    failure = f"{percent_text(share)} of the requests through {_name(worst)} fail"
+    yield Finding(
+        f"{'' if is_many else 'a few '}requests fail at {_names(failing)}",
+        f"look up the error {code} in docs/reference/errors.md, and read the log of "
+        f"{_name(worst)}; the console's page Requests shows what slow requests waited for",
+        failure=failure if is_many else "",
+        is_problem=is_many,
+    )
+
+
+CAUSES: list[Callable[[Evidence], Iterable[Finding]]] = [
+    wrong_clocks,
+    log_without_majority,
+    lack_of_space,
+    lack_of_inodes,
+    stalled_disks,
+    dead_nodes,
+    refills,
+    cut_links,
+    missing_leaders,
+    silent_nodes,
+    unfinished_starts,
+    lossy_links,
+    slow_disks,
+    overloads,
+    failed_requests,
+]
+"""In the order in which an operator should see to them: the first remedy is the next step."""
+
+
+def keys_text(share: float) -> str:
+    return "all keys" if share >= 1 else f"{percent_text(share)} of the keys"
+
+
+def _name(node: NodeId) -> str:
+    return f"node {short(node)}"
+
+
+def _names(nodes: Iterable[NodeId]) -> str:
+    return " and ".join(map(_name, nodes))

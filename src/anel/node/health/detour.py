@@ -1,0 +1,111 @@
+"""Decides whether this node sends its clients away, because another node serves what it cannot.
+
+A node that is hampered asks the others each second how hampered they are. It sends its clients away
+only while all processes of some other machine answer that they are less so. The least hampered
+machine therefore always keeps its clients. Neither failed requests nor load count, so a node
+returns without clients, and what troubles all nodes alike moves nobody.
+
+Source: decision 0110.
+"""
+
+import logging
+from enum import IntEnum
+
+from anel.data.consistency import ConsistencyLevel
+from anel.env import NodeId
+from anel.metadata.change_draft import MACHINE
+from anel.node.cut_off import is_cut_off
+from anel.node.health.availability import Availability
+from anel.node.health.monitor import Monitor
+from anel.node.health.vitals import Disk
+from anel.node.parts import NodeParts
+
+_CALL = "handicap"  # Between nodes: never change. Release 0.5 answers with nothing.
+
+_log = logging.getLogger("anel.node")
+
+
+class Handicap(IntEnum):
+    """How much a node cannot serve of what its ring can. Sent between nodes: never renumber."""
+
+    NONE = 0
+    LINKS = 1
+    DISK = 2
+    ALL = 3  # It takes no clients anyway, or has not answered.
+
+
+_REASONS = {
+    Handicap.LINKS: "the node does not reach the leader or the replicas of some keys",
+    Handicap.DISK: "the node's disk does not finish its writes",
+}
+
+
+class Detour:
+    """Compares this node's handicap with those of its peers.
+
+    Attributes:
+        reason: Why clients should use another node; empty if they need not.
+    """
+
+    def __init__(self, node: NodeParts, monitor: Monitor) -> None:
+        self._node = node
+        self._monitor = monitor
+        self._handicap = Handicap.ALL  # Until the node serves, and so reviews.
+        self._is_asking = False
+        self.reason = ""
+        node.door_calls.answerers[_CALL] = self._on_call
+
+    def review(self) -> None:
+        """Judge this node by its latest vitals, and ask the others if it is hampered."""
+        self._handicap = self._own_handicap()
+        if not self._handicap:
+            self._decide("")
+        elif not self._is_asking:
+            self._is_asking = True
+            self._node.door_calls.ask(_CALL, b"", self._on_answers)
+
+    def _own_handicap(self) -> Handicap:
+        own = self._monitor.own
+        if own.disk is Disk.STALLED:
+            return Handicap.DISK
+        is_hampered = own.leaderless or (own.cut_from and self._needs_cut_peers())
+        return Handicap.LINKS if is_hampered else Handicap.NONE
+
+    def _needs_cut_peers(self) -> bool:
+        """Return whether a peer beyond a cut link leads a group, or is needed for a majority."""
+        node, cut = self._node, self._monitor.cut_peers()
+        if any(self._monitor.vitals_of(peer).leads for peer in cut):
+            return True
+        absent = [*node.membership.dead, *node.membership.stalled]
+        majority = [ConsistencyLevel.QUORUM]
+        for replication in dict.fromkeys(each.replication for each in node.schema.keyspaces()):
+            keys = Availability(node.ring.token_map, replication, node.settings.node)
+            if keys.share(majority, [*absent, *cut]) < keys.share(majority, absent):
+                return True
+        return False
+
+    def _on_call(self, _peer: NodeId, _question: bytes) -> bytes:
+        node = self._node
+        member = node.ring.view.member(node.settings.node) if node.ring.is_formed else None
+        is_out = (
+            member is None or not member.tokens or node.store.recovering or is_cut_off(node)
+        )
+        return bytes([Handicap.ALL if is_out else self._handicap])
+
+    def _on_answers(self, answers: dict[NodeId, bytes]) -> None:
+        self._is_asking = False
+        own = self._node.settings.node
+        answers = {**answers, own: bytes([self._handicap])}
+        worst: dict[object, int] = {}  # A load balancer takes or leaves a machine as a whole.
+        for each in self._node.membership.endpoints():
+            machine = each.states.get(MACHINE) if "process" in each.states else each.node
+            answer = answers.get(each.node) or bytes([Handicap.ALL])
+            worst[machine] = max(worst.get(machine, 0), answer[0])
+        self._decide(_REASONS[self._handicap] if min(worst.values()) < self._handicap else "")
+
+    def _decide(self, reason: str) -> None:
+        if reason and reason != self.reason:
+            _log.warning("sending clients to other nodes: %s", reason)
+        elif self.reason and not reason:
+            _log.info("taking clients again")
+        self.reason = reason

@@ -1,0 +1,105 @@
+"""Reads this node's gauges once a second, gossips its vitals, and follows those of its peers."""
+
+from anel.env import NodeId
+from anel.node.health.gauges import DiskGauge, FailureGauge, LeaderGauge
+from anel.node.health.vitals import HEALTHY, PEERS_NAMED_MAX, STATE, Disk, Vitals, vitals_of
+from anel.node.own_states import Feature, level_of
+from anel.node.parts import NodeParts
+
+_INODES_FREE_MIN = 256  # A flush, a compaction and a backup together create a few dozen files.
+_LOSSY_PROBES = 3  # Of the last eight.
+
+
+class Monitor:
+    """The measurements of one node, and what it knows of those of the others.
+
+    Attributes:
+        own: This node's vitals.
+        free_inodes: How many more files its file system can create; None if there is no limit.
+    """
+
+    def __init__(self, node: NodeParts) -> None:
+        self._node = node
+        self._membership = node.membership
+        self._services = node.coordinator.services
+        self._links = node.membership.detector.links
+        self._gossips = level_of(node.settings) >= Feature.RELEASE_0_6
+        self._ailing: dict[NodeId, Vitals] = {}  # Dead nodes too.
+        self._leaders = LeaderGauge(node.env, node.groups, node.membership)
+        self.disk = DiskGauge(node.store)
+        self.failures = FailureGauge(self._services.permits)
+        self.free_inodes: int | None = None
+        self.own = HEALTHY
+        node.membership.when_changed.append(self._on_gossip)
+
+    def ailing(self) -> dict[NodeId, Vitals]:
+        """Return the vitals of the live nodes that have measured something wrong, by id."""
+        is_alive = self._membership.is_alive
+        return {node: self._ailing[node] for node in sorted(self._ailing) if is_alive(node)}
+
+    @property
+    def has_ailing(self) -> bool:
+        """Whether any node, dead or alive, has last said that something is wrong."""
+        return bool(self._ailing)
+
+    def vitals_of(self, node: NodeId) -> Vitals:
+        """Return what a node has last gossiped; one that gossips nothing counts as healthy."""
+        return self._ailing.get(node, HEALTHY)
+
+    def cut_peers(self) -> list[NodeId]:
+        """List the live peers that this node reaches only through others."""
+        return [peer for peer, link in self._links.lossy.items() if link.is_cut]
+
+    def start(self) -> None:
+        self.free_inodes = self._node.store.free_inodes()
+        if self._gossips:
+            self._membership.update(**{STATE: self.own.encode()})
+
+    def measure(self, *, is_detoured: bool) -> None:
+        """Read all gauges, and gossip the vitals if they have changed."""
+        disk = self.disk.read(self._services.write_timeout_ms)
+        if self.disk.is_stuck:
+            self._node.replica.stall()
+        self.free_inodes = inodes = self._node.store.free_inodes()
+        lacks_inodes = inodes is not None and inodes < _INODES_FREE_MIN
+        links = self._link_vitals() if self._links.lossy or self._ailing else ((), (), False)
+        leaderless, failures = self._leaders.read(), self.failures.read()
+        vitals = Vitals(disk, lacks_inodes, *links, leaderless, *failures, is_detoured)
+        if vitals != self.own:
+            self._publish(vitals)
+
+    def _link_vitals(self) -> tuple[tuple[str, ...], tuple[str, ...], bool]:
+        cut = self.cut_peers()
+        lossy = [
+            peer
+            for peer, link in self._links.lossy.items()
+            if sum(link.losses) >= _LOSSY_PROBES and not link.is_cut
+        ]
+        own = self._node.settings.node.hex()
+        is_cut = bool(cut) or any(own in each.cut_from for each in self.ailing().values())
+        return _named(cut), _named(lossy), is_cut and self._node.groups.led > 0
+
+    def _publish(self, vitals: Vitals) -> None:
+        former, self.own = self.own, vitals
+        if self._gossips:
+            self._membership.update(**{STATE: vitals.encode()})
+            if HEALTHY in (former, vitals) or former.is_detoured != vitals.is_detoured:
+                self._membership.gossip_with_all()
+
+    def _on_gossip(self, node: NodeId, names: list[str]) -> None:
+        endpoint = self._membership.endpoint(node)
+        if STATE not in names or endpoint is None:
+            return
+        self._ailing[node] = vitals_of(endpoint) or HEALTHY
+        self._ailing = {
+            each: vitals
+            for each, vitals in self._ailing.items()
+            if vitals != HEALTHY and self._membership.endpoint(each) is not None
+        }
+        self._membership.stalled = [
+            each for each, vitals in self._ailing.items() if vitals.disk is Disk.STALLED
+        ]
+
+
+def _named(peers: list[NodeId]) -> tuple[str, ...]:
+    return tuple(peer.hex() for peer in sorted(peers)[:PEERS_NAMED_MAX])

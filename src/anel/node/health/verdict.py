@@ -1,0 +1,156 @@
+"""The one verdict on a ring's health, as one node sees it: well, at risk or failing.
+
+A ring is *well* while there is no finding (`anel.node.health.causes`). It is *failing* while some
+keys have no majority of their replicas, or a finding says what else fails. Otherwise it is *at risk*.
+
+Source: decision 0109.
+"""
+
+import logging
+from collections.abc import Callable, Iterable, Sequence
+from enum import IntEnum
+from typing import NamedTuple
+
+from anel.data.replication import Replication
+from anel.env import NodeId
+from anel.internode.handshake import ClockConflict
+from anel.node.health.availability import Availability, Margin
+from anel.node.health.causes import CAUSES, Evidence, Finding, keys_text
+from anel.node.health.detour import Detour
+from anel.node.health.monitor import Monitor
+from anel.node.health.vitals import STATE
+from anel.node.parts import NodeParts
+
+_JUDGE_BEATS = (
+    10  # For the log and for `since_s`, while nobody asks and nothing is known to ail.
+)
+_KEYSPACES_NAMED_MAX = 3
+
+_log = logging.getLogger("anel.node")
+
+
+class State(IntEnum):
+    """The numbers are the values of the metric `anel_health`."""
+
+    WELL = 0
+    AT_RISK = 1
+    FAILING = 2
+
+    def __str__(self) -> str:
+        return self.name.lower().replace("_", " ")
+
+
+class Verdict(NamedTuple):
+    """How a ring is.
+
+    Attributes:
+        effect: What fails, or what one more failure would stop; empty if the ring is well.
+        since_s: For how long this node has seen the ring in this state.
+        findings: What is wrong, the most urgent first.
+        unmeasured: The live nodes that report no measurements, because they run release 0.5.
+    """
+
+    state: State
+    effect: str
+    since_s: float
+    findings: Sequence[Finding]
+    unmeasured: Sequence[NodeId]
+
+    @property
+    def absent(self) -> list[NodeId]:
+        """The nodes that count in no quorum."""
+        return _absent(self.findings)
+
+
+class Health:
+    """Measures a node, judges its ring, and sends its clients away while it is the weak spot.
+
+    Attributes:
+        clock_conflicts: Lists the peers that cannot connect because of clock skew. Only a real
+            transport knows of them.
+    """
+
+    def __init__(self, node: NodeParts) -> None:
+        self._node = node
+        self._state = State.WELL
+        self._since_ns = node.env.now_ns()
+        self._beats = 0
+        self.monitor = Monitor(node)
+        self.detour = Detour(node, self.monitor)
+        self.clock_conflicts: Callable[[], Iterable[ClockConflict]] = tuple
+
+    def beat(self) -> None:
+        """Do the work of one second."""
+        self.monitor.measure(is_detoured=bool(self.detour.reason))
+        self.detour.review()
+        self._beats += 1
+        seems_ill = self._node.membership.dead or self.monitor.has_ailing
+        if self._beats % _JUDGE_BEATS == 0 or bool(seems_ill) != bool(self._state):
+            self.verdict()
+
+    def is_detoured(self, node: NodeId) -> bool:
+        """Return whether a node, which may be this one, sends its clients to others."""
+        if node == self._node.settings.node:
+            return bool(self.detour.reason)
+        return self.monitor.vitals_of(node).is_detoured
+
+    def findings(self) -> list[Finding]:
+        """List what is wrong, the most urgent first."""
+        node = self._node
+        if not node.ring.is_formed:
+            return []
+        members, ailing = node.membership.endpoints(), self.monitor.ailing()
+        evidence = Evidence(node, members, ailing, self.clock_conflicts())
+        return [finding for cause in CAUSES for finding in cause(evidence)]
+
+    def verdict(self) -> Verdict:
+        """Judge the ring now."""
+        findings, now_ns = self.findings(), self._node.env.now_ns()
+        state, effect = self._weigh(findings) if findings else (State.WELL, "")
+        if state is not self._state:
+            self._state, self._since_ns = state, now_ns
+            reasons = "".join(f"; {finding.text}" for finding in findings)
+            _log.info("the ring is %s%s%s", state, effect and f": {effect}", reasons)
+        members = self._node.membership.endpoints()
+        # A node that has gossiped nothing yet may be of any release.
+        unmeasured = [it.node for it in members if _is_unmeasured(it.states) and it.is_alive]
+        return Verdict(state, effect, (now_ns - self._since_ns) / 1e9, findings, unmeasured)
+
+    def _weigh(self, findings: Sequence[Finding]) -> tuple[State, str]:
+        node, absent = self._node, _absent(findings)
+        keyspaces: dict[Replication, list[str]] = {}
+        for keyspace in node.schema.keyspaces():
+            keyspaces.setdefault(keyspace.replication, []).append(keyspace.name)
+        margins = [
+            (Availability(node.ring.token_map, each, node.settings.node).margin(absent), names)
+            for each, names in keyspaces.items()
+        ]
+        failures = [finding.failure for finding in findings if finding.failure]
+        if lost := _worst(margins, lambda margin: margin.lost):
+            failures.insert(0, f"requests that need a majority of the copies fail for {lost}")
+        if failures:
+            return State.FAILING, "; ".join(failures)
+        if at_stake := _worst(margins, lambda margin: margin.at_stake):
+            return State.AT_RISK, f"one more failure could stop {at_stake}"
+        return State.AT_RISK, "all keys have a spare copy, so the ring bears one more failure"
+
+
+def _is_unmeasured(states: dict[str, str | int]) -> bool:
+    return "release" in states and STATE not in states
+
+
+def _absent(findings: Sequence[Finding]) -> list[NodeId]:
+    return list(dict.fromkeys(node for finding in findings for node in finding.absent))
+
+
+def _worst(margins: list[tuple[Margin, list[str]]], share_of: Callable[[Margin], float]) -> str:
+    """Describe the greatest share of any keyspace's keys; return "" if it is 0."""
+    share = max((share_of(margin) for margin, _ in margins), default=0)
+    if not share:
+        return ""
+    if all(share_of(margin) == share for margin, _ in margins):
+        return keys_text(share)
+    names = [name for margin, some in margins if share_of(margin) == share for name in some]
+    named, more = names[:_KEYSPACES_NAMED_MAX], len(names) - _KEYSPACES_NAMED_MAX
+    listed = ", ".join(named) + (f" and {more} more" if more > 0 else "")
+    return f"{keys_text(share)} of the keyspace{'s' * (len(names) > 1)} {listed}"

@@ -1,0 +1,61 @@
+"""What a node gossips about its own ability to serve.
+
+Vitals hold only what is wrong, so those of a healthy node never change and cost no gossip.
+"""
+
+from enum import IntEnum
+
+import msgspec
+
+from anel.membership.endpoint import Endpoint
+
+STATE = "vitals"  # Between nodes: never change, like the names of the fields.
+PEERS_NAMED_MAX = 10  # In each list, so that the vitals fit into one state.
+
+
+class Disk(IntEnum):
+    """How long a node's durable writes take. Sent between nodes: never renumber."""
+
+    QUICK = 0
+    SLOW = 1  # A good part of a write's timeout.
+    STALLED = 2  # Longer than that timeout, so they count in no quorum.
+
+
+class Vitals(msgspec.Struct, frozen=True, omit_defaults=True):
+    """One node's measurements. Peers are named by their ids in hexadecimal.
+
+    Attributes:
+        lacks_inodes: Its file system can create few more files, or none.
+        cut_from: The live peers that it reaches only through others.
+        loses_to: The other peers to which it loses many probes.
+        leads: It leads a Raft group. This is only said while one of its links is cut.
+        leaderless: In how many of its Raft groups it hears no leader, although a majority is up.
+        failed_share: The share of its clients' recent requests that failed through the ring's
+            fault, to one significant digit; 0 unless failures have gone on for some seconds.
+        failed_code: The error code that most of those had.
+        is_detoured: It sends its clients to other nodes (`anel.node.health.detour`).
+    """
+
+    disk: Disk = Disk.QUICK
+    lacks_inodes: bool = False
+    cut_from: tuple[str, ...] = ()
+    loses_to: tuple[str, ...] = ()
+    leads: bool = False
+    leaderless: int = 0
+    failed_share: float = 0.0
+    failed_code: str = ""
+    is_detoured: bool = False
+
+    def encode(self) -> str:
+        return msgspec.json.encode(self).decode()
+
+
+HEALTHY = Vitals()
+
+
+def vitals_of(endpoint: Endpoint) -> Vitals | None:
+    """Return a member's vitals; None if it gossips none, like release 0.5, or unreadable ones."""
+    try:
+        return msgspec.json.decode(str(endpoint.states.get(STATE, "")), type=Vitals)
+    except msgspec.DecodeError:
+        return None
