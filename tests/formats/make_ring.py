@@ -32,7 +32,7 @@ FAR_S = 2_900_000_000  # The year 2061: these expiries outlast the project.
 KEYS = 100
 NOT_DATA = (
     *("LOG", "LOG.old*", "LOCK", "OPTIONS-*", "IDENTITY", "rocksdict-config.json", "options"),
-    *("anel.log", "anel.toml", "up.lock", "up.log", "*.sock"),
+    *("anel.log", "anel.toml", "up.lock", "up.log", "*.sock", "reserve"),
 )
 
 

@@ -7,6 +7,7 @@ Each `samples-NAME.tar.xz` holds
     data/       the folder of a stopped `anel up` with three nodes, one of which had been killed
                 and lacks the last change of every sample
     backup/     where asked for, that release's backup of the ring at the same moment
+    target/     where asked for, an encrypted target with a backup of the same data, and its `key`
     read.json   what that release's clients read of each sample, by name
 
 Run it again only when a sample changes. It needs the repository's history.
@@ -21,6 +22,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.formats.make_ring import HERE, NODES, NOT_DATA
+from tests.kit.targets import KEY
 from tests.promises.old_release import sources
 from tests.promises.ring import Ring
 from tests.promises.sample import Sample, samples
@@ -42,6 +44,7 @@ class Release(NamedTuple):
     lacks: tuple[str, ...] = ()
     gained: tuple[str, ...] = ()
     has_backup: bool = False
+    has_target: bool = False
 
     @property
     def has_roles(self) -> bool:
@@ -58,7 +61,7 @@ class Release(NamedTuple):
 
 
 # Streams, queues and most of Kafka's data expire within days, and would be gone by the time of a
-# test. tests/promises/test_upgrade.py has releases 0.3 and 0.4 write them anew.
+# test. tests/promises/test_upgrade.py has releases 0.3 to 0.5 write them anew.
 _OF_DYNAMODB = tuple(
     f"dynamodb-{kind}"
     for kind in ("items", "indexes", "transactions", "ttl", "after-many-drops")
@@ -93,6 +96,15 @@ RELEASES = {
         gained=(*_OF_DYNAMODB, *_AFTER_DYNAMODB, "s3-objects", "kafka-long-log"),
         has_backup=True,
     ),
+    "3cace46c": Release(
+        "3cace46c",
+        gained=(
+            *(*_OF_DYNAMODB, *_AFTER_DYNAMODB, "aws-unenforced-settings"),
+            *("s3-objects", "s3-public", "kafka-long-log"),
+        ),
+        has_backup=True,
+        has_target=True,
+    ),
 }
 
 
@@ -123,6 +135,12 @@ def make(name: str, folder: Path) -> None:
         if release.has_backup:
             ring.anel("backup", "--to", kept / "backup")
     shutil.copytree(ring.data, kept / "data", ignore=shutil.ignore_patterns(*NOT_DATA))
+    if (
+        release.has_target
+    ):  # After a restart the logs are flushed; encrypted, they would be large.
+        (kept / "key").write_text(KEY)
+        with Ring(ring.data, NODES, *release.options, sources=code) as ring:
+            ring.anel("backup", "--target", kept / "target", "--key-file", kept / "key")
     (kept / "read.json").write_text(json.dumps(read, indent=1) + "\n")
     with tarfile.open(archive_of(name), "w:xz") as archive:
         for path in sorted(kept.rglob("*")):

@@ -27,3 +27,11 @@ def test_the_backup_of_an_earlier_release_restores_whole(name, tmp_path):
     with Ring(tmp_path / "new", 1) as ring:
         ring.anel("restore", tmp_path / "backup", "--roles")
         check(ring, release, written)
+
+
+@pytest.mark.parametrize("name", [name for name in RELEASES if RELEASES[name].has_target])
+def test_the_encrypted_target_of_an_earlier_release_restores_whole(name, tmp_path):
+    release, written = RELEASES[name], unpack(name, tmp_path)
+    with Ring(tmp_path / "new", 1) as ring:
+        ring.anel("restore", tmp_path / "target", "--roles", "--key-file", tmp_path / "key")
+        check(ring, release, written)
