@@ -293,7 +293,8 @@ def complaints(source: Source) -> list[Complaint]:
 
 def main() -> int:
     """Print every complaint about the tree; return 1 if there is any."""
-    found = [complaint for source in sources("src") for complaint in complaints(source)]
+    simulated = sources("src", "tests/simulation/storms")
+    found = [complaint for source in simulated for complaint in complaints(source)]
     sys.stdout.writelines(f"{complaint}\n" for complaint in found)
     return 1 if found else 0
 

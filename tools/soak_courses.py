@@ -12,16 +12,16 @@ from anel.cli.lab.sim import SimOptions
 from anel.simulation.script import Fault
 from anel.simulation.scripted import Scripted
 from anel.simulation.storm import Verdict
-from anel.simulation.storms.backup_storm import backup_storm
 from anel.simulation.storms.bucket_storm import BucketStorm
 from anel.simulation.storms.conditional_storm import ConditionalVerdict
-from anel.simulation.storms.disk_storm import BatchStorm, batch_storm, disk_storm
 from anel.simulation.storms.health_storm import HealthStorm, health_storm
-from anel.simulation.storms.restore_storm import restore_storm
-from anel.simulation.storms.script_storm import script_storm
 from anel.simulation.storms.service_storm import ServiceVerdict
 from anel.simulation.storms.services import SERVICES
 from anel.simulation.storms.swarm_script import draw_swarm_script
+from tests.simulation.storms.backup_storm import backup_storm
+from tests.simulation.storms.disk_storm import BatchStorm, batch_storm, disk_storm
+from tests.simulation.storms.restore_storm import restore_storm
+from tests.simulation.storms.script_storm import script_storm
 from tools.soak_state import Counts
 
 # Mostly small rings: they cost less, and have more of their nodes in trouble.

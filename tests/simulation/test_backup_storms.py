@@ -9,8 +9,8 @@ import pytest
 
 from anel.backup.reading import copies
 from anel.ring.ring import META as RING
-from anel.simulation.storms.backup_storm import KINDS, BackedUp, MemoryCopy, backup_storm
 from anel.simulation.world import MS
+from tests.simulation.storms.backup_storm import KINDS, BackedUp, MemoryCopy, backup_storm
 
 pytestmark = pytest.mark.sim
 

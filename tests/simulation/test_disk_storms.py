@@ -15,8 +15,8 @@ from anel.doors.kit.objects import evaluator
 from anel.doors.kit.objects.commands import Delete
 from anel.repair.hint_replay import HintReplay
 from anel.simulation.script import draw_script
-from anel.simulation.storms.disk_storm import BatchStorm, DiskStorm, batch_storm, disk_storm
 from anel.simulation.storms.object_storm import LEASE_MS
+from tests.simulation.storms.disk_storm import BatchStorm, DiskStorm, batch_storm, disk_storm
 from tests.simulation.test_object_storms import (
     ALWAYS,
     A,

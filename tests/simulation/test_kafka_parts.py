@@ -15,11 +15,11 @@ from anel.doors.kafka.logs.keeper import Keeper
 from anel.doors.kafka.logs.parts import LogParts
 from anel.errors import Overloaded
 from anel.flow import Flow, Signal
-from anel.simulation.storms.backup_storm import backup_storm
 from anel.simulation.workloads.client_flows import Try
 from tests.process.kit.evidence import by_length
 from tests.simulation.kafka_story import FIRST, Story
 from tests.simulation.parts_storm import PartsStorm, count_all_appends_as_large, hurry
+from tests.simulation.storms.backup_storm import backup_storm
 from tests.simulation.test_kafka_bugs import name_of, wrap
 from tools.soak_courses import COURSES
 

@@ -9,7 +9,7 @@ from anel.backup.restoring import claims
 from anel.backup.restoring.restore import Plan
 from anel.doors.kit.backups.objects import Attempt
 from anel.programs import claims as swaps
-from anel.simulation.storms.restore_storm import backups, restore_storm
+from tests.simulation.storms.restore_storm import backups, restore_storm
 
 pytestmark = pytest.mark.sim
 

@@ -13,9 +13,9 @@ from anel.doors.resp.programs import rehearsal, scripts
 from anel.errors import Overloaded
 from anel.programs.read_set import ReadSet
 from anel.raft.leader import Leader
-from anel.simulation.storms.script_storm import script_storm
 from anel.simulation.workloads.redis_logs import EXTEND, PROLONG
 from tests.kit.redis_doors import Doors
+from tests.simulation.storms.script_storm import script_storm
 
 
 @pytest.fixture(autouse=True)

@@ -24,7 +24,6 @@ from anel.simulation.checkers.bank import Result
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.checkers.kafka import Fate
 from anel.simulation.checkers.sequential import in_backup
-from anel.simulation.restores import SimulatedLink, plan_for, restore
 from anel.simulation.ring import Machine
 from anel.simulation.script import Kind, Script, Step, with_changes
 from anel.simulation.scripted import DDL_MS_MAX
@@ -38,6 +37,7 @@ from anel.simulation.world import MS
 from anel.storage.store import Record, Store
 from anel.storage.summary import after
 from anel.storage.syncer import Done
+from tests.simulation.storms.restores import SimulatedLink, plan_for, restore
 
 DURATION_MS = 3_600
 BEGINS_MS = (1_100, 2_600)  # When the first attempt at a backup begins.

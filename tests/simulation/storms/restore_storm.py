@@ -27,13 +27,13 @@ from anel.backup.restoring.restore import Plan, discard
 from anel.backup.restoring.runs import Journal, Run, runs_in
 from anel.errors import AnelError, CommandFailed, NoSpace, RequestFailed
 from anel.simulation.checkers.history import HistoryChecker
-from anel.simulation.restores import SimulatedLink, plan_for, restore
 from anel.simulation.script import Fault, Script, Step
 from anel.simulation.scripted import DDL_MS_MAX
 from anel.simulation.storm import Verdict
-from anel.simulation.storms.backup_storm import MemoryCopy
 from anel.simulation.storms.service_storm import ServiceStorm
-from anel.simulation.workloads.restored_objects import (
+from anel.simulation.world import MS
+from tests.simulation.storms.backup_storm import MemoryCopy
+from tests.simulation.storms.restored_objects import (
     Clients,
     RefusedError,
     S3Object,
@@ -42,7 +42,7 @@ from anel.simulation.workloads.restored_objects import (
     Topic,
     subjects_of,
 )
-from anel.simulation.world import MS
+from tests.simulation.storms.restores import SimulatedLink, plan_for, restore
 
 DURATION_MS = 3_600
 BATCH_BYTES = 400  # So small that every large object takes several requests.
