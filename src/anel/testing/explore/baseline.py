@@ -10,16 +10,27 @@ from anel.testing.explore.search import Finding, Run
 _HEADER = (
     "# Known findings of --anel-explore and --anel-races. Delete a line once its bug is fixed."
 )
+_CALLED_BY = " <- "
 
 
 def entry_of(run: Run) -> str:
-    """Name a failure by its fault and its code, without line numbers or the names of tests."""
+    """Name a failure by its fault and by the application's lines that have led to the request.
+
+    The callers count, since many may share a helper's line. Line numbers and tests do not.
+    """
     request, fault = run.trial.struck[-1], run.trial.injected[-1]
     origin = request.origin
     if origin is None or origin.line is None:
         return fault.pattern
     function = f"{origin.line.shown}::{origin.function}"
-    return f"{function} {fault.operation}:{fault.kind} {origin.line.text}".strip()
+    callers = (f"{line.shown}::{name} {line.text}" for name, line in origin.callers)
+    own = f"{function} {fault.operation}:{fault.kind} {origin.line.text}".strip()
+    return _CALLED_BY.join([own, *dict.fromkeys(callers), "test"])
+
+
+def _without_callers(entry: str) -> str:
+    """Return an entry as release 0.5 wrote it, which accepts the fault for all callers."""
+    return entry.partition(_CALLED_BY)[0]
 
 
 class Baseline:
@@ -51,13 +62,12 @@ class Baseline:
         self._entries = {entry for entry in entries if entry.startswith(RACE) == is_race}
 
     def __contains__(self, entry: str) -> bool:
-        return entry in self._entries
+        return not self._entries.isdisjoint((entry, _without_callers(entry)))
 
     def new_among(self, findings: Iterable[Finding]) -> list[Finding]:
         """Return findings without their runs that the file lists."""
         kept = (
-            [run for run in finding.runs if entry_of(run) not in self._entries]
-            for finding in findings
+            [run for run in finding.runs if entry_of(run) not in self] for finding in findings
         )
         return [Finding(runs[0], runs[1:]) for runs in kept if runs]
 
@@ -72,8 +82,15 @@ class Baseline:
         name = self._path.name
         if self._added:
             yield f"Added {plural(self._added, self._noun)} to {name}."
-        if known := found & self._entries:
+        if known := [entry for entry in found if entry in self]:
             yield f"Left out {plural(len(known), f'failing {self._noun}')} that {name} lists."
-        if absent := self._entries - found:
+        if broad := self._entries & ({*map(_without_callers, found)} - found):
+            yield (
+                f"{name} lists {plural(len(broad), self._noun)} without callers, which would hide "
+                "any new bug behind the same line. Delete these lines, and run "
+                "--anel-update-baseline:"
+            )
+            yield from (f"- {entry}" for entry in sorted(broad))
+        if absent := self._entries - found - broad:
             yield f"No test failed by {plural(len(absent), self._noun)} that {name} lists:"
             yield from (f"- {entry}" for entry in sorted(absent))

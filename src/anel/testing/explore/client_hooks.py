@@ -16,6 +16,7 @@ from collections.abc import Callable, Hashable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from contextvars import ContextVar
+from dataclasses import replace
 from functools import wraps
 from importlib import import_module
 from importlib.util import find_spec
@@ -137,6 +138,7 @@ class ClientHooks:
 
     def forget(self) -> None:
         self.origins.clear()
+        self._sources.forget()
         self._last = threading.local()
 
     def close(self) -> None:
@@ -146,6 +148,12 @@ class ClientHooks:
         origin, called = self._sources.origin(sys._getframe(), library)
         if origin.line is None:
             return _starter.get(origin)
+        starter = _starter.get(origin)
+        if len(starter.call) > len(
+            origin.call
+        ):  # A task's stack lacks the coroutines of the test.
+            watched = (*starter.watched, *origin.watched)
+            origin = replace(origin, call=starter.call, turn=starter.turn, watched=watched)
         # A library that retries is still in the same call, so it has the same frame.
         if called is None or called is not getattr(self._last, "called", None):
             self._last.called, self._last.origin = called, origin

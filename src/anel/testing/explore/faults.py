@@ -31,6 +31,11 @@ Kind: TypeAlias = Literal[
 KINDS: tuple[Kind, ...] = get_args(Kind)
 HOOKED_KINDS: tuple[Kind, ...] = ("persistent", "readonly", "cancelled", "cut", "crashed")
 """No client hides these by a retry. To inject and judge them, one must know who made the call."""
+UNAPPLIED_KINDS: tuple[Kind, ...] = (
+    *("refused", "conflicted", "dropped"),
+    *("persistent", "readonly", "cancelled", "cut"),
+)
+"""Errors after which the request has had no effect."""
 
 _TARGET_CHARS_MAX = 60
 _RANDOM = re.compile(
@@ -68,6 +73,13 @@ Plan: TypeAlias = tuple[Fault, ...]
 
 def plan_text(plan: Plan) -> str:
     return "+".join(map(str, plan))
+
+
+def family(kind: Kind) -> str:
+    """Return a name that is equal for the kinds against which one remedy helps."""
+    if kind in UNAPPLIED_KINDS:
+        return "unapplied"
+    return {"closed": "lost", "empty": "short"}.get(kind, kind)
 
 
 def needs_hooks(plan: Plan) -> bool:

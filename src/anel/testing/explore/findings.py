@@ -1,8 +1,8 @@
 """Collects what a search has found in all tests, so that each bug is told in full only once."""
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 
@@ -11,12 +11,19 @@ from anel.testing.explore.report import plural
 from anel.testing.explore.reruns import joined
 
 
+class _Bug(NamedTuple):
+    place: str
+    marks: set[str]
+    tests: list[str]
+
+
 class Findings:
     """A pytest plugin. With xdist, its hooks get the reports of all workers.
 
     A search puts a result into the report of a test's call, which carries it to xdist's
     controller. A result has "counts", the baseline's "entries", and "findings", each of which
-    is a list of the bug's place, its full text and a brief one.
+    is a list of the bug's place, its full text and a brief one. Findings with one place are one
+    bug, unless the result has "marks" for each; then those that share a mark are.
 
     Args:
         noun: What the search finds: "fault" or "race".
@@ -28,7 +35,7 @@ class Findings:
         self.is_updating: bool = config.known_args_namespace.anel_update_baseline
         self._config = config
         self._attribute = f"anel_{noun}s"
-        self._tests_by_bug = defaultdict[str, list[str]](list)
+        self._bugs: list[_Bug] = []
 
     @property
     def is_xdist_worker(self) -> bool:
@@ -50,15 +57,18 @@ class Findings:
         if not result or self.is_xdist_worker:
             return
         self.results.append(result)
-        if findings := result["findings"]:
-            shown = [
-                brief if place in self._tests_by_bug else text
-                for place, text, brief in findings
-            ]
+        findings, shown = result["findings"], []
+        all_marks = result.get("marks") or [[place] for place, *_ in findings]
+        for (place, text, brief), marks in zip(findings, all_marks, strict=True):
+            bug = next((each for each in self._bugs if each.marks.intersection(marks)), None)
+            if bug is None:
+                self._bugs.append(bug := _Bug(place, set(marks), [report.nodeid]))
+            shown.append(text if bug.tests[0] == report.nodeid else brief)
+            if report.nodeid not in bug.tests:
+                bug.tests.append(report.nodeid)
+        if findings:
             whole = joined([text for _, text, _ in findings])
             report.longrepr = str(report.longrepr).replace(whole, joined(shown))
-        for place in dict.fromkeys(place for place, *_ in findings):
-            self._tests_by_bug[place].append(report.nodeid)
 
     def pytest_sessionfinish(self) -> None:
         if self.is_updating and not self.is_xdist_worker:
@@ -68,12 +78,12 @@ class Findings:
         total = Counter[str]()
         for result in self.results:
             total.update(result["counts"])
-        total["bugs"] = len(self._tests_by_bug)
+        total["bugs"] = len(self._bugs)
         return total
 
     def summary(self) -> Iterator[str]:
         """Yield a line for each bug, and what there is to say of the baseline."""
-        for place, (first, *others) in self._tests_by_bug.items():
+        for place, _, (first, *others) in self._bugs:
             more = f" and {plural(len(others), 'other test')}" if others else ""
             yield f"- {place} fails {first}{more}"
         yield from self.baseline.summary(self._entries())

@@ -5,21 +5,28 @@ import re
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
-from traceback import walk_tb
 from unittest.mock import patch
 
 import pytest
 
 from anel.testing.explore import statements
+from anel.testing.explore.exceptions import is_crash_of_handler, is_injected, lines_of
 from anel.testing.explore.origins import Call, Line, Sources
 from anel.testing.explore.search import Outcome
 from anel.testing.explore.statements import Comparison, shortened
 from anel.testing.explore.trial import CRASHED, INJECTED, Request, Trial
 
 _MESSAGE_CHARS_MAX = 200
-_CAUSES_MAX = 20
 _TELLS_OF_ERROR = re.compile(
     r"\b(429|50[0234])\b|error|exception|fail|unavailable|throttl|slowdown", re.IGNORECASE
+)
+_MEND_HANDLER = (
+    "The code that handles this error has a mistake of its own, which hides the cause."
+)
+_HALF_DONE = (
+    "The caller learns of the error and tries again, but the first try has left something behind. "
+    "Make the call's writes one transaction or script, or let a second try finish what it finds "
+    "half done, without doing any of it twice."
 )
 
 
@@ -45,13 +52,25 @@ def judge(
     error: BaseException, trial: Trial, sources: Sources, comparison: Comparison | None
 ) -> Outcome:
     """Return the outcome of a run that has raised an exception."""
-    lines = _lines(error, sources)
+    error = trial.slip or error  # A framework may have turned it into 500.
+    lines = lines_of(error, sources)
+    if is_crash_of_handler(error, sources):
+        symptom = f"the handling of that error {_raises(error)}"
+        return Outcome("failed", symptom, lines, advice=_MEND_HANDLER)
+    if error is trial.slip:
+        return Outcome("failed", f"the application {_raises(error)}", lines)
+    if told := _what_was_told(trial, lines):
+        return Outcome("surfaced", told, lines)
     is_check = isinstance(error, AssertionError | Hung | pytest.fail.Exception)
     # After an error of a queue's handler, the test fails only because the message is in flight.
     errors = [*trial.errors, *([] if is_check else [error])]
-    if any(_is_injected(each, trial, sources) for each in errors):
+    if any(is_injected(each, trial, sources) for each in errors):
         return Outcome("surfaced", type(error).__name__, lines)
     symptom = _symptom(error, lines, comparison)
+    if trial.struck and trial.struck[-1].failed_call:
+        if excuse := _excuse_after_repeat(trial, lines):
+            return Outcome("excused", symptom, lines, excuse=excuse)
+        return Outcome("failed", symptom, lines, advice=_HALF_DONE)
     if isinstance(error, Hung):
         return Outcome("failed", symptom, lines)
     values = " ".join([str(error).partition("\n")[0], *(comparison or ())])
@@ -59,7 +78,7 @@ def judge(
         return Outcome("surfaced", f"a result: {symptom}", lines)
     is_check = is_check or _is_in_test(trial, lines)
     excuse = _excuse(trial, lines, is_check=is_check)
-    is_logged = any(_is_injected(each, trial, sources) for each in trial.logged)
+    is_logged = any(is_injected(each, trial, sources) for each in trial.logged)
     if is_check and is_logged and _has_given_up(trial, lines):
         excuse = "the application logs that error and stores nothing afterwards"
     return Outcome("excused" if excuse else "failed", symptom, lines, excuse=excuse)
@@ -68,15 +87,44 @@ def judge(
 def _symptom(
     error: BaseException, lines: tuple[Line, ...], comparison: Comparison | None
 ) -> str:
-    message = shortened(str(error).partition("\n")[0], _MESSAGE_CHARS_MAX)
-    message = message if message.endswith("...") else message.removesuffix(".")
+    message = _message(error)
     if isinstance(error, Hung):
         return f"the test is still running after {message}"
     if isinstance(error, AssertionError) and lines:
         return statements.failed_assertion(lines[-1], comparison, message)
     if isinstance(error, AssertionError | pytest.fail.Exception):
         return f"a check fails: {message}"
-    return f"the test raises {type(error).__name__}" + (f": {message}" if message else "")
+    return f"the test {_raises(error)}"
+
+
+def _raises(error: BaseException) -> str:
+    return ": ".join(filter(None, (f"raises {type(error).__name__}", _message(error))))
+
+
+def _message(error: BaseException) -> str:
+    message = shortened(str(error).partition("\n")[0], _MESSAGE_CHARS_MAX)
+    return message if message.endswith("...") else message.removesuffix(".")
+
+
+def _what_was_told(trial: Trial, lines: tuple[Line, ...]) -> str:
+    """Return how a watched call has told the test of its fault, or ""."""
+    for request in trial.struck:
+        if request.surfaced_as and not request.failed_call:
+            return request.surfaced_as
+        # A test that follows the cursor checks all pages, and may rightly fail.
+        is_followed = any(each.site == request.site for each in trial.after(request))
+        if request.has_returned_cursor and (
+            not is_followed or statements.checks_result(lines, request.call)
+        ):
+            return "the cursor in the call's result"
+    return ""
+
+
+def _excuse_after_repeat(trial: Trial, lines: tuple[Line, ...]) -> str:
+    """Return why a failure after a repeated call does not show a bug, or ""."""
+    if statements.checks_output(lines) or statements.checks_mock(lines):
+        return "the test checks a log or a mock, which has seen both tries"
+    return ""
 
 
 def _is_in_result(trial: Trial, lines: tuple[Line, ...], values: str) -> bool:
@@ -100,6 +148,8 @@ def _excuse(trial: Trial, lines: tuple[Line, ...], *, is_check: bool) -> str:
             trial, request, trial.worker_calls, lines
         ):
             return "the test checks the worker's result, which covers only its second run"
+        if request.effect is CRASHED and statements.checks_output(lines):
+            return "the test checks the worker's log, which tells of two runs"
         if is_check and request.effect and request.effect.excuse:
             return request.effect.excuse
     return ""
@@ -147,42 +197,3 @@ def _is_in_test(trial: Trial, lines: tuple[Line, ...]) -> bool:
     """Return whether an exception was raised by the test's code, not by the application's."""
     paths = {line.path for request in trial.requests for line, _ in request.call}
     return bool(lines) and lines[-1].path in paths
-
-
-def _is_injected(error: BaseException, trial: Trial, sources: Sources) -> bool:
-    effects = filter(None, (request.effect for request in trial.struck))
-    signs = tuple(_plain(sign) for effect in effects for sign in effect.signs)
-    # If a request in an `except` block fails for a reason of its own, that is a new error.
-    later = trial.after(trial.struck[-1]) if trial.struck else []
-    is_new = all(trial.repetition(each) for each in trial.struck) or any(
-        (each.origin.line,) == _lines(error, sources)[-1:] for each in later if each.origin
-    )
-    for cause in _causes(error, with_context=not is_new):
-        names = [_plain(each.__name__) for each in type(cause).__mro__]
-        if any(name.startswith(signs) for name in names) or any(
-            sign in _plain(str(cause)) for sign in signs
-        ):
-            return True
-    return False
-
-
-def _plain(text: str) -> str:
-    """Normalize a name, so that `REQUEST_TIMED_OUT` matches `RequestTimedOutError`."""
-    return text.replace("_", "").lower()
-
-
-def _causes(error: BaseException, *, with_context: bool) -> Iterator[BaseException]:
-    found = [error]
-    for each in found:
-        yield each
-        if len(found) < _CAUSES_MAX:
-            found += filter(None, [each.__cause__, each.__context__ if with_context else None])
-            found += each.exceptions if isinstance(each, BaseExceptionGroup) else ()
-
-
-def _lines(error: BaseException, sources: Sources) -> tuple[Line, ...]:
-    return tuple(
-        sources.line(frame.f_code.co_filename, number)
-        for frame, number in walk_tb(error.__traceback__)
-        if sources.role_of(frame) in ("test", "application")
-    )

@@ -3,19 +3,23 @@
 import inspect
 import linecache
 import sys
+import threading
 from collections.abc import Hashable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from fnmatch import fnmatch
 from pathlib import Path
 from types import CodeType, FrameType
 from typing import Literal, NamedTuple, TypeAlias
+
+from anel.testing.explore.diversion import STAND_IN_FILE
 
 Role: TypeAlias = Literal["test", "application", "library", "runtime"]
 
 _INSTALLED = {"site-packages", "dist-packages"}
 _TEST_FOLDERS = {"tests", "test"}
 _UNITTEST_FIXTURES = {"_callSetUp", "_callTearDown", "_callCleanup"}
-_SUSPENDS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
+_YIELDS = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
+_SUSPENDS = _YIELDS | inspect.CO_COROUTINE
 _DISTRIBUTIONS = {
     "botocore": "boto3",
     "cassandra": "cassandra-driver",
@@ -56,7 +60,11 @@ class Origin:
         site: Identifies the application's call stack that led to the call. Requests from one
             site are explored once.
         function: The name of the function that has the line.
-        call: The test's call that has led here; empty in another thread.
+        callers: The application's further functions and their lines, innermost first.
+        call: The test's call that has led here. In another thread it is the call of a library in
+            which the test is waiting, as with a framework's test client, or else empty.
+        turn: Tells the executions of that call apart, as in a loop.
+        watched: The function that the test has called, and the application's outermost one.
         entry: The outermost function of the application on the stack, if it can be run again.
         has_event: That function was given the records of an event source, as Lambda's handlers are.
     """
@@ -66,9 +74,28 @@ class Origin:
     library: str
     site: Hashable
     function: str = ""
+    callers: tuple[tuple[str, Line], ...] = ()
     call: Call = ()
+    turn: int = 0
+    watched: tuple[CodeType, ...] = ()
     entry: CodeType | None = None
     has_event: bool = False
+
+
+@dataclass
+class _Stack:
+    """A call stack by the roles of its frames; the lists begin with the innermost frame.
+
+    Attributes:
+        called: The frame by which the project has entered a library.
+        callee: The frame that the innermost one of the test has called, past those of Python.
+    """
+
+    application: list[FrameType] = field(default_factory=list)
+    tests: list[FrameType] = field(default_factory=list)
+    called: FrameType | None = None
+    callee: FrameType | None = None
+    is_fixture: bool = False
 
 
 class Sources:
@@ -84,8 +111,10 @@ class Sources:
         self._root = root
         self._test_files = [*test_files, "conftest.py"]
         self._packages = packages
-        self._roles: dict[str, Role] = {}
+        self._roles: dict[str, Role] = {STAND_IN_FILE: "runtime"}
         self._shown: dict[str, str] = {}
+        self._callee: FrameType | None = None  # That of the latest call of a test.
+        self._turn = 0
 
     def role(self, path: str, module: str) -> Role:
         if path not in self._roles:
@@ -110,35 +139,58 @@ class Sources:
         self, innermost: FrameType, library: str = ""
     ) -> tuple[Origin, FrameType | None]:
         """Return the `Origin` of a call stack, and the frame that entered the library."""
-        called, is_fixture = None, False
-        application: list[FrameType] = []
-        tests: list[FrameType] = []
+        own = of_test = self._sorted(innermost)
+        application = own.application
+        if not (application or own.tests):
+            return Origin(None, True, "", None), None
+        if not own.tests:
+            main = self._sorted(sys._current_frames().get(threading.main_thread().ident or 0))
+            of_test = main if main.callee and main.tests else _Stack()
+        if application and of_test.callee is not self._callee:
+            self._callee, self._turn = of_test.callee, self._turn + 1
+        if own.called is not None:
+            library = own.called.f_globals.get("__name__", "").partition(".")[0]
+        caller, entry = (application or own.tests)[0], _entry(application)
+        watched = (each.f_code for each in (of_test.callee, *application[-1:]) if each)
+        origin = Origin(
+            line=self._line_of(caller),
+            is_test=of_test.is_fixture or not application,
+            library=_DISTRIBUTIONS.get(library, library),
+            site=_site(application),
+            function=caller.f_code.co_qualname,
+            callers=tuple((f.f_code.co_qualname, self._line_of(f)) for f in application[1:]),
+            call=tuple((self._line_of(frame), frame.f_lasti) for frame in of_test.tests),
+            turn=self._turn,
+            watched=tuple(code for code in watched if not code.co_flags & _YIELDS),
+            entry=entry.f_code if entry else None,
+            has_event=entry is not None and any(map(is_event, _arguments(entry))),
+        )
+        return origin, own.called
+
+    def is_called_by_test(self, frame: FrameType) -> bool:
+        """Return whether only Python's own code stands between a frame and a test."""
+        roles = (self.role_of(each) for each in _stack(frame))
+        return next((role for role in roles if role != "runtime"), None) == "test"
+
+    def forget(self) -> None:
+        """Let go of the last run's objects."""
+        self._callee = None
+
+    def _sorted(self, innermost: FrameType | None) -> _Stack:
+        stack = _Stack()
         for frame in _stack(innermost):
             role = self.role_of(frame)
-            if role == "library" and not (application or tests):
-                called = frame
-            elif role == "application" and not tests:
-                application.append(frame)
-            elif role == "test":
-                tests.append(frame)
-            elif role == "runtime" and frame.f_code.co_name in _UNITTEST_FIXTURES:
-                is_fixture = True
-        if not (application or tests):
-            return Origin(None, True, "", None), None
-        if called is not None:
-            library = called.f_globals.get("__name__", "").partition(".")[0]
-        caller, entry = (application or tests)[0], _entry(application)
-        origin = Origin(
-            self._line_of(caller),
-            is_fixture or not application,
-            _DISTRIBUTIONS.get(library, library),
-            _site(application),
-            caller.f_code.co_qualname,
-            tuple((self._line_of(frame), frame.f_lasti) for frame in tests),
-            entry.f_code if entry else None,
-            entry is not None and any(map(is_event, _arguments(entry))),
-        )
-        return origin, called
+            if role == "test":
+                stack.tests.append(frame)
+            elif role == "runtime":
+                stack.is_fixture |= frame.f_code.co_name in _UNITTEST_FIXTURES
+            elif not stack.tests:
+                stack.callee = frame
+                if role == "application":
+                    stack.application.append(frame)
+                elif not stack.application:
+                    stack.called = frame
+        return stack
 
     def _line_of(self, frame: FrameType) -> Line:
         return self.line(frame.f_code.co_filename, frame.f_lineno)

@@ -5,7 +5,7 @@ from collections.abc import Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
-from types import CodeType
+from types import CodeType, FunctionType
 from unittest.mock import patch
 
 import pytest
@@ -13,9 +13,10 @@ from _pytest._io.saferepr import saferepr
 
 from anel.system.alarms import interruptible
 from anel.testing.clock import monotonic
-from anel.testing.explore import RACE, report, workers
+from anel.testing.explore import RACE, calls, report, workers
 from anel.testing.explore.baseline import entry_of
 from anel.testing.explore.client_hooks import ClientHooks
+from anel.testing.explore.diversion import functions_with
 from anel.testing.explore.faults import Accepted, Plan, needs_hooks, parse_plan, plan_text
 from anel.testing.explore.findings import Findings
 from anel.testing.explore.judge import Hung, judge, logged_errors_noted
@@ -44,6 +45,7 @@ from anel.testing.explore.trial import Stage, Trial
 _INTERRUPT_AGAIN_S = 5.0  # The test's cleanup may hang as well.
 _PROGRESS_S = 30.0  # Between two lines of progress, where they cannot be overwritten.
 _VALUE_CHARS_MAX = 10_000  # A report looks this far for the first difference of two values.
+_OUTPUT_LINES_MAX = 20  # Below a finding; a replay shows all.
 
 
 @dataclass
@@ -57,7 +59,21 @@ class _Attempt:
     started_s: float = field(default_factory=monotonic)
 
     def run(self) -> Run:
-        return Run(self.trial, self.outcome, monotonic() - self.started_s)
+        is_repeated = self.outcome.verdict == "passed" and self.trial.repeated
+        outcome = Outcome("repeated") if is_repeated else self.outcome
+        return Run(self.trial, outcome, monotonic() - self.started_s)
+
+
+class _Functions:
+    """The functions that further runs of a test divert, as its earlier runs have shown them."""
+
+    def __init__(self) -> None:
+        self._codes: set[CodeType] = set()
+        self.found: list[FunctionType] = []
+
+    def add(self, codes: set[CodeType]) -> None:
+        self.found += functions_with(codes - self._codes)
+        self._codes |= codes
 
 
 class Explorer:
@@ -71,7 +87,7 @@ class Explorer:
         self._first: Run | None = None
         self._sources = sources
         self._hooks: ClientHooks | None = None
-        self._workers: set[CodeType] = set()  # The functions that may die in the current test.
+        self._workers, self._watched = _Functions(), _Functions()
         self._findings = Findings(config, "fault")
         config.pluginmanager.register(self._findings)
         self._progress_s = monotonic()
@@ -110,16 +126,24 @@ class Explorer:
 
     def _begin(self, item: pytest.Item) -> None:
         self._sources.assign(item.path, "test")
-        self._workers.clear()
+        self._workers, self._watched = _Functions(), _Functions()
 
     def _replay(self, item: pytest.Item, plan: Plan, timeout_s: float) -> tuple[Run, Reports]:
-        """Run a test with given faults; the clients are hooked only if those need it."""
-        if self._hooks is not None or not needs_hooks(plan):
+        """Run a test with given faults. The clients are hooked only if that may be needed.
+
+        It is for some kinds of fault, and to judge a run that has not simply passed.
+        """
+        if self._hooks is not None:
             return self._run(item, plan, timeout_s)
+        if not (
+            needs_hooks(plan) or is_debugged(self._config)
+        ):  # A debugger would start twice.
+            run, reports = self._run(item, plan, timeout_s)
+            if run.outcome.verdict == "passed":
+                return run, reports
         self._hooks = hooks = ClientHooks(self._sources)
         try:
-            if any(fault.kind == "crashed" for fault in plan):
-                self._run(item, (), timeout_s)  # It shows which function is the worker.
+            self._run(item, (), timeout_s)  # It shows which functions to divert.
             return self._run(item, plan, timeout_s)
         finally:
             self._hooks = None
@@ -156,7 +180,7 @@ class Explorer:
         counts = report.counts(result)
         new = self._findings.baseline.new_among(result.findings)
         findings = [] if self._findings.is_updating else new
-        counts["bugs"] = len({finding.run.place for finding in findings})
+        counts["bugs"] = report.bugs_among(findings)
         steps = partial(_commands, item)
         texts = list(report.finding_texts(item.name, findings, steps))
         remarks = list(report.remarks(item.name, result))
@@ -167,12 +191,14 @@ class Explorer:
                 [each.run.place, text, report.reminder(item.name, each, steps)]
                 for each, text in zip(findings, texts, strict=True)
             ],
+            "marks": [each.run.marks for each in findings],
             "entries": entries,
             "remarks": remarks,
             "excuses": excuses,
             "surfaced": [f"{item.name}: {report.surfacing(run)}" for run in result.surfaced],
         }
         self._findings.attach(call, attached)
+        call.sections += [section for each in findings for section in _output_of(each.run)]
         teardown.user_properties += [
             *((f"anel_{name}", count) for name, count in counts.items()),
             *(("anel_replay", plan_text(each.run.trial.injected)) for each in findings),
@@ -183,7 +209,8 @@ class Explorer:
     def _run(self, item: pytest.Item, plan: Plan, timeout_s: float) -> tuple[Run, Reports]:
         with self._attempted(plan, timeout_s) as attempt:
             reports = run_once(item)
-        return attempt.run(), reports
+        run = attempt.run()
+        return run._replace(output=tuple(reports[1].sections) if reports[1:] else ()), reports
 
     @contextmanager
     def _attempted(self, plan: Plan, timeout_s: float) -> Iterator[_Attempt]:
@@ -197,7 +224,8 @@ class Explorer:
             yield self._attempt
         finally:
             self._attempt = None
-        self._workers |= workers.functions_in(trial)
+        self._workers.add(workers.codes_in(trial))
+        self._watched.add(calls.codes_in(trial))
 
     @pytest.hookimpl(wrapper=True, trylast=True)
     def pytest_runtest_call(self) -> Generator[None, None, None]:
@@ -209,7 +237,8 @@ class Explorer:
         self._stage.trial = self._attempt.trial
         try:
             with (
-                workers.restarted(self._workers, self._attempt.trial, self._sources),
+                calls.watched(self._watched.found, self._attempt.trial, self._sources),
+                workers.restarted(self._workers.found, self._attempt.trial, self._sources),
                 logged_errors_noted(self._attempt.trial),
                 interrupted_after(self._attempt.timeout_s),
             ):
@@ -283,6 +312,16 @@ class Explorer:
             texts += result["surfaced"] if self._config.option.verbose > 0 else ()
         for text in texts:
             terminalreporter.write_line(report.wrapped(text))
+
+
+def _output_of(run: Run) -> Iterator[tuple[str, str]]:
+    """Yield the end of what a run with faults has printed and logged, as a report's sections."""
+    for title, text in run.output:
+        if title.startswith("Captured") and title.endswith("call"):
+            lines = text.splitlines()
+            end = f" (last {_OUTPUT_LINES_MAX} lines)" if len(lines) > _OUTPUT_LINES_MAX else ""
+            title = f"{title} with {plan_text(run.trial.injected)}{end}"
+            yield title, "\n".join(lines[-_OUTPUT_LINES_MAX:])
 
 
 def _commands(item: pytest.Item, finding: Finding) -> list[tuple[str, str]]:

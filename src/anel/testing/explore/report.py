@@ -19,6 +19,8 @@ def sentence(name: str, run: Run) -> str:
     """Say which faults make a test fail, and how."""
     faults = ", and then ".join(_fault(request) for request in run.trial.struck)
     retry = next(filter(None, (_retry(run.trial, each) for each in run.trial.struck[::-1])), "")
+    if (struck := run.trial.struck[-1]).failed_call:
+        retry = f"the call ends with {struck.surfaced_as} and is made again"
     return f"{name} fails when {faults}: {retry and f'{retry}, and '}{run.outcome.symptom}"
 
 
@@ -47,10 +49,14 @@ def steps(commands: Sequence[tuple[str, str]]) -> str:
 def finding_text(name: str, finding: Finding) -> str:
     run = finding.run
     paragraphs = [wrapped(f"{sentence(name, run)}."), table(list(_requests(run.trial)))]
-    lines = [each.origin.line for each in run.trial.struck if each.origin and each.origin.line]
+    *earlier, last = run.trial.struck
+    origins = (each.origin for each in (*earlier, run.culprit, last))
+    lines = [origin.line for origin in origins if origin and origin.line]
     if lines := list(dict.fromkeys([*lines, *run.outcome.lines[:1], *run.outcome.lines[-1:]])):
         paragraphs.append(table([("", str(line), line.text) for line in lines]))
-    effect = run.trial.struck[-1].effect
+    if run.outcome.advice:
+        return "\n\n".join([*paragraphs, wrapped(run.outcome.advice)])
+    effect = last.effect
     assert effect is not None
     others = [each.trial.struck[-1].effect for each in finding.alike]
     texts = dict.fromkeys(each.text for each in others if each and each.kind != effect.kind)
@@ -112,19 +118,27 @@ def counts(result: Exploration) -> dict[str, int]:
         "requests": sum(not request.is_from_test for request in result.requests),
         "runs": result.runs,
         "passed": result.passed,
+        "repeated": result.repeated,
         "surfaced": len(result.surfaced),
         "excused": len(result.excused),
         "failed": sum(len(finding.runs) for finding in result.findings),
         "unreached": result.unreached,
         "accepted": result.accepted,
-        "bugs": len({finding.run.place for finding in result.findings}),
+        "bugs": bugs_among(result.findings),
     }
+
+
+def bugs_among(findings: Sequence[Finding]) -> int:
+    """Count the findings that share no mark with an earlier one."""
+    marks = [set(finding.run.marks) for finding in findings]
+    return sum(all(map(own.isdisjoint, marks[:at])) for at, own in enumerate(marks))
 
 
 def totals(counted: dict[str, int]) -> str:
     """Sum up one or more results of `counts`."""
     endings = {
         "passed": "passed",
+        "repeated": "passed once the failed call was made again",
         "surfaced": "ended with the injected error",
         "excused": "led to a remark",
         "failed": "failed",
@@ -175,6 +189,13 @@ def _requests(trial: Trial) -> Iterator[tuple[str, ...]]:
     """Yield the rows that show the requests around the faults."""
     places = [trial.requests.index(request) for request in trial.struck]
     notes = {trial.repetition(request): _retry(trial, request) for request in trial.struck}
+    for struck in trial.struck:
+        if struck.failed_call:
+            again = [
+                each for each in trial.after(struck.failed_call[-1]) if not each.is_from_test
+            ]
+            places += map(trial.requests.index, again[:1])
+            notes |= dict.fromkeys(again[:1], "the call is made again")
     skipped = 0
     for at, request in enumerate(trial.requests):
         if min(abs(at - place) for place in places) > _REQUESTS_AROUND:

@@ -5,10 +5,13 @@
 
 import os
 import shlex
-from collections.abc import Sequence
-from contextlib import AbstractContextManager, ExitStack
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from functools import partial
 from typing import Any, Protocol, TypeAlias
+from unittest import SkipTest
+from unittest.mock import patch
 
 import pytest
 from _pytest.runner import runtestprotocol
@@ -17,6 +20,12 @@ from anel.testing.clock import monotonic
 
 Reports: TypeAlias = list[pytest.TestReport]
 """The reports of a test's setup, call and teardown."""
+
+_SUBTESTS = (
+    ("unittest", "TestCase", "subTest"),
+    ("pytest", "Subtests", "test"),
+    ("pytest_subtests", "SubTests", "test"),  # The plugin for pytest before 9.
+)
 
 
 class Searcher(Protocol):
@@ -97,9 +106,15 @@ class Reruns:
         with ExitStack() as watchers:
             for each in searchers:
                 watchers.enter_context(each.watching(item))
-            reports = run_once(item)
+            reports = _run(item)
         if has_passed(reports):
-            conclude(reports[1], self._examine(item, reports, searchers))
+            output = [section for each in reports for section in each.sections]
+            failure = self._examine(item, reports, searchers)
+            conclude(reports[1], failure)
+            for each in (
+                reports if failure else ()
+            ):  # That run has passed, so its output misleads.
+                each.sections = [section for section in each.sections if section not in output]
             reports[1].duration = monotonic() - started_s
         return reports
 
@@ -126,6 +141,21 @@ class Reruns:
 
 
 def run_once(item: pytest.Item) -> Reports:
+    """Run a test again. Its subtests report nothing of their own, and fail it as a whole."""
+    with ExitStack() as patches:
+        for module, name, method in _SUBTESTS:
+            if owner := getattr(sys.modules.get(module), name, None):
+                patches.enter_context(patch.object(owner, method, _plain_subtest))
+        return _run(item)
+
+
+@contextmanager
+def _plain_subtest(*_: object, **__: object) -> Iterator[None]:
+    with suppress(SkipTest, pytest.skip.Exception, pytest.xfail.Exception):
+        yield
+
+
+def _run(item: pytest.Item) -> Reports:
     """Run a test with its fixtures; those of wider scopes stay for the next run."""
     properties = list(item.user_properties)
     item._report_sections.clear()

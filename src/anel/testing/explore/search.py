@@ -11,7 +11,7 @@ from random import Random
 from typing import Literal, NamedTuple
 
 from anel.testing.explore import PAIRS_DEFAULT
-from anel.testing.explore.faults import Accepted, Fault, Plan
+from anel.testing.explore.faults import Accepted, Fault, Plan, family
 from anel.testing.explore.origins import Line
 from anel.testing.explore.trial import Request, Trial
 
@@ -29,32 +29,55 @@ class Outcome(NamedTuple):
 
     Attributes:
         verdict: "excused" is a failure that correct code may have too, so it is only a remark.
+            "repeated" has passed with a call that failed and was made again.
         symptom: A clause such as "stock() is 8, not 9".
         lines: Where it has failed, outermost first.
         output: The end of what a command has printed.
         excuse: Why the failure is excused.
+        advice: What to do, if the usual advice for the fault does not fit.
     """
 
-    verdict: Literal["passed", "surfaced", "excused", "failed"]
+    verdict: Literal["passed", "repeated", "surfaced", "excused", "failed"]
     symptom: str = ""
     lines: tuple[Line, ...] = ()
     output: str = ""
     excuse: str = ""
+    advice: str = ""
 
 
 class Run(NamedTuple):
     trial: Trial
     outcome: Outcome
     seconds: float
+    output: tuple[tuple[str, str], ...] = ()  # The sections of pytest's report.
 
     @property
     def has_failed(self) -> bool:
         return self.outcome.verdict == "failed"
 
     @property
+    def culprit(self) -> Request:
+        """The request of the last fault; or, if its call was repeated, that call's first write."""
+        struck = self.trial.struck[-1]
+        return next((each for each in struck.failed_call if each.is_write), struck)
+
+    @property
+    def marks(self) -> list[str]:
+        """Two failures are one bug if they share a mark.
+
+        That takes the same line and a similar fault, and also the same callers or the same target.
+        """
+        struck, origin = self.trial.struck[-1], self.culprit.origin
+        assert struck.effect is not None
+        shared = (
+            f"{self.place} {'repeated' if struck.failed_call else family(struck.effect.kind)}"
+        )
+        callers = [str(line) for _, line in origin.callers] if origin else []
+        return [f"{shared} from {callers}", f"{shared} on {self.culprit.target}"]
+
+    @property
     def place(self) -> str:
-        """Names the request that the last fault has struck. One place counts as one bug."""
-        request = self.trial.struck[-1]
+        request = self.culprit
         if request.origin and request.origin.line:
             return f"{request.operation} at {request.origin.line}"
         return " on ".join(filter(None, (request.operation, request.target)))
@@ -106,6 +129,7 @@ class Exploration:
     runs: int = 1
     accepted: int = 0
     passed: int = 0
+    repeated: int = 0
     unreached: int = 0
     surfaced: list[Run] = field(default_factory=list)
     excused: list[Run] = field(default_factory=list)
@@ -181,7 +205,7 @@ class Search:
             if name[:2] in self._changing or not request.target:
                 name = (request.operation, "", request.number_in_all)
             for kind in request.allowed:
-                seen[key := (_site_of(request), kind)] += 1
+                seen[key := (request.site, kind)] += 1
                 if seen[key] <= (1 if request.origin else UNKNOWN_SITES):
                     yield Fault(*name, kind), request
 
@@ -194,9 +218,9 @@ class Search:
 
     def _pairs(self, survivors: list[Trial]) -> list[Plan]:
         """Choose pairs of faults at random, preferring a second fault in error handling."""
-        usual = {_site_of(request) for request in self._result.requests}
+        usual = {request.site for request in self._result.requests}
         failing = {
-            (_site_of(request), request.effect.kind)
+            (request.site, request.effect.kind)
             for finding in self._result.findings
             for run in finding.runs
             for request in run.trial.struck
@@ -205,9 +229,9 @@ class Search:
         pairs = []
         for trial in survivors:
             pairs += [
-                (_site_of(request) in usual, (*trial.plan, fault))
+                (request.site in usual, (*trial.plan, fault))
                 for fault, request in self._wanted(trial.after(trial.struck[0]))
-                if (_site_of(request), fault.kind) not in failing
+                if (request.site, fault.kind) not in failing
             ]
         Random(self._settings.seed).shuffle(pairs)
         pairs.sort(key=lambda pair: pair[0])
@@ -223,6 +247,8 @@ class Search:
             result.surfaced.append(run)
         elif run.outcome.verdict == "excused":
             result.excused.append(run)
+        elif run.outcome.verdict == "repeated":
+            result.repeated += 1
         else:
             result.passed += 1
         return run
@@ -268,13 +294,9 @@ class Search:
         return self._run_test(plan, self._settings.timeout_after(self._first.seconds))
 
 
-def _site_of(request: Request) -> Hashable:
-    return request.operation, request.origin.site if request.origin else request.target
-
-
 def _failure_of(run: Run) -> Hashable:
-    """Return a key that identifies a bug: the last fault's site and the failing lines."""
-    return _site_of(run.trial.struck[-1]), run.outcome.lines
+    """Return a key that identifies a bug: its request's site and the failing lines."""
+    return run.culprit.site, run.outcome.lines
 
 
 def _targets(trial: Trial) -> set[tuple[str, str]]:

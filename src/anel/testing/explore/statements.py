@@ -2,6 +2,7 @@
 
 import ast
 import linecache
+import re
 from collections.abc import Sequence
 from functools import lru_cache
 from typing import NamedTuple
@@ -10,6 +11,8 @@ from anel.testing.explore.origins import Call, Line
 
 _VALUE_CHARS_MAX = 70
 _CONTEXT_CHARS = 25  # How much of two long values is shown before their first difference.
+_OUTPUT = re.compile(r"caplog|capsys|capfd|assertLogs|logger|logging|stdout|stderr|print", re.I)
+_MOCK = re.compile(r"\.(assert_\w*(call|await)\w*|(call|await)_(count|args\w*)|mock_calls)$")
 
 
 class Comparison(NamedTuple):
@@ -43,6 +46,35 @@ def failed_assertion(line: Line, comparison: Comparison | None, message: str) ->
 def checks_result(failed: Sequence[Line], call: Call) -> bool:
     """Return whether a statement on the stack of a failure uses the result of a test's call."""
     return any(_uses(user, caller) for user in failed for caller, _ in call)
+
+
+def checks_output(failed: Sequence[Line]) -> bool:
+    """Return whether a failed statement reads a log or printed text, also through variables."""
+    return any(map(_OUTPUT.search, _sources_of(failed)))
+
+
+def checks_mock(failed: Sequence[Line]) -> bool:
+    """Return whether a failed statement reads how a mock was called."""
+    return any(map(_MOCK.search, _sources_of(failed)))
+
+
+def _sources_of(failed: Sequence[Line]) -> set[str]:
+    """Return the names that the failed statements read, and those from which these derive."""
+    found = set[str]()
+    for line in failed:
+        around = _statements_around(line)
+        functions = [s for s in around if isinstance(s, ast.FunctionDef | ast.AsyncFunctionDef)]
+        if not functions:
+            continue
+        names = _names(around[-1], ast.Load)
+        for each in reversed(_statements(_text_of(line))):
+            if functions[-1].lineno < each.lineno < around[-1].lineno:
+                for part in each.items if isinstance(each, ast.With) else [each]:
+                    is_binding = isinstance(part, ast.withitem | ast.Assign | ast.AnnAssign)
+                    if is_binding and _names(part, ast.Store) & names:
+                        names |= _names(part, ast.Load)
+        found |= names
+    return found
 
 
 def shortened(text: str, chars_max: int) -> str:

@@ -75,6 +75,11 @@ class Request:
         is_plain_write: It only stores something, so that a changed result of the application's
             call can only report its failure. A read or a conditional write also has an answer.
         missed: For a stale read, the write that it has missed; for a repeated delivery, the first.
+        is_lease: It takes something that comes back later: a lock that expires, or work in progress.
+        cursor: For a page that is cut short, what the next request would go on from, if known.
+        has_returned_cursor: The application's call has handed that cursor to its caller.
+        surfaced_as: How the application's call has told its caller of the injected error.
+        failed_call: If the test's call was repeated after this fault, the first try's requests.
         tries: How often the client has sent it while its error persisted.
     """
 
@@ -90,6 +95,11 @@ class Request:
     is_write: bool = False
     is_plain_write: bool = False
     missed: "Request | None" = None
+    is_lease: bool = False
+    cursor: object = None
+    has_returned_cursor: bool = False
+    surfaced_as: str = ""
+    failed_call: "list[Request]" = field(default_factory=list)
     tries: int = 1
 
     @property
@@ -99,6 +109,22 @@ class Request:
     @property
     def call(self) -> Call:
         return self.origin.call if self.origin else ()
+
+    @property
+    def site(self) -> Hashable:
+        """Equal for the requests of one operation that come through the same lines."""
+        return self.operation, self.origin.site if self.origin else self.target
+
+    @property
+    def is_cut_short(self) -> bool:
+        return self.effect is not None and self.effect.kind in ("short", "empty")
+
+    def shares_call_with(self, other: "Request") -> bool:
+        """Return whether two requests come from one call of the test, as far as is known."""
+        own, theirs = self.origin, other.origin
+        if own is None or theirs is None or own is theirs:
+            return True
+        return own.call == theirs.call and (not own.call or own.turn == theirs.turn)
 
     def allow(self, effect: Effect) -> None:
         """Record an effect that turns out to be possible after the request has run."""
@@ -127,6 +153,7 @@ class Trial:
     Attributes:
         errors: The exceptions of the handlers of queues, which do not reach the test.
         logged: The exceptions that were being handled when an error was logged.
+        slip: An exception by which the application has crashed after an injected error.
         worker_calls: The test's calls of the worker, in a run that kills it.
     """
 
@@ -136,6 +163,7 @@ class Trial:
         self.requests: list[Request] = []
         self.errors: list[BaseException] = []
         self.logged: list[BaseException] = []
+        self.slip: BaseException | None = None
         self.worker_calls: list[Call] = []
         self._receivers: set[Hashable] = set()
         self._counts = Counter[tuple[str, str]]()
@@ -151,6 +179,11 @@ class Trial:
     @property
     def injected(self) -> Plan:
         return tuple(request.planned for request in self.struck if request.planned)
+
+    @property
+    def repeated(self) -> Request | None:
+        """The last request after whose fault the test's call was repeated."""
+        return next((each for each in reversed(self.struck) if each.failed_call), None)
 
     def note(
         self, operation: str, target: str, origin: Origin | None, content: object = None
@@ -215,7 +248,9 @@ class Trial:
         name = (struck.operation, struck.target)
         same = (each for each in self.after(struck) if (each.operation, each.target) == name)
         following = next(same, None)
-        return following if following and following.digest == struck.digest else None
+        if following is None or following.digest != struck.digest or struck.failed_call:
+            return None
+        return following if following.shares_call_with(struck) else None
 
     def origin_at(self, address: str) -> Origin | None:
         """Return the origin of the last bytes that came from a client's HOST:PORT."""

@@ -2,16 +2,12 @@
 
 A worker is a function of the application that the test calls. It dies of an exception from its
 socket, at the moment when the reply arrives. Its `finally` blocks still run, but can send nothing.
-
-The test may hold the function under any name, or as a bound method, so the function object stays
-and its code is replaced for one run.
 """
 
-import gc
 import socket
 import sys
 import threading
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from copy import deepcopy
 from functools import partial
@@ -19,6 +15,7 @@ from types import CodeType, FunctionType
 from typing import Any
 from unittest.mock import patch
 
+from anel.testing.explore.diversion import diverted
 from anel.testing.explore.origins import Sources, is_event
 from anel.testing.explore.trial import CRASHED, Trial
 
@@ -35,18 +32,19 @@ class _Thread(threading.local):
     sends = 0  # Since its death.
 
 
-def functions_in(trial: Trial) -> set[CodeType]:
+def codes_in(trial: Trial) -> set[CodeType]:
     """Return the functions that could have died in a run."""
     origins = (each.origin for each in trial.requests if CRASHED.kind in each.allowed)
     return {origin.entry for origin in origins if origin and origin.entry}
 
 
 @contextmanager
-def restarted(workers: Collection[CodeType], trial: Trial, sources: Sources) -> Iterator[None]:
+def restarted(
+    workers: Iterable[FunctionType], trial: Trial, sources: Sources
+) -> Iterator[None]:
     """Within this block, kill and restart a worker when the trial's plan says so."""
     with ExitStack() as patches:
         if any(fault.kind == CRASHED.kind for fault in trial.plan):
-            sources.assign(__file__, "runtime")  # `_stand_in` has the application's globals.
             supervisor = _Supervisor(trial, sources)
             for names, hook in (
                 (("recv", "recv_into"), supervisor.receiving),
@@ -57,9 +55,8 @@ def restarted(workers: Collection[CodeType], trial: Trial, sources: Sources) -> 
                 ):  # Windows lacks one.
                     method = hook(getattr(socket.socket, name))
                     patches.enter_context(patch.object(socket.socket, name, method))
-            for function in gc.get_referrers(*workers):
-                if isinstance(function, FunctionType) and function.__code__ in workers:
-                    patches.enter_context(_diverted(function, supervisor.run))
+            for function in workers:
+                patches.enter_context(diverted(function, supervisor.run))
         yield
 
 
@@ -115,21 +112,3 @@ class _Supervisor:
         if not pending or sock.family not in (socket.AF_INET, socket.AF_INET6):
             return False
         return pending[0].origin is self._trial.origins.get(str(sock.getsockname()[1]))
-
-
-def _stand_in(*arguments: Any, _anel_run: Callable[..., Any], **named: Any) -> Any:
-    return _anel_run(*arguments, **named)
-
-
-@contextmanager
-def _diverted(function: FunctionType, run: Callable[..., Any]) -> Iterator[None]:
-    """Make each call of a function a call of `run`, with a copy of the function first."""
-    code, defaults = function.__code__, function.__kwdefaults__
-    copy = FunctionType(code, function.__globals__, None, function.__defaults__)
-    copy.__kwdefaults__ = defaults
-    function.__code__ = _stand_in.__code__
-    function.__kwdefaults__ = {"_anel_run": partial(run, copy)}
-    try:
-        yield
-    finally:
-        function.__code__, function.__kwdefaults__ = code, defaults

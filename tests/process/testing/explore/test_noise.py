@@ -242,7 +242,7 @@ def test_a_baseline_accepts_known_findings_wherever_their_lines_move(pytester, r
     outcomes, text = run("--anel-explore", "--anel-update-baseline", "-n1")
     assert (outcomes["passed"], "Added 1 fault to anel-baseline.txt." in text) == (2, True)
     baseline = pytester.path / "anel-baseline.txt"
-    known = 'shop.py::count INCRBY:closed return client.incr("n")'
+    known = 'shop.py::count INCRBY:closed return client.incr("n") <- test'
     assert baseline.read_text().splitlines()[1:] == [known]
 
     baseline.write_text(f"# A page counter.\n{known}\nshop.py::gone GET:dropped x\n")

@@ -183,14 +183,14 @@ def test_bugs_are_told_from_surfaced_errors_also_through_xdist(pytester, run):
     command = case.find("failure").text.partition("Replay it:")[2].splitlines()[0]
     result, text = run(*shlex.split(command)[1:])
     result.assert_outcomes(failed=1)
-    assert "test_assertion fails when its 2nd INCRBY on n is run" in text
+    assert "test_assertion fails when its 2nd INCRBY on n (shop.py:8) is run" in text
 
 
 def test_markers_replay_their_faults_in_an_ordinary_run(pytester, run):
     pytester.makepyfile(test_shop=REPLAYED)
     result, text = run("-k", "not hang")
     result.assert_outcomes(passed=2, failed=3)
-    assert "test_bug fails when its 1st INCRBY on n is run" in text
+    assert "test_bug fails when its 1st INCRBY on n (shop.py:8) is run" in text
     assert "test_outdated made no request that INCRBY:n:2:closed could strike" in text
     assert "invalid fault 'INCRBY'" in text
 

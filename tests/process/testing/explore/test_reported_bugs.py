@@ -1,4 +1,4 @@
-"""Twelve bugs from public reports, in `reported`: which are found, and that no fix is blamed."""
+"""Twelve bugs from public reports, in `reported`: each is found, and no fix is blamed."""
 
 from pathlib import Path
 
@@ -16,15 +16,12 @@ BUGS = {
     "export": "Produce:events:1:persistent",
     "store_chunk": "PutObject:files:1:conflicted",
     "fields": "HSCAN:user:1:empty",
-    # The error surfaces, and only a second call would read the damaged file.
-    "cached": None,
+    "cached": "GetObject:files:1:cut",  # The error surfaces, and the next call reads half a file.
 }
 
 
-def test_eleven_are_found_and_no_corrected_version_is_blamed(tmp_path):
+def test_all_are_found_and_no_corrected_version_is_blamed(tmp_path):
     cases = run_pytest(Path(__file__).with_name("reported"), tmp_path, *EXPLORE)
     for name, fault in BUGS.items():
-        assert values(cases[f"test_{name}[buggy]"], "anel_replay")[:1] == (
-            [fault] if fault else []
-        )
+        assert values(cases[f"test_{name}[buggy]"], "anel_replay")[:1] == [fault]
         assert values(cases[f"test_{name}[fixed]"], "anel_bugs") == ["0"]

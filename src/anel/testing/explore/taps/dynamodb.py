@@ -188,11 +188,16 @@ async def _run(call: AwsCall, request: Request) -> Json:
 async def _first_page(call: AwsCall, request: Request, answer: Json) -> Json | None:
     """Return a page cut off after one scanned item if that fault is planned, else None."""
     if call.operation == "ExecuteStatement" and len(answer["Items"]) > 1:
-        return await call.run(Limit=1) if request.meets(_FEW_ROWS) else None
+        if not request.meets(_FEW_ROWS):
+            return None
+        page = await call.run(Limit=1)
+        request.cursor = page.get("NextToken")
+        return page
     if call.operation not in ("Query", "Scan") or answer["ScannedCount"] < 2:
         return None
     page = await call.run(DynamoDb(Ring(call.backend)), Limit=1)
     if page["Count"] < answer["Count"] and request.meets(_SHORT if page["Count"] else _EMPTY):
+        request.cursor = page.get("LastEvaluatedKey")
         return page
     return None
 

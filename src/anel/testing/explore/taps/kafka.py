@@ -158,6 +158,7 @@ async def _fetch(stage: Stage, handler: Handler, call: Call, asked: Message) -> 
         return answer
     (topic, first), *others = filled
     request = trial.note("Fetch", await _name(call, topic), trial.origins.get(POLLER))
+    request.is_lease = True  # The records come again only to the group's next consumer.
     (header, batch), *later = batches.split(bytes(first["records"]))
     is_data = header.record_count > 0 and not header.attributes & batches.CONTROL
     effects = [_SHORT] if is_data and (others or later) else []

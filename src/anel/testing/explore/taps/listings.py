@@ -60,6 +60,7 @@ async def serve(call: AwsCall) -> Json:
     )
     if is_paged and len(entries) > 1 and request.meets(short):
         answer[listing.next_token] = made_up = f"anel-page-{len(cut_pages)}"
+        request.cursor = made_up
         cut_pages[made_up] = token, entries[0]
         del entries[1:]
     return answer

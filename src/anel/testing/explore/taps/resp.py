@@ -1,6 +1,7 @@
 """Redis's faults: closed connections, a server that is loading or read-only, and odd pages."""
 
 import asyncio
+import re
 from collections import deque
 from collections.abc import Callable
 from dataclasses import replace
@@ -30,6 +31,8 @@ _NOTHING = (b"$-1\r\n", b"*-1\r\n", b"_\r\n", b"*0\r\n", b"~0\r\n", b"-NOSCRIPT"
 _SCANS = {"scan": (1, b"1"), **dict.fromkeys(("hscan", "sscan", "zscan"), (2, b"%d" % 2**52))}
 _CACHING = ("get", "mget", "setex", "psetex")
 _DECIDING = ("eval", "evalsha", "fcall", "exec", "getset", "getdel")
+# Each use of `redis.call` or `redis.pcall`, with its command if that is a literal.
+_CALLS = re.compile(rb"""\.p?call\b(?:\s*\(\s*['"](\w+)['"])?""")
 
 _DROPPED = Effect(
     "dropped",
@@ -44,6 +47,7 @@ _CLOSED = Effect(
     "script checks, or turn the client's retries off for it.",
     CONNECTION_ERRORS,
 )
+_UNREAD = _CLOSED._replace(advice=_DROPPED.advice)  # For a script that only reads.
 _OWN_KEY = (
     "The command may run twice, and then it finds its own key. Store a token of your own as the "
     "value, and compare it when the command reports that the key exists."
@@ -95,7 +99,7 @@ _KEYS_TWICE = Effect(
 
 def tap(stage: Stage, opened: OpenDoor) -> OpenDoor:
     def session(connection: Connection) -> Session:
-        return cast("Session", _TappedSession(stage, opened.session, connection))
+        return cast("Session", _TappedSession(stage, opened, connection))
 
     return replace(opened, session=session)
 
@@ -118,17 +122,16 @@ class _TappedSession:
     command.
     """
 
-    def __init__(
-        self, stage: Stage, make: Callable[[Connection], Session], connection: Connection
-    ) -> None:
+    def __init__(self, stage: Stage, opened: OpenDoor, connection: Connection) -> None:
         self._stage = stage
+        self._door: Any = opened.shared
         self._connection = connection
         self._parser = RequestParser()
         self._waiting = deque[list[bytes]]()
         self._queued: list[list[bytes]] | None = None  # The commands since MULTI.
         self._reply = bytearray()
         self._on_reply: Callable[[bytes], None] | None = None
-        self._session = make(cast("Connection", _Diverted(connection, self._write)))
+        self._session = opened.session(cast("Connection", _Diverted(connection, self._write)))
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._session, name)
@@ -208,14 +211,26 @@ class _TappedSession:
         target = keys[0].decode(errors="replace") if keys else ""
         request = trial.note(command.name.upper(), target, origin, commands)
         if request.effect is None:  # Otherwise it is an earlier one, whose error persists.
-            request.is_write = "readonly" not in command.flags
+            request.is_write = "readonly" not in command.flags and not all(
+                map(self._only_reads, commands)
+            )
+            request.is_lease = any(map(_is_lease, commands))
             request.is_plain_write = all(map(_is_plain_write, commands))
         return request
+
+    def _only_reads(self, words: list[bytes]) -> bool:
+        """Return whether a command is a script whose text shows that it writes nothing."""
+        name = TABLE.find(words).name
+        if name not in ("eval", "evalsha") or len(words) < 2:
+            return False
+        text = words[1] if name == "eval" else self._door.scripts.find(words[1].lower())
+        called = [TABLE.find([each]) for each in _CALLS.findall(text or b"")]
+        return bool(called) and all("readonly" in each.flags for each in called)
 
     def _answer(
         self, command: Command, request: Request, words: list[bytes], reply: bytes
     ) -> None:
-        if "readonly" not in command.flags and request.meets(_closed(command, words)):
+        if "readonly" not in command.flags and request.meets(_closed(command, words, request)):
             self._close()
             return
         if command.name in _SCANS and reply.startswith(b"*2") and not reply.endswith(b"*0\r\n"):
@@ -223,20 +238,21 @@ class _TappedSession:
             keys = reply.split(b"\r\n", 3)[3] if effect is _KEYS_TWICE else b"*0\r\n"
             if effect is not None:  # The client is sent back to the page that it has asked for.
                 at, start_again = _SCANS[command.name]
-                reply = b"*2\r\n" + bulk(start_again if words[at] == b"0" else words[at]) + keys
+                cursor = start_again if words[at] == b"0" else words[at]
+                request.cursor, reply = int(cursor), b"*2\r\n" + bulk(cursor) + keys
         self._pass_on(command, request, reply)
 
     def _answer_poll(self, command: Command, note: Callable[[], Request], reply: bytes) -> None:
         if reply.startswith(_NOTHING) or not self._stage.trial:
             self._connection.write(reply)
-        elif (request := note()).meets(_closed(command, [])):
+        elif (request := note()).meets(_closed(command, [], request)):
             self._close()
         else:
             self._pass_on(command, request, reply)
 
     def _pass_on(self, command: Command, request: Request, reply: bytes) -> None:
-        trial, is_write = self._stage.trial, "readonly" not in command.flags
-        if trial and is_write and trial.crashes_after(request, is_pop=_is_pop(command)):
+        trial = self._stage.trial
+        if trial and request.is_write and trial.crashes_after(request, is_pop=_is_pop(command)):
             self._waiting.clear()
         self._connection.write(reply)
 
@@ -245,8 +261,10 @@ class _TappedSession:
         self._connection.close()
 
 
-def _closed(command: Command, words: list[bytes]) -> Effect:
+def _closed(command: Command, words: list[bytes], request: Request) -> Effect:
     """Return the loss of a command's reply, with the advice that fits the command."""
+    if not request.is_write:
+        return _UNREAD
     if _is_pop(command):
         return _CLOSED._replace(advice=_POPPED)
     if words and _is_conditional(words):
@@ -267,9 +285,19 @@ def _refusals(commands: list[list[bytes]]) -> list[Effect]:
 
 
 def _is_caching(words: list[bytes]) -> bool:
-    name, options = TABLE.find(words).name, {word.upper() for word in words[3:]}
-    expires = name == "set" and not options.isdisjoint((b"EX", b"PX"))
-    return name in _CACHING or (expires and not _is_conditional(words))
+    return TABLE.find(words).name in _CACHING or (
+        _expires(words) and not _is_conditional(words)
+    )
+
+
+def _is_lease(words: list[bytes]) -> bool:
+    is_lock = _is_conditional(words) and _expires(words)
+    return is_lock or _ADVICE.get(TABLE.find(words).name) is _IN_PROGRESS
+
+
+def _expires(words: list[bytes]) -> bool:
+    options = {word.upper() for word in words[3:]}
+    return TABLE.find(words).name == "set" and not options.isdisjoint((b"EX", b"PX"))
 
 
 def _is_conditional(words: list[bytes]) -> bool:

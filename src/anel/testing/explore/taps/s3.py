@@ -40,6 +40,7 @@ _OWN_OBJECT = (
     "The request may run twice. If its condition fails, check whether the object is your own."
 )
 _PAGE_SIZE = re.compile(rb"<Max(?:Keys|Uploads|Parts)>\d+<")
+_CURSOR = re.compile(rb"<NextContinuationToken>([^<]*)<")
 
 _SHORT = Effect(
     "short",
@@ -105,6 +106,8 @@ async def _page(call: AwsCall, request: Request, whole: Response) -> Response:
     first: Response = (await call.run(Query=query | {name: "1"}))["Response"]
     if b"<IsTruncated>true<" not in first.body or not request.meets(_SHORT):
         return whole
+    if cursor := _CURSOR.search(first.body):
+        request.cursor = cursor[1].decode()
     (asked_for,) = _PAGE_SIZE.findall(whole.body)
     return first._replace(body=_PAGE_SIZE.sub(asked_for, first.body))
 
