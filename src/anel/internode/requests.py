@@ -11,6 +11,7 @@ from collections import deque
 from typing import Protocol
 
 from anel.env import Env, NodeId
+from anel.internode.round_trips import RoundTrips
 
 _MS = 1_000_000
 _STOOD_STILL_NS = 100 * _MS  # A loop that is not stalled notices a deadline sooner.
@@ -31,10 +32,15 @@ class Pending(Protocol):
 
 
 class Requests:
-    """All requests of this node that are waiting for replies."""
+    """All requests of this node that are waiting for replies.
+
+    Attributes:
+        round_trips: How long the peers take to reply at best.
+    """
 
     def __init__(self, env: Env) -> None:
         self._env = env
+        self.round_trips = RoundTrips()
         # A reply to this node's previous run may still be under way: were ids counted from 1
         # again, it would be taken for the ack of another request.
         self._next_id = 1 + env.random.getrandbits(62)
@@ -93,6 +99,7 @@ class Requests:
 
     def link_down(self, peer: NodeId) -> None:
         """Tell every request that a peer will not answer."""
+        self.round_trips.forget(peer)
         for pending in list(self._waiting.values()):
             pending.on_link_down(peer)
 

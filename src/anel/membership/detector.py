@@ -153,6 +153,7 @@ class _Probe:
         "_has_asked",
         "_nacks",
         "_request",
+        "_sent_ns",
         "_target",
         "_timer",
     )
@@ -161,7 +162,7 @@ class _Probe:
         self._detector = detector
         self._target = target
         self._request = 0
-        self._deadline_ns = 0
+        self._sent_ns = self._deadline_ns = 0
         self._timer: Timer | None = None
         self._has_asked = False
         self._asked = 0  # Helpers that were asked.
@@ -172,7 +173,8 @@ class _Probe:
         timing = detector.timing
         direct_ms = detector.stretched(timing.probe_ms)
         wait_ms = direct_ms + detector.stretched(timing.indirect_ms)
-        self._deadline_ns = detector.env.now_ns() + wait_ms * _MS
+        self._sent_ns = detector.env.now_ns()
+        self._deadline_ns = self._sent_ns + wait_ms * _MS
         # One request id for both phases, so that a late direct ack still counts.
         self._request = detector.requests.start(self, wait_ms)
         ping = Ping(detector.judge.news_for(self._target))
@@ -195,6 +197,7 @@ class _Probe:
             self._end()
             detector.health.better()
             if peer == self._target:
+                detector.requests.round_trips.add(peer, self._sent_ns, detector.env.now_ns())
                 detector.judge.answered(peer)
                 detector.links.answered(peer, detector.env.now_ns())
             else:
