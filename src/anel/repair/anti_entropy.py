@@ -354,21 +354,18 @@ class AntiEntropy:
         exchange = Exchange(
             self._services, self.totals, peer=turn.peer, table=turn.table, way=Way.BOTH
         )
-        read_bytes: dict[int, int] = {}  # By leaf, averaged over each span.
-        for span in runs_of(leaves):
-            before = exchange.read_bytes
-            if await exchange.reconcile(span):
-                run = range(span[0], span[1] + 1)
-                self.repaired_leaves += len(run)
-                read_bytes |= dict.fromkeys(run, (exchange.read_bytes - before) // len(run))
-            elif not exchange.lacks_room:
-                break
-        if exchange.failure:
+        if not await exchange.reconcile(*runs_of(leaves)):
             if self._stopped.get(turn.key) != exchange.failure:  # A full disk lasts.
                 self._stopped[turn.key] = exchange.failure
                 _log.warning("repair with %s stopped: %s", short(turn.peer), exchange.failure)
             return False
+        self.repaired_leaves += len(leaves)
         self.differing[turn.peer] = 0
+        read_bytes = {  # By leaf, averaged over each span.
+            leaf: size // (last - first + 1)
+            for (first, last), size in exchange.read_bytes.items()
+            for leaf in range(first, last + 1)
+        }
         self._rest(turn, read_bytes)
         return True
 

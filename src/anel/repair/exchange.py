@@ -1,8 +1,10 @@
-"""Makes one run of leaves equal on two replicas, whatever either of them lacks.
+"""Makes runs of leaves equal on two replicas, whatever either of them lacks.
 
     page by page:  which records differ               (anel.repair.difference)
                    lacking or older here: merged into the store
                    lacking or older there: pushed as MOVE
+
+Between distant nodes several pages of different leaves are under way at once (`Window`).
 
 Rows move as they are stored, and with them the tombstones that cover them. Each mutation's issue
 time is just after the last truncation that was known when its rows were read, so a replica that has
@@ -12,8 +14,11 @@ passed the time at which its rows were read (CORRECTNESS 8).
 Source: CORRECTNESS 1 (merging is a set union, so repeats and races are harmless), 12 and 23.
 """
 
+from collections import Counter, deque
 from collections.abc import Iterator, Sequence
 from enum import Enum
+from functools import partial
+from typing import NamedTuple
 
 from anel.data.covers import newest_over
 from anel.data.growth import taking_no_room
@@ -27,8 +32,10 @@ from anel.data.mutation import (
 )
 from anel.env import NodeId
 from anel.errors import InvalidRequest, Overloaded, StorageError
-from anel.flow import Signal
+from anel.flow import Signal, gather
+from anel.internode.lanes import Bulk
 from anel.internode.messages import Status, pack_move
+from anel.internode.window import Window
 from anel.limits import (
     KIB,
     PURGE_TOMBSTONES_MAX,
@@ -40,11 +47,11 @@ from anel.repair.difference import Finder
 from anel.repair.leaves import Span
 from anel.repair.services import RepairServices, RepairTable, Slices, mutate_status
 from anel.storage.store import Record
-from anel.storage.summary import leaf_bounds
+from anel.storage.summary import leaf_bounds, leaf_of
 
 _GROUP_BYTES_TARGET = 64 * KIB  # Per mutation, which then takes about 0.2 ms to merge.
 _GROUP_RECORDS_MAX = 64
-_PUSHES_IN_FLIGHT = 16
+_PUSHES_IN_FLIGHT = 16  # Of one page, for each page of the window.
 
 
 class Way(Enum):
@@ -74,12 +81,35 @@ class Totals:
         self.refused = 0
 
 
+class _Piece(NamedTuple):
+    """The part of a span that is left: from the key `start` to the end of the leaf `last`."""
+
+    span: Span
+    start: bytes
+    last: int
+
+
+def _take(pieces: deque[_Piece], count: int, table: bytes) -> list[_Piece]:
+    """Remove the first `count` pieces; if there are fewer, halve those with several leaves."""
+    taken = [pieces.popleft() for _ in range(min(count, len(pieces)))]
+    for at in range(len(taken)):
+        span, start, last = taken[at]
+        if len(taken) < count and (first := leaf_of(start)) < last:
+            middle = (first + last) // 2
+            taken[at] = _Piece(span, start, middle)
+            taken.append(_Piece(span, leaf_bounds(table, middle + 1)[0], last))
+    return taken
+
+
 class Exchange:
     """Exchanges the differing rows of one table between this node and one peer.
 
     Args:
         table: The table as it was when its leaves were compared.
         way: The direction in which rows are copied.
+
+    Attributes:
+        read_bytes: The bytes read from the local store, by span.
     """
 
     def __init__(
@@ -98,8 +128,8 @@ class Exchange:
         self._pushes = way is not Way.HERE
         self._pulls = way is not Way.THERE
         self._slices = Slices(services.env, services.pace)
-        self._finder = Finder(services, peer, table)
-        self._read_at = 0
+        self._window = Window(RANGE_BYTES_MAX)
+        self.read_bytes = Counter[Span]()
         self._has_left_out = self._is_peer_full = False
         self._obstacle = ""
 
@@ -108,32 +138,38 @@ class Exchange:
         """Why `reconcile` failed, or "" if it has not."""
         return self._obstacle or ("a disk is full" if self._has_left_out else "")
 
-    @property
-    def lacks_room(self) -> bool:
-        """Whether it has only left out rows, so that it can still exchange later deletions."""
-        return self._has_left_out and not self._obstacle
-
-    @property
-    def read_bytes(self) -> int:
-        """The bytes read from the local store."""
-        return self._finder.read_bytes
-
-    async def reconcile(self, span: Span) -> bool:
-        """Make the leaves of a span equal. Return False if there is a `failure`."""
-        start = leaf_bounds(self._table.id, span[0])[0]
-        end = leaf_bounds(self._table.id, span[1])[1]
-        try:
-            while start < end and not self._obstacle:
-                start = await self._reconcile_page(start, end)
-        except (StorageError, Overloaded) as error:
-            self._fail(str(error))
+    async def reconcile(self, *spans: Span) -> bool:
+        """Make the leaves of some spans equal. Return False if there is a `failure`."""
+        table = self._table.id
+        pieces = deque(_Piece(span, leaf_bounds(table, span[0])[0], span[1]) for span in spans)
+        while pieces and not self._obstacle:
+            taken = _take(pieces, self._window.size_bytes // RANGE_BYTES_MAX, table)
+            if len(taken) == 1:
+                rests = [await self._advance(taken[0])]
+            else:
+                pages = [partial(self._advance, piece) for piece in taken]
+                rests = await gather(self._services.env, pages)
+            pieces.extendleft(reversed([rest for rest in rests if rest is not None]))
         return not self.failure
 
-    async def _reconcile_page(self, start: bytes, end: bytes) -> bytes:
-        asked = self._finder.asked_bytes
-        self._read_at = self._services.bounds.clock.last_us
-        found = await self._finder.look(start, end)
-        await self._account(self._finder.asked_bytes - asked)
+    async def _advance(self, piece: _Piece) -> _Piece | None:
+        """Reconcile the next page of a piece; return the rest of it, if there is any."""
+        finder = Finder(self._services, self._peer, self._table)
+        end = leaf_bounds(self._table.id, piece.last)[1]
+        try:
+            start = await self._reconcile_page(finder, piece.start, end)
+        except (StorageError, Overloaded) as error:
+            start = self._fail(str(error))
+        self.read_bytes[piece.span] += finder.read_bytes
+        return piece._replace(start=start) if start < end else None
+
+    async def _reconcile_page(self, finder: Finder, start: bytes, end: bytes) -> bytes:
+        env, read_at = self._services.env, self._services.bounds.clock.last_us
+        sent_ns = env.now_ns()
+        self._window.sent()
+        found = await finder.look(start, end)
+        self._window.answered(env.now_ns() - sent_ns)
+        await self._account(finder.asked_bytes)
         if isinstance(found, str):
             return self._fail(found)
         lacking_here = found.lacking_here
@@ -147,9 +183,9 @@ class Exchange:
                 lacking_there.append((key, merged))
         await self._slices.breathe()
         if self._pushes:
-            await self._push(lacking_there)
+            await self._push(lacking_there, read_at)
         if self._pulls:
-            await self._pull(sorted(lacking_here.items()))
+            await self._pull(sorted(lacking_here.items()), read_at)
         return found.resume
 
     def _fits(self, merged: bytes) -> bool:
@@ -158,12 +194,12 @@ class Exchange:
         self._totals.refused += 1
         return False
 
-    async def _pull(self, records: list[Record]) -> None:
+    async def _pull(self, records: list[Record], read_at: int) -> None:
         taken = self._services.admitted(records)
         self._has_left_out |= len(taken) < len(records)
         for group in _groups(taken):
             await self._slices.breathe()
-            if not (self._is_current() and self._is_held(self._services.node, group)):
+            if not (self._is_current(read_at) and self._is_held(self._services.node, group)):
                 return
             try:
                 self._services.store.apply(
@@ -174,26 +210,29 @@ class Exchange:
             else:
                 self._totals.pulled += len(group)
 
-    async def _push(self, records: Sequence[Record]) -> None:
+    async def _push(self, records: Sequence[Record], read_at: int) -> None:
         groups = list(_groups(records))
-        for first in range(0, len(groups), _PUSHES_IN_FLIGHT):
-            window = groups[first : first + _PUSHES_IN_FLIGHT]
+        at_once = _PUSHES_IN_FLIGHT * (self._window.size_bytes // RANGE_BYTES_MAX)
+        for first in range(0, len(groups), at_once):
+            some = groups[first : first + at_once]
             if not self._is_peer_full:
-                await self._push_window(window)
+                await self._push_groups(some, read_at)
             if self._is_peer_full and not self._obstacle:
-                await self._push_window([*filter(None, map(self._deletions_in, window))])
+                await self._push_groups([*filter(None, map(self._deletions_in, some))], read_at)
             if self._obstacle:
                 return
 
-    async def _push_window(self, window: list[list[Record]]) -> None:
+    async def _push_groups(self, groups: list[list[Record]], read_at: int) -> None:
         mutations = [
             _mutation(self._table.truncated_at + 1, self._with_covers(group))
-            for group in window
+            for group in groups
         ]
         await self._account(sum(len(mutation) for mutation in mutations))
-        if self._is_current() and all(self._is_held(self._peer, group) for group in window):
-            answers = [self._send(mutation) for mutation in mutations]
-            for group, answer in zip(window, answers, strict=True):
+        if self._is_current(read_at) and all(
+            self._is_held(self._peer, each) for each in groups
+        ):
+            answers = [self._send(mutation, read_at) for mutation in mutations]
+            for group, answer in zip(groups, answers, strict=True):
                 self._pushed(group, await answer)
 
     def _deletions_in(self, group: list[Record]) -> list[Record]:
@@ -215,11 +254,11 @@ class Exchange:
         covers = {prefix + suffix: value for suffix, value in found}
         return [*covers.items(), *(record for record in group if record[0] not in covers)]
 
-    def _send(self, mutation: bytes) -> Signal[Status | None]:
-        epoch, read_at = self._services.ring.epoch, self._read_at
+    def _send(self, mutation: bytes, read_at: int) -> Signal[Status | None]:
+        epoch = self._services.ring.epoch
         return self._services.ask(
             self._peer,
-            lambda request: pack_move(request, epoch, read_at, mutation),
+            lambda request: Bulk(pack_move(request, epoch, read_at, mutation)),
             mutate_status,
             WRITE_TIMEOUT_MS,
         )
@@ -239,14 +278,14 @@ class Exchange:
         self._totals.moved_bytes += size_bytes
         await self._services.pace.take(size_bytes)
 
-    def _is_current(self) -> bool:
+    def _is_current(self, read_at: int) -> bool:
         """Return whether no truncation, drop or purge has invalidated the rows read."""
         known = self._services.tables.get(self._table.id)
         if known is None or known.truncated_at != self._table.truncated_at:
             self._fail("the table was truncated or dropped meanwhile")
             return False
         bounds = self._services.bounds
-        if bounds.is_dropping or not bounds.lets_pass(self._read_at):
+        if bounds.is_dropping or not bounds.lets_pass(read_at):
             self._fail("deleted rows are being purged")
             return False
         if self._services.is_fenced(self._table.id):

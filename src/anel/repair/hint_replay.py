@@ -1,4 +1,4 @@
-"""Replays hints to their target once it is back, oldest first and one window at a time.
+"""Replays hints to their target once it is back, oldest first and one `Window` at a time.
 
     for each living node with hints:  read a window -> send each as MUTATE, origin HINT
         OK              durable there: delete the hint
@@ -23,14 +23,17 @@ from anel.data.mutation import issued_of, table_of, token_of
 from anel.env import NodeId, Timer, short
 from anel.errors import InvalidRequest, Overloaded, StorageError
 from anel.flow import Flow, Signal, pause
+from anel.internode.lanes import Bulk
 from anel.internode.messages import Origin, Status, pack_mutate
-from anel.limits import HINT_REPLAY_IN_FLIGHT, WRITE_TIMEOUT_MS
+from anel.internode.window import Window
+from anel.limits import HINT_REPLAY_IN_FLIGHT, KIB, WRITE_TIMEOUT_MS
 from anel.repair.hint_store import Hint, HintStore
 from anel.repair.services import RepairServices, Slices, mutate_status
 
 _log = logging.getLogger("anel.repair")
 
 PAUSE_MS = 1000  # Between checks for returned nodes, and before a failed hint is retried.
+_PAGE_BYTES = 512 * KIB  # What HINT_REPLAY_IN_FLIGHT hints count as in a window, at least.
 
 
 class HintReplay:
@@ -117,8 +120,8 @@ class HintReplay:
     async def _replay(self, node: NodeId) -> None:
         ring = self._services.ring
         slices = Slices(self._env)
-        after = b""
-        while hints := self._read(node, after):
+        window, pages, after = Window(_PAGE_BYTES), 1, b""
+        while hints := self._read(node, after, pages):
             epoch = ring.epoch
             after = hints[-1].name
             wanted = []
@@ -130,9 +133,14 @@ class HintReplay:
                 if self._has_given(hint):
                     self._remove(node, hint)
                 await slices.breathe()
-            await self._services.pace.take(sum(len(hint.mutation) for hint in wanted))
+            size_bytes = sum(len(hint.mutation) for hint in wanted)
+            await self._services.pace.take(size_bytes)
+            size_bytes, sent_ns = max(size_bytes, pages * _PAGE_BYTES), self._env.now_ns()
+            window.sent(size_bytes)
             if ring.epoch != epoch or not await self._send_window(node, wanted):
                 return  # The next attempt starts again with the oldest hint.
+            window.answered(self._env.now_ns() - sent_ns, size_bytes)
+            pages = max(pages * window.size_bytes // size_bytes, 1)
 
     async def _sift(self, node: NodeId) -> None:
         slices = Slices(self._env)
@@ -233,9 +241,9 @@ class HintReplay:
                 )
         return True
 
-    def _read(self, node: NodeId, after: bytes) -> list[Hint]:
+    def _read(self, node: NodeId, after: bytes, pages: int = 1) -> list[Hint]:
         try:
-            return self._hints.first(node, after, HINT_REPLAY_IN_FLIGHT)
+            return self._hints.first(node, after, pages * HINT_REPLAY_IN_FLIGHT)
         except StorageError as error:
             if str(error) != self.complaint:
                 _log.error("cannot read hints for %s: %s", short(node), error)
@@ -293,7 +301,7 @@ class HintReplay:
         epoch = self._services.ring.epoch
         return self._services.ask(
             node,
-            lambda request: pack_mutate(request, epoch, Origin.HINT, hint.mutation),
+            lambda request: Bulk(pack_mutate(request, epoch, Origin.HINT, hint.mutation)),
             mutate_status,
             WRITE_TIMEOUT_MS,
         )

@@ -12,12 +12,14 @@ cleanup`, which needs an operator and hands nothing over.
 """
 
 from collections.abc import Callable
+from functools import partial
 from typing import Protocol
 
 from anel.env import NodeId, short
-from anel.flow import Flow, pause
+from anel.flow import Flow, gather, pause
 from anel.repair.exchange import Exchange, Totals, Way
 from anel.repair.leaves import Comparison, Span, Verdict, compare_with, runs_of
+from anel.repair.range_transfer import RANGES_AT_ONCE
 from anel.repair.services import RepairServices, RepairTable
 from anel.ring.token_range import TokenRange
 from anel.storage.summary import leaf_bounds
@@ -99,12 +101,12 @@ class Leftovers:
         for table in services.tables.all():
             if not services.store.summary(table.id).is_complete:
                 return "this node's store to be read to its end"
-            for part in services.ring.token_map.ranges(table.replication):
-                if services.node in part.replicas:
-                    continue
-                missing = await self._clear(table, part, epoch)
-                if missing:
-                    return missing
+            ranges = services.ring.token_map.ranges(table.replication)
+            parts = [part for part in ranges if services.node not in part.replicas]
+            clearings = [partial(self._clear, table, part, epoch) for part in parts]
+            obstacles = await gather(self._env, clearings, at_most=RANGES_AT_ONCE)
+            if missing := next(filter(None, obstacles), ""):
+                return missing
         return ""
 
     async def _clear(self, table: RepairTable, part: TokenRange, epoch: int) -> str:
@@ -115,14 +117,11 @@ class Leftovers:
         summary = self._services.store.summary(table.id)
         leaves = part.leaves
         if summary.span(leaves.start, leaves.stop - 1):
-            # One request per span, even if few leaves have rows.
-            for span in runs_of(list(leaves)):
-                if not summary.span(*span):
-                    continue
-                for owner in part.replicas:
-                    missing = await self._give(table, owner, span)
-                    if missing:
-                        return missing
+            spans = [span for span in runs_of(list(leaves)) if summary.span(*span)]
+            gifts = [partial(self._give, table, owner, spans) for owner in part.replicas]
+            if missing := next(filter(None, await gather(self._env, gifts)), ""):
+                return missing
+            for span in spans:
                 while True:
                     if self._services.ring.epoch != epoch:
                         return "the ring to be stable"
@@ -139,20 +138,22 @@ class Leftovers:
             await pause(self._env, 1)
         return "the ring to be stable"
 
-    async def _give(self, table: RepairTable, owner: NodeId, span: Span) -> str:
+    async def _give(self, table: RepairTable, owner: NodeId, spans: list[Span]) -> str:
         services = self._services
-        found = await self._compare(table, owner, span)
+        found = await self._compare(table, owner, spans)
         if found.verdict is not Verdict.COMPARED:
             said = "no answer" if found.verdict is None else found.verdict.name
             return f"node {short(owner)} to take over rows ({said})"
         exchange = Exchange(services, self._totals, peer=owner, table=table, way=Way.THERE)
         summary = services.store.summary(table.id)
-        for run in runs_of([leaf for leaf in found.differing if summary.leaf(leaf)]):
-            if not await exchange.reconcile(run):
-                return f"node {short(owner)} to take over rows ({exchange.failure})"
+        runs = runs_of([leaf for leaf in found.differing if summary.leaf(leaf)])
+        if not await exchange.reconcile(*runs):
+            return f"node {short(owner)} to take over rows ({exchange.failure})"
         return ""
 
-    async def _compare(self, table: RepairTable, owner: NodeId, span: Span) -> Comparison:
+    async def _compare(
+        self, table: RepairTable, owner: NodeId, spans: list[Span]
+    ) -> Comparison:
         tries = 1
         while True:
             found = await compare_with(
@@ -160,7 +161,7 @@ class Leftovers:
                 owner,
                 table=table.id,
                 truncated_at=table.truncated_at,
-                spans=[span],
+                spans=spans,
             )
             if found.verdict is not Verdict.BUSY or tries == TRIES:
                 return found

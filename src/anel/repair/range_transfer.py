@@ -260,9 +260,9 @@ class RangeTransfer:
         if found.verdict is not Verdict.COMPARED:
             return f"node {short(source)} to compare its rows ({_said(found.verdict)})"
         exchange = Exchange(services, self.totals, peer=source, table=table, way=Way.HERE)
-        for run in bridged(found.differing, [span], services.store.summary(table.id)):
-            if not await exchange.reconcile(run):
-                return f"node {short(source)} to send its rows ({exchange.failure})"
+        summary = services.store.summary(table.id)
+        if not await exchange.reconcile(*bridged(found.differing, [span], summary)):
+            return f"node {short(source)} to send its rows ({exchange.failure})"
         self._states.take_over(states)
         return ""
 

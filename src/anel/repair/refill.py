@@ -9,6 +9,9 @@ replica may be on any of them, so each must be read; the refill waits for any th
     4  where the ring agrees by groups, the new disk is a member of them
     5  everything is synced; the store counts again, and gossip says so
 
+The groups send the rows of their keyspaces by themselves, so step 3 leaves those for last, and
+fetches only what is still missing then.
+
 The refill continues during a ring change, which may need this node's data. It then reads both
 the old and the new replicas, except dead ones that an operator has given up. If the change ends
 during the refill, all replicas are read again.
@@ -59,6 +62,7 @@ class Refill:
     Args:
         voter: Restores the store's Paxos acceptor states; None if there are none.
         has_groups: Returns whether the new disk has replaced the old one in its Raft groups.
+        is_arriving: Returns whether Raft groups are sending a keyspace's rows, or are about to.
 
     Attributes:
         waiting_for: What blocks the refill, or "" if nothing does.
@@ -70,10 +74,12 @@ class Refill:
         services: RepairServices,
         voter: Voter | None = None,
         has_groups: Callable[[], bool] = lambda: True,
+        is_arriving: Callable[[str], bool] = lambda _: False,
     ) -> None:
         self._services = services
         self._voter = voter
         self._has_groups = has_groups
+        self._is_arriving = is_arriving
         self._env = services.env
         self._flow: Flow | None = None
         self._pulled: dict[tuple[int, bytes, int, NodeId], bool] = {}
@@ -149,19 +155,22 @@ class Refill:
             missing = await self._voter.copy()
         if missing:
             return missing
-        lonely = []
+        lonely, is_postponed = [], False
         services = self._services
         for table in services.tables.all():
             ranges = services.ring.token_map.ranges_of(services.node, table.replication)
             if any(_is_alone(services.node, part) for part in ranges):
                 lonely.append(table.keyspace)
                 continue
-            missing = await self._pull_table(table)
-            if missing:
+            if self._is_arriving(table.keyspace) and not services.has_accepted_loss:
+                is_postponed = True
+            elif missing := await self._pull_table(table):
                 return missing
         if lonely and not services.has_accepted_loss:
             names = ", ".join(dict.fromkeys(lonely))
             return f"keyspace {names}, of which no other node holds a copy: {_WAYS_OUT}"
+        if is_postponed:
+            return "the Raft groups to send their rows"
         # After a ring change other nodes may be replicas. The rows already here compare
         # quickly.
         return "" if services.ring.epoch == epoch else "the ring, which has changed meanwhile"
@@ -208,9 +217,9 @@ class Refill:
                 verdict = found.verdict.name if found.verdict is not None else "no answer"
                 return f"node {short(peer)} to compare its rows ({verdict})"
             exchange = Exchange(services, self.totals, peer=peer, table=table, way=Way.HERE)
-            for span in bridged(found.differing, spans, services.store.summary(table.id)):
-                if not await exchange.reconcile(span):
-                    return f"node {short(peer)} to send its rows ({exchange.failure})"
+            summary = services.store.summary(table.id)
+            if not await exchange.reconcile(*bridged(found.differing, spans, summary)):
+                return f"node {short(peer)} to send its rows ({exchange.failure})"
             self._pulled[pulled] = True
         return ""
 

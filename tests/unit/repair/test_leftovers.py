@@ -129,10 +129,10 @@ def test_a_repair_under_way_leaves_no_rows_with_who_has_given_them_away(
     node = town.node(0)
     reconcile_page = Exchange._reconcile_page
 
-    async def slowly(self: Exchange, start: bytes, end: bytes) -> bytes:
+    async def slowly(self: Exchange, *page: object) -> bytes:
         if self._services.node == node.settings.node and self._pushes and self._pulls:
             await pause(node.env, 4_000)  # In which the ring changes, and all is tidied.
-        return await reconcile_page(self, start, end)
+        return await reconcile_page(self, *page)
 
     monkeypatch.setattr(Exchange, "_reconcile_page", slowly)
     town.world.run(3_000)
