@@ -7,11 +7,15 @@ from itertools import count
 class ManualClock:
     def __init__(self):
         self.now_ms = 1
+        self.round_trip_ms = 0
         self.timers = []
         self._order = count()
 
     def now_ns(self):
         return self.now_ms * 1_000_000
+
+    def round_trip_ns(self):
+        return self.round_trip_ms * 1_000_000
 
     def post(self, callback):
         self.set_timer(0, callback)

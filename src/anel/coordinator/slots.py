@@ -46,7 +46,7 @@ Begin: TypeAlias = Callable[[Slot | None], None]
 
 
 class Slots:
-    """A fixed number of slots, with a first-in, first-out queue.
+    """A number of slots, with a first-in, first-out queue.
 
     Attributes:
         waited: How many requests have had to queue since the node started.
@@ -71,6 +71,10 @@ class Slots:
         self.waited += 1
         self._waiting.append((self._env.now_ns(), self._tracer.bind(begin)))
         self._watch()
+
+    def resize(self, count: int) -> None:
+        """Change the number of slots. Requests that wait get new ones as others leave."""
+        self._count = count
 
     def left(self) -> None:
         """Admit queued requests, because a slot has become free."""

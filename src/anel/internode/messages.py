@@ -58,6 +58,8 @@ class MessageType(IntEnum):
     PAXOS_GUARD = 0x67
     PAXOS_STATES = 0x68
     PAXOS_PENDING = 0x69  # In `anel.rounds.range_finish`.
+    GROUP_DISTANCE = 0x6C
+    GROUP_DISTANCE_REPLY = 0x6D
     GROUP_READ_POINT = 0x6E
     GROUP_READ_POINT_REPLY = 0x6F
     GROUP_VOTE = 0x70  # These are packed in `anel.raft.messages`. None has an answer that

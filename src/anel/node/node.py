@@ -25,7 +25,7 @@ from anel.internode.messages import REPLY, request_of
 from anel.metadata.change_requests import Done
 from anel.node import door_calls
 from anel.node.health.verdict import Health
-from anel.node.own_states import rows_in, states_of
+from anel.node.own_states import Feature, rows_in, states_of
 from anel.node.parts import NodeParts
 from anel.node.ring_history import UPGRADED
 from anel.node.settings import NodeSettings
@@ -356,8 +356,8 @@ class Node(NodeParts):
         return is_empty and self.leftovers.is_clean and self.groups.holds_nothing()
 
     def _follow_releases(self) -> None:
-        self.groups.has_quiet_groups = True
         self.history.update()
+        self.groups.has_release_0_6 = self.history.all_support(Feature.RELEASE_0_6)
         if self.history.is_upgraded and UPGRADED not in self.membership.own.states:
             self.membership.update(**{UPGRADED: 1})
 

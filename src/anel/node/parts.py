@@ -317,7 +317,9 @@ class NodeParts:
         self.batch_replay = BatchReplay(self.coordinator.services, self.batches, repair.tables)
         self.anti_entropy = AntiEntropy(repair)
         self.acceptor_refill = AcceptorRefill(repair, self.acceptor, self.clock)
-        self.refill = Refill(repair, self.acceptor_refill, self.groups.is_in_place)
+        self.refill = Refill(
+            repair, self.acceptor_refill, self.groups.is_in_place, self.groups.is_arriving
+        )
         self.lagging = Lagging(self.acceptor)
         self.checkpoints = Checkpoints(
             self.coordinator.services, self.store, self.ring, self.schema
@@ -496,6 +498,8 @@ class NodeParts:
             MessageType.GROUP_HEARTBEAT_REPLY: self.groups.dispatcher.on_heartbeat_reply,
             MessageType.GROUP_READ_POINT: self.groups.dispatcher.on_read_point,
             MessageType.GROUP_READ_POINT_REPLY: self.groups.dispatcher.on_read_point_reply,
+            MessageType.GROUP_DISTANCE: self.groups.dispatcher.on_distance,
+            MessageType.GROUP_DISTANCE_REPLY: self.groups.dispatcher.on_distance_reply,
             MessageType.GROUP_TIMEOUT_NOW: self.groups.dispatcher.on_timeout_now,
             MessageType.GROUP_SNAPSHOT: self.groups.dispatcher.on_snapshot,
             MessageType.GROUP_SNAPSHOT_REPLY: self.groups.dispatcher.on_snapshot_reply,

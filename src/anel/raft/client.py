@@ -21,7 +21,13 @@ from anel.data.mutation import TABLE_SIZE, token_of_key
 from anel.data.schema.keyspace import Keyspace
 from anel.env import Callback, NodeId
 from anel.errors import AnelError, Locked, OutcomeUnknown, Overloaded, ReadTimeout, Unavailable
-from anel.limits import GROUP_BUSY_MS_MAX, GROUP_ENTRY_BYTES_MAX, GROUP_RUNNING_MAX
+from anel.internode.lanes import BULK_BYTES
+from anel.limits import (
+    GROUP_BUSY_MS_MAX,
+    GROUP_ENTRY_BYTES_MAX,
+    GROUP_QUEUE_MAX,
+    GROUP_RUNNING_MAX,
+)
 from anel.programs.errors import unpack_failure
 from anel.programs.port import ProgramRequest
 from anel.raft.election import ELECTION_TIMEOUT_MS
@@ -34,6 +40,10 @@ from anel.ring.ring import Ring
 _NS = 1_000_000
 _DOUBLINGS_MAX = 3  # Each timeout doubles the next one, since the leader may just be busy.
 _BUSY_DOUBLINGS = 2
+_ROUND_TRIPS = (
+    3  # To the leader, for an entry in flight on the partition, and for its own entry.
+)
+_TURN_MS = 25  # In this time a near leader answers a node's GROUP_RUNNING_MAX programs.
 
 
 class _Pending:
@@ -89,6 +99,7 @@ class RaftClient:
         self._client_id = 0  # Random for each process; drawn on first use.
         self._pending: dict[int, _Pending] = {}
         self._leaders: dict[tuple[NodeId, ...], NodeId] = {}  # By replica set.
+        self._distance_ns = 0  # What the ring's round trips may add to an attempt.
         self._tracer = services.replica.tracer
         self._slots = Slots(host.env, GROUP_RUNNING_MAX, self._tracer)
         self.single_member = SingleMemberPath(host, self._admit)
@@ -342,6 +353,8 @@ class RaftClient:
 
     def on_timer(self, now_ns: int) -> None:
         """Retry the attempts that have timed out, and fail the requests past their deadline."""
+        if self._distance_ns or self._host.round_trips.far:
+            self._follow_distance()
         self.single_member.on_timer(now_ns)
         self.local_reads.give_up(now_ns)
         for pending in list(self._pending.values()):
@@ -366,11 +379,18 @@ class RaftClient:
                     pending, Overloaded("the key's Raft group has no leader: nothing was done")
                 )
 
+    def _follow_distance(self) -> None:
+        """Allow for programs that are only travelling, which are no load on their leader."""
+        round_trip_ns = self._host.round_trips.longest_ns
+        self._distance_ns = _ROUND_TRIPS * round_trip_ns
+        turns = 1 + round_trip_ns // (_TURN_MS * _NS)
+        self._slots.resize(min(turns * GROUP_RUNNING_MAX, GROUP_QUEUE_MAX // 3))
+
     def _attempt_timeout_ns(self, pending: _Pending) -> int:
         # A large request takes a while to arrive and to be logged, and is expensive to send again.
-        is_large = len(pending.request.program.payload) > GROUP_ENTRY_BYTES_MAX
+        is_large = len(pending.request.program.payload) > BULK_BYTES
         doublings = min(pending.timeouts + _BUSY_DOUBLINGS * is_large, _DOUBLINGS_MAX)
-        return (ELECTION_TIMEOUT_MS << doublings) * self._host.stretch * _NS
+        return (ELECTION_TIMEOUT_MS << doublings) * self._host.stretch * _NS + self._distance_ns
 
     def _is_deposed(self, pending: _Pending) -> bool:
         """Return whether the request went to a node that has since been replaced as leader."""

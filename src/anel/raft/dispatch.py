@@ -9,9 +9,11 @@ from anel.raft.backlog import Backlog
 from anel.raft.election import PAUSE_NS_MAX, Election
 from anel.raft.follower import Follower
 from anel.raft.leader import Leader
+from anel.raft.leading.succession import tell_distance
 from anel.raft.local_reads import LocalReads
 from anel.raft.member import GroupHost, Member
 from anel.raft.messages import (
+    DISTANCE,
     HEARTBEAT,
     HEARTBEAT_PART,
     HEARTBEAT_REPLY_PART,
@@ -174,6 +176,16 @@ class Dispatcher:
         roles = self._roles_in(peer, request_of(message))
         if roles is not None and TIMEOUT_NOW.unpack_from(message)[2] == roles.member.log.term:
             roles.election.campaign()
+
+    def on_distance(self, peer: NodeId, message: bytes) -> None:
+        if (member := self._member(request_of(message))) is not None:
+            tell_distance(member, peer)
+
+    def on_distance_reply(self, peer: NodeId, message: bytes) -> None:
+        _, group, distance_ns = DISTANCE.unpack(message)
+        member = self._member(group)
+        if member is not None and member.lead is not None and peer in member.others:
+            member.lead.on_distance(peer, distance_ns)
 
     # ------------------------------------------------------------------ snapshots and handovers
 

@@ -76,6 +76,7 @@ RECORD = b"agreement-group"
 ANNOUNCE_AGAIN_MS = 2_000
 STRANDED_MS = 2_000  # Without a leader for this long, a group may be stranded.
 IDLE_MS = 20_000
+ARRIVING_MS = 10_000  # For the ring's log to admit a new disk, and for the first page.
 _MS = 1_000_000
 
 
@@ -121,7 +122,7 @@ class Groups(GroupHost):
         # The logs of one-member groups that were not fully applied at startup, with their last
         # index.
         self._behind: list[tuple[GroupLog, int]] = []
-        self._pulse = Pulse(self, self.roles, self._client, self._on_timer, self._is_reachable)
+        self._pulse = Pulse(self, self.roles, self._client, self._on_timer)
         self._placed: tuple[int, dict[int, Replication]] | None = None
         self._placement = DesiredPlacement()
         self._is_in_place: bool | None = None  # Cached; None when out of date.
@@ -539,6 +540,14 @@ class Groups(GroupHost):
             self._is_in_place = self._placement.is_met_at(self.self_id, self._owners)
         return self._is_in_place
 
+    def is_arriving(self, keyspace: str) -> bool:
+        """Return whether handovers to this node's new disk are bringing a keyspace's rows."""
+        return (
+            self.number_of(keyspace) is not None
+            and not self.is_in_place()
+            and self.env.now_ns() - self.receiver.heard_ns < ARRIVING_MS * _MS
+        )
+
     def percent_arrived(self) -> int:
         """Return what percentage of the Redis ranges moving to this node has arrived."""
         redis = self._services.schema.keyspace(REDIS)
@@ -565,11 +574,8 @@ class Groups(GroupHost):
         now_ns = self.env.now_ns()
         backlogs = [roles.backlog for roles in self.roles.values()]
         return by_node(
-            lack for each in backlogs for lack in each.lacks(now_ns, self._is_reachable)
+            lack for each in backlogs for lack in each.lacks(now_ns, self.is_reachable)
         )
-
-    def _is_reachable(self, node: NodeId) -> bool:
-        return node not in self.unlinked and self._services.liveness.is_alive(node)
 
     def is_logged(self, instant: int) -> bool:
         """Return whether a log here may still hold an entry stamped at or before `instant`.

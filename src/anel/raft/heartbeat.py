@@ -14,6 +14,7 @@ from operator import attrgetter
 
 from anel.env import NodeId
 from anel.internode.messages import MessageType
+from anel.internode.round_trips import FAR_MS
 from anel.raft.election import ELECTION_TIMEOUT_MS_MAX, HEARTBEAT_MS, QUIET_TIMEOUT_MS
 from anel.raft.member import Member
 from anel.raft.messages import HEARTBEAT, HEARTBEAT_PART
@@ -48,6 +49,8 @@ class Heartbeats:
         self._tracker = tracker
         self.sequence = first_sequence(self._term)
         self._last_sent: dict[int, dict[NodeId, int]] = {}  # Entry indexes, by sequence.
+        self._began_ns: dict[int, int] = {}  # When those heartbeats were sent.
+        self._round_trips = member.host.round_trips
         self._rotation = 0
 
     def pack(self) -> bytes:
@@ -61,8 +64,10 @@ class Heartbeats:
         self._last_sent[self.sequence] = {
             node: each.next_index - 1 for node, each in self._tracker.followers.items()
         }
+        self._began_ns[self.sequence] = self._env.now_ns()
         if len(self._last_sent) > _ROUNDS_KEPT:
-            del self._last_sent[next(iter(self._last_sent))]
+            oldest = next(iter(self._last_sent))
+            del self._last_sent[oldest], self._began_ns[oldest]
 
     def _advance(self) -> None:
         self.sequence += 1
@@ -79,18 +84,18 @@ class Heartbeats:
     def send_to_quorum(self) -> int:
         """Send an extra heartbeat to just enough followers for a quorum; return its number.
 
-        The followers take turns, and those that have not replied recently come last. If a chosen
-        one does not reply, the next periodic heartbeat reaches the others.
+        The nearest followers take turns, and those that have not replied recently come last. If a
+        chosen one does not reply, the next periodic heartbeat reaches the others.
         """
         self._advance()
         others, followers = self._member.others, self._tracker.followers
         self._rotation += 1
         first = self._rotation % len(others)
         since_ns = self._env.now_ns() - 2 * HEARTBEAT_MS * _NS
-        nodes = sorted(
-            others[first:] + others[:first],
-            key=lambda node: followers[node].last_ack_ns < since_ns,
-        )
+        nodes = [*others[first:], *others[:first]]
+        if far := self._round_trips.far:
+            nodes.sort(key=lambda node: far.get(node, 0) // (FAR_MS * _NS))
+        nodes.sort(key=lambda node: followers[node].last_ack_ns < since_ns)
         self._send(nodes[: self._member.majority - 1])
         return self.sequence
 
@@ -105,6 +110,8 @@ class Heartbeats:
         progress.last_ack_ns = now_ns = self._env.now_ns()
         if sequence > progress.acked_sequence:
             progress.acked_sequence = sequence
+            if sequence in self._began_ns:
+                self._round_trips.add(peer, self._began_ns[sequence], now_ns)
         if applied:
             progress.disk_ok_ns = now_ns
         if applied > progress.applied_index:

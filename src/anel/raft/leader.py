@@ -6,9 +6,10 @@
     a majority has synced the entry                it is applied, and the programs are answered
     programs that arrived meanwhile                become the next entry
 
-The log holds changed rows, not commands, so followers never evaluate anything. Only one entry is
-in flight at a time, which lets every program see all earlier writes in the applied rows. For the
-same reason a new leader evaluates nothing until the empty first entry of its term is applied.
+The log holds changed rows, not commands, so followers never evaluate anything. Every program sees
+all earlier writes to its partitions in the applied rows, because it waits for an entry in flight that
+changes them (`anel.raft.leading.in_flight`). For the same reason a new leader evaluates nothing until
+the empty first entry of its term is applied.
 
 A step that changes which ranges the group owns (`anel.raft.ranges.ownership`) is an entry of its
 own. Requests for ranges that have been handed over are routed again. A program that is too long for
@@ -25,13 +26,11 @@ Source: Ongaro and Ousterhout (2014), sections 5.3, 5.4 and 8; Ongaro (2014), se
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import NamedTuple
 
 from anel.coordinator.fault import fault
 from anel.data.mutation import TABLE_SIZE
 from anel.env import NodeId
 from anel.errors import AnelError, CorruptData, InvalidRequest, Locked, StorageError
-from anel.internode.messages import MessageType
 from anel.limits import (
     FRAME_BYTES_MAX,
     GROUP_ENTRY_BYTES_MAX,
@@ -39,20 +38,22 @@ from anel.limits import (
     GROUP_QUEUE_MAX,
 )
 from anel.programs.convoys import Convoys
+from anel.programs.errors import pack_failure
 from anel.programs.partitions import HeldError
 from anel.programs.program import CROSS_PARTITION, Program, UnreadyError, UnsureError
 from anel.programs.rows import TooLongError
 from anel.programs.transactions.locks import LockedError, LockQueue, releases_lock
 from anel.raft.cross_partition import GroupDraft, GroupEvaluation
-from anel.raft.election import ELECTION_TIMEOUT_MS, ELECTION_TIMEOUT_MS_MAX, QUIET_HEARTBEAT_MS
+from anel.raft.election import QUIET_HEARTBEAT_MS
 from anel.raft.evaluation import FEW_ROWS, AppliedRows
 from anel.raft.heartbeat import Heartbeats
+from anel.raft.leading.in_flight import Entry, InFlight, Response
+from anel.raft.leading.succession import Succession
 from anel.raft.long_program import LongProgram
 from anel.raft.member import Member
 from anel.raft.messages import (
     APPEND_REPLY,
     ENTRY,
-    TIMEOUT_NOW,
     ClientRequest,
     Item,
     ProgramId,
@@ -72,19 +73,6 @@ _NS = 1_000_000
 # An entry that does not fit into a frame could never be committed, and would stop its group.
 _ITEM_BYTES_MAX = FRAME_BYTES_MAX - 2 * GROUP_ENTRY_BYTES_MAX
 _QUIET_AFTER_BEATS = 40  # Two seconds.
-_TRANSFER_PAUSE_MS = 20  # No entry is appended for this long, so the target stays up to date.
-_TRANSFER_RETRY_MS = 1_000  # Doubled after each failed leadership transfer,
-_TRANSFER_DOUBLINGS_MAX = 6  # up to about a minute.
-
-
-class _Response(NamedTuple):
-    """A response that is held back until the entry in flight has been applied."""
-
-    peer: NodeId
-    request: ClientRequest
-    reply: Reply
-    result: bytes
-    write_back: WriteBack | None
 
 
 class Leader:
@@ -95,20 +83,23 @@ class Leader:
         self._term = member.log.term
         self._host = host = member.host
         self._queue: deque[tuple[NodeId, ClientRequest]] = deque()
-        self._responses: list[_Response] = []
+        self.in_flight = InFlight()
         self._steps: list[Step] = []
         self._long: LongProgram | None = None  # Until its entry is applied.
         self._long_failure: tuple[ProgramId, AnelError] | None = None  # The latest.
         self._spans = member.log.ownership.spans
-        self._paused_until_ns = 0
         self.convoys = Convoys[tuple[NodeId, ClientRequest]](host.env, self._on_prepared)
         self.lock_queue = LockQueue[tuple[NodeId, ClientRequest]]()
         self.tracker = ProgressTracker(member)
+        self.in_flight.round_trip_ns = self.tracker.round_trip_ns()
         self.heartbeats = Heartbeats(member, self.tracker)
         self.replicator = Replicator(member, self.tracker, self.heartbeats)
         self.reads = ReadIndex(self.replicator, self.heartbeats, lambda: self.own_since)
         self.handover = Handover(member, self.propose, self.tracker.count_alive)
-        member.leader = host.self_id
+        self.succession = Succession(member, self.tracker)
+        if member.followed is not None:
+            host.lapses.add(member.followed, host.env.now_ns())
+        member.leader, member.followed = host.self_id, None
         self.own_since = self._next_stamp()
         self.replicator.append(ENTRY.pack(self._term, self.own_since))
 
@@ -140,22 +131,36 @@ class Leader:
     def on_tick_end(self) -> None:
         if not self.is_ready:
             return
-        if not self._has_entry_in_flight:
-            responses, self._responses = self._responses, []
-            for response in responses:
+        log, entries = self.member.log, self.in_flight.entries
+        while entries and entries[0].index <= log.applied:
+            entry = entries.popleft()
+            self._queue.extendleft(reversed(entry.waiting))
+            for response in entry.responses:
                 self._host.complete(*response)
-            if self._long is not None:
-                self._advance_long(self._long)
-            if self._long is None and self._host.env.now_ns() >= self._paused_until_ns:
-                if self._steps:
-                    self._append_step()
-                if self._queue and not self._has_entry_in_flight:
-                    if self._host.batch.is_full:
-                        self.member.wake_later()
-                    else:
-                        self._append_programs()
+        if self.succession.is_draining:
+            self.succession.on_progress()
+        if self._long is not None and log.applied == log.last:
+            self._advance_long(self._long)
+        now_ns = self._host.env.now_ns()
+        if self._long is None and now_ns >= self.succession.paused_until_ns:
+            if self._steps and log.applied == log.last:
+                self._append_step()
+            if self._queue and (log.applied == log.last or self._may_follow(now_ns)):
+                if self._host.batch.is_full:
+                    self.member.wake_later()
+                else:
+                    self._append_programs(now_ns)
         self.reads.answer_confirmed()
         self.reads.confirm_queued()
+
+    def _may_follow(self, now_ns: int) -> bool:
+        """Return whether an entry of programs may follow those in flight; wake when it may."""
+        if self._steps or not self.in_flight.round_trip_ns:
+            return False
+        wait_ns = self.in_flight.wait_ns(len(self._queue), now_ns)
+        if wait_ns:
+            self.member.wake_later(wait_ns // _NS + 1)
+        return wait_ns == 0
 
     def confirm(self, voter: NodeId, done: Callable[[ReadPoint | None], None]) -> None:
         self.member.stir()
@@ -170,12 +175,15 @@ class Leader:
         self._abandon_long()
         self._abandon_convoys()
         self._queue += self.lock_queue.drain()
-        for response in self._responses:  # The next leader may still commit their entry.
-            respond(response.peer, response.request, Reply.UNKNOWN, b"")
+        entries = self.in_flight.entries
+        while entries:  # The next leader may still commit them.
+            entry = entries.popleft()
+            self._queue += entry.waiting
+            for response in entry.responses:
+                respond(response.peer, response.request, Reply.UNKNOWN, b"")
         reads = self.reads.drain() + self.reads.drain_barriers()
         for peer, request in [*self._queue, *((read.peer, read.request) for read in reads)]:
             respond(peer, request, Reply.NOT_LEADER, b"")
-        self._responses = []
         self._queue.clear()
         self.replicator.stop()
 
@@ -195,7 +203,7 @@ class Leader:
             if self.convoys.by_scope and self.convoys.hold(program.scope, (peer, request)):
                 return
             self._queue.append((peer, request))
-            if not self._has_entry_in_flight:
+            if self.in_flight.round_trip_ns or not self._has_entry_in_flight:
                 self.member.wake()
         else:
             self.reads.queued.append(Read(peer, request))
@@ -211,14 +219,17 @@ class Leader:
         else:
             self._host.route(peer, request)
 
-    def _append_programs(self) -> None:
+    def _append_programs(self, now_ns: int) -> None:
         """Evaluate the queued writes in order, and append all their changes as one entry."""
         host, member = self._host, self.member
         results, fenced_tables = member.log.results, host.fences.standing
-        queue, responses, convoys = self._queue, self._responses, self.convoys.by_scope
+        queue, convoys, in_flight = self._queue, self.convoys.by_scope, self.in_flight
         evaluation = GroupEvaluation(member, self.own_since)
+        holders = in_flight.holders() if in_flight.entries else {}
+        evaluation.unapplied = holders.keys()
         items: list[Item] = []
-        in_this_entry: dict[ProgramId, _Response] = {}
+        responses: list[Response] = []
+        in_this_entry: dict[ProgramId, Response] = {}
         fenced: list[tuple[NodeId, ClientRequest]] = []
         parts = [b""]
         size = 0
@@ -231,6 +242,10 @@ class Leader:
             prefix, quorum_read = program.prefix, program.quorum_read
             if host.owner_of(prefix) is not member:  # Its range was handed over meanwhile.
                 host.route(peer, request)
+                continue
+            if holders and (holder := holders.get(id_) or holders.get(prefix)):
+                if not self._wait_for(holder, peer, request):
+                    break
                 continue
             cached = results.get(id_)
             if cached is not None:
@@ -267,18 +282,22 @@ class Leader:
                     if quorum_read is not None:
                         write_back = WriteBack.of(quorum_read, stamp, records, rows.lacking)
             except TooLongError:
-                if items:
-                    queue.appendleft((peer, request))
+                if items or holders:
+                    self._drain_for(peer, request)
                 else:
                     self._begin_long(peer, request, stamp)
                 break
             except Exception as error:  # noqa: BLE001 - It concerns only this request.
-                self._on_error(peer, request, error, evaluation, stamp)
+                if isinstance(error, HeldError) and error.prefix in holders:
+                    self._drain_for(peer, request)
+                    break
+                if failure := self._on_error(peer, request, error, evaluation, stamp):
+                    self._fail(peer, request, failure, responses if items else None)
                 continue
             if is_changed or is_retry:
                 part = b"".join(map(pack_item, own))
                 if len(part) > _ITEM_BYTES_MAX and member.others:
-                    host.fail(peer, request, _too_large())
+                    self._fail(peer, request, _too_large(), responses if items else None)
                     continue
                 for _, _, changed, some in own:
                     if queue:
@@ -290,24 +309,56 @@ class Leader:
                 items += own
                 parts.append(part)
                 size += len(part)
-                in_this_entry[id_] = _Response(peer, request, Reply.LOGGED, result, write_back)
+                in_this_entry[id_] = Response(peer, request, Reply.LOGGED, result, write_back)
                 responses.append(in_this_entry[id_])
             elif items:  # It may have read this entry's changes, which are not committed yet.
-                responses.append(_Response(peer, request, Reply.DONE, result, write_back))
+                responses.append(Response(peer, request, Reply.DONE, result, write_back))
             else:
                 self.reads.queued.append(Read(peer, request, result, write_back))
+        evaluation.unapplied = ()  # A script goes on reading, and is checked again afterwards.
         if items:
             host.clock.advance_to(
                 stamp
             )  # The node's later timestamps must exceed this entry's.
             host.counters.logged += len(in_this_entry)
             parts[0] = ENTRY.pack(self._term, stamp)
-            self.replicator.append(b"".join(parts), items)
+            ahead_bytes = in_flight.size_bytes if holders else 0
+            self.replicator.append(b"".join(parts), items, ahead_bytes)
+            in_flight.entries.append(Entry(member.log.last, now_ns, size, items, responses))
         if fenced:
             queue.extend(fenced)
             member.wake_later()
-        elif queue and not items:
+        elif queue and (in_flight.round_trip_ns or not items):
             member.wake()
+
+    def _wait_for(self, holder: Entry, peer: NodeId, request: ClientRequest) -> bool:
+        """Postpone a request until an entry is applied; return whether others may overtake it."""
+        if request.program.language in CROSS_PARTITION:
+            self._drain_for(peer, request)
+            return False
+        holder.waiting.append((peer, request))
+        return True
+
+    def _drain_for(self, peer: NodeId, request: ClientRequest) -> None:
+        """Let a request go first once all entries so far are applied.
+
+        It needs several partitions or the whole group, which later entries could hold for ever.
+        """
+        self._queue.appendleft((peer, request))
+        self.in_flight.awaited = self.member.log.last
+
+    def _fail(
+        self,
+        peer: NodeId,
+        request: ClientRequest,
+        error: AnelError,
+        responses: list[Response] | None,
+    ) -> None:
+        """Fail a request at once, or with the `responses` of an entry whose changes it saw."""
+        if responses is None:
+            self._host.fail(peer, request, error)
+        else:
+            responses.append(Response(peer, request, Reply.FAILED, pack_failure(error), None))
 
     def _waits_for_script(
         self, scopes: tuple[bytes, ...], peer: NodeId, request: ClientRequest
@@ -328,8 +379,8 @@ class Leader:
         error: Exception,
         evaluation: GroupEvaluation,
         stamp: int,
-    ) -> None:
-        """Postpone or fail a request whose evaluation has raised."""
+    ) -> AnelError | None:
+        """Postpone a request whose evaluation has raised, or return the error that fails it."""
         host, program = self._host, request.program
         if isinstance(error, UnsureError):
             host.route_at(error.until_ms, peer, request)
@@ -354,7 +405,8 @@ class Leader:
             # Only this error makes the node start over. Any other would end its process.
             raise CorruptData("a program has failed on a damaged store") from error
         else:
-            host.fail(peer, request, fault(error))
+            return fault(error)
+        return None
 
     def _repeat_result(self, peer: NodeId, request: ClientRequest, result: bytes) -> None:
         """Answer a retry of a program that is already in the log.
@@ -430,7 +482,8 @@ class Leader:
             if isinstance(evaluated, InvalidRequest):
                 self._long_failure = request.id, InvalidRequest(*evaluated.args)
             evaluation = GroupEvaluation(self.member, self.own_since)
-            self._on_error(peer, request, evaluated, evaluation, long.stamp)
+            if failure := self._on_error(peer, request, evaluated, evaluation, long.stamp):
+                self._host.fail(peer, request, failure)
             return
         result = evaluated.items[-1][1]
         if not (evaluated.items[-1][3] or (request.is_retry and request.program.writes)):
@@ -444,9 +497,13 @@ class Leader:
             long.is_appended = True
             self._release_locks(evaluated.items)
             self._host.counters.logged += 1
-            self._responses.append(_Response(peer, request, Reply.LOGGED, result, None))
             entry = ENTRY.pack(self._term, long.stamp) + evaluated.packed
             self.replicator.append(entry, evaluated.items)
+            index, now_ns = self.member.log.last, self._host.env.now_ns()
+            responses = [Response(peer, request, Reply.LOGGED, result, None)]
+            self.in_flight.entries.append(
+                Entry(index, now_ns, len(entry), evaluated.items, responses)
+            )
 
     def _end_long(self, long: LongProgram) -> None:
         self._long = self.reads.changing = None
@@ -466,16 +523,15 @@ class Leader:
     def _report_busy(self) -> None:
         """Keep the requests that wait for long work from being retried or timing out."""
         self._host.expect_long_work()
-        waiting = [*self._queue, *((each.peer, each.request) for each in self._responses)]
+        waiting = [*self._queue, *self.in_flight.waiting]
+        waiting += [each[:2] for entry in self.in_flight.entries for each in entry.responses]
         if self._long is not None and not self._long.is_appended:
             waiting.append((self._long.peer, self._long.request))
         self._send_busy(waiting)
 
     def _send_busy(self, waiting: Iterable[tuple[NodeId, ClientRequest]]) -> None:
         for peer, request in waiting:
-            # Release 0.2 would take this response as a reason to retry.
-            if self._host.has_quiet_groups or peer == self._host.self_id:
-                self._host.respond(peer, request, Reply.BUSY, b"")
+            self._host.respond(peer, request, Reply.BUSY, b"")
 
     # ------------------------------------------------------------------ range ownership
 
@@ -537,6 +593,8 @@ class Leader:
             return
         self.replicator.on_append_reply(peer, index, status)
         self.reads.on_durable(self.tracker.followers[peer], applied)  # 0 in a rejection.
+        if self.succession.is_draining:
+            self.succession.on_progress()
 
     def on_heartbeat_reply(
         self, peer: NodeId, sequence: int, matched: int, applied: int
@@ -550,6 +608,9 @@ class Leader:
     def on_snapshot_reply(self, peer: NodeId, message: bytes) -> None:
         self.replicator.on_snapshot_reply(peer, message)
         self.handover.on_snapshot_reply(peer, message)
+
+    def on_distance(self, peer: NodeId, distance_ns: int) -> None:
+        self.succession.on_distance(peer, distance_ns)
 
     def match_index(self, follower: NodeId) -> int:
         return self.tracker.followers[follower].match_index
@@ -574,7 +635,8 @@ class Leader:
         if self.is_ready:
             self.propose_next_step()
             self.handover.on_timer(now_ns)
-        self._transfer_leadership(now_ns)
+        self.in_flight.round_trip_ns = self.tracker.round_trip_ns()
+        self.succession.on_timer(now_ns, may_transfer=self._long is None)
         member = self.member
         if not self._is_at_rest(now_ns):
             member.stir()
@@ -590,8 +652,7 @@ class Leader:
         member, host = self.member, self._host
         last, since_ns = member.log.last, now_ns - 2 * QUIET_HEARTBEAT_MS * _NS
         return (
-            host.has_quiet_groups
-            and member.group.members[0] == host.self_id
+            self.succession.target is None
             and member.log.applied == last
             and self._long is None
             and not (self._queue or self.lock_queue.waiting or self.convoys.by_scope)
@@ -621,43 +682,6 @@ class Leader:
             or self._host.is_gone(node, incarnation)
             for node, incarnation in zip(group.members, group.incarnations, strict=True)
         )
-
-    def _transfer_leadership(self, now_ns: int) -> None:
-        """Send TimeoutNow to a follower that should lead instead, once it is up to date."""
-        member, env = self.member, self._host.env
-        target = self._transfer_target(now_ns)
-        progress = self.tracker.followers.get(target)
-        if (
-            progress is not None
-            and not self._has_entry_in_flight
-            and self._long is None
-            and progress.match_index == member.log.last
-            and now_ns - progress.last_ack_ns < ELECTION_TIMEOUT_MS * _NS
-            and now_ns >= member.next_transfer_ns
-        ):
-            failed = member.failed_transfers
-            member.next_transfer_ns = now_ns + (_TRANSFER_RETRY_MS << failed) * _NS
-            member.failed_transfers = min(failed + 1, _TRANSFER_DOUBLINGS_MAX)
-            self._paused_until_ns = now_ns + _TRANSFER_PAUSE_MS * _NS
-            kind = MessageType.GROUP_TIMEOUT_NOW
-            env.send(target, TIMEOUT_NOW.pack(kind, member.group.id, self._term))
-            env.set_timer(_TRANSFER_PAUSE_MS + 1, member.wake)
-
-    def _transfer_target(self, now_ns: int) -> NodeId:
-        """Return the group's preferred leader, or the best follower if this disk is in trouble."""
-        member, own, followers = self.member, self.tracker.own, self.tracker.followers
-        if not self._host.batch.is_full:
-            own.disk_ok_ns = now_ns
-        elif now_ns - own.disk_ok_ns > ELECTION_TIMEOUT_MS_MAX * _NS:
-            since_ns = now_ns - ELECTION_TIMEOUT_MS * _NS
-            healthy = [node for node, each in followers.items() if each.disk_ok_ns > since_ns]
-            if len(healthy) >= member.majority:
-                # This node's own vote would not reach the disk.
-                return max(healthy, key=self.match_index)
-        room, preferred = self._host.room, member.group.members[0]
-        if room.full:
-            return min((preferred, self._host.self_id, *followers), key=room.plight)
-        return preferred
 
 
 def _too_large() -> InvalidRequest:

@@ -181,7 +181,7 @@ class LocalReads:
         """Stop waiting for leaders that are slow, were replaced, or whose connection broke."""
         for member, batch in self._asked.items():
             if (
-                now_ns - batch.asked_ns > _TIMEOUT_NS
+                now_ns - batch.asked_ns > _TIMEOUT_NS + 2 * self._host.round_trips.longest_ns
                 or batch.leader != member.leader
                 or batch.leader == unlinked
             ):

@@ -17,6 +17,7 @@ from anel.programs.convoys import Convoys
 from anel.programs.errors import pack_failure
 from anel.programs.program import Announcer, Evaluator, Language
 from anel.programs.transactions.locks import LockQueue
+from anel.raft.leading.lapses import Lapses
 from anel.raft.log import GroupLog
 from anel.raft.messages import ClientRequest, ReadPoint, Reply
 from anel.raft.plain_tables import PlainTables, WriteBack
@@ -72,8 +73,10 @@ class GroupHost(ABC):
         slow_across_partitions: How many cross-partition programs run in slices or run a script.
         unlinked: The peers whose connection is broken, and since when. A killed process is noticed
             this way long before the election timeout.
-        has_quiet_groups: Every member of the ring understands what release 0.3 added to Raft: quiet
-            and busy heartbeats, `Reply.BUSY`, and reads at replicas.
+        has_release_0_6: Every member of the ring takes pages in a stream, and tells its distance.
+        leader_datacenter: Where leaders should be, or "" for anywhere.
+        lapses: The nodes from which this one has lately taken over as a leader.
+        lag_ns: How late the timer fires on average, which shows how busy this node is.
         has_bundles: All members of the ring understand cross-partition programs, so this node may
             send them.
         stretch: The factor by which a busy machine lengthens timeouts.
@@ -104,7 +107,11 @@ class GroupHost(ABC):
         )
         self.plain = PlainTables(services)
         self.counters = GroupCounters()
-        self.has_quiet_groups = self.has_bundles = self.is_slow = False
+        self.round_trips = services.requests.round_trips
+        self.leader_datacenter = ""
+        self.lapses = Lapses()
+        self.lag_ns = 0
+        self.has_release_0_6 = self.has_bundles = self.is_slow = False
         self.stretch = 1
         self.accepted_losses: dict[NodeId, int] = {}
         self.due: dict[Member, None] = {}
@@ -225,6 +232,13 @@ class GroupHost(ABC):
 
     # ------------------------------------------------------------------ peers and ticks
 
+    def is_reachable(self, node: NodeId) -> bool:
+        return node not in self.unlinked and self._services.liveness.is_alive(node)
+
+    def is_in_leader_datacenter(self, node: NodeId) -> bool:
+        wanted = self.leader_datacenter
+        return bool(wanted) and self._services.ring.token_map.datacenter_of.get(node) == wanted
+
     @abstractmethod
     def is_gone(self, node: NodeId, incarnation: int) -> bool:
         """Return whether `node` has left the ring or moved on to a later incarnation."""
@@ -323,6 +337,9 @@ class LeaderPort(Protocol):
     def on_snapshot_reply(self, peer: NodeId, message: bytes) -> None:
         """Handle SNAPSHOT_REPLY from a follower or from a member of a handover's target group."""
 
+    def on_distance(self, peer: NodeId, distance_ns: int) -> None:
+        """Handle DISTANCE_REPLY from a follower."""
+
     def on_open_reply(self, sealed: int, target: int | None) -> None:
         """Handle OPEN_REPLY from a handover's target group."""
 
@@ -342,6 +359,7 @@ class Member:
         committed: The commit index.
         matched: The last entry known to match the present leader's log.
         leader: The leader of the present term, if known.
+        followed: The latest leader, unless that was this node.
         heard_ns: When the leader was last heard from, or this node last voted.
         pause_ns: The longest recent gap between the leader's messages, divided by the host's
             `stretch`; it lengthens the election timeout.
@@ -362,6 +380,7 @@ class Member:
         self.others, self.majority = self._quorum()
         self.committed = self.matched = self.log.applied
         self.leader: NodeId | None = None
+        self.followed: NodeId | None = None
         self.heard_ns = env.now_ns() if self.others else -NEEDED_NS
         self.pause_ns = 0
         self._has_wake_timer = False

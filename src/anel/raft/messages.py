@@ -12,6 +12,7 @@ the type byte, where other messages have a request id, most of these have the gr
     READ_POINT       group(8) term(8) number(8)
     READ_POINT_REPLY group(8) number(8) `ReadPoint`                         all zeros: refused
     TIMEOUT_NOW      group(8) term(8)
+    DISTANCE         group(8) nanoseconds(8)                                0, except in the reply
     SNAPSHOT         group(8) term(8) transfer(8) page(4) kind(1) body      see `snapshot`
     SNAPSHOT_REPLY   group(8) term(8) transfer(8) page(4) body
     REQUEST          stamp(8) client(8) attempt(1) language(1) flags(1) prefix suffixes payload
@@ -57,6 +58,7 @@ HEARTBEAT_REPLY_PART = Struct(">QQQQQ")
 READ_POINT = Struct(">BQQQ")
 READ_POINT_REPLY = Struct(">BQQQQq?16s")
 TIMEOUT_NOW = Struct(">BQQ")
+DISTANCE = Struct(">BQQ")
 SNAPSHOT = Struct(">BQQQIB")
 SNAPSHOT_REPLY = Struct(">BQQQI")
 REQUEST = Struct(">BQQBBBIH")  # Ends with the prefix's size and the number of suffixes.

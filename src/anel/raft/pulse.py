@@ -23,6 +23,7 @@ from anel.raft.messages import HEARTBEAT, Pace
 
 _MS = 1_000_000
 _BUSY_MS = 1_000  # After the last sign of long work.
+_LAG_SMOOTHING = 32  # In beats: about as long as round trips are averaged.
 
 
 class Pulse:
@@ -39,14 +40,12 @@ class Pulse:
         roles: Mapping[int, Roles],
         client: RaftClient,
         before: Callable[[int], None],
-        is_reachable: Callable[[NodeId], bool],
     ) -> None:
         self._host = host
         self._env = host.env
         self._roles = roles
         self._client = client
         self._before = before
-        self._is_reachable = is_reachable
         self._timer: Timer | None = None
         self._due_ns = self._sent_ns = self._quiet_sent_ns = self._busy_until_ns = 0
         self._checks_timeouts = True
@@ -75,6 +74,7 @@ class Pulse:
         # After a stall, unread messages make live peers look silent. Timeouts are skipped once,
         # but never twice in a row.
         is_late = now_ns - self._due_ns > HEARTBEAT_MS * _MS
+        host.lag_ns += (max(now_ns - self._due_ns, 0) - host.lag_ns) // _LAG_SMOOTHING
         self._checks_timeouts = checks_timeouts = not (is_late and self._checks_timeouts)
         if is_late:
             self._busy_until_ns = now_ns + _BUSY_MS * _MS
@@ -87,7 +87,7 @@ class Pulse:
             if member.is_quiet and not includes_quiet:
                 continue
             member.log.compact()
-            roles.backlog.update(now_ns, self._is_reachable)
+            roles.backlog.update(now_ns, host.is_reachable)
             if member.lead is not None:
                 member.lead.heartbeat(now_ns)
                 # Its followers must learn at once that it has gone quiet.
@@ -138,7 +138,7 @@ class Pulse:
                     parts.setdefault((node, member.is_quiet), []).append(
                         member.lead.pack_heartbeat()
                     )
-        is_busy = now_ns < self._busy_until_ns and self._host.has_quiet_groups
+        is_busy = now_ns < self._busy_until_ns
         for (node, is_quiet), some in parts.items():
             pace = Pace.QUIET if is_quiet else Pace.BUSY if is_busy else Pace.USUAL
             self._env.send(

@@ -4,6 +4,9 @@ A new entry goes at once to every follower that has been sent all earlier ones. 
 retransmission timers: a follower's reply to a heartbeat shows what was lost before it. A follower
 that needs entries which have been compacted gets a snapshot.
 
+Entries that would delay heartbeats take the bulk lane, and so do those after them until the follower
+has acknowledged them. Heartbeats overtake that lane, so an empty entry in it asks what was lost.
+
 Source: Ongaro and Ousterhout (2014), sections 5.3, 5.4.2 and 7.
 """
 
@@ -12,8 +15,9 @@ from functools import partial
 from operator import attrgetter
 
 from anel.env import NodeId
+from anel.internode.lanes import Bulk
 from anel.internode.messages import MessageType
-from anel.limits import GROUP_LOG_MS
+from anel.limits import FRAME_TARGET_BYTES, GROUP_LOG_MS
 from anel.raft.heartbeat import Heartbeats
 from anel.raft.member import Member
 from anel.raft.messages import APPEND, LACKS_ROWS, Item, step_in
@@ -22,7 +26,6 @@ from anel.raft.ranges.ownership import Open, without
 from anel.raft.snapshot import SnapshotSender, handover_end, snapshot_end
 
 _NS = 1_000_000
-_CATCH_UP_BYTES = 1 << 20  # Sent in one burst to a follower that is behind.
 _MATCH_INDEX = attrgetter("match_index")
 
 
@@ -52,8 +55,11 @@ class Replicator:
 
     # ------------------------------------------------------------------ entries
 
-    def append(self, entry: bytes, items: Sequence[Item] = ()) -> None:
-        """Append an entry, and send it while the leader's own fsync is under way."""
+    def append(self, entry: bytes, items: Sequence[Item] = (), ahead_bytes: int = 0) -> None:
+        """Append an entry, and send it while the leader's own fsync is under way.
+
+        `ahead_bytes` is the size of the earlier entries that are still in flight.
+        """
         member, host = self.member, self._host
         log = member.log
         prev_index, prev_term = log.last, log.last_term
@@ -65,14 +71,21 @@ class Replicator:
             kind, member.group.id, self._term, prev_index, prev_term, member.committed
         )
         message = head + entry
+        is_large = ahead_bytes + len(entry) > FRAME_TARGET_BYTES
         for node, progress in self._followers.items():
             if progress.next_index == index:
                 progress.next_index = index + 1
-                host.env.send(node, message)
+                if is_large or progress.bulk_index > progress.match_index:
+                    progress.bulk_index = index
+                    host.env.send(node, Bulk(message))
+                else:
+                    host.env.send(node, message)
         host.keep_alive()
         host.batch.when_synced(partial(self._update_match_index, self.tracker.own, index))
 
-    def send_append(self, node: NodeId, prev_index: int, entry: bytes = b"") -> None:
+    def send_append(
+        self, node: NodeId, prev_index: int, entry: bytes = b"", lane: type[bytes] = bytes
+    ) -> None:
         """Send `entry`, which follows `prev_index`. If it is empty, ask if that one is on disk."""
         member = self.member
         head = APPEND.pack(
@@ -83,7 +96,7 @@ class Replicator:
             member.log.term_at(prev_index),
             member.committed,
         )
-        self._host.env.send(node, head + entry)
+        self._host.env.send(node, lane(head + entry))
 
     def on_append_reply(self, peer: NodeId, index: int, status: int) -> None:
         """Handle a reply of this term.
@@ -102,6 +115,10 @@ class Replicator:
                 self._end_snapshot(progress)
             self._update_match_index(progress, index)
             if index + 1 >= progress.next_index:
+                if progress.burst_bytes:
+                    took_ns = progress.last_ack_ns - progress.burst_ns
+                    progress.window.answered(took_ns, progress.burst_bytes)
+                    progress.burst_bytes = 0
                 progress.is_probing = False
                 progress.next_index = index + 1
                 if index < self.member.log.last:
@@ -133,17 +150,34 @@ class Replicator:
             return
         if self._host.room.stands_aside(node, self.member.group.members):
             return
-        if progress.is_probing:
-            entry = log.entry(prev_index + 1) if prev_index < log.last else b""
-            self.send_append(node, prev_index, entry)
+        progress.bulk_index = 0
+        if progress.burst_bytes:
+            progress.burst_bytes = 0
+            progress.window.lost()
+        if not progress.is_probing:
+            self._send_burst(node, progress)
             return
+        entry = log.entry(prev_index + 1) if prev_index < log.last else b""
+        # A probe is repeated every round trip, so it carries no large entry.
+        self.send_append(node, prev_index, entry if len(entry) <= FRAME_TARGET_BYTES else b"")
+
+    def _send_burst(self, node: NodeId, progress: Progress) -> None:
+        """Send a follower as many entries from its next index on as its window allows."""
+        log, first = self.member.log, progress.next_index
+        entries: list[bytes] = []
         size = 0
-        while prev_index < log.last and size < _CATCH_UP_BYTES:
-            entry = log.entry(prev_index + 1)
-            self.send_append(node, prev_index, entry)
-            size += len(entry)
-            prev_index += 1
-        progress.next_index = prev_index + 1
+        while first + len(entries) <= log.last and size < progress.window.size_bytes:
+            entries.append(log.entry(first + len(entries)))
+            size += len(entries[-1])
+        lane = Bulk if size > FRAME_TARGET_BYTES else bytes
+        for prev_index, entry in enumerate(entries, first - 1):
+            self.send_append(node, prev_index, entry, lane)
+        progress.next_index = first + len(entries)
+        if lane is Bulk:
+            progress.bulk_index = progress.next_index - 1
+        if progress.next_index <= log.last:
+            progress.burst_ns, progress.burst_bytes = self._host.env.now_ns(), size
+            progress.window.sent(size)
 
     def retransmit(self, peer: NodeId, sequence: int, matched: int, applied: int) -> None:
         """Resend whatever a follower's reply to heartbeat `sequence` shows to be lost."""
@@ -152,6 +186,10 @@ class Replicator:
         # has matched nothing either.
         is_stalled = matched and not applied and progress.applied_index
         if sequence <= progress.resent_sequence or is_stalled:
+            return
+        if progress.bulk_index > max(progress.match_index, log.compacted - 1):
+            progress.resent_sequence = self._heartbeats.sequence
+            self.send_append(peer, progress.bulk_index, lane=Bulk)
             return
         sent = self._heartbeats.last_sent_before(sequence, peer)
         is_acked = progress.match_index >= sent

@@ -6,7 +6,7 @@
     TABLE    a table and its leaves      ->   replies with the hash of each leaf
     ROWS     of the leaves that differ   ->   merges them into its store
     COMPARE  the hash of a run of rows   ->   replies whether it has exactly these rows
-    ...      one page at a time; a handover then repeats the pass for what has changed
+    ...      as a `PageStream`; a handover then repeats the pass for what has changed
     and as the last page, one of:
     LOG      complete up to entry c      ->   its log continues after c
     STAGED   complete up to a `Seal`     ->   it may accept the `Open` entry for these ranges
@@ -27,6 +27,7 @@ compared in runs of consecutive rows, and only the runs that differ are sent.
 Source: Ongaro (2014), chapter 5; CORRECTNESS 1 and 7; decision 0058.
 """
 
+from collections import deque
 from collections.abc import Callable, Generator, Iterator, Sequence
 from functools import reduce
 from operator import xor
@@ -40,6 +41,7 @@ from anel.env import NodeId
 from anel.errors import CorruptData
 from anel.internode.messages import MessageType
 from anel.limits import GROUP_PAGE_BYTES, GROUP_RUN_BYTES, LEAVES, SLICE_NS_MAX
+from anel.raft.leading.page_stream import AHEAD, PageStream
 from anel.raft.member import GroupHost, Member
 from anel.raft.messages import APPEND_REPLY, SNAPSHOT, SNAPSHOT_REPLY
 from anel.raft.ranges.ownership import Open, RangeOwnership, Span, by_keyspace, leaves_in
@@ -52,9 +54,7 @@ TABLE, ROWS, LOG, STAGED, COMPARE = range(
 )  # Page kinds. They are on the wire: never renumber.
 # The replies to COMPARE. After ABSENT, the receiver has no row in the rest of the leaf.
 EQUAL, DIFFERENT, ABSENT = b"=", b"!", b"0"
-# Ends a reply to TABLE if the receiver knows COMPARE. Earlier releases read it as an empty leaf.
-_CAN_COMPARE = b"\0"
-RESEND_MS = 500
+_CAN_COMPARE = b"\0"  # Ends a reply to TABLE. Without it, release 0.5 sends no COMPARE.
 ABANDONED_MS = 10_000  # A transfer without a page for this long is forgotten.
 STAGED_MS = 60_000  # Staged rows expire; a sender that still needs them sends them again.
 _LOST = 0  # As a reply's page number: the transfer must start over.
@@ -62,6 +62,7 @@ _LEAVES_AT_ONCE = 512  # The work of one slice, in leaves; many are empty or equ
 _TABLE_COST = 8  # Checking an unchanged table costs as much as this many leaves,
 _READ_COST = 16  # and one read of rows this many.
 _RECORDS_AT_ONCE = 1_000
+_PAGES_AT_ONCE = 8  # In one tick; every acknowledgement brings another.
 _PASSES = 10  # After so many, what is left is what clients write during one pass.
 _NEAR_MS = 50  # After a pass this short, the final one will be short too.
 _ROW = Struct(">II")
@@ -86,8 +87,18 @@ class SnapshotMeta(msgspec.Struct, frozen=True, array_like=True):
     ownership: RangeOwnership
 
 
+class _Run(NamedTuple):
+    """A run of rows whose hash was sent in the COMPARE page with this number."""
+
+    number: int
+    start: bytes
+    end: bytes
+
+
 class SnapshotSender:
-    """One transfer of the rows in `spans` to `node`, with one page in flight at a time.
+    """One transfer of the rows in `spans` to `node`.
+
+    A generator makes the pages as the stream has room. It yields None to wait for a reply or a timer.
 
     Args:
         end: Returns the last page, or None while the ranges are still being written. The pass that
@@ -109,23 +120,15 @@ class SnapshotSender:
         end: Callable[[], LastPage | None],
     ) -> None:
         self._host = member.host
-        self._group = member.group.id
-        self._term = member.log.term
-        self._node = node
         self._spans = tuple(spans)
         self._last_page = end
-        env = self._host.env
-        self._id = env.random.getrandbits(64)
-        self._number = 0
-        self._reply = b""
-        self._page = b""
-        self._sent_ns = 0
-        self._is_waiting = False
+        self._stream = PageStream(member, node)
+        self._replies: dict[int, bytes] = {}  # To TABLE and COMPARE, by page number.
+        self._runs: deque[_Run] = deque()  # Those whose replies have not been acted on.
         self._work, self._work_max = 0, _LEAVES_AT_ONCE
-        self._can_compare = False
         self._unsent: list[bytes] = []  # The parts of the next page of rows.
         self._unsent_bytes = 0
-        self.heard_ns = env.now_ns()
+        self.heard_ns = self._host.env.now_ns()
         self.is_nearly_done = self.has_ended = self.is_done = self.is_lost = False
         self._remaining = self._pages()
         self.send_next()
@@ -158,13 +161,15 @@ class SnapshotSender:
                 leaves = leaves_in(spans[number])
                 if table not in remote:
                     yield TABLE, table + msgspec.msgpack.encode((number, self._spans))
-                    remote[table] = dict(zip(leaves, _hashes_in(self._reply), strict=False))
-                    self._can_compare = len(self._reply) % _HASH_SIZE != 0
+                    hashes = yield from self._reply_to(self._stream.number)
+                    remote[table] = dict(zip(leaves, _hashes_in(hashes), strict=False))
                 yield from self._rows(table, leaves, remote[table])
                 sums[table] = reduce(xor, remote[table].values(), 0)
+            yield from self._drained()
             if end is not None:
                 self.has_ended = True
                 yield end
+                yield from self._drained()
                 self.is_done = True
                 return
             passes += 1
@@ -173,6 +178,15 @@ class SnapshotSender:
             if self._last_page() is None:
                 yield None
             began_ns = host.env.now_ns()
+
+    def _reply_to(self, number: int) -> Generator[None, None, bytes]:
+        while number not in self._replies:
+            yield None
+        return self._replies.pop(number)
+
+    def _drained(self) -> Iterator[None]:
+        while not self._stream.is_drained:
+            yield None
 
     def _rows(
         self, table: bytes, leaves: Sequence[int], remote: dict[int, int]
@@ -187,31 +201,45 @@ class SnapshotSender:
                 yield from self._leaf(*leaf_bounds(table, leaf))
             if self._work >= self._work_max:
                 yield self._take_page()
+        yield from self._copy_differing(waits=True)
         if self._unsent:
             yield self._take_page()
 
-    def _leaf(self, start: bytes, end: bytes) -> Iterator[LastPage | None]:
+    def _leaf(self, first: bytes, end: bytes) -> Iterator[LastPage | None]:
         """Yield the pages that bring one leaf up to date at the receiver.
 
         The first rows are always sent. The rest are compared run by run, and sent where they
         differ.
         """
-        start = yield from self._copy(start, end)
+        start = yield from self._copy(first, end)
         while start < end:
-            run_end = end
-            if self._can_compare:
-                run = self._host.store.page(start, end, _RECORDS_AT_ONCE, GROUP_RUN_BYTES)
-                if not run.records:
-                    return
-                run_end = run.records[-1][0] + b"\0" if run.more else end
-                yield COMPARE, msgspec.msgpack.encode((start, run_end, _hash_of(run.records)))
-                self._work = 0
-                if self._reply == EQUAL:
-                    start = run_end
-                elif self._reply == ABSENT:
-                    run_end = end
-            while start < run_end:
-                start = yield from self._copy(start, run_end)
+            run = self._host.store.page(start, end, _RECORDS_AT_ONCE, GROUP_RUN_BYTES)
+            if not run.records:
+                return
+            run_end = run.records[-1][0] + b"\0" if run.more else end
+            yield COMPARE, msgspec.msgpack.encode((start, run_end, _hash_of(run.records)))
+            self._runs.append(_Run(self._stream.number, start, run_end))
+            self._work, start = 0, run_end
+            if (yield from self._copy_differing(waits=False)) > first:
+                yield from self._copy_differing(waits=True)  # Tombstones precede their rows.
+                while start < end:
+                    start = yield from self._copy(start, end)
+
+    def _copy_differing(self, *, waits: bool) -> Generator[LastPage | None, None, bytes]:
+        """Copy the compared runs that differ, in order: all, or those whose replies are here.
+
+        Returns:
+            The end of the last of them that was ABSENT, or b"".
+        """
+        absent = b""
+        while self._runs and (waits or self._runs[0].number in self._replies):
+            number, start, end = self._runs.popleft()
+            reply = yield from self._reply_to(number)
+            if reply == ABSENT:
+                absent = end
+            while reply != EQUAL and start < end:
+                start = yield from self._copy(start, end)
+        return absent
 
     def _copy(self, start: bytes, end: bytes) -> Generator[LastPage | None, None, bytes]:
         """Add rows from `start` on to the next page, and yield the page if it is full.
@@ -240,54 +268,36 @@ class SnapshotSender:
         return ROWS, page
 
     def send_next(self) -> None:
-        """Send the next page, or wait for the timer if none is ready."""
-        try:
-            page = next(self._remaining, None)
-        except CorruptData:  # The store has recorded the damage, and the node will refill it.
-            page = None
-        self._is_waiting = page is None
-        if page is not None:
-            kind, body = page
-            self._number += 1
-            self._page = (
-                SNAPSHOT.pack(
-                    MessageType.GROUP_SNAPSHOT,
-                    self._group,
-                    self._term,
-                    self._id,
-                    self._number,
-                    kind,
-                )
-                + body
-            )
-            self._send()
-
-    def _send(self) -> None:
-        env = self._host.env
-        self._sent_ns = env.now_ns()
-        env.send(self._node, self._page)
+        """Send the pages that are ready, as far as the stream has room."""
+        for _ in range(_PAGES_AT_ONCE):
+            if not self._stream.has_room:
+                return
+            try:
+                page = next(self._remaining, None)
+            except CorruptData:  # The store has recorded the damage, and the node refills it.
+                return
+            if page is None:
+                return
+            self._stream.add(*page)
 
     def on_timer(self, now_ns: int) -> None:
-        """Look for newly written rows, or resend a page that has not been acknowledged."""
-        if self._is_waiting:
-            if not self.is_done:
-                self.send_next()
-        elif now_ns - self._sent_ns > RESEND_MS * _MS:
-            self._send()
+        """Resend pages that have not been acknowledged, and look for newly written rows."""
+        self._stream.on_timer(now_ns)
+        self.send_next()
 
     def on_snapshot_reply(self, message: bytes) -> None:
-        """Send the next page if the reply acknowledges the one in flight."""
+        """Send more pages if the reply acknowledges one that is in flight."""
         _, _, _, snapshot_id, number = SNAPSHOT_REPLY.unpack_from(message)
-        if snapshot_id != self._id:
+        if snapshot_id != self._stream.id:
             return
         self.heard_ns = self._host.env.now_ns()
         if number == _LOST:
             self.is_lost = True
-        elif number == self._number and not self._is_waiting:
-            self._reply = message[SNAPSHOT_REPLY.size :]
+        elif (took_ns := self._stream.on_ack(number)) is not None:
+            if reply := message[SNAPSHOT_REPLY.size :]:
+                self._replies[number] = reply
             # Sealed ranges wait for the last pass, so slow round trips must be few.
-            slices = slice_after(self.heard_ns - self._sent_ns) // SLICE_NS_MAX
-            self._work_max = _LEAVES_AT_ONCE * slices
+            self._work_max = _LEAVES_AT_ONCE * (slice_after(took_ns) // SLICE_NS_MAX)
             self.send_next()
 
 
@@ -315,7 +325,7 @@ def handover_end(opening: Open) -> LastPage:
 
 
 class _Transfer(NamedTuple):
-    number: int  # The latest page received.
+    number: int  # The pages up to this one have been taken in.
     spans: tuple[Span, ...]
     heard_ns: int
     leaf: int = 0  # The highest leaf at which a page has started.
@@ -329,10 +339,12 @@ class SnapshotReceiver:
         staged: The `Open` steps whose rows have all arrived but which have not been applied, by
             source group and seal stamp. They are stored on disk, and expire because the step may
             never be logged.
+        heard_ns: When the latest page arrived, or else when the node started.
     """
 
     def __init__(self, host: GroupHost) -> None:
         self._host = host
+        self.heard_ns = host.env.now_ns()
         # By sender and transfer id: a leader may send a snapshot and a handover at once.
         self._transfers: dict[tuple[NodeId, int], _Transfer] = {}
         self.staged: dict[tuple[int, int], Open] = {}
@@ -404,12 +416,15 @@ class SnapshotReceiver:
         _, group, term, snapshot_id, number, kind = SNAPSHOT.unpack_from(message)
         body = message[SNAPSHOT.size :]
         host = self._host
-        now_ns = host.env.now_ns()
+        self.heard_ns = now_ns = host.env.now_ns()
         key = peer, snapshot_id
         transfer = self._transfers.get(key)
+        is_ahead, kind = kind & AHEAD, kind & ~AHEAD
         if number == 1 and transfer is None:
             self._expire_transfers(now_ns)
-            transfer = _Transfer(1, (), now_ns)
+            transfer = _Transfer(0, (), now_ns)
+        elif is_ahead and transfer is not None and number > transfer.number + 1:
+            return  # The sender will go back to the page that is missing.
         elif (
             transfer is None
             or number > transfer.number + 1
@@ -426,9 +441,9 @@ class SnapshotReceiver:
                 ),
             )
             return
-        elif number < transfer.number:
-            return  # A late duplicate.
-        self._transfers[key] = transfer = transfer._replace(number=number, heard_ns=now_ns)
+        taken = transfer.number
+        transfer = transfer._replace(number=max(number, taken), heard_ns=now_ns)
+        self._transfers[key] = transfer
         packed = SNAPSHOT_REPLY.pack(
             MessageType.GROUP_SNAPSHOT_REPLY, group, term, snapshot_id, number
         )
@@ -455,6 +470,8 @@ class SnapshotReceiver:
                     leaf = max(transfer.leaf, leaf_of(first_key))
                     self._transfers[key] = transfer._replace(leaf=leaf)
                 host.env.send(peer, packed)
+            else:
+                self._transfers[key] = transfer._replace(number=taken)
         elif kind == COMPARE:
             host.env.send(peer, packed + self._compare(*_run_decoder.decode(body)))
         elif transfer.is_partial:

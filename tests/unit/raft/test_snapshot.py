@@ -9,7 +9,6 @@ from anel.internode.messages import MessageType
 from anel.limits import GROUP_LOG_MS, GROUP_RUN_BYTES, KIB
 from anel.raft import snapshot
 from anel.raft.leader import Leader
-from anel.raft.messages import SNAPSHOT
 from anel.raft.snapshot import SnapshotReceiver, SnapshotSender
 from anel.simulation.workloads.conditional_clients import Partition
 from anel.storage.memory import MemoryStore
@@ -53,14 +52,6 @@ def test_a_member_is_sent_only_the_runs_of_a_large_partition_that_it_missed() ->
     is_equal, pages = catch_up([150, KEYS, KEYS + 1])
     assert is_equal
     assert 3 * VALUE_BYTES < sum(map(len, pages)) < 3 * GROUP_RUN_BYTES < KEYS * VALUE_BYTES / 4
-
-
-def test_a_node_of_an_earlier_release_is_sent_whole_leaves(monkeypatch) -> None:
-    assert list(snapshot._hashes_in(snapshot._CAN_COMPARE)) == [0]  # As such a sender reads it.
-    monkeypatch.setattr(snapshot, "_CAN_COMPARE", b"")
-    is_equal, pages = catch_up([150])
-    assert is_equal
-    assert snapshot.COMPARE not in {SNAPSHOT.unpack_from(page)[-1] for page in pages}
 
 
 def test_comparing_runs_by_their_keys_alone_is_caught(monkeypatch) -> None:

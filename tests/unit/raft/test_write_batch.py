@@ -190,5 +190,7 @@ def test_it_lets_another_one_lead_as_soon_each_time() -> None:
             town.world.run(20)
         assert town.world.run(1_500, lambda: town.leaders() in ([1], [2]))
         store.is_slow = False
-        assert town.world.run(5_000, lambda: town.leaders() == [0])
+        assert town.world.run(
+            90_000, lambda: town.leaders() == [0]
+        )  # After an ever longer wait.
         town.world.run(1_000)

@@ -11,7 +11,8 @@ cost in flight divided by the rate of answers, so the window is what was answere
 time that a request should wait. A slow leader or replica thus slows every node that sends to it.
 Connections share the window by weighted fair queueing, and one that pauses between its requests
 goes first. A request that has been in flight for a second waits for something other than its turn,
-such as a dead replica or a function, and stops counting (decision 0091).
+such as a dead replica or a function, and stops counting (decision 0091). Distance is no load: both
+these times are counted beyond the round trips that a request needs.
 
 Turns reorder connections. A client that gives up closes its connection and goes on with another, so
 its old request could undo its later ones. A session therefore drops a request that is overdue if
@@ -44,6 +45,7 @@ from anel.limits import (
 
 _NS = 1_000_000
 _TURNS_PER_LATE_TURN = 4
+_ROUND_TRIPS = 2  # Of a write at a follower.
 
 NOT_ADMITTED = Overloaded(
     "the ring is overloaded, and this request did not get its turn in time; nothing was done, "
@@ -59,6 +61,8 @@ class Clock(Protocol):
     """The part of a `Backend` that admission uses."""
 
     def now_ns(self) -> int: ...
+
+    def round_trip_ns(self) -> int: ...
 
     def post(self, callback: Callback) -> None: ...
 
@@ -240,10 +244,11 @@ class Admission:
 
     def _tick(self) -> None:
         now_ns = self._clock.now_ns()
-        # Where answers are slow without any queue, as between continents, a fixed target would
-        # keep the window from growing.
+        distance_ns = _ROUND_TRIPS * self._clock.round_trip_ns()
+        # Where answers are slow without any queue, as on slow disks, a fixed target would keep the
+        # window from growing.
         target_ns = min(self._least_latency_ns * 3 // 2, ADMISSION_STUCK_MS * _NS)
-        target_ns = max(target_ns, ADMISSION_TARGET_MS * _NS)
+        target_ns = max(target_ns, ADMISSION_TARGET_MS * _NS + distance_ns)
         # A moving average of what is answered within the target. Answers come in bursts, one for
         # each fsync. The average reaches back twice the target, so that a burst makes room for
         # only half its size: otherwise slow bursts would never shrink.
@@ -252,7 +257,7 @@ class Admission:
         self._window = max(window, ADMISSION_WINDOW_MIN)
         self._answered_in_age += self._answered
         self._measured_ns, self._answered = now_ns, 0
-        if now_ns - self._aged_ns >= ADMISSION_STUCK_MS * _NS:
+        if now_ns - self._aged_ns >= ADMISSION_STUCK_MS * _NS + distance_ns:
             self._age(now_ns)
         if not self.waiting and self.load < self._window == ADMISSION_WINDOW_MIN:
             self.is_tight = False

@@ -172,6 +172,9 @@ class Backend(Protocol):
     def post(self, callback: Callback) -> None:
         """Run a callback after the work that is already queued on the event loop."""
 
+    def round_trip_ns(self) -> int:
+        """Return the round trip to the farthest peer; 0 if all are near."""
+
     def set_timer(self, delay_ms: int, callback: Callback) -> Timer:
         """Run a callback once, `delay_ms` from now, unless the timer is cancelled."""
 

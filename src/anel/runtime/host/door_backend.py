@@ -71,6 +71,9 @@ class DoorBackend:
         self.read_sorted: Callable[..., None] = node.sorted_reads.read
         self.door_calls = node.door_calls
 
+    def round_trip_ns(self) -> int:
+        return self._node.requests.round_trips.longest_ns
+
     def is_built(self, table: Table, index: Index) -> bool:
         """Return whether this node has finished building its part of an index."""
         return self._node.indexes.is_built(table.id, index.id)

@@ -67,6 +67,9 @@ class FakeNode:
     def post(self, callback: Callback) -> None:
         self.posted.append(callback)
 
+    def round_trip_ns(self) -> int:
+        return 0
+
     def set_timer(self, delay_ms: int, callback: Callback) -> None:
         self.timers.append(callback)
 

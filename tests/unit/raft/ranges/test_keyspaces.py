@@ -77,7 +77,7 @@ def test_rows_are_sent_only_once_the_log_has_named_their_keyspace(shop, monkeypa
     opening = Open(member.group.id, 1, ((LEAVES, 2 * LEAVES - 1),))
     kinds = []
     monkeypatch.setattr(
-        SnapshotSender, "_send", lambda self: kinds.append(SNAPSHOT.unpack_from(self._page)[-1])
+        member.host.env, "send", lambda _, page: kinds.append(SNAPSHOT.unpack_from(page)[-1])
     )
     end = snapshot.handover_end(opening)
     sender = SnapshotSender(member, member.others[0], opening.spans, lambda: end)

@@ -1,0 +1,1 @@
+"""How a leader paces its entries and pages by distance, and chooses its successor."""
