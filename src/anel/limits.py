@@ -310,6 +310,9 @@ RESP_KEY_COUNT_REST_MS = 2_000  # Between two counts of keys for INFO, at least,
 RESP_KEY_COUNT_REST_FACTOR = 10  # so many times as long as the last took: a tenth of the time.
 RESP_KEY_COUNT_WAIT_MS = 250  # Of a plain INFO for a count: clients send it as they connect.
 RESP_SENTINEL_TICK_MS = 500  # Between two looks at the ring; a death takes seconds to detect.
+RESP_SENTINEL_REPLICA_MS = (
+    10_000  # A listed replica says that it is one; clients check at once.
+)
 RESP_SENTINEL_HOSTS_MAX = 50_000  # The latest hosts known to use Sentinel: about 5 MiB.
 RESP_CURSORS_MAX = 256  # Whose places a node remembers: 50 MiB with the longest keys.
 

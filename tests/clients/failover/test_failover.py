@@ -1,7 +1,8 @@
 """Clients go on while their node is killed, paused and cut off, and lose no acknowledged job.
 
-The ring is that of `anel init`, with TLS and passwords, and the clients have the settings of
-docs/howto/survive-a-node.md. `make failover` tries all clients; CI tries redis-py and boto3.
+The ring is that of `anel init`, with TLS and passwords, and the clients have the role and the
+settings of docs/howto/survive-a-node.md. `make failover` tries all clients; CI tries redis-py
+and boto3.
 """
 
 import os
@@ -30,6 +31,7 @@ from tests.process.kit.waiting import PATIENCE_MS, wait_until
 pytestmark = pytest.mark.haproxy
 
 HOSTS = ["127.0.50.1", "127.0.50.2", "127.0.50.3"]
+APPLICATION = "shop"
 PROXY_HOST = "127.0.50.9"
 VARIABLES = {
     "ANEL_FAULTS": "true",
@@ -45,6 +47,7 @@ class Ring(NamedTuple):
     folder: Path
     machines: dict[str, InitMachine]
     access: Access
+    application_key: list[str]
 
     def cluster(self, host, *words):
         """Ask CLUSTER, since SENTINEL would mark the clients' host as one that uses Sentinel."""
@@ -119,6 +122,15 @@ def group(request):
     return request.param
 
 
+def add_application(machine):
+    """Create the role that the manual gives an application, and return its access key."""
+    data, password = ("--data", machine.disk), machine.disk.with_name("password")
+    succeed("role", "add", APPLICATION, "--password-file", password, *data)
+    succeed("role", "grant", APPLICATION, "create,select,modify", "--on", "all", *data)
+    lines = succeed("role", "add-key", APPLICATION, *data).split()
+    return [line.partition("=")[2] for line in lines]
+
+
 @pytest.fixture(scope="module")
 def ring(group, tmp_path_factory):
     disks, offset = tmp_path_factory.mktemp("ring"), int(own_offset(1))
@@ -137,7 +149,7 @@ def ring(group, tmp_path_factory):
         for machine in others:
             machine.start()
         access = Access(HOSTS, str(folder / "certs/ca.crt"), USER, PASSWORD, key, offset)
-        yield Ring(folder, machines, access)
+        yield Ring(folder, machines, access, add_application(first))
 
 
 @pytest.fixture(scope="module")
@@ -188,13 +200,13 @@ def test_clients_outlive_their_node_and_lose_no_job(group, commands, ring, tmp_p
         "CQL_PORT": str(access.port("cql")),
         "KAFKA_PORT": str(access.port("kafka")),
         "QUEUE": fault.__name__,
-        "LOGIN": USER,
+        "LOGIN": APPLICATION,
         "PASSWORD": PASSWORD,
         "AUTHORITY": access.authority,
         "ANEL_PROXY_HOST": PROXY_HOST,
         "PROXY": f"http://{PROXY_HOST}:{access.port('aws')}",
-        "AWS_ACCESS_KEY_ID": access.key[0],
-        "AWS_SECRET_ACCESS_KEY": access.key[1],
+        "AWS_ACCESS_KEY_ID": ring.application_key[0],
+        "AWS_SECRET_ACCESS_KEY": ring.application_key[1],
         "AWS_EC2_METADATA_DISABLED": "true",
     }
     wait_until(ring.is_whole)
@@ -228,6 +240,11 @@ def test_clients_outlive_their_node_and_lose_no_job(group, commands, ring, tmp_p
             tell(
                 f"{fault.__name__}, {each.folder.name}: {len(each.noted('acknowledged'))} jobs, none lost"
             )
+
+
+def test_the_application_may_check_the_role_of_its_primary(ring):
+    with ring.access._replace(user=APPLICATION).redis(HOSTS[0]) as client:
+        assert client.role()[0] in (b"master", b"slave")
 
 
 def test_no_script_publishes_an_event_of_sentinel(ring):

@@ -28,6 +28,7 @@ _OF_EVERYBODY = (
     "-client|tracking",
     "+@transaction",
     "+info",
+    "+role",  # Clients of Sentinel check their primary with it.
     "+time",
     "+acl|whoami",
 )

@@ -1,13 +1,14 @@
 """Makes the clients of Redis Sentinel leave a node that has failed.
 
 Some clients ask a sentinel whenever they connect, and others only listen to its events. So a node
-does three things for the hosts that are known to use Sentinel:
+does four things for the hosts that are known to use Sentinel:
 
 - When another node dies, leaves the ring or sends its clients away, it publishes +sdown and
   +switch-master to them.
 - While it names no primary or sends its clients away, it refuses their commands with -READONLY, as a
   demoted primary does.
 - When it is cut off from its ring or begins to send its clients away, it closes their connections.
+- Just after it was listed as a replica to one of them, it confirms that in ROLE and INFO.
 
 Source: Redis's "Sentinel client spec", and decision 0097.
 """
@@ -21,7 +22,7 @@ from anel.doors.kit.peer_calls import PeerCalls
 from anel.doors.resp.pubsub.subscriptions import Subscriber, Subscriptions
 from anel.doors.resp.server.primaries import machines, ranked
 from anel.env import Address, Callback, NodeId
-from anel.limits import RESP_SENTINEL_HOSTS_MAX, RESP_SENTINEL_TICK_MS
+from anel.limits import RESP_SENTINEL_HOSTS_MAX, RESP_SENTINEL_REPLICA_MS, RESP_SENTINEL_TICK_MS
 
 SWITCH_MASTER = b"+switch-master"
 NO_REPLICAS = b"-NOREPLICAS "
@@ -61,10 +62,12 @@ class Sentinel:
         self._calls = calls
         self._subscriptions = subscriptions
         self._clients = clients
-        self._hosts: dict[str, None] = {}  # The most recently seen last.
+        # Until when each may check the replicas that it was given; the most recently seen last.
+        self._hosts: dict[str, int] = {}
         self._living: list[Address] = []
         self._was_unfit = False
         calls.functions["sentinel_host"] = self._add_host
+        calls.functions["sentinel_replicas"] = self._on_replicas_listed
 
     def nodes_for(self, host: str) -> list[NodePlace]:
         """List the nodes, starting with a host's primary; none unless most of the ring is up.
@@ -83,6 +86,18 @@ class Sentinel:
         if self.name:
             self._calls.ask(lambda _: None, "sentinel_host", host)
 
+    def announce_replicas(self, host: str) -> None:
+        """Tell all nodes that a host has been given the list of replicas."""
+        if self._backend.all_nodes_support("RELEASE_0_6"):
+            self._calls.ask(lambda _: None, "sentinel_replicas", host)
+
+    def primary_above(self, host: str) -> Address | None:
+        """Return a host's primary if the host has just been told that this node is a replica."""
+        if self._hosts.get(host, 0) <= self._backend.now_ns():
+            return None
+        nodes = self.nodes_for(host)
+        return nodes[0].address if nodes and not nodes[0].is_self else None
+
     def reword(self, client: Connection, refusal: bytes) -> bytes:
         """Turn -NOREPLICAS into -READONLY for a client that should ask for another primary.
 
@@ -99,10 +114,13 @@ class Sentinel:
             self._living = self._living_addresses()
             self._was_unfit = self._is_unfit()
             self._backend.set_timer(RESP_SENTINEL_TICK_MS, self._tick)
-        self._hosts.pop(host, None)
-        self._hosts[host] = None
+        self._hosts[host] = self._hosts.pop(host, 0)
         if len(self._hosts) > RESP_SENTINEL_HOSTS_MAX:
             del self._hosts[next(iter(self._hosts))]
+
+    def _on_replicas_listed(self, peer: NodeId, host: str) -> None:
+        self._add_host(peer, host)
+        self._hosts[host] = self._backend.now_ns() + RESP_SENTINEL_REPLICA_MS * 1_000_000
 
     def _tick(self) -> None:
         self._backend.set_timer(RESP_SENTINEL_TICK_MS, self._tick)

@@ -65,6 +65,7 @@ def _master(client: Client, nodes: list[NodePlace]) -> Value:
 
 
 def _replicas(client: Client, nodes: list[NodePlace]) -> Value:
+    client.door.sentinel.announce_replicas(client.host)
     host, port = nodes[0].address
     return [
         _state(each, "slave")

@@ -26,6 +26,16 @@ _KEYSPACE = b"keyspace"
 _ALL = (b"all", b"everything")
 _DEFAULTS = (b"default", *_ALL)
 _ON_REQUEST = ("Commandstats", "Latencystats")
+_WHY_FIXED = {
+    name: reason
+    for names, reason in {
+        "maxmemory maxmemory-policy": "keys are kept on disk and never evicted: let them expire",
+        "appendonly save": "every write is logged: the node's setting durability says how",
+        "bind port": "change listen.resp in the node's settings file",
+        "requirepass": "passwords belong to roles: use ACL SETUSER or `anel role`",
+    }.items()
+    for name in names.split()
+}
 
 
 class _Counting(Operation):
@@ -144,7 +154,7 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
             "slow_subscribers": door.slow_subscribers,
         }.items(),
     )
-    yield "Replication", {"role": "master", "connected_slaves": 0}.items()
+    yield "Replication", _replication(client).items()
     yield "CPU", {"used_cpu_sys": usage.system_s, "used_cpu_user": usage.user_s}.items()
     yield "Modules", ()
     yield "Commandstats", statistics.commands()
@@ -157,6 +167,20 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
     if keys.counted_ns is not None:
         facts["keyspace_age_ms"] = (client.backend.now_ns() - keys.counted_ns) // 1_000_000
     yield "Anel", facts.items()
+
+
+def _replication(client: Client) -> dict[str, object]:
+    primary = client.door.sentinel.primary_above(client.host)
+    if primary is None:
+        return {"role": "master", "connected_slaves": 0}
+    return {
+        "role": "slave",
+        "master_host": primary[0],
+        "master_port": primary[1],
+        "master_link_status": "up",
+        "slave_read_only": 0,
+        "connected_slaves": 0,
+    }
 
 
 def _human(size: int) -> str:
@@ -206,28 +230,25 @@ def config_set(client: Client, words: list[bytes]) -> bytes | Operation:
         if name not in settings:
             return error(f"ERR Unknown option or number of arguments for CONFIG SET - '{name}'")
         if name not in (_EVENTS, _SLOWER_THAN) and value != settings[name]:
-            return error(
-                f"ERR CONFIG SET failed (possibly related to argument '{name}') - it is set in "
-                "the node's settings file, see docs/reference/config.md"
-            )
+            return _refuse_setting(name, _WHY_FIXED.get(name, f"it is always {settings[name]}"))
     slow_us = integer_of(wanted.get(_SLOWER_THAN, settings[_SLOWER_THAN]).encode("latin-1"))
     if slow_us is None or slow_us < -1:
-        return error(
-            f"ERR CONFIG SET failed (possibly related to argument '{_SLOWER_THAN}') - argument "
-            "must be between -1 and 9223372036854775807 inclusive"
+        return _refuse_setting(
+            _SLOWER_THAN, "argument must be between -1 and 9223372036854775807 inclusive"
         )
     classes = read_classes(wanted.get(_EVENTS, ""))
     if classes is None:
-        return error(
-            f"ERR CONFIG SET failed (possibly related to argument '{_EVENTS}') - Invalid event "
-            "class character. Use 'Ag$lshzxeKEtmdn'."
-        )
+        return _refuse_setting(_EVENTS, "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
     client.door.meter.slow_us = slow_us
     if _EVENTS not in wanted:
         return OK
     operation = _Configuring(client)
     client.door.events.configure(classes, operation.done)
     return operation.reply or operation
+
+
+def _refuse_setting(name: str, reason: str) -> bytes:
+    return error(f"ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}")
 
 
 def _settings(client: Client) -> dict[str, str]:
@@ -303,7 +324,7 @@ CONFIG = Command(
         ),
     ),
     complexity="Depends on the subcommand",
-    note="`CONFIG SET` changes `notify-keyspace-events`, for all nodes, and `slowlog-log-slower-than`, for this one; other settings are changed in the configuration file.",
+    note="`CONFIG SET` changes `notify-keyspace-events`, for all nodes, and `slowlog-log-slower-than`, for this one; it accepts other settings only with the value that `CONFIG GET` shows.",
 )
 COMMANDS = (
     CONFIG,

@@ -23,7 +23,9 @@ from anel.limits import MIB
 
 
 def role(client: Client, words: list[bytes]) -> bytes:
-    """ROLE: every node takes writes, and has no replicas of its own."""
+    """ROLE: every node takes writes, and is a replica only where a sentinel has said so."""
+    if (primary := client.door.sentinel.primary_above(client.host)) is not None:
+        return encode([b"slave", *primary, b"connected", 0], client.protocol)
     return encode([b"master", 0, []], client.protocol)
 
 
@@ -153,7 +155,7 @@ COMMANDS = (
         (*ANY_TIME, "noscript"),
         "server",
         "2.8.12",
-        "Return the role of this node: always master.",
+        "Return the role of this node: master, unless Sentinel has listed it as a replica.",
         extra_categories=("@admin", "@dangerous"),
     ),
     Command(

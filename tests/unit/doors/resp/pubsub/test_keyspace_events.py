@@ -89,7 +89,7 @@ def test_classes_of_events() -> None:
 def test_other_settings_are_refused_unless_they_are_so(client: FakeConnection) -> None:
     assert client.send(b"CONFIG SET appendonly yes") == b"+OK\r\n"
     assert client.send(b"CONFIG SET appendonly no").startswith(
-        b"-ERR CONFIG SET failed (possibly related to argument 'appendonly') - it is set in"
+        b"-ERR CONFIG SET failed (possibly related to argument 'appendonly') - every write is"
     )
     assert client.send(b"CONFIG SET none 1") == (
         b"-ERR Unknown option or number of arguments for CONFIG SET - 'none'\r\n"

@@ -3,7 +3,7 @@
 import pytest
 
 from anel.doors.resp.pubsub.subscriptions import RESERVED_CHANNEL
-from anel.limits import RESP_SENTINEL_TICK_MS
+from anel.limits import RESP_SENTINEL_REPLICA_MS, RESP_SENTINEL_TICK_MS
 from tests.kit.redis_doors import Doors
 from tests.unit.doors.resp.fake_node import FakeConnection, FakeNode, open_door
 
@@ -45,6 +45,28 @@ def test_all_nodes_name_one_primary_and_the_others_as_replicas_and_sentinels(rin
         )
         assert hosts == [f"db{index}" for index in range(3) if index != left_out]
     assert ring.connect(0).send(b"SENTINEL CKQUORUM mymaster").startswith(b"+OK 3 ")
+
+
+def test_listed_replicas_say_so_to_the_host_that_asked_and_only_for_a_while(ring):
+    def roles():
+        infos = [ring.ask(index, "INFO replication") for index in range(3)]
+        found = [ring.ask(index, "ROLE")[0] for index in range(3)]
+        assert all(f"role:{role}" in info for role, info in zip(found, infos, strict=True))
+        return found
+
+    primary = primary_of(ring)
+    ring.world.run(100)
+    assert roles() == ["master"] * 3
+    ring.ask(0, "SENTINEL REPLICAS mymaster")
+    primary_of(ring)
+    ring.world.run(100)
+    assert roles() == ["master" if index == primary else "slave" for index in range(3)]
+    replica = (primary + 1) % 3
+    assert ring.ask(replica, "ROLE") == ["slave", f"db{primary}", "6379", "connected", "0"]
+    assert ring.ask(replica, "SET k v") == "OK"
+    assert b"master" in ring.call(Stranger(door=ring.doors[replica]), b"ROLE")
+    ring.world.run(RESP_SENTINEL_REPLICA_MS)
+    assert roles() == ["master"] * 3
 
 
 def test_subscribers_hear_of_the_new_primary_and_a_cut_off_node_names_none(ring):

@@ -54,3 +54,9 @@ def test_time_is_the_nodes() -> None:
     client = connect()
     seconds = START_US // 1_000_000
     assert client.send(b"TIME") == b"*2\r\n$10\r\n%d\r\n$1\r\n0\r\n" % seconds
+
+
+def test_config_set_says_why_a_setting_cannot_change(client: FakeConnection) -> None:
+    assert client.send(b"CONFIG SET maxmemory-policy noeviction") == b"+OK\r\n"
+    assert b"never evicted" in client.send(b"CONFIG SET maxmemory-policy allkeys-lru")
+    assert client.send(b"CONFIG SET databases 1").endswith(b" - it is always 16\r\n")
