@@ -5,9 +5,10 @@ from io import BytesIO
 
 import msgspec
 
+from anel.config import Resp
 from anel.doors.resp.acl.users import AclUsers
-from anel.doors.resp.client import RespDoor
 from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.opening import build_door
 from anel.doors.resp.protocol.reply import OK
 from anel.programs.program import Language
 from anel.programs.transactions.steps import Step
@@ -23,7 +24,7 @@ SETTLE_MS = 80  # Whatever is not held has happened by then.
 
 
 class Doors(GroupRing):
-    """The ring; `ring` has the options of `SimulatedRing`, and `options` those of `RespDoor`."""
+    """The ring; `ring` has the options of `SimulatedRing`, and `options` the door's settings."""
 
     def __init__(self, seed=7, *, leases=False, copies=3, ring=None, **options):
         super().__init__(seed, copies=copies, **(ring or {}))
@@ -34,11 +35,11 @@ class Doors(GroupRing):
         node, env = self.node(index), self.ring.machines[self.indexes[index]].env
         open_scripts(node)
         logins = Logins(env, node.roles, ImmediateSyncer())
-        return RespDoor(
+        return build_door(
             DoorBackend(node, env, logins),
             AclUsers(logins, BY_NAME, env.random.randbytes),
+            Resp(**self._options),
             lease_id=env.random.randbytes(8) if self._leases else None,
-            **self._options,
         )
 
     def start(self, index):

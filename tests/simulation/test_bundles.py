@@ -82,7 +82,7 @@ def test_more_tags_than_locks_allow_are_atomic(monkeypatch):
         seen.add(frozenset(ring.ask(2, ["MGET", keys[0], keys[-1]])))
     assert seen <= {frozenset([None]), frozenset(["1"])}
     assert ring.ask(0, ["DEL", *keys]) == "300"
-    assert not any(any(door.non_atomic.values()) for door in ring.doors)
+    assert not any(any(door.statistics.non_atomic.values()) for door in ring.doors)
 
 
 def test_a_transaction_over_groups_sends_one_lock_and_one_finish_to_each():

@@ -5,13 +5,14 @@ from functools import partial
 
 import pytest
 
+from anel.config import Resp
 from anel.coordinator.batch import LoggedBatch
 from anel.data import mutation, row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import TABLE_SIZE
 from anel.doors.resp.acl.users import AclUsers
-from anel.doors.resp.client import RespDoor
 from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.opening import build_door
 from anel.errors import InvalidRequest
 from anel.limits import DISK_HEADROOM_BYTES, HINT_REPLAY_IN_FLIGHT, LEAVES, MIB
 from anel.node.disk_space import Level
@@ -139,7 +140,7 @@ def test_a_ring_that_agrees_by_rounds_refuses_growth_too(disks, copies):
     node, env = ring.node(0), ring.ring.machines[0].env
     logins = Logins(env, node.roles, ImmediateSyncer())
     users = AclUsers(logins, BY_NAME, env.random.randbytes)
-    client = FakeConnection(door=RespDoor(DoorBackend(node, env, logins), users))
+    client = FakeConnection(door=build_door(DoorBackend(node, env, logins), users, Resp()))
 
     def call(command):
         client.session.receive(pack(command.split()))

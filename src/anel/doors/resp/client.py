@@ -1,10 +1,10 @@
 """The state that commands work with: the node's door, the connection and its transaction."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from itertools import count
-from typing import Literal, NamedTuple, Protocol, TypeAlias
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple, Protocol, TypeAlias
 
-from anel.coordinator.tracing import Tracer
+from anel.config import Resp
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
 from anel.doors.kit.admission import Admission
@@ -13,21 +13,18 @@ from anel.doors.kit.key_batcher import KeyBatcher
 from anel.doors.kit.meter import Meter
 from anel.doors.kit.peer_calls import PeerCalls
 from anel.doors.kit.watches import Watches
-from anel.doors.resp.databases import DATABASES, SINGLE, Database
+from anel.doors.resp.databases import Database
 from anel.doors.resp.functions.cache import LibraryCache
 from anel.doors.resp.leases import Leases
 from anel.doors.resp.plan import Part, Plan
 from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.reply import NULLS
-from anel.doors.resp.pubsub.event_classes import read_classes
 from anel.doors.resp.pubsub.keyspace_events import KeyspaceEvents
-from anel.doors.resp.pubsub.script_messages import MessageReceiver
 from anel.doors.resp.pubsub.subscriptions import Names, Subscriptions
 from anel.doors.resp.pubsub.tracking import Mode, Tracking
 from anel.doors.resp.server.cursors import Cursors
 from anel.doors.resp.server.key_counts import KeyCounts
 from anel.doors.resp.server.pause import Pause
-from anel.doors.resp.server.script_texts import ScriptTexts
 from anel.doors.resp.server.sentinel import Sentinel
 from anel.doors.resp.server.statistics import Statistics
 from anel.errors import AnelError
@@ -37,6 +34,8 @@ from anel.security.roles import ANYONE, Anyone, Principal
 # Clients detect features by it; replies and errors follow this version.
 REDIS_VERSION = "7.0.15"
 DEFAULT_USER = "default"  # The user that Redis assumes if no name is given.
+# Stands in for `redis.data` until that table is created; data commands are refused until then.
+NO_TABLE = Table(bytes(16), "redis", "data")
 
 BatchKey: TypeAlias = tuple[int, int, bytes]
 """What the commands of one batch have in common: database, RESP version and key.
@@ -114,158 +113,76 @@ class Usage(NamedTuple):
     process_id: int = 0
 
 
-class RespDoor:
-    """The Redis door of one node.
-
-    Args:
-        consistency: The level of reads (setting `resp.consistency`); writes use consensus.
-        port: The listening port, for INFO and CONFIG GET.
-        version: Anel's version.
-        event_classes: The keyspace events to publish, until CONFIG SET changes them.
-        lease_id: Eight random bytes that identify this door's leases, or None if pops are not
-            leased (setting `resp.lease_pops`).
-        has_cluster_commands: The setting `resp.cluster_commands`.
-        reports_cluster_down: The setting `resp.cluster_down`.
-        sentinel_name: The setting `resp.sentinel_name`.
-        atomic_pipelines: The setting `resp.atomic_pipelines`.
-        usage: Returns the process's current resource usage.
-        facts: Returns extra lines for INFO's section `anel`.
+class ProcessFacts(NamedTuple):
+    """What INFO and CONFIG GET tell of the node's process.
 
     Attributes:
-        calls: Makes calls to the Redis doors of other nodes.
-        subscriptions: The pub/sub subscriptions of this node's clients.
-        sentinel: Moves the clients of Redis Sentinel away from failed nodes.
-        tracking: Which clients cache keys.
-        events: Publishes keyspace events to subscribers on all nodes.
-        watches: Wakes the commands that are blocked on keys.
-        admission: Limits the commands in flight of all connections together.
-        batcher: Queues the commands that write a busy key (`batching.py`).
-        script_batcher: Queues the scripts on a busy hash tag (`script_batches.py`).
-        pipelines: Queues the transactions that share a busy hash tag (`shared_pipelines.py`).
-        leases: The leases on popped elements; None if pops are not leased.
-        cursors: The positions of this node's scans.
-        key_counts: The number of keys in each database, for INFO.
-        scripts: The script cache of EVALSHA.
-        libraries: The functions that FCALL finds.
-        statistics: Command and traffic counters, for INFO.
-        pause: The state of CLIENT PAUSE.
-        meter: Counts and times the commands (`server/slow_commands.py`).
-        commands: How many commands have run since the start.
-        protocol_errors: How many connections were closed because framing was lost.
-        non_atomic: For each reason, how many commands ran tag by tag instead of atomically.
-        monitors: The clients that have sent MONITOR.
-        slow_subscribers: How many subscribers were disconnected because they did not read.
-        no_table: A placeholder for `redis.data` until that table is created. Data commands are
-            refused until then.
+        version: Anel's version.
+        port: The listening port.
+        usage: Returns the current resource usage.
+        lines: Returns extra lines for INFO's section `anel`.
     """
 
-    no_table = Table(bytes(16), "redis", "data")
+    version: str = ""
+    port: int = 0
+    usage: Callable[[], Usage] = Usage
+    lines: Callable[[], Mapping[str, str]] = dict
 
-    def __init__(
-        self,
-        backend: Backend,
-        users: Users,
-        *,
-        consistency: ConsistencyLevel = ConsistencyLevel.QUORUM,
-        port: int = 0,
-        version: str = "",
-        event_classes: str = "",
-        lease_id: bytes | None = None,
-        has_cluster_commands: bool = True,
-        reports_cluster_down: bool = False,
-        sentinel_name: str = "mymaster",
-        atomic_pipelines: bool | Literal["auto"] = "auto",
-        usage: Callable[[], Usage] = Usage,
-        facts: Callable[[], Mapping[str, str]] = dict,
-        scripts: ScriptTexts | None = None,
-        meter: Meter | None = None,
-        client_ids: Iterator[int] | None = None,
-    ) -> None:
-        self._client_ids = client_ids or count(1)
-        self.meter = meter or Meter(backend.now_ns, Tracer(lambda: backend.now_ms() * 1000))
-        self.backend = backend
-        self.users = users
-        users.logins.roles.listeners.append(self._roles_changed)
-        self.consistency = consistency
-        # The setting may be ANY, a level of writes: a read asks at least one replica.
-        is_any = consistency is ConsistencyLevel.ANY
-        self.read_level = ConsistencyLevel.ONE if is_any else consistency
-        self.has_cluster_commands = has_cluster_commands
-        self.reports_cluster_down = reports_cluster_down
-        self._atomic_pipelines = atomic_pipelines
-        self.non_atomic = dict.fromkeys(
-            ("pipeline", "too_large", "old_ring", "weak_read", "blocking_pop"), 0
-        )
-        self.port = port
-        self.version = version
-        self.usage = usage
-        self.facts = facts
-        self.databases = SINGLE if backend.is_database_0_single else DATABASES
-        self.started_ms = backend.now_ms()
-        self.clients: dict[int, Client] = {}
-        self.calls = PeerCalls("resp", backend.door_calls)
-        self.subscriptions = Subscriptions()
-        self.calls.functions |= {
-            "publish": self.subscriptions.publish,
-            "receivers": self.subscriptions.receivers,
-            "channels": self.subscriptions.matching,
-            "subscribers": self.subscriptions.counts,
-        }
-        self.sentinel = Sentinel(
-            sentinel_name, backend, self.calls, self.subscriptions, self.clients
-        )
-        self.tracking = Tracking(self.clients, backend)
-        MessageReceiver(self.calls, self.subscriptions, self.tracking)
-        self.events = KeyspaceEvents(
-            self.calls,
-            self.subscriptions,
-            self.tracking,
-            backend,
-            self.databases,
-            read_classes(event_classes) or "",
-        )
-        self.watches = Watches(backend, self.calls)
-        self.admission = Admission(backend, refuses=False)
-        self.batcher: KeyBatcher[BatchKey, BatchedCommand] = KeyBatcher(
-            backend.post,
-            "too many commands wait for this key: nothing was done",
-            self.meter.tracer,
-        )
-        self.script_batcher: KeyBatcher[Lane, BatchedScript] = KeyBatcher(
-            backend.post,
-            "too many scripts wait for these keys: nothing was done",
-            self.meter.tracer,
-        )
-        self.pipelines: KeyBatcher[tuple[int, bytes], SharedPipeline] = KeyBatcher(
-            backend.post,
-            "too many transactions wait for one key: nothing was done",
-            self.meter.tracer,
-        )
-        self.leases: Leases | None = None
-        if lease_id is not None:
-            partitions = [each for each in self.databases if each.tag is not None]
-            self.leases = Leases(backend, partitions, lease_id, self._requeued)
-        self.cursors = Cursors()
-        self.key_counts = KeyCounts(backend, self.databases, self.read_level)
-        self.scripts = scripts or ScriptTexts()
-        self.calls.functions |= {
-            "keep_script": self.scripts.keep,
-            "save_script": self.scripts.save,
-            "forget_scripts": self.scripts.forget,
-        }
-        self.libraries = LibraryCache(backend, self.calls)
-        self.pause = Pause(backend, self.calls)
-        self.statistics = Statistics(self.meter)
-        self.connections = 0
-        self.commands = 0
-        self.protocol_errors = 0
-        self.slow_subscribers = 0
-        self.monitors: dict[Client, None] = {}
+
+class ScriptCache(Protocol):
+    """The scripts that EVALSHA finds, by digest (`anel.doors.resp.scripts.texts`)."""
+
+    def __contains__(self, digest: bytes, /) -> bool: ...
+
+    def find(self, digest: bytes, /) -> bytes | None: ...
+
+
+@dataclass(kw_only=True, eq=False)
+class RespDoor:
+    """The parts that all connections of a node share; `opening.build_door` connects them."""
+
+    backend: Backend
+    settings: Resp
+    read_level: ConsistencyLevel  # Writes use consensus.
+    databases: Sequence[Database]
+    process: ProcessFacts
+    calls: PeerCalls  # To the Redis doors of other nodes.
+
+    # Connections.
+    users: Users
+    clients: dict[int, "Client"]
+    client_ids: Iterator[int]
+    monitors: dict["Client", None] = field(default_factory=dict)  # They have sent MONITOR.
+    admission: Admission
+    pause: Pause
+    sentinel: Sentinel
+
+    # Queues on a busy key or hash tag.
+    batcher: KeyBatcher[BatchKey, BatchedCommand]
+    script_batcher: KeyBatcher[Lane, BatchedScript]
+    pipelines: KeyBatcher[tuple[int, bytes], SharedPipeline]
+
+    # Those who hear of writes and messages.
+    subscriptions: Subscriptions
+    tracking: Tracking
+    events: KeyspaceEvents
+    watches: Watches  # The commands that are blocked on keys.
+
+    # What some commands remember.
+    scripts: ScriptCache
+    libraries: LibraryCache
+    leases: Leases | None  # None unless `resp.lease_pops` is set.
+    cursors: Cursors = field(default_factory=Cursors)
+
+    # For INFO and the metrics.
+    meter: Meter
+    statistics: Statistics
+    key_counts: KeyCounts
 
     @property
     def is_cluster_down(self) -> bool:
         """Whether data commands get CLUSTERDOWN, so that cluster clients try another node."""
-        return self.reports_cluster_down and self.backend.is_cut_off
+        return self.settings.cluster_down and self.backend.is_cut_off
 
     @property
     def has_transactions(self) -> bool:
@@ -275,13 +192,13 @@ class RespDoor:
     @property
     def has_atomic_pipelines(self) -> bool:
         """Whether MULTI is one transaction even if its commands could run tag by tag."""
-        setting = self._atomic_pipelines
+        setting = self.settings.atomic_pipelines
         return not self.backend.is_upgraded if setting == "auto" else setting
 
     def enter(self, client: "Client") -> int:
         """Register a connection and give it its id."""
-        self.connections += 1
-        client_id = next(self._client_ids)
+        self.statistics.connections += 1
+        client_id = next(self.client_ids)
         self.clients[client_id] = client
         return client_id
 
@@ -290,11 +207,7 @@ class RespDoor:
         self.clients.pop(client.id, None)
         client.stop_listening()
 
-    def _requeued(self, database: Database, event: bytes, key: bytes) -> None:
-        self.watches.notify([database.name(key)])
-        self.events.changed(database.number, event, key)
-
-    def _roles_changed(self) -> None:
+    def apply_roles(self) -> None:
         """Apply changed roles to the clients, and disconnect those whose role was dropped."""
         roles = self.users.logins.roles
         for client in list(self.clients.values()):
@@ -430,7 +343,7 @@ class Client:
         self.connected_ms = door.backend.now_ms()
         self.last_ns = door.backend.now_ns()
         self.last_command = ""
-        self.table: Table = door.no_table
+        self.table: Table = NO_TABLE
         self.is_closing = False
         self.is_gone = False
         self.has_ended = False

@@ -1,15 +1,36 @@
-"""Opens the Redis door."""
+"""Opens the Redis door, and connects its parts."""
 
-import itertools
+from collections.abc import Iterator
 from functools import partial
-from typing import Protocol
+from itertools import count
+from typing import Any, Protocol
 
+from anel.config import Resp
+from anel.coordinator.tracing import Tracer
 from anel.data.consistency import ConsistencyLevel
+from anel.doors.kit.admission import Admission
+from anel.doors.kit.backend import Backend
 from anel.doors.kit.door import Host, OpenDoor
+from anel.doors.kit.key_batcher import KeyBatcher
+from anel.doors.kit.meter import Meter
+from anel.doors.kit.peer_calls import PeerCalls
+from anel.doors.kit.watches import Watches
 from anel.doors.resp.acl.users import AclUsers
-from anel.doors.resp.client import RespDoor, Usage
+from anel.doors.resp.client import Client, ProcessFacts, RespDoor, Usage, Users
 from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.databases import DATABASES, SINGLE, Database
+from anel.doors.resp.functions.cache import LibraryCache
+from anel.doors.resp.leases import Leases
+from anel.doors.resp.pubsub.event_classes import read_classes
+from anel.doors.resp.pubsub.keyspace_events import KeyspaceEvents
+from anel.doors.resp.pubsub.script_messages import MessageReceiver
+from anel.doors.resp.pubsub.subscriptions import Subscriptions
+from anel.doors.resp.pubsub.tracking import Tracking
+from anel.doors.resp.server.key_counts import KeyCounts
+from anel.doors.resp.server.pause import Pause
 from anel.doors.resp.server.script_texts import ScriptTexts
+from anel.doors.resp.server.sentinel import Sentinel
+from anel.doors.resp.server.statistics import Statistics
 from anel.doors.resp.session import RespSession
 from anel.env import address_text
 from anel.limits import RESP_CONNECTIONS_MAX
@@ -34,30 +55,24 @@ class RespHost(Host, Protocol):
 
 def open_door(host: RespHost) -> OpenDoor:
     """Create a node's Redis door."""
-    door = RespDoor(
+    settings = host.config.resp
+
+    def lines() -> dict[str, str]:
+        return (
+            {"http": address_text(host.addresses["http"])} if "http" in host.addresses else {}
+        )
+
+    door = build_door(
         host.backend,
         AclUsers(host.logins, BY_NAME, host.draw),
-        consistency=ConsistencyLevel[host.config.resp.consistency],
-        port=host.addresses["resp"][1],
-        version=host.release,
-        event_classes=host.config.resp.notify_keyspace_events,
-        lease_id=host.draw(8) if host.config.resp.lease_pops else None,
-        has_cluster_commands=host.config.resp.cluster_commands,
-        reports_cluster_down=host.config.resp.cluster_down,
-        sentinel_name=host.config.resp.sentinel_name,
-        atomic_pipelines=host.config.resp.atomic_pipelines,
-        usage=host.usage,
+        settings,
+        ProcessFacts(host.release, host.addresses["resp"][1], host.usage, lines),
+        lease_id=host.draw(8) if settings.lease_pops else None,
         meter=host.activity.meter("resp"),
         scripts=host.scripts,
         # Behind a shared port, CLIENT KILL must not hit another process's client of the same id.
-        client_ids=itertools.count(host.process + 1, int(host.config.processes)),
-        facts=lambda: {
-            name: address_text(address)
-            for name, address in host.addresses.items()
-            if name == "http"
-        },
+        client_ids=count(host.process + 1, int(host.config.processes)),
     )
-
     return OpenDoor(
         session=partial(RespSession, door),
         connections_max=RESP_CONNECTIONS_MAX,
@@ -66,9 +81,87 @@ def open_door(host: RespHost) -> OpenDoor:
         reads_ahead=True,
         admissions=(door.admission,),
         measures=lambda: [
-            ("anel_resp_non_atomic_total", reason, count)
-            for reason, count in door.non_atomic.items()
+            ("anel_resp_non_atomic_total", reason, total)
+            for reason, total in door.statistics.non_atomic.items()
         ],
         shared=door,
         traffic=door.statistics.traffic,
     )
+
+
+def build_door(
+    backend: Backend,
+    users: Users,
+    settings: Resp,
+    process: ProcessFacts | None = None,
+    *,
+    lease_id: bytes | None = None,
+    meter: Meter | None = None,
+    scripts: ScriptTexts | None = None,
+    client_ids: Iterator[int] | None = None,
+) -> RespDoor:
+    """Create the parts of a door, and connect them.
+
+    Args:
+        lease_id: Eight random bytes that identify the door's leases; None if pops are not leased.
+    """
+    meter = meter or Meter(backend.now_ns, Tracer(backend.wall_us))
+    scripts = scripts or ScriptTexts()
+    databases = SINGLE if backend.is_database_0_single else DATABASES
+    # The setting may be ANY, a level of writes: a read asks at least one replica.
+    level = ConsistencyLevel[settings.consistency]
+    read_level = ConsistencyLevel.ONE if level is ConsistencyLevel.ANY else level
+    clients: dict[int, Client] = {}
+    calls = PeerCalls("resp", backend.door_calls)
+    subscriptions, tracking = Subscriptions(), Tracking(clients, backend)
+    calls.functions |= {
+        "publish": subscriptions.publish,
+        "receivers": subscriptions.receivers,
+        "channels": subscriptions.matching,
+        "subscribers": subscriptions.counts,
+        "announce": MessageReceiver(subscriptions, tracking).on_announce,
+        "keep_script": scripts.keep,
+        "save_script": scripts.save,
+        "forget_scripts": scripts.forget,
+    }
+    classes = read_classes(settings.notify_keyspace_events) or ""
+    events = KeyspaceEvents(calls, subscriptions, tracking, backend, databases, classes)
+    watches = Watches(backend, calls)
+
+    def requeued(database: Database, event: bytes, key: bytes) -> None:
+        watches.notify([database.name(key)])
+        events.changed(database.number, event, key)
+
+    def batcher(what: str) -> KeyBatcher[Any, Any]:
+        return KeyBatcher(backend.post, f"too many {what}: nothing was done", meter.tracer)
+
+    partitions = [each for each in databases if each.tag is not None]
+    door = RespDoor(
+        backend=backend,
+        settings=settings,
+        read_level=read_level,
+        databases=databases,
+        process=process or ProcessFacts(),
+        calls=calls,
+        users=users,
+        clients=clients,
+        client_ids=client_ids or count(1),
+        admission=Admission(backend, refuses=False),
+        pause=Pause(backend, calls),
+        sentinel=Sentinel(settings.sentinel_name, backend, calls, subscriptions, clients),
+        batcher=batcher("commands wait for this key"),
+        script_batcher=batcher("scripts wait for these keys"),
+        pipelines=batcher("transactions wait for one key"),
+        subscriptions=subscriptions,
+        tracking=tracking,
+        events=events,
+        watches=watches,
+        scripts=scripts,
+        libraries=LibraryCache(backend, calls),
+        leases=None if lease_id is None else Leases(backend, partitions, lease_id, requeued),
+        meter=meter,
+        statistics=Statistics(meter, backend.now_ms()),
+        key_counts=KeyCounts(backend, databases, read_level),
+    )
+    users.logins.roles.listeners.append(door.apply_roles)
+    return door

@@ -144,7 +144,7 @@ class PartsRun(Operation):
 
     def _run_each(self, reason: str = "") -> None:
         if reason:
-            self.client.door.non_atomic[reason] += 1
+            self.client.door.statistics.non_atomic[reason] += 1
         start: Start = partial(start_part, self.client, self._plan)
         if self._plan.writes:
             start = self._start_write

@@ -198,7 +198,7 @@ class RespSession(PacedSession):
         elif not self.is_over:
             self._write(data)
             if self._is_held and self._connection.buffer_bytes > RESP_UNREAD_BYTES_MAX:
-                self._door.slow_subscribers += 1
+                self._door.statistics.slow_subscribers += 1
                 self._connection.abort()
 
     def _hang_up(self) -> None:
@@ -224,7 +224,7 @@ class RespSession(PacedSession):
                 refusal = self._refusal()
             else:
                 self._client.table = table
-                if self._door.reports_cluster_down and self._door.is_cluster_down:
+                if self._door.settings.cluster_down and self._door.is_cluster_down:
                     refusal = _CLUSTER_DOWN
             if self._ready:
                 self._start_ready(refusal)
@@ -301,7 +301,7 @@ class RespSession(PacedSession):
             elif started >= RESP_COMMANDS_PER_SLICE or written > RESP_OUTPUT_BYTES_PER_SLICE:
                 self._post()
                 break
-        self._door.commands += started
+        self._door.statistics.command_count += started
 
     def _is_admitted(self, command: Command) -> bool:
         """Return whether the next command may start. One turn admits a whole burst."""
@@ -442,7 +442,7 @@ class RespSession(PacedSession):
             assert turn.command is not None
             command, turn.command = turn.command, None
             reply = self._start(command, turn.words, refusal)
-            self._door.commands += 1
+            self._door.statistics.command_count += 1
             if isinstance(reply, bytes):
                 self._ready += self._pipeline.end(turn, reply)
             else:
@@ -550,7 +550,7 @@ class RespSession(PacedSession):
         """Close after the last reply, because of a protocol error or a requested close."""
         reason, last = self._parser.error, b""
         if reason is not None and not self._client.is_closing:
-            self._door.protocol_errors += 1
+            self._door.statistics.protocol_errors += 1
             last = error(f"ERR Protocol error: {reason}")
         self._unread.clear()
         self._end(last)

@@ -300,7 +300,7 @@ class Execution(Operation):
 
     def _run_each(self, reason: str = "") -> None:
         if reason:
-            self.client.door.non_atomic[reason] += 1
+            self.client.door.statistics.non_atomic[reason] += 1
         backend = self.client.backend
         Fanout(backend, self._shares, self._start, self._take, done=self._decided).start()
 

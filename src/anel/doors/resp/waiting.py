@@ -55,7 +55,7 @@ class Blocked(Operation):
     ) -> None:
         super().__init__(client)
         check_plan(client, plan)
-        client.door.non_atomic["blocking_pop"] += len(plan.parts) > 1
+        client.door.statistics.non_atomic["blocking_pop"] += len(plan.parts) > 1
         client.blocked = self
         self._command = words
         self._plan = plan

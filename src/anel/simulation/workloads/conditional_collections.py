@@ -16,10 +16,12 @@ from itertools import pairwise
 from random import Random
 from typing import TypeAlias
 
+from anel.config import Resp
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.resp.acl.users import AclUsers
 from anel.doors.resp.client import RespDoor
 from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.opening import build_door
 from anel.doors.resp.protocol.reply import bulks
 from anel.doors.resp.session import RespSession
 from anel.errors import AnelError, OutcomeUnknown, Overloaded, RemoteProtocolError
@@ -222,7 +224,8 @@ class DoorCalls:
             logins = Logins(env, node.roles, ImmediateSyncer())
             users = AclUsers(logins, BY_NAME, env.random.randbytes)
             backend = DoorBackend(node, env, logins)
-            door = RespDoor(backend, users, consistency=ConsistencyLevel.SERIAL)
+            door = build_door(backend, users, Resp())
+            door.read_level = ConsistencyLevel.SERIAL
             machine.doors["redis"] = door
         return door
 

@@ -7,18 +7,19 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterable
 from random import Random
 from types import SimpleNamespace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from anel.config import Passwords
+from anel.config import Passwords, Resp
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, decode, merge_record
 from anel.data.schema import keyspace as schema
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.kit.backend import NodePlace, Page, Table
 from anel.doors.resp.acl.users import AclUsers
-from anel.doors.resp.client import RespDoor
+from anel.doors.resp.client import ProcessFacts, RespDoor
 from anel.doors.resp.commands.command_table import BY_NAME
 from anel.doors.resp.functions import libraries
+from anel.doors.resp.opening import build_door
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.server.sentinel import Sentinel
 from anel.doors.resp.session import RespSession
@@ -287,11 +288,13 @@ class DoorWithoutTransactions(RespDoor):
     has_transactions = False
 
 
-def open_door(node: FakeNode, **options: Any) -> RespDoor:
-    """Make the door of a node."""
-    return DoorWithoutTransactions(
-        node, AclUsers(node.logins, BY_NAME, node.random.randbytes), **options
-    )
+def open_door(node, *, version="", port=0, facts=dict, consistency=None, **settings):
+    """Make the door of a node; `settings` are those of the section `resp`."""
+    if consistency is not None:
+        settings["consistency"] = consistency.name
+    users = AclUsers(node.logins, BY_NAME, node.random.randbytes)
+    door = build_door(node, users, Resp(**settings), ProcessFacts(version, port, lines=facts))
+    return DoorWithoutTransactions(**vars(door))
 
 
 class FakeConnection:

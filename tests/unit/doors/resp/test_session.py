@@ -293,7 +293,7 @@ def test_lost_framing_is_told_after_all_answers(slow: FakeConnection) -> None:
         b"+OK\r\n$1\r\n1\r\n-ERR Protocol error: invalid multibulk length\r\n"
     )
     assert slow.is_closed
-    assert slow.door.protocol_errors == 1
+    assert slow.door.statistics.protocol_errors == 1
 
 
 def test_a_line_of_http_closes_without_an_answer(client: FakeConnection) -> None:

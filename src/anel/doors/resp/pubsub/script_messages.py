@@ -17,7 +17,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple
 
-from anel.doors.kit.peer_calls import DoorCalls, PeerCalls, broadcast
+from anel.doors.kit.peer_calls import DoorCalls, broadcast
 from anel.doors.resp.programs.changes import MESSAGES
 from anel.doors.resp.programs.payload import TOLD, told, untold
 from anel.doors.resp.pubsub.subscriptions import Subscriptions
@@ -83,15 +83,12 @@ class MessageSender:
 class MessageReceiver:
     """Passes each announcement to this node's clients, once."""
 
-    def __init__(
-        self, calls: PeerCalls, subscriptions: Subscriptions, tracking: Tracking
-    ) -> None:
+    def __init__(self, subscriptions: Subscriptions, tracking: Tracking) -> None:
         self._subscriptions = subscriptions
         self._tracking = tracking
         self._delivered = OrderedDict[tuple[int, ...], None]()
-        calls.functions["announce"] = self._on_announce
 
-    def _on_announce(
+    def on_announce(
         self,
         peer: NodeId,
         id_: Sequence[int],

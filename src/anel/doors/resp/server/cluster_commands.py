@@ -177,7 +177,7 @@ def asking(client: Client, words: list[bytes]) -> bytes:
 
 def cluster(client: Client, words: list[bytes]) -> bytes | Operation:
     """CLUSTER subcommand."""
-    if not client.door.has_cluster_commands:
+    if not client.door.settings.cluster_commands:
         return _DISABLED
     return run_subcommand(client, words, CLUSTER)
 

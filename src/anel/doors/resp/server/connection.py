@@ -76,7 +76,7 @@ def quit_(client: Client, words: list[bytes]) -> bytes:
 
 def close_silently(client: Client, words: list[bytes]) -> bytes:
     """Close a connection that sends HTTP: a web page may be abusing a user's browser."""
-    client.door.protocol_errors += 1
+    client.door.statistics.protocol_errors += 1
     client.is_closing = True
     return b""
 

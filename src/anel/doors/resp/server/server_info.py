@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from anel.doors.resp.client import REDIS_VERSION, Client, Operation
+from anel.doors.resp.client import NO_TABLE, REDIS_VERSION, Client, Operation
 from anel.doors.resp.commands.command import ADMIN, ANY_TIME, Command, subcommand
 from anel.doors.resp.commands.subcommand import refused, run_subcommand
 from anel.doors.resp.programs.known_scripts import digest_of
@@ -66,7 +66,7 @@ def info(client: Client, words: list[bytes]) -> bytes | Operation:
     wanted = [word.lower() for word in words[1:]]
     if _KEYSPACE in wanted or _is_whole(wanted):
         counts = client.door.key_counts
-        if client.backend.ready and client.table is not client.door.no_table:
+        if client.backend.ready and client.table is not NO_TABLE:
             counts.refresh(client.table)
         elif _KEYSPACE in wanted:
             raise NotReady("this node is starting or stopping: retry, or use another node")
@@ -95,8 +95,8 @@ def _info(client: Client, wanted: list[bytes]) -> bytes:
 def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]]]]:
     door = client.door
     now_ms = client.backend.now_ms()
-    up_s = (now_ms - door.started_ms) // 1000
-    usage, statistics = door.usage(), door.statistics
+    up_s = (now_ms - door.statistics.started_ms) // 1000
+    usage, statistics = door.process.usage(), door.statistics
     own = b"".join(place.node for place in client.backend.places("resp") if place.is_self)
     clients = door.clients.values()
     counts = door.subscriptions.counts_by_kind()
@@ -104,12 +104,14 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
         "Server",
         {
             "redis_version": REDIS_VERSION,
-            "anel_version": door.version,
+            "anel_version": door.process.version,
             "redis_mode": "standalone",
             "arch_bits": 64,
             "process_id": usage.process_id,
-            "run_id": digest_of(b"%b %d %d" % (own, door.port, door.started_ms)).decode(),
-            "tcp_port": door.port,
+            "run_id": digest_of(
+                b"%b %d %d" % (own, door.process.port, door.statistics.started_ms)
+            ).decode(),
+            "tcp_port": door.process.port,
             "server_time_usec": now_ms * 1000,
             "uptime_in_seconds": up_s,
             "uptime_in_days": up_s // 86_400,
@@ -142,16 +144,16 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
     yield (
         "Stats",
         {
-            "total_connections_received": door.connections,
-            "total_commands_processed": door.commands,
+            "total_connections_received": statistics.connections,
+            "total_commands_processed": statistics.command_count,
             **dict(statistics.totals()),
             "expired_keys": door.key_counts.expired,
             "evicted_keys": 0,  # No key is ever evicted.
-            "protocol_errors": door.protocol_errors,
+            "protocol_errors": statistics.protocol_errors,
             "pubsub_channels": counts[Kind.CHANNEL],
             "pubsub_patterns": counts[Kind.PATTERN],
             "pubsubshard_channels": counts[Kind.SHARD],
-            "slow_subscribers": door.slow_subscribers,
+            "slow_subscribers": statistics.slow_subscribers,
         }.items(),
     )
     yield "Replication", _replication(client).items()
@@ -163,7 +165,10 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
     yield "Cluster", {"cluster_enabled": 0}.items()
     keys = door.key_counts
     yield "Keyspace", ((f"db{number}", count) for number, count in keys.counts.items())
-    facts: dict[str, object] = {"consistency": door.consistency.name, **door.facts()}
+    facts: dict[str, object] = {
+        "consistency": door.settings.consistency,
+        **door.process.lines(),
+    }
     if keys.counted_ns is not None:
         facts["keyspace_age_ms"] = (client.backend.now_ns() - keys.counted_ns) // 1_000_000
     yield "Anel", facts.items()
@@ -204,9 +209,8 @@ def config_get(client: Client, words: list[bytes]) -> bytes:
 
 def resetstat(client: Client, words: list[bytes]) -> bytes:
     """CONFIG RESETSTAT."""
-    door = client.door
-    door.commands = door.protocol_errors = door.slow_subscribers = door.key_counts.expired = 0
-    door.statistics.reset()
+    client.door.key_counts.expired = 0
+    client.door.statistics.reset()
     return OK
 
 
@@ -262,7 +266,7 @@ def _settings(client: Client) -> dict[str, str]:
         "maxmemory": "0",
         "maxmemory-policy": "noeviction",
         _EVENTS: client.door.events.classes,
-        "port": str(client.door.port),
+        "port": str(client.door.process.port),
         "proto-max-bulk-len": str(RESP_BULK_BYTES_MAX),
         "requirepass": "",
         "save": "",

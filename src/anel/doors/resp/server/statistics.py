@@ -30,16 +30,24 @@ class Statistics:
     Attributes:
         traffic: The byte and connection counters, which the listener updates.
         hits, misses: Reads of keys that found something, and that found nothing.
+        protocol_errors: How many connections were closed because framing was lost.
+        slow_subscribers: How many subscribers were disconnected because they did not read.
+        non_atomic: For each reason, how many commands ran tag by tag instead of atomically.
     """
 
-    def __init__(self, meter: Meter) -> None:
+    def __init__(self, meter: Meter, started_ms: int) -> None:
+        self.started_ms = started_ms
         self._meter = meter
         self._base_operations: dict[str, OperationStats] = {}
         self._base_errors: dict[str, int] = {}
         self._sample = (meter.now_ns(), 0)
         self._rate = 0
         self.traffic = Traffic()
-        self.hits = self.misses = 0
+        self.hits = self.misses = self.connections = self.command_count = 0
+        self.protocol_errors = self.slow_subscribers = 0
+        self.non_atomic = dict.fromkeys(
+            ("pipeline", "too_large", "old_ring", "weak_read", "blocking_pop"), 0
+        )
 
     def count_read(self, name: str, reply: bytes) -> None:
         """Count a read as a keyspace hit or miss.
@@ -61,8 +69,9 @@ class Statistics:
         self._base_operations = deepcopy(dict(self._meter.operations))
         self._base_errors = dict(self._meter.errors)
         traffic = self.traffic
-        self.hits = self.misses = traffic.input_bytes = traffic.output_bytes = (
-            traffic.refused
+        traffic.input_bytes = traffic.output_bytes = traffic.refused = 0
+        self.hits = self.misses = self.command_count = self.protocol_errors = (
+            self.slow_subscribers
         ) = 0
 
     def totals(self) -> Lines:

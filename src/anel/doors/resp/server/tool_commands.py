@@ -55,7 +55,7 @@ def monitor(client: Client, words: list[bytes]) -> bytes:
 
 def memory_stats(client: Client, words: list[bytes]) -> bytes:
     """MEMORY STATS."""
-    usage = client.door.usage()
+    usage = client.door.process.usage()
     stats: dict[str, Value] = {
         "peak.allocated": usage.peak_bytes,
         "total.allocated": usage.resident_bytes,
@@ -65,7 +65,7 @@ def memory_stats(client: Client, words: list[bytes]) -> bytes:
 
 def memory_doctor(client: Client, words: list[bytes]) -> bytes:
     """MEMORY DOCTOR."""
-    usage = client.door.usage()
+    usage = client.door.process.usage()
     text = (
         f"This node uses {usage.resident_bytes // MIB} MiB of memory, and used {usage.peak_bytes // MIB} MiB at most. "
         "Keys are kept on disk. For a check of the ring, run anel doctor.\n"
@@ -75,7 +75,7 @@ def memory_doctor(client: Client, words: list[bytes]) -> bytes:
 
 def lolwut(client: Client, words: list[bytes]) -> bytes:
     """LOLWUT."""
-    text = f"Anel ver. {client.door.version}, like Redis ver. {REDIS_VERSION}\n"
+    text = f"Anel ver. {client.door.process.version}, like Redis ver. {REDIS_VERSION}\n"
     return encode(Verbatim(text.encode()), client.protocol)
 
 

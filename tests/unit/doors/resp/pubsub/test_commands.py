@@ -143,7 +143,7 @@ def test_a_subscriber_that_does_not_read_is_cut_off(client: FakeConnection) -> N
     listener.buffer_bytes += 1
     client.send(b"PUBLISH a x")
     assert listener.is_closed
-    assert client.door.slow_subscribers == 1
+    assert client.door.statistics.slow_subscribers == 1
 
 
 def test_subscriptions_have_a_bound(

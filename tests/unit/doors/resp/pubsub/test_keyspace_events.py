@@ -112,7 +112,7 @@ def test_the_end_of_a_key_is_told_when_it_comes(ring: list[FakeConnection]) -> N
 
 def test_the_settings_file_counts_until_config_set() -> None:
     node = FakeNode()
-    client = FakeConnection(node, open_door(node, event_classes="KEA"))
+    client = FakeConnection(node, open_door(node, notify_keyspace_events="KEA"))
     assert client.send(b"CONFIG GET notify*").endswith(b"$3\r\nAKE\r\n")
     client.send(b"CONFIG SET notify-keyspace-events Kg")
     assert client.send(b"CONFIG GET notify*").endswith(b"$2\r\ngK\r\n")

@@ -2,6 +2,7 @@
 
 import pytest
 
+from anel.config import Resp
 from anel.doors.resp.server.cluster_commands import slot_of
 from anel.env import NodeId
 from tests.unit.doors.resp.fake_node import FakeConnection, FakeNode
@@ -86,7 +87,7 @@ def test_the_replicas_of_the_primary_are_the_other_nodes(client: FakeConnection)
 
 
 def test_a_setting_hides_the_cluster(client: FakeConnection) -> None:
-    client.door.has_cluster_commands = False
+    client.door.settings = Resp(cluster_commands=False)
     assert (
         client.send(b"CLUSTER SLOTS") == b"-ERR This instance has cluster support disabled\r\n"
     )
