@@ -155,7 +155,7 @@ def test_batches_behind_a_producers_refused_first_one_wait_for_it(wire):
 def test_a_first_batch_that_the_node_was_not_ready_for_is_not_overtaken(
     ring, wire, monkeypatch
 ):
-    async def not_ready():
+    def not_ready():
         raise NotReady("the node has lost its data and is being refilled; retry")
 
     topic = wire.create()
