@@ -11,6 +11,7 @@ Source: Ongaro (2014), sections 6.2 (a leader without a quorum steps down) and 6
 """
 
 from operator import attrgetter
+from typing import NamedTuple
 
 from anel.env import NodeId
 from anel.internode.messages import MessageType
@@ -24,6 +25,13 @@ _NS = 1_000_000
 _ROUNDS_KEPT = 40  # Two seconds, which is longer than a round trip between continents.
 _ACKED_SEQUENCE = attrgetter("acked_sequence")
 _LAST_ACK_NS = attrgetter("last_ack_ns")
+
+
+class _Round(NamedTuple):
+    """When a periodic heartbeat was sent, and the last entry before it for each follower."""
+
+    began_ns: int
+    indexes: dict[NodeId, int]
 
 
 def first_sequence(term: int) -> int:
@@ -48,8 +56,7 @@ class Heartbeats:
         self._term = member.log.term
         self._tracker = tracker
         self.sequence = first_sequence(self._term)
-        self._last_sent: dict[int, dict[NodeId, int]] = {}  # Entry indexes, by sequence.
-        self._began_ns: dict[int, int] = {}  # When those heartbeats were sent.
+        self._last_sent: dict[int, _Round] = {}  # By sequence.
         self._round_trips = member.host.round_trips
         self._rotation = 0
 
@@ -61,13 +68,10 @@ class Heartbeats:
     def begin_round(self) -> None:
         """Number the next periodic heartbeat, and note which entries were sent before it."""
         self._advance()
-        self._last_sent[self.sequence] = {
-            node: each.next_index - 1 for node, each in self._tracker.followers.items()
-        }
-        self._began_ns[self.sequence] = self._env.now_ns()
+        indexes = {node: each.next_index - 1 for node, each in self._tracker.followers.items()}
+        self._last_sent[self.sequence] = _Round(self._env.now_ns(), indexes)
         if len(self._last_sent) > _ROUNDS_KEPT:
-            oldest = next(iter(self._last_sent))
-            del self._last_sent[oldest], self._began_ns[oldest]
+            del self._last_sent[next(iter(self._last_sent))]
 
     def _advance(self) -> None:
         self.sequence += 1
@@ -75,7 +79,7 @@ class Heartbeats:
 
     def last_sent_before(self, sequence: int, node: NodeId) -> int:
         """Return the last entry sent to `node` before a periodic heartbeat, or 0 if unknown."""
-        return self._last_sent[sequence][node] if sequence in self._last_sent else 0
+        return self._last_sent[sequence].indexes[node] if sequence in self._last_sent else 0
 
     def send_to_all(self) -> None:
         """Repeat the latest heartbeat now, so that followers learn the commit index."""
@@ -110,8 +114,8 @@ class Heartbeats:
         progress.last_ack_ns = now_ns = self._env.now_ns()
         if sequence > progress.acked_sequence:
             progress.acked_sequence = sequence
-            if sequence in self._began_ns:
-                self._round_trips.add(peer, self._began_ns[sequence], now_ns)
+            if sequence in self._last_sent:
+                self._round_trips.add(peer, self._last_sent[sequence].began_ns, now_ns)
         if applied:
             progress.disk_ok_ns = now_ns
         if applied > progress.applied_index:
