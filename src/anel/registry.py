@@ -84,6 +84,10 @@ class Door(NamedTuple):
         positions: Likewise, the `Positions` of its readers in logs.
         merged_by_row: KEYSPACE.TABLE of its tables whose rows do not depend on each other. A
             built-in table that is declared in none of these ways cannot be merged.
+        freeing_space: KEYSPACE.TABLE of its plain tables whose writes only prepare deletions.
+            Even an exhausted replica takes them (`anel.coordinator.room`).
+        replacing_rows: Its KEYSPACEs whose plain writes take the place of larger rows, so that
+            no coordinator refuses them for lack of space.
         metrics: The help text of each metric that `OpenDoor.measures` reports, by name. Names
             start with `anel_NAME_`, counters end in `_total`, and one `{label}` may follow.
         backlogs: By KEYSPACE.TABLE, MODULE:FUNCTION that measures the work that waits there
@@ -111,6 +115,8 @@ class Door(NamedTuple):
     objects: tuple[str, ...] = ()
     positions: tuple[str, ...] = ()
     merged_by_row: tuple[str, ...] = ()
+    freeing_space: tuple[str, ...] = ()
+    replacing_rows: tuple[str, ...] = ()
 
     @property
     def modules(self) -> list[str]:
@@ -216,6 +222,7 @@ register(
         evaluators={"FILES": "anel.doors.http.files.naming:evaluate"},
         objects=("anel.doors.http.files.restored:FILE",),
         merged_by_row=("anel_buckets.versions", "anel_files.peers"),
+        freeing_space=("anel_files.lists",),  # The leases and marks by which parts are swept.
         views={
             "buckets": View(
                 "Buckets",
@@ -284,6 +291,7 @@ register(
             "anel_s3.transactions": LOCKS_ONLY,
         },
         not_restored=("anel_aws.transactions", "anel_s3.transactions"),
+        freeing_space=("anel_s3.lists",),
         objects=(
             "anel.doors.aws.sqs.restored:QUEUE",  # An event of S3 is dropped without its queue.
             "anel.doors.aws.restored:SNS_TOPIC",
@@ -355,6 +363,7 @@ register(
             "anel.doors.kafka.restored:TRANSACTIONAL_ID",
         ),
         positions=("anel.doors.kafka.restored:OFFSET",),
+        replacing_rows=("anel_kafka",),  # The parts of logs.
         metrics={
             "anel_kafka_produced_records_total": "Records acknowledged to Kafka producers.",
             "anel_kafka_produced_bytes_total": "Bytes of the batches of those records.",

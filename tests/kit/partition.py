@@ -20,7 +20,7 @@ class Partition:
         """Evaluate a program, apply its records, and return its answer."""
         self._timestamp += 1
         moment = Moment(self._timestamp, self.now_ms, 0)
-        answer, records = self.evaluate(payload, _View(self.rows), moment)
+        answer, records, *_ = self.evaluate(payload, _View(self.rows), moment)
         for suffix, raw in records:
             self.rows[suffix] = (
                 row.merge(self.rows[suffix], raw) if suffix in self.rows else raw

@@ -53,12 +53,18 @@ class Strict(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     """The base class of settings tables, which reject unknown names."""
 
 
+# A Celery worker pops a message and then stores it under such a key until it is acknowledged, so a
+# refusal would lose the message. It binds its queues when it starts. A prefix may precede each.
+_CELERY_KEYS = ["*unacked", "*unacked_index", "*unacked_mutex", "*_kombu.binding*"]
+
+
 class Resp(Strict, frozen=True):
     """The settings of the Redis door."""
 
     consistency: Level = "QUORUM"
     notify_keyspace_events: str = ""
     lease_pops: bool = False
+    keys_allowed_when_full: list[str] = msgspec.field(default_factory=_CELERY_KEYS.copy)
     cluster_commands: bool = True
     cluster_down: bool = False
     sentinel_name: Annotated[str, msgspec.Meta(pattern=r"^[!-~]*\Z", max_length=200)] = (

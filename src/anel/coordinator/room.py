@@ -12,14 +12,10 @@ from itertools import groupby
 from anel.coordinator.ports import RingPort, SchemaPort
 from anel.data import mutation
 from anel.data.growth import only_deletes, taking_no_room
-from anel.data.schema.schema import FILES, KAFKA, S3
 from anel.env import NodeId
-from anel.files.rows import LISTS
 from anel.limits import PURGE_TOMBSTONES_MAX, RANGE_BYTES_MAX
+from anel.registry import DOORS
 from anel.storage.store import Record, Store
-
-# These hold the leases and marks without which no deleted part is swept.
-_LISTS_OF_PARTS = ((FILES, LISTS), (S3, LISTS))
 
 
 class Room:
@@ -38,6 +34,8 @@ class Room:
         self._store = store
         self._ring = ring
         self._schema = schema
+        self._freeing = {name for door in DOORS.values() for name in door.freeing_space}
+        self._replacing = {name for door in DOORS.values() for name in door.replacing_rows}
         self.full: list[NodeId] = []
         self.exhausted: list[NodeId] = []
         self.dead: list[NodeId] = []
@@ -75,7 +73,7 @@ class Room:
     def refuses(self, change: bytes) -> bool:
         """Return whether a coordinator refuses a plain mutation."""
         table = self._schema.table_by_id(mutation.table_of(change))
-        if table is None or table.keyspace == KAFKA:  # A log's parts replace larger rows.
+        if table is None or table.keyspace in self._replacing:
             return False
         return self.is_full(mutation.decode(change).prefix) and self._adds_data(change)
 
@@ -104,7 +102,7 @@ class Room:
         ]
 
     def _admitted(self, prefix: bytes, records: list[Record]) -> list[Record]:
-        if self._lists_parts(prefix[: mutation.TABLE_SIZE]):
+        if self._frees_space(prefix[: mutation.TABLE_SIZE]):
             return records
         store, end = self._store, prefix + mutation.STATIC
         tombstones = store.page(prefix, end, PURGE_TOMBSTONES_MAX, RANGE_BYTES_MAX).records
@@ -117,9 +115,9 @@ class Room:
 
     def _adds_data(self, change: bytes) -> bool:
         """Return whether a plain mutation does more than delete data or prepare its deletion."""
-        is_list = self._lists_parts(mutation.table_of(change))
-        return not (is_list or only_deletes(mutation.decode(change).records))
+        frees_space = self._frees_space(mutation.table_of(change))
+        return not (frees_space or only_deletes(mutation.decode(change).records))
 
-    def _lists_parts(self, table_id: bytes) -> bool:
+    def _frees_space(self, table_id: bytes) -> bool:
         table = self._schema.table_by_id(table_id)
-        return table is not None and (table.keyspace, table.name) in _LISTS_OF_PARTS
+        return table is not None and f"{table.keyspace}.{table.name}" in self._freeing

@@ -34,6 +34,7 @@ from anel.data.log_entry import (
 from anel.data.mutation import ROW
 from anel.errors import CorruptData
 from anel.limits import LOG_SLOTS, LOG_WINDOW_BYTES_MAX
+from anel.programs.growth import must_go_on
 from anel.programs.program import Language, Moment, Outcome, Program
 
 HEAD = ROW + b"head"  # On disk since format 1, like the others: never change.
@@ -176,6 +177,7 @@ def head_in(stored: bytes) -> Head | None:
         raise CorruptData(f"the head of the ring's log cannot be read: {error}") from error
 
 
+@must_go_on  # Dropping a table or adding a node is how a full ring gets room.
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
     """Evaluate a program; see `anel.programs.program.Evaluator`.
 

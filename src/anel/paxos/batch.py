@@ -18,6 +18,7 @@ from anel.errors import AnelError, InvalidRequest, OutcomeUnknown, Overloaded, R
 from anel.limits import CLOCK_DRIFT_MS_MAX, PROGRAM_CHANGE_BYTES_MAX, ROW_BYTES_MAX
 from anel.paxos.ballot import Ballot
 from anel.paxos.partition_view import PartitionView
+from anel.programs.growth import judged
 from anel.programs.port import ProgramRequest
 from anel.programs.program import (
     ALL_ACCEPTORS,
@@ -168,7 +169,8 @@ def evaluate(
         if rows_of is not None:
             rows = rows_of(rows)
         try:
-            outcome = evaluators[program.language](
+            outcome = judged(
+                evaluators[program.language],
                 program.payload,
                 rows,
                 Moment(instant.timestamp + index, instant.now_ms, skew_ms, instant.is_full),

@@ -14,7 +14,7 @@ import msgspec
 from anel.data import row
 from anel.data.mutation import ROW
 from anel.data.types.scalars import BLOB
-from anel.errors import CorruptData, NoSpace, RequestFailed
+from anel.errors import CorruptData, RequestFailed
 from anel.programs.program import Moment, Outcome, Veto
 from anel.programs.restore import content, stamped
 from anel.programs.rows import Rows
@@ -82,8 +82,7 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
         found = [rows[suffix] for suffix, _ in swap.seen]
         return Veto(msgspec.msgpack.encode(Swapped(False, found, moment.now_ms)))
     # A claim may always be written, so that a full ring can discard a restore.
-    if moment.is_full and any(raw and suffix[:2] != CLAIM[:2] for suffix, raw in swap.records):
-        raise NoSpace
+    needs_room = any(raw and suffix[:2] != CLAIM[:2] for suffix, raw in swap.records)
     if isinstance(rows, Rows):  # A program names only so many rows.
         rows.overwrite(suffix for suffix, _ in swap.records)
     seen = dict(swap.seen)
@@ -95,7 +94,7 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     }
     found = [written.get(suffix, rows[suffix]) for suffix, _ in swap.seen]
     answer = msgspec.msgpack.encode(Swapped(True, found, moment.now_ms))
-    return Outcome(answer, tuple(written.items()))
+    return Outcome(answer, tuple(written.items()), needs_room)
 
 
 def _is_unchanged(swap: Swap, rows: Mapping[bytes, bytes]) -> bool:

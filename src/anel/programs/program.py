@@ -143,8 +143,7 @@ class Moment(NamedTuple):
         now_ms: The evaluating node's wall clock, in milliseconds since the Unix epoch.
         skew_ms: The possible skew against the clock that set the rows' expiry times; 0 if this
             node set them itself.
-        is_full: The partition's replicas have no room, so a program that would add data must raise
-            NoSpace (`anel.programs.growth`).
+        is_full: The partition's replicas have no room for new data (`anel.programs.growth`).
     """
 
     timestamp: int
@@ -170,10 +169,16 @@ class Outcome(NamedTuple):
         answer: The result for the caller, encoded in the program's language.
         records: (suffix, raw row or deletion) pairs to merge into the partition, stamped with
             `Moment.timestamp`. Empty if nothing changes.
+        needs_room: False if it frees space or must go on, so that full disks never refuse it.
+            True if it brings data that its rows do not show, such as an object's parts. By default
+            the engine measures whether it adds data.
+        measured: The records to measure, if the others are bookkeeping that must go on.
     """
 
     answer: bytes
     records: tuple[tuple[bytes, bytes], ...] = ()
+    needs_room: bool | None = None
+    measured: Sequence[tuple[bytes, bytes]] | None = None
 
 
 class Veto(Outcome):

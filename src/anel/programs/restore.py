@@ -18,7 +18,7 @@ from struct import Struct
 from typing import NamedTuple
 
 from anel.data import row
-from anel.errors import CorruptData, NoSpace
+from anel.errors import CorruptData
 from anel.programs.partition_rows import pack_records, unpack_records
 from anel.programs.program import Moment, Outcome
 from anel.storage.store import Record
@@ -72,9 +72,9 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
             kept += 1
         else:
             written.append((suffix, stamped(value, moment)))
-    if moment.is_full and written:
-        raise NoSpace
-    return Outcome(_ANSWER.pack(len(written), same, kept), tuple(written))
+    return Outcome(
+        _ANSWER.pack(len(written), same, kept), tuple(written), needs_room=bool(written)
+    )
 
 
 def content(raw: bytes, now_ms: int = 0) -> dict[tuple[bytes, bytes], object] | None:

@@ -20,7 +20,7 @@ import msgspec
 from anel.data import row
 from anel.data.element_lives import head_suffix, with_life
 from anel.data.redis_rows import KEY_EXPIRY, head_with_life, life_of
-from anel.errors import CorruptData, NoSpace
+from anel.errors import CorruptData
 from anel.programs.program import Moment, Outcome
 from anel.programs.restore import content, stamped
 from anel.programs.rows import Rows
@@ -94,8 +94,6 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
             continue
         if given.follows and _content_at(rows, with_life(given.follows, life)) is None:
             return _hindered(Obstacle.PART_IS_GONE)
-        if moment.is_full:
-            raise NoSpace
         answer.written += count
         if given.has_more:
             deletion = row.row_deletion(moment.timestamp, moment.timestamp)
@@ -103,7 +101,7 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
         else:
             records.append((suffix, stamped(head_with_life(head, life), moment)))
         records += [(with_life(at, life), stamped(raw, moment)) for at, raw in elements]
-    return Outcome(msgspec.msgpack.encode(answer), tuple(records))
+    return Outcome(msgspec.msgpack.encode(answer), tuple(records), needs_room=bool(records))
 
 
 def _hindered(obstacle: Obstacle) -> Outcome:

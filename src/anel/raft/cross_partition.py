@@ -22,6 +22,7 @@ from anel.data.mutation import TABLE_SIZE, prefix_of_key
 from anel.env import Callback, NodeId
 from anel.errors import InvalidRequest
 from anel.limits import CLOCK_DRIFT_MS_MAX, LOCK_WAIT_MS, PROGRAM_CHANGE_BYTES_MAX
+from anel.programs.growth import judged
 from anel.programs.partitions import REFUSED, ElsewhereError, HeldError, Partitions
 from anel.programs.program import (
     CROSS_PARTITION,
@@ -126,8 +127,11 @@ class GroupEvaluation(Evaluation):
         skew_ms = CLOCK_DRIFT_MS_MAX if program.writes else 0
         while True:
             try:
-                outcome = evaluator(
-                    program.payload, partitions, Moment(stamp, self._now_ms, skew_ms, is_full)
+                outcome = judged(
+                    evaluator,
+                    program.payload,
+                    partitions,
+                    Moment(stamp, self._now_ms, skew_ms, is_full),
                 )
             except (UnsureError, UnreadyError):
                 if skew_ms and not self._has_older_rows(partitions):

@@ -18,6 +18,7 @@ from anel.limits import (
     ROW_BYTES_MAX,
     TOMBSTONES_SCANNED_MAX,
 )
+from anel.programs.growth import judged
 from anel.programs.partition_rows import too_large
 from anel.programs.program import (
     Language,
@@ -285,8 +286,8 @@ class Evaluation:
             if rows.newest >= stamp:
                 stamp = rows.newest + 1
             try:
-                outcome = evaluator(
-                    payload, rows, Moment(stamp, self._now_ms, skew_ms, is_full)
+                outcome = judged(
+                    evaluator, payload, rows, Moment(stamp, self._now_ms, skew_ms, is_full)
                 )
             except UnreadyError:  # A script goes on with these rows, and cannot be suspended.
                 rows.pause = host.keep_alive

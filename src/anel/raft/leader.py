@@ -277,7 +277,7 @@ class Leader:
                     result, is_changed = changes.result, bool(changes.by_partition)
                     own = changes.items(request)
                 else:
-                    (result, records), rows = evaluation.run(program, stamp)
+                    (result, records, _, _), rows = evaluation.run(program, stamp)
                     own, is_changed = [(id_, result, prefix, records)], bool(records)
                     if quorum_read is not None:
                         write_back = WriteBack.of(quorum_read, stamp, records, rows.lacking)

@@ -62,8 +62,8 @@ class LongProgram:
         if program.language in CROSS_PARTITION:
             items = evaluation.run_across(request, self.stamp).items(request)
         else:
-            result, records = evaluation.run(program, self.stamp)[0]
-            items = [(request.id, result, program.prefix, records)]
+            outcome, _ = evaluation.run(program, self.stamp)
+            items = [(request.id, outcome.answer, program.prefix, outcome.records)]
         parts = []
         for number, item in enumerate(items):
             if not number % PROGRAM_SLICE_STEPS:

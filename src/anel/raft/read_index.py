@@ -169,7 +169,7 @@ class ReadIndex:
                     if program.language in CROSS_PARTITION:
                         result = evaluation.read_across(request)
                     else:
-                        (result, _), rows = evaluation.read(program)
+                        (result, _, _, _), rows = evaluation.read(program)
                         if quorum_read is not None:
                             write_back = WriteBack(quorum_read.read_at, rows.lacking)
                 except UnsureError as unsure:

@@ -380,7 +380,7 @@ class NodeServer:
         self._lua = LuaProcesses(loop, lambda: services.write_timeout_ms / 2_000)
         scripts = ScriptTexts(node.store)
         teach(node.programs.register_evaluator, node.groups.expect_long_work)
-        teach_scripts(node, self._lua, scripts)
+        teach_scripts(node, self._lua, scripts, config.resp)
         node.membership.when_outlived.append(partial(self._disk.outlived, identity))
         node.when_refused.append(lambda refusal: loop.call_soon(self._fatal, refusal))
         node.ring.when_left.append(partial(leave, self, loop))

@@ -12,12 +12,16 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import TABLE_SIZE
 from anel.doors.resp.acl.users import AclUsers
 from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.layout import prefix_of_tag, suffix_of
 from anel.doors.resp.opening import build_door
-from anel.errors import InvalidRequest
+from anel.doors.resp.server.script_texts import ScriptTexts
+from anel.errors import AnelError, InvalidRequest, NoSpace
 from anel.limits import DISK_HEADROOM_BYTES, HINT_REPLAY_IN_FLIGHT, LEAVES, MIB
 from anel.node.disk_space import Level
+from anel.programs.program import Language, Outcome, Program
 from anel.runtime.admin.disks import disk_warnings, lack_of_space
 from anel.runtime.host.door_backend import DoorBackend
+from anel.runtime.host.languages import teach_scripts
 from anel.security.logins import Logins
 from anel.simulation.ring import Parts
 from anel.simulation.workloads.cql_clients import CREATE, PARTS, CqlClients
@@ -94,6 +98,76 @@ def test_full_disks_refuse_growth_and_nothing_else_until_there_is_room(ring, dis
     assert ring.ask(1, "DEL kept jobs") == "2"
     disks.leave_free(ring, PLENTY, PLENTY)
     assert ring.ask(0, "SET new value") == "OK"
+
+
+def knows_nothing_of_disks(payload, _rows, moment):
+    at = moment.timestamp
+    cell = row.cell(b"v", payload, at) if payload else row.row_deletion(at, at)
+    return Outcome(b"done", ((suffix_of(b"key"), row.encode([cell])),))
+
+
+@pytest.mark.parametrize("way", ["alone", "bundled", "locked", "rounds"])
+def test_a_door_that_knows_nothing_of_full_disks_can_shrink_but_not_grow(disks, way):
+    if way == "rounds":
+        ring = WholeRing(3, rows=0, agreement="rounds", parts=disks.parts)
+    else:
+        ring = Doors(ring={"parts": disks.parts, "group_layout": "per-set", "bundles": True})
+    for index in range(3):
+        ring.node(index).programs.register_evaluator(Language.EXTERNAL, knows_nothing_of_disks)
+    node, serial = ring.node(0), ConsistencyLevel.SERIAL
+    table = node.schema.table("redis", "data")
+
+    def is_written(value):
+        one, other = (
+            Program(
+                Language.EXTERNAL,
+                prefix_of_tag(table.id, tag),
+                (suffix_of(b"key"),),
+                value,
+                True,
+            )
+            for tag in (b"one", b"other")
+        )
+        ends = []
+        if way in ("bundled", "locked"):
+            start = partial(
+                node.transactions.run,
+                table.id,
+                [one, other],
+                all,
+                ends.append,
+                has_vetoes=way == "bundled",
+            )
+        else:
+            start = partial(node.programs.run, table, one, serial, serial, ends.append)
+        node.env.post(start)
+        assert ring.world.run(10_000, lambda: bool(ends))
+        assert isinstance(ends[0], NoSpace) or not isinstance(ends[0], AnelError)
+        return not isinstance(ends[0], NoSpace)
+
+    assert is_written(b"value")
+    disks.leave_free(ring, FULL, FULL, FULL)
+    assert not is_written(b"longer value")
+    assert is_written(b"less")
+    assert is_written(b"")
+    assert not is_written(b"value")
+    assert bool(node.transactions.counters.bundled) == (way == "bundled")
+
+
+@pytest.mark.parametrize("database", [0, 1])
+def test_celerys_keys_grow_on_full_disks_unless_the_setting_names_others(ring, disks, database):
+    def grows(key):
+        return not is_refused(ring, f"SELECT {database}", f"RPUSH {key} element")
+
+    disks.leave_free(ring, FULL, FULL, FULL)
+    celerys = ["unacked", "app:unacked_index", "unacked_mutex", "app:_kombu.binding.celery"]
+    assert all(map(grows, celerys))
+    assert not any(map(grows, ["unacked:1", "taken:1"]))
+    for index in range(3):
+        settings = Resp(keys_allowed_when_full=["taken:*"])
+        teach_scripts(ring.node(index), None, ScriptTexts(), settings)
+    assert grows("taken:1")
+    assert not any(map(grows, [*celerys, "not-taken:1"]))
 
 
 def test_a_value_too_large_for_the_headroom_is_refused_before_it_is_logged(ring, monkeypatch):

@@ -10,6 +10,7 @@ from anel.data.mutation import ROW
 from anel.doors.kit.backups.rows import note_row
 from anel.errors import NoSpace
 from anel.programs.claims import CLAIM, Swap, Swapped, evaluate, is_claim, version_of
+from anel.programs.growth import judged
 from anel.programs.program import Moment
 
 DATA, VALUE = ROW + b"data", note_row("value")
@@ -22,8 +23,8 @@ class Partition:
     def swap(self, version, records, *, not_after_ms=0, is_full=False):
         self.now_ms += 1
         payload = msgspec.msgpack.encode(Swap([(CLAIM, version)], records, not_after_ms))
-        outcome = evaluate(
-            payload, self.rows, Moment(self.now_ms * 1000, self.now_ms, 0, is_full)
+        outcome = judged(
+            evaluate, payload, self.rows, Moment(self.now_ms * 1000, self.now_ms, 0, is_full)
         )
         for suffix, raw in outcome.records:
             self.rows[suffix] = row.merge(self.rows[suffix], raw) if self.rows[suffix] else raw

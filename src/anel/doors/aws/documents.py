@@ -17,6 +17,7 @@ from anel.data.token import murmur3_token, prefix_of
 from anel.data.types.scalars import BLOB
 from anel.doors.kit.backend import Table
 from anel.doors.kit.ring import Ring
+from anel.programs.growth import must_go_on
 from anel.programs.program import Language, Moment, Outcome, Program
 
 CHECKPOINTS = "checkpoints"  # The table with the functions' places in their sources.
@@ -93,6 +94,7 @@ class Collection:
         return await self._ring.run(table, program)
 
 
+@must_go_on  # Queues and topics are created and deleted like tables.
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
     """Evaluate a program; see `anel.programs.program.Evaluator`."""
     name, new, expected_version = msgspec.msgpack.decode(payload, type=_Request)

@@ -12,6 +12,7 @@ from typing import NamedTuple
 import msgspec
 
 from anel.limits import BUNDLE_ANSWER_BYTES_MAX
+from anel.programs.growth import judged
 from anel.programs.partitions import REFUSED, Partitions
 from anel.programs.program import Evaluator, Language, Moment, Outcome, Program, Veto
 from anel.programs.transactions.steps import Call
@@ -69,7 +70,7 @@ def evaluate(
         )
         by_part.append([])
         for language, each in calls:
-            outcome = evaluators[Language(language)](each, own, moment)
+            outcome = judged(evaluators[Language(language)], each, own, moment)
             by_part[-1].append(outcome.answer)
             records += [(prefix + suffix, value) for suffix, value in outcome.records]
             size += len(outcome.answer)
@@ -77,4 +78,5 @@ def evaluate(
         rows.step(own.steps_taken)
         if size > BUNDLE_ANSWER_BYTES_MAX:
             return Outcome(REFUSED)
-    return Outcome(_encode(Answers(by_part, is_vetoed)), () if is_vetoed else tuple(records))
+    written = () if is_vetoed else tuple(records)  # They were judged above.
+    return Outcome(_encode(Answers(by_part, is_vetoed)), written, needs_room=False)

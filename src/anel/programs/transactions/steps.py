@@ -18,6 +18,7 @@ from anel.data import row
 from anel.data.mutation import STATIC, restamp_record, stamp_of_record
 from anel.derived.due_index import due_cell
 from anel.errors import NotSupported
+from anel.programs.growth import judged
 from anel.programs.program import Evaluator, Language, Moment, Outcome, Program, Veto
 from anel.programs.rows import Rows
 from anel.programs.transactions.locks import (
@@ -205,7 +206,10 @@ def evaluate(
     rows: Mapping[bytes, bytes],
     moment: Moment,
 ) -> Outcome:
-    """Evaluate one step; `evaluators` run the doors' programs within LOCK, READ and USE."""
+    """Evaluate one step; `evaluators` run the doors' programs within LOCK, READ and USE.
+
+    Full disks may refuse those programs, but no step: a transaction that has its locks always ends.
+    """
     if not isinstance(rows, Rows):
         raise NotSupported("transactions need a ring that uses Raft groups")
     step: Step = _decode_step(payload)
@@ -240,7 +244,9 @@ def version_of(rows: Rows) -> int:
 def _run(
     evaluators: Mapping[Language, Evaluator], calls: list[Call], rows: Rows, moment: Moment
 ) -> tuple[list[bytes], list[Record]]:
-    outcomes = [evaluators[Language(language)](each, rows, moment) for language, each in calls]
+    outcomes = [
+        judged(evaluators[Language(language)], each, rows, moment) for language, each in calls
+    ]
     records = [record for outcome in outcomes for record in outcome.records]
     return [outcome.answer for outcome in outcomes], records
 
@@ -257,7 +263,7 @@ def _lock(
     # The lease counts from the attempt's start. Counted from now, each attempt that a dead node
     # left in the queue would hold the partition for another second.
     record = locked(Lock(attempt, moment.timestamp, intent), attempt.began_ms + step.lease_ms)
-    return Outcome(_encode(Result(answers, moment.timestamp)), (record,))
+    return Outcome(_encode(Result(answers, moment.timestamp)), (record,), needs_room=False)
 
 
 def _finish(step: Finish, rows: Rows, moment: Moment) -> Outcome:
@@ -280,7 +286,7 @@ def _finish(step: Finish, rows: Rows, moment: Moment) -> Outcome:
     for record in _shifted(intent, planned, now):
         rows.step()
         records.append(record)
-    return Outcome(b"", (*records, unlocked(now)))
+    return Outcome(b"", (*records, unlocked(now)), needs_room=False)
 
 
 def committed_rows(lock: Lock, writes: Writes) -> list[Record]:
@@ -308,7 +314,7 @@ def _update_record(step: RecordStep, rows: Rows, moment: Moment) -> Outcome:
     answer = _encode(after if isinstance(step, Abort) else replace(after, writes={}))
     if after == before or after.state is State.FORGOTTEN:
         return Outcome(answer)
-    return Outcome(answer, ((STATIC, _record_row(after, moment)),))
+    return Outcome(answer, ((STATIC, _record_row(after, moment)),), needs_room=False)
 
 
 def next_status(step: RecordStep, status: Status, now_ms: int, truncated_at: int = 0) -> Status:

@@ -11,9 +11,10 @@ from functools import partial
 from importlib import import_module
 from types import ModuleType
 
+from anel.config.settings import Resp
 from anel.doors.resp.commands.command_table import BY_NAME
 from anel.doors.resp.programs import evaluator as resp
-from anel.doors.resp.programs import in_group
+from anel.doors.resp.programs import full_disks, in_group
 from anel.doors.resp.programs.rehearsal import run_commands
 from anel.doors.resp.pubsub.script_messages import MessageSender
 from anel.doors.resp.server.script_clock import ScriptClock
@@ -62,20 +63,21 @@ def teach(
             register(language, _with_short_path(language, partial(evaluate, module, function)))
 
 
-def teach_scripts(node: Node, interpreters: Interpreters, loaded: ScriptTexts) -> None:
+def teach_scripts(
+    node: Node, interpreters: Interpreters, loaded: ScriptTexts, settings: Resp
+) -> None:
     """Let a node run the Redis door's Lua scripts; call this after `teach`."""
     clock = ScriptClock(node.env.wall_us, node.clock.now)
     runner = ScriptRunner(interpreters, BY_NAME, node.env.now_ns, clock, loaded)
     sender = MessageSender(
         node.door_calls, lambda: node.history.all_support(Feature.RELEASE_0_6)
     )
+    run = full_disks.with_exemptions(partial(run_commands, runner), settings)
     for language, evaluate in (
         (Language.RESP, resp.evaluate),
         (Language.RESP_ACROSS_TAGS, in_group.evaluate),
     ):
-        evaluator = _with_short_path(
-            language, partial(evaluate, run=partial(run_commands, runner))
-        )
+        evaluator = _with_short_path(language, partial(evaluate, run=run))
         node.programs.register_evaluator(language, evaluator)
         node.groups.announcers[language] = sender
 

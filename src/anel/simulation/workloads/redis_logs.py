@@ -10,6 +10,7 @@ from io import BytesIO
 from random import Random
 from typing import Any, Protocol
 
+from anel.config.settings import Resp
 from anel.doors.resp.programs.scripts import Script
 from anel.doors.resp.protocol.reply import array, bulk, bulks
 from anel.doors.resp.server.script_texts import ScriptTexts
@@ -323,7 +324,7 @@ class LogClients(RedisClients):
 
 def open_scripts(node: Node) -> None:
     """Register the scripts of all simulated clients with a simulated node."""
-    teach_scripts(node, _Interpreter(node.env), ScriptTexts())
+    teach_scripts(node, _Interpreter(node.env), ScriptTexts(), Resp())
 
 
 class _Interpreter:

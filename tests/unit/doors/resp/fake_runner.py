@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
 from anel.errors import AnelError
+from anel.programs.growth import judged
 from anel.programs.port import Ran
 from anel.programs.program import (
     Evaluator,
@@ -143,7 +144,7 @@ class FakeProgramRunner:
         moment = Moment(node.now(), node.now_ms(), self.skew_ms, self.is_full)
         evaluator = self._evaluators[program.language]
         try:
-            outcome = evaluator(program.payload, rows, moment)
+            outcome = judged(evaluator, program.payload, rows, moment)
         except UnsureError as unsure:
             node.pass_ms(unsure.until_ms - node.now_ms())
             self._run(program, done)

@@ -21,12 +21,11 @@ from anel.doors.kit.changes.outbox import (
     Feed,
     ItemChange,
     change_of,
-    is_full,
+    is_backlogged,
     outbox_in,
     outbox_row,
 )
 from anel.errors import CorruptData
-from anel.programs.growth import refuse_growth
 from anel.programs.program import Moment, Outcome, Veto
 
 
@@ -128,16 +127,17 @@ def _write(write: Write, raw: bytes, moment: Moment) -> Outcome:
     items = (old, new) if write.returns_items else (None, None)
     if new == old:
         return Outcome(encode(ItemResult(*items)))
-    value, outbox = write_item(new, moment.timestamp), []
-    if moment.is_full:
-        refuse_growth([(write.suffix, value)], {write.suffix: raw})
-    if write.feed is not None:
-        outbox = outbox_in(raw)
-        if is_full(outbox):
-            return Veto(encode(ItemResult(is_throttled=True)))
-        outbox.append(change_of(write.feed, old, new, moment))
-        value = row.merge(value, outbox_row(outbox, moment))
-    return Outcome(encode(ItemResult(*items, outbox=outbox)), ((write.suffix, value),))
+    value = write_item(new, moment.timestamp)
+    item = ((write.suffix, value),)
+    if write.feed is None:
+        return Outcome(encode(ItemResult(*items)), item)
+    outbox = outbox_in(raw)
+    if is_backlogged(outbox):
+        return Veto(encode(ItemResult(is_throttled=True)), measured=item)
+    outbox.append(change_of(write.feed, old, new, moment))
+    records = ((write.suffix, row.merge(value, outbox_row(outbox, moment))),)
+    # A deletion must go on, although the outbox keeps the deleted item for a moment.
+    return Outcome(encode(ItemResult(*items, outbox=outbox)), records, measured=item)
 
 
 def stored(item: Item) -> StoredItem:

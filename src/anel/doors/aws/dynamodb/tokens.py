@@ -21,6 +21,7 @@ from anel.data.token import murmur3_token, prefix_of
 from anel.data.types.scalars import BLOB
 from anel.doors.kit.backend import Table
 from anel.doors.kit.ring import Ring
+from anel.programs.growth import must_go_on
 from anel.programs.program import Language, Moment, Outcome, Program, Veto
 
 TOKEN_LASTS_MS = 10 * 60_000  # As at AWS.
@@ -67,6 +68,7 @@ def token_program(table: Table, token: bytes, use: Use) -> Program:
     return Program(Language.DYNAMODB_TOKEN, prefix, (_SUFFIX,), payload, writes=True)
 
 
+@must_go_on  # A transaction that deletes items needs its token too.
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
     """Store a use of the token, unless an earlier one rules it out."""
     stored = row.live(row.decode(rows[_SUFFIX]), moment.now_ms).cells.get((_CELL, b""))

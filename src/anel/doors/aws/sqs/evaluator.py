@@ -6,7 +6,6 @@ from anel.doors.aws.sqs import commands, delivery, moves
 from anel.doors.aws.sqs.commands import NO_QUEUE, Refusal, Reply, Settings
 from anel.doors.aws.sqs.queue import Queue, purge, remove_chain, remove_purged
 from anel.doors.aws.sqs.rows import HEAD, SETTINGS, TASKS, Head, Phase, QueueRows, State
-from anel.errors import NoSpace
 from anel.limits import AWS_TAGS_MAX, SQS_SLICE_MESSAGES
 from anel.programs.claims import CLAIM
 from anel.programs.program import Moment, Outcome
@@ -21,8 +20,6 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     """Evaluate a program; see `anel.programs.program.Evaluator`."""
     assert isinstance(rows, Rows)
     name, batch = commands.decode_commands(payload)
-    if moment.is_full and any(isinstance(command, commands.Send) for command in batch):
-        raise NoSpace
     stored = QueueRows(rows, moment)
     replies = [
         commands.encode(_Evaluation(name, stored, moment).run(command)) for command in batch
@@ -30,7 +27,8 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     # Every change rewrites the head, so its timestamp is above those of the rows not read.
     if stored.is_changed and (head := stored.get(HEAD, Head)):
         stored.put(HEAD, head, due_ms=_due_ms(head, moment.now_ms))
-    return Outcome(commands.encode(replies), stored.records())
+    needs_room = any(isinstance(command, commands.Send) for command in batch)
+    return Outcome(commands.encode(replies), stored.records(), needs_room)
 
 
 def _due_ms(head: Head, now_ms: int) -> int | None:

@@ -23,7 +23,7 @@ from anel.doors.cql.conditional.payload import (
     encode_answer,
 )
 from anel.doors.cql.statements.select.cell_values import value_of_cells
-from anel.doors.kit.changes.outbox import Feed, change_of, is_full, outbox_in, outbox_row
+from anel.doors.kit.changes.outbox import Feed, change_of, is_backlogged, outbox_in, outbox_row
 from anel.limits import CQL_RECORDED_ROWS_MAX, DYNAMODB_OUTBOX_BYTES_MAX
 from anel.programs.program import Moment, Outcome
 from anel.programs.rows import Rows
@@ -58,7 +58,7 @@ def recorded(asked: Payload, rows: Rows, records: Sequence[Record], moment: Mome
     outbox = []
     if changes:
         outbox = outbox_in(rows.read(STATIC))
-        if is_full(outbox):
+        if is_backlogged(outbox):
             return Outcome(encode_answer(ProgramResult(Status.THROTTLED)))
         outbox += changes
         written[STATIC] = row.merge(written.get(STATIC, b""), outbox_row(outbox, moment))

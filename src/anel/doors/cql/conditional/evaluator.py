@@ -21,7 +21,6 @@ from anel.doors.cql.conditional.payload import (
     encode_answer,
 )
 from anel.doors.cql.conditional.row_steps import PartitionWriter, Refused
-from anel.programs.growth import refuse_growth
 from anel.programs.program import Moment, Outcome
 from anel.programs.rows import Rows
 
@@ -51,9 +50,8 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
         records = PartitionWriter(asked, judge, moment.timestamp, moment.now_ms).records()
     except Refused as refused:
         return Outcome(encode_answer(ProgramResult(Status.REFUSED, refused.text)))
-    if moment.is_full:
-        refuse_growth(records, rows)
     if asked.recording is not None:
         assert isinstance(rows, Rows)
-        return recorded(asked, rows, records, present)
+        # A deletion must go on, although its change is recorded beside it.
+        return recorded(asked, rows, records, present)._replace(measured=records)
     return Outcome(_APPLIED, records)

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 import msgspec
 
 from anel.data import row
-from anel.errors import CorruptData, InvalidRequest, NoSpace
+from anel.errors import CorruptData, InvalidRequest
 from anel.files.rows import ONLY_ROW, File, read_file, written
 from anel.programs.program import Moment, Outcome
 
@@ -64,13 +64,11 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
         raise CorruptData(f"a change of a file's name cannot be read: {error}") from error
     if not change.allows(read_file(raw, moment.now_ms)):
         return Outcome(_REFUSED + raw)
-    if moment.is_full and change.cells:
-        raise NoSpace
     if 0 < change.not_after_ms < moment.now_ms:
         raise InvalidRequest("the upload took too long to end; nothing was done")
     at = moment.timestamp
     new = written(change.cells, at) if change.cells else row.encode([row.row_deletion(at, at)])
-    return Outcome(_DONE + raw, ((ONLY_ROW, new),))
+    return Outcome(_DONE + raw, ((ONLY_ROW, new),), needs_room=bool(change.cells))
 
 
 def read_answer(answer: bytes, now_ms: int) -> tuple[bool, File | None]:

@@ -21,12 +21,14 @@ from anel.doors.kafka.groups.rows import (
 )
 from anel.doors.kit.object_rows import ObjectRows
 from anel.limits import KAFKA_GROUP_KEPT_MS
+from anel.programs.growth import must_go_on
 from anel.programs.program import Moment, Outcome
 from anel.programs.rows import Rows
 
 _EXPIRY_STEP_MS = 3_600_000  # The expiry moves in steps, so that few commits rewrite the head.
 
 
+@must_go_on  # Consumers must join and commit while they drain a log.
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
     """Evaluate a program; see `anel.programs.program.Evaluator`."""
     assert isinstance(rows, Rows)

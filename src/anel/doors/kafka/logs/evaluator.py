@@ -11,6 +11,7 @@ from anel.doors.kafka.logs.rows import DELETED, DUE, HEAD, Head, LogRows
 from anel.errors import NoSpace
 from anel.limits import KAFKA_TOPIC_CACHE_MS_MAX
 from anel.programs.claims import require_unclaimed
+from anel.programs.growth import must_go_on
 from anel.programs.program import Moment, Outcome
 from anel.programs.rows import Rows
 
@@ -19,6 +20,7 @@ _DELETED_MS = KAFKA_TOPIC_CACHE_MS_MAX * 3 // 2
 _SPENT = NEVER_MS + 1  # As `Head.due_ms` inside a program: the due row must be written anew.
 
 
+@must_go_on  # It refuses each append by itself, so that the commands beside it go on.
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
     """Evaluate a program; see `anel.programs.program.Evaluator`."""
     assert isinstance(rows, Rows)

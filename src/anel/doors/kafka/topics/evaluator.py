@@ -19,6 +19,7 @@ from anel.doors.kafka.topics.topic import Topic
 from anel.doors.kit.object_rows import ObjectRows, object_in, suffix_of
 from anel.limits import KAFKA_PARTITIONS_MAX, KAFKA_TOPICS_MAX
 from anel.programs.claims import claim_row
+from anel.programs.growth import must_go_on
 from anel.programs.program import Moment, Outcome
 from anel.programs.rows import Rows
 
@@ -92,6 +93,7 @@ def topic_in(suffix: bytes, raw: bytes, now_ms: int) -> Topic | None:
     )
 
 
+@must_go_on  # Topics are created, changed and deleted like tables.
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
     """Evaluate a program; see `anel.programs.program.Evaluator`."""
     assert isinstance(rows, Rows)

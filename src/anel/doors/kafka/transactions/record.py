@@ -27,6 +27,7 @@ from anel.limits import (
     KAFKA_TRANSACTION_PARTITIONS_MAX,
     KAFKA_TRANSACTIONAL_ID_KEPT_MS,
 )
+from anel.programs.growth import must_go_on
 from anel.programs.program import Moment, Outcome
 from anel.programs.rows import Rows
 
@@ -189,6 +190,7 @@ decode_reply: Callable[[bytes], Reply] = msgspec.msgpack.Decoder(Reply).decode
 _decode_command = msgspec.msgpack.Decoder(Command).decode
 
 
+@must_go_on  # An open transaction must be able to end.
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
     """Evaluate a program; see `anel.programs.program.Evaluator`."""
     assert isinstance(rows, Rows)

@@ -116,7 +116,7 @@ def outbox_in(raw: bytes) -> list[ItemChange]:
     return [] if cell is None else decode_outbox(cell.value)
 
 
-def is_full(outbox: list[ItemChange]) -> bool:
+def is_backlogged(outbox: list[ItemChange]) -> bool:
     """Return whether the item has to be throttled until its stream has caught up."""
     size_bytes = sum(change.size_bytes for change in outbox)
     return len(outbox) >= DYNAMODB_OUTBOX_CHANGES_MAX or size_bytes >= DYNAMODB_OUTBOX_BYTES_MAX

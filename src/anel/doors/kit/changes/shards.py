@@ -36,6 +36,7 @@ from anel.doors.kit.object_rows import suffix_of
 from anel.doors.kit.ring import Ring
 from anel.limits import DYNAMODB_PAGE_BYTES_MAX
 from anel.programs.claims import require_unclaimed
+from anel.programs.growth import must_go_on
 from anel.programs.program import Language, Moment, Outcome, Program
 from anel.programs.rows import Rows
 from anel.storage.store import Record
@@ -145,6 +146,7 @@ async def find_time(ring: Ring, shard: Shard, time_ms: int) -> int:
     return low
 
 
+@must_go_on  # A change that has committed must reach its stream.
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
     """Evaluate a program; see `anel.programs.program.Evaluator`."""
     assert isinstance(rows, Rows)

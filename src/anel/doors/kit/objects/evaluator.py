@@ -39,7 +39,6 @@ from anel.doors.kit.objects.rows import (
     row_of,
     upload_row,
 )
-from anel.errors import NoSpace
 from anel.limits import (
     OBJECT_BUCKETS_MAX,
     OBJECT_EXPIRY_PERIOD_MS,
@@ -61,14 +60,15 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     """Evaluate a program; see `anel.programs.program.Evaluator`."""
     assert isinstance(rows, Rows)
     command = commands.decode(payload)
-    if moment.is_full and isinstance(command, _GROWING):
-        raise NoSpace
+    needs_room = isinstance(command, _GROWING)
     shard = Shard(rows, moment)
     try:
         answer = _METHODS[type(command)](shard, command)
     except ObjectError as error:
-        return Veto(commands.REFUSED + commands.encode((error.reason, error.text)))
-    return Outcome(commands.DONE + commands.encode(answer), shard.records())
+        return Veto(
+            commands.REFUSED + commands.encode((error.reason, error.text)), (), needs_room
+        )
+    return Outcome(commands.DONE + commands.encode(answer), shard.records(), needs_room)
 
 
 def common_prefix(key: str, prefix: str, delimiter: str) -> str | None:

@@ -17,6 +17,7 @@ from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.reply import OK, error
 from anel.errors import CorruptData, InvalidRequest
 from anel.limits import RESP_LIBRARIES_BYTES_MAX
+from anel.programs.growth import must_go_on
 from anel.programs.program import Language, Moment, Outcome, Program
 
 TABLE = "functions"
@@ -77,6 +78,7 @@ class Snapshot(msgspec.Struct, array_like=True, frozen=True):
     libraries: tuple[Library, ...] | None
 
 
+@must_go_on  # The libraries share one row of bounded size.
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
     """Evaluate a `Request`; see `anel.programs.program.Evaluator`."""
     request, raw = msgspec.msgpack.decode(payload, type=Request), rows[ROW]

@@ -44,6 +44,7 @@ See `WithShortPath`.
 """
 
 
+@full_disks.with_exemptions
 def run_commands(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
     """Evaluate a payload of commands without the fast paths, and refuse any script in it."""
     return execute(Execution(read(payload), rows, moment), _refuse_script)
@@ -79,10 +80,7 @@ def execute(execution: Execution, on_script: Callable[[Execution], None]) -> Out
             on_script(execution)
     except OtherTagError:
         return Outcome(OTHER_TAGS)
-    outcome = execution.outcome()
-    if execution.moment.is_full:
-        full_disks.judge(payload.commands, outcome.records, execution.rows)
-    return outcome
+    return execution.outcome()
 
 
 def _refuse_script(execution: Execution) -> None:

@@ -1,31 +1,40 @@
-"""What Redis's commands may write while disks are full (CORRECTNESS 31)."""
+"""Which writes of Redis's commands must go on while disks are full (CORRECTNESS 31)."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 
+from anel.config.settings import Resp
 from anel.data.clustering import decode_bytes
 from anel.data.mutation import ROW
-from anel.programs.growth import refuse_growth
-from anel.storage.store import Record
+from anel.doors.resp.layout import KEY_HASH_SIZE
+from anel.doors.resp.programs.payload import Flag, read
+from anel.doors.resp.protocol.glob import matcher
+from anel.programs.program import Evaluator, Moment, Outcome
 
 # These write a little, but only so that data can be consumed or can expire.
 _DRAINING = frozenset(
     b"xreadgroup xclaim xautoclaim expire pexpire expireat pexpireat "
     b"anel.blpop anel.brpop anel.sweep anel.requeue".split()
 )
-# A Celery worker pops a message and then stores it under such a key until it is acknowledged, so a
-# refusal would lose the message. It binds its queues when it starts. A prefix may precede each.
-_KOMBU_ENDINGS = (b"unacked", b"unacked_index", b"unacked_mutex")
-_KOMBU_BINDING = b"_kombu.binding"
+_DEFAULTS = Resp()
 
 
-def judge(
-    commands: Sequence[Sequence[bytes]], records: Sequence[Record], rows: Mapping[bytes, bytes]
-) -> None:
-    """Raise NoSpace if what a program's commands would commit adds data."""
-    if not all(words[0] in _DRAINING for words in commands):
-        refuse_growth([each for each in records if not _is_celerys(each[0])], rows)
+def with_exemptions(run: Evaluator, settings: Resp = _DEFAULTS) -> Evaluator:
+    """Make an evaluator of commands tell the engine which of their records to measure."""
+    allowed = [matcher(pattern.encode()) for pattern in settings.keys_allowed_when_full]
 
+    def is_allowed(suffix: bytes, hash_size: int) -> bool:
+        key = decode_bytes(suffix, 1)[0][hash_size:] if suffix.startswith(ROW) else b""
+        return any(matches(key) for matches in allowed)
 
-def _is_celerys(suffix: bytes) -> bool:
-    key = decode_bytes(suffix, 1)[0] if suffix.startswith(ROW) else b""
-    return key.endswith(_KOMBU_ENDINGS) or _KOMBU_BINDING in key
+    def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
+        outcome = run(payload, rows, moment)
+        if not (moment.is_full and outcome.records):
+            return outcome
+        decoded = read(payload)
+        if all(words[0] in _DRAINING for words in decoded.commands):
+            return outcome._replace(needs_room=False)
+        hash_size = KEY_HASH_SIZE if decoded.flags & Flag.ORDERED else 0
+        measured = [each for each in outcome.records if not is_allowed(each[0], hash_size)]
+        return outcome._replace(measured=measured)
+
+    return evaluate

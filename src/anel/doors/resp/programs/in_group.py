@@ -48,9 +48,10 @@ def evaluate(
     """Evaluate a program; see `evaluator.evaluate`."""
     assert isinstance(rows, Partitions)
     rows.prefix_of = prefix_of = partial(_prefix_of_row, rows.table)
-    answer, records = run(payload, rows, moment)
-    if answer == OTHER_TAGS:
+    outcome = run(payload, rows, moment)
+    if outcome.answer == OTHER_TAGS:
         return Outcome(REFUSED)
-    return Outcome(
-        answer, tuple([(prefix_of(suffix) + suffix, value) for suffix, value in records])
-    )
+    records = tuple([(prefix_of(suffix) + suffix, value) for suffix, value in outcome.records])
+    # The engine measures by suffixes, as `rows` reads them.
+    measured = outcome.records if outcome.measured is None else outcome.measured
+    return Outcome(outcome.answer, records, outcome.needs_room, measured)

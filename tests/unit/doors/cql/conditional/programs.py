@@ -18,7 +18,7 @@ from anel.doors.cql.conditional.payload import (
     decode_answer,
     encode_payload,
 )
-from anel.programs.program import Moment
+from anel.programs.program import Moment, Outcome
 
 NOW_MS = 1_700_000_000_000
 AT = NOW_MS * 1000
@@ -52,8 +52,8 @@ class Partition:
         rows = {suffix: self.records.get(suffix, b"") for suffix in sorted(suffixes)}
         self.timestamp += 1
         at = Moment(self.timestamp, now_ms, skew_ms)
-        answer, records = evaluate(encode_payload(payload), rows, at)
-        assert evaluate(encode_payload(payload), rows, at) == (answer, records)
+        answer, records, *_ = evaluate(encode_payload(payload), rows, at)
+        assert evaluate(encode_payload(payload), rows, at) == Outcome(answer, records)
         for suffix, value in records:
             self.records[suffix] = merge_record(suffix, self.records.get(suffix, b""), value)
         return decode_answer(answer)
@@ -88,6 +88,6 @@ def holds(
         claims=payload.claims,
         is_redis=payload.is_redis,
     )
-    answer, records = evaluate(encode_payload(asked), {FIRST: raw}, moment(skew_ms=skew_ms))
+    answer, records, *_ = evaluate(encode_payload(asked), {FIRST: raw}, moment(skew_ms=skew_ms))
     assert not records
     return decode_answer(answer).status is Status.APPLIED

@@ -95,14 +95,14 @@ def test_swaps_do_what_a_variable_would(swaps: list[tuple[int | None, int]]) -> 
 def test_the_static_row_is_told_of_where_it_was_read() -> None:
     rows = {FIRST: b"", STATIC: cells({"s": b"x"}), SECOND: cells({"v": b"y"})}
     checks = (Check(FIRST, Wanted.PRESENT),)
-    answer, records = evaluate(encode_payload(Payload(checks=checks)), rows, moment())
+    answer, records, *_ = evaluate(encode_payload(Payload(checks=checks)), rows, moment())
     assert not records
     assert [suffix for suffix, _ in decode_answer(answer).rows] == [STATIC, FIRST]
 
 
 def test_a_reading_program_gives_rows_as_they_are() -> None:
     rows = {SECOND: b"", FIRST: cells({"v": b"x"})}
-    answer, records = evaluate(READ, rows, moment())
+    answer, records, *_ = evaluate(READ, rows, moment())
     assert not records
     assert decode_answer(answer).rows == ((FIRST, rows[FIRST]), (SECOND, b""))
 

@@ -36,7 +36,7 @@ def writing(*steps: AnyStep, ttl_s: int = 0) -> Payload:
 
 def entries_of(payload: Payload) -> list[row.Entry]:
     """Give what a program writes to an empty row."""
-    _, records = evaluate(encode_payload(payload), {FIRST: b""}, moment())
+    _, records, *_ = evaluate(encode_payload(payload), {FIRST: b""}, moment())
     return [entry for _, raw in records for entry in row.decode(raw)]
 
 
@@ -86,7 +86,7 @@ def test_an_overwritten_collection_has_what_the_same_program_adds() -> None:
 
 def test_partitions_and_ranges_are_deleted_before_the_moment() -> None:
     payload = Payload(deletions=(PARTITION_DELETION,))
-    _, ((suffix, value),) = evaluate(encode_payload(payload), {}, moment())
+    ((suffix, value),) = evaluate(encode_payload(payload), {}, moment()).records
     assert suffix == PARTITION_DELETION
     assert decode_deletion(value) == (AT - 1, AT)
 
