@@ -137,9 +137,13 @@ class HintReplay:
             await self._services.pace.take(size_bytes)
             size_bytes, sent_ns = max(size_bytes, pages * _PAGE_BYTES), self._env.now_ns()
             window.sent(size_bytes)
+            kept_back = self.kept_back
             if ring.epoch != epoch or not await self._send_window(node, wanted):
                 return  # The next attempt starts again with the oldest hint.
-            window.answered(self._env.now_ns() - sent_ns, size_bytes)
+            if self.kept_back == kept_back:
+                window.answered(self._env.now_ns() - sent_ns, size_bytes)
+            else:  # More hints would only be turned away too.
+                window.lost()
             pages = max(pages * window.size_bytes // size_bytes, 1)
 
     async def _sift(self, node: NodeId) -> None:
