@@ -1,10 +1,10 @@
 """What a restart, a replacement, a backup and a restore cost as a ring of three grows.
 
-    python -m bench.recovery [KEYS ...]
+    python -m bench.recovery [KEYS ...] [--against CHECKOUT]
 
 Each ring holds small Redis keys, and 300 MiB of objects for every 500,000 of them. The CPU is that
 of all nodes and of the command. The command fails if a cost grows a fifth faster than the data, or
-if a node takes 512 MiB.
+if a node takes 512 MiB. With --against, the release in another checkout restores the same backup too.
 """
 
 import argparse
@@ -37,17 +37,29 @@ POLL_S = 1
 class Meter:
     """Measures the commands on one ring.
 
+    Args:
+        checkout: The release that runs them, if it is not this one.
+
     Attributes:
         peak_mib: The most memory that any of its nodes has had.
+        command_mib: The most memory that the last command had.
     """
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, checkout: Path | None = None) -> None:
         [self._ring_file] = folder.glob("*/ring.json")
-        self.peak_mib = 0.0
+        self._variables = {"PYTHONPATH": str(checkout / "src")} if checkout else {}
+        self.peak_mib = self.command_mib = 0.0
 
-    def run(self, *words: str) -> str:
+    def run(self, *words: str) -> None:
         command = [anel(), *words, "--data", str(self._ring_file.parent)]
-        return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+        with subprocess.Popen(
+            command, stdout=subprocess.DEVNULL, env=os.environ | self._variables
+        ) as child:
+            _, status, usage = os.wait4(child.pid, 0)
+            child.returncode = os.waitstatus_to_exitcode(status)
+        if child.returncode:
+            raise subprocess.CalledProcessError(child.returncode, command)
+        self.command_mib = usage.ru_maxrss / 1024
 
     def nodes(self) -> list[dict[str, Any]]:
         return [
@@ -94,16 +106,15 @@ def _wait_until(holds: Callable[[], bool]) -> None:
         time.sleep(POLL_S)
 
 
-def measure(folder: Path, keys: int) -> tuple[dict[str, float], float]:
+def measure(folder: Path, keys: int, against: Path | None) -> tuple[dict[str, float], float]:
     """Return the CPU seconds of each operation, and the most memory of any node in MiB."""
     costs: dict[str, float] = {}
     target = str(folder / "target")
 
     def note(name: str, meter: Meter, *words: str) -> None:
         costs[name] = meter.cost_s(*words)
-        print(
-            f"{keys:,} keys, {name}: {costs[name]:.1f} s, {meter.peak_mib:.0f} MiB", flush=True
-        )
+        memory = f"{meter.peak_mib:.0f} MiB in a node, {meter.command_mib:.0f} in the command"
+        print(f"{keys:,} keys, {name}: {costs[name]:.1f} s, {memory}", flush=True)
 
     with ring(folder, 3, replication=3) as server:
         fill(server, keys)
@@ -121,16 +132,27 @@ def measure(folder: Path, keys: int) -> tuple[dict[str, float], float]:
     with ring(folder, 3, replication=3):
         second = Meter(folder)
         note("restore", second, "restore", "--replace", target)  # `ring` has written a key.
+    if against is not None:
+        with ring(folder, 3, replication=3, checkout=against):
+            note(
+                name := f"restore by {against}",
+                Meter(folder, against),
+                "restore",
+                "--replace",
+                target,
+            )
+        print(f"the restore takes {costs['restore'] / costs.pop(name):.2f} times the CPU")
     return costs, max(first.peak_mib, second.peak_mib)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("keys", type=int, nargs="*", default=KEYS)
-    found, is_bad = [], False
-    for keys in parser.parse_args().keys:
+    parser.add_argument("--against", type=Path, metavar="CHECKOUT")
+    options, found, is_bad = parser.parse_args(), [], False
+    for keys in options.keys:
         with tempfile.TemporaryDirectory() as name:
-            costs, most_mib = measure(Path(name), keys)
+            costs, most_mib = measure(Path(name), keys, options.against)
         found.append((keys, costs))
         is_bad |= most_mib >= RESIDENT_MIB_MAX
     for (few, small), (many, large) in pairwise(found):
