@@ -1,4 +1,4 @@
-"""Release 0.4 shares targets with this one; in those that it does not understand it does no harm."""
+"""Release 0.5 shares targets with this one, and release 0.4 does no harm in them."""
 
 import os
 import subprocess
@@ -17,13 +17,17 @@ from tests.kit.s3 import BUCKET, VARIABLES, s3_server
 from tests.kit.targets import KEY, add
 from tests.process.kit.up_process import REAL, anel, environment
 from tests.process.kit.waiting import HANG_SECONDS
-from tests.promises.old_release import RELEASE_0_4, sources
+from tests.promises.old_release import RELEASE_0_4, RELEASE_0_5, sources
 from tests.promises.ring import Ring
 
 
 @pytest.fixture(scope="module")
 def old_anel(tmp_path_factory):
-    old = {"PYTHONPATH": str(sources(tmp_path_factory.mktemp("old"), RELEASE_0_4))}
+    return command_in(sources(tmp_path_factory.mktemp("old"), RELEASE_0_4))
+
+
+def command_in(release):
+    old = {"PYTHONPATH": str(release)}
 
     def run(*words):
         return subprocess.run(
@@ -91,7 +95,7 @@ def test_an_old_backup_writes_nothing_to_an_encrypted_folder(old_anel, tmp_path,
     with cluster(1) as ring:
         contact = "{}:{}".format(*ring.nodes[0].address("http"))
         done = old_anel("backup", "--target", place, "--keep", 1, "--contact", contact)
-    assert f"{place} cannot be written" in done.stderr
+    assert "gives no files to the command of release 0.4" in done.stderr
     assert objects_in(place, None) == before
 
 
@@ -104,26 +108,29 @@ def test_an_old_backup_of_an_encrypting_ring_writes_nothing_to_a_bucket(
         ring.anel("backup", *options, "--key-file", key)
         before = objects_in(place, s3)
         done = old_anel("backup", *options, "--data", ring.data)
-    assert "encrypts its backups, so it gives no files" in done.stderr
+    assert "gives no files to the command of release 0.4" in done.stderr
     assert objects_in(place, s3) == before
 
 
 @pytest.mark.parametrize("old", ["command", "nodes", "restore"])
-def test_large_values_pass_between_the_releases(old_anel, tmp_path, old):
+def test_large_values_pass_between_the_releases(tmp_path, old):
     def new_anel(*words):
         return anel(*map(str, words))
 
     values = {b"%d" % size: Random(size).randbytes(size) for size in (MIB // 3, MIB, 3 * MIB)}
-    release = sources(tmp_path / "old", RELEASE_0_4) if old == "nodes" else None
+    previous = sources(tmp_path / "old", RELEASE_0_5)
+    old_anel, release = command_in(previous), previous if old == "nodes" else None
     with Ring(tmp_path / "data", 1, sources=release, has_roles=False) as ring:
         redis.Redis(*ring.clients().address("resp")).mset(values)
     with Ring(ring.data, 1, sources=release, has_roles=False):  # Its log is now a blob file.
         backup = old_anel if old == "command" else new_anel
         done = backup("backup", "--target", tmp_path / "t", "--data", ring.data)
         assert done.returncode == 0, done.stderr
-    with cluster(1) as ring, redis.Redis(*ring.nodes[0].address("resp")) as door:
+    with (
+        Ring(tmp_path / "new", 1, sources=release, has_roles=False) as ring,
+        redis.Redis(*ring.clients().address("resp")) as door,
+    ):
         restore = old_anel if old == "restore" else new_anel
-        contact = "{}:{}".format(*ring.nodes[0].address("http"))
-        done = restore("restore", tmp_path / "t", "--contact", contact)
+        done = restore("restore", tmp_path / "t", "--data", ring.data)
         assert done.returncode == 0, done.stderr
         assert door.mget(values) == list(values.values())

@@ -22,10 +22,16 @@ PLACE = b"\0place"
 SCRIPTS_META = b"script/"  # A Lua script in the store, followed by its digest. Never change it.
 _STRING = b"\0"
 _LIFE_SIZE = 8
+# The row of a string without an expiry, from its shape to the end of its type.
+_PLAIN_STRING = row.encode([row.cell(TYPE, _STRING, 0), row.cell(VALUE, b"", 0)])[
+    row.SHAPE_AT : -4
+]
 
 
 def life_of(head: bytes) -> bytes:
     """Return the id of a key's life from its head row; b"" for a string or a deleted key."""
+    if head.startswith(_PLAIN_STRING, row.SHAPE_AT):
+        return b""
     cells = row.live(row.decode(head), 0).cells
     type_, value = cells.get((TYPE, b"")), cells.get((VALUE, b""))
     if type_ is None or value is None or type_.value == _STRING:

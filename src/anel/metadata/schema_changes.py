@@ -131,8 +131,12 @@ class SchemaChanges(SchemaIndex, ABC):
             return
         self._move_copies(name, placement, go_on)
 
-    def restore(self, backup: Schema, done: Done) -> None:
-        """Create the keyspaces, tables and types of a backup that do not exist yet."""
+    def restore(self, backup: Schema, done: Done, *, claim: str = "") -> None:
+        """Create the keyspaces, tables and types of a backup that do not exist yet.
+
+        Args:
+            claim: For the new tables (`anel.data.schema.table_claims`).
+        """
 
         def change(schema: Schema, stamp: Stamp) -> Schema:
             difference = conflict(schema, backup)
@@ -146,7 +150,8 @@ class SchemaChanges(SchemaIndex, ABC):
                 schema,
                 backup,
                 lambda was: kept(was, min(was.total, len(places)), places),
-                stamp.at,
+                stamp,
+                claim,
             )
 
         self.change("restore what a backup has", change, done)

@@ -66,7 +66,9 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     same = kept = 0
     for suffix, value in given:
         present = content(rows[suffix], moment.now_ms - moment.skew_ms)
-        if content(value, moment.now_ms) == present:
+        if present is None and value[1] == row.SIMPLE:  # It is live, and need not be decoded.
+            written.append((suffix, stamped(value, moment)))
+        elif content(value, moment.now_ms) == present:
             same += 1
         elif present is not None:
             kept += 1
@@ -88,6 +90,8 @@ def content(raw: bytes, now_ms: int = 0) -> dict[tuple[bytes, bytes], object] | 
 def stamped(raw: bytes, moment: Moment) -> bytes:
     """Return a row with all its timestamps replaced by that of `moment`."""
     now = moment.timestamp
+    if raw[1] == row.SIMPLE:
+        return row.restamp(raw, now)
     return row.encode(
         entry._replace(timestamp=now, issued=now if entry.issued else 0)
         for entry in row.decode(raw)

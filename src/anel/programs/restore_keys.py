@@ -11,8 +11,9 @@ parts write a deletion in its place: the purge spares the elements of a head tha
 Source: CORRECTNESS 8, 14 and 15.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import IntEnum
+from functools import partial
 from itertools import groupby
 
 import msgspec
@@ -58,12 +59,17 @@ class RestoredKeys(msgspec.Struct, array_like=True):
         written: Rows that were written.
         same: Rows of keys that already existed with the same content.
         kept: Rows that were skipped because their key exists with other content.
+        kept_keys: How many keys those are. Release 0.5 does not count them.
     """
 
     written: int = 0
     same: int = 0
     kept: int = 0
     obstacle: Obstacle = Obstacle.NONE
+    kept_keys: int = 0
+
+
+_decode = msgspec.msgpack.Decoder(Keys).decode
 
 
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
@@ -75,24 +81,25 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
         CorruptData: The payload or a row cannot be read.
     """
     try:
-        given = msgspec.msgpack.decode(payload, type=Keys)
+        given = _decode(payload)
     except msgspec.DecodeError as error:
         raise CorruptData(f"the keys to restore cannot be read: {error}") from error
     life = (given.life + row.BIAS).to_bytes(8, "big")
-    answer = RestoredKeys()
+    answer, now_ms = RestoredKeys(), moment.now_ms - moment.skew_ms
     records: list[Record] = []
     for (suffix, head), *elements in _by_key(given.rows):
         if (elements or life_of(head)) and not isinstance(rows, Rows):
             return _hindered(Obstacle.NEEDS_GROUPS)
         count = 1 + len(elements)
-        present = KEY_EXPIRY.resolved(row.decode(rows[suffix]), moment.now_ms - moment.skew_ms)
-        if present:
-            if _is_same(row.encode(present), head, elements, rows):
+        stored = rows[suffix]
+        if stored and (present := KEY_EXPIRY.resolved(row.decode(stored), now_ms)):
+            if is_same(row.encode(present), head, elements, partial(map, partial(_read, rows))):
                 answer.same += count
             else:
                 answer.kept += count
+                answer.kept_keys += 1
             continue
-        if given.follows and _content_at(rows, with_life(given.follows, life)) is None:
+        if given.follows and content(_read(rows, with_life(given.follows, life))) is None:
             return _hindered(Obstacle.PART_IS_GONE)
         answer.written += count
         if given.has_more:
@@ -108,20 +115,30 @@ def _hindered(obstacle: Obstacle) -> Outcome:
     return Outcome(msgspec.msgpack.encode(RestoredKeys(obstacle=obstacle)))
 
 
-def _by_key(rows: Sequence[Record]) -> Iterator[list[Record]]:
+def _by_key(rows: Sequence[Record]) -> Iterator[Sequence[Record]]:
+    if len(rows) == 1:
+        return iter([rows])
     return (list(key) for _, key in groupby(rows, key=lambda record: head_suffix(record[0])))
 
 
-def _is_same(
-    present: bytes, head: bytes, elements: Sequence[Record], rows: Mapping[bytes, bytes]
+def is_same(
+    present: bytes,
+    head: bytes,
+    elements: Sequence[Record],
+    read: Callable[[Iterable[bytes]], Iterable[bytes]],
 ) -> bool:
-    """Return whether the existing key has this head and these elements, apart from their life."""
+    """Return whether an existing key has this head and these elements, apart from their life.
+
+    Args:
+        read: Yields the ring's rows with some suffixes.
+    """
     life = life_of(present)
     if content(present) != content(head_with_life(head, life) if life else head):
         return False
-    return all(_content_at(rows, with_life(at, life)) == content(raw) for at, raw in elements)
+    found = zip(read(with_life(at, life) for at, _ in elements), elements, strict=True)
+    return all(content(own) == content(raw) for own, (_, raw) in found)
 
 
-def _content_at(rows: Mapping[bytes, bytes], suffix: bytes) -> object:
+def _read(rows: Mapping[bytes, bytes], suffix: bytes) -> bytes:
     assert isinstance(rows, Rows)
-    return content(rows.read(suffix))
+    return rows.read(suffix)

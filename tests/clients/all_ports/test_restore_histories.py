@@ -11,10 +11,10 @@ from botocore.exceptions import ClientError
 from click.testing import CliRunner
 
 from anel.backup.node import restore_service as restoring
+from anel.backup.reading.selection import Keys
 from anel.cli.admin.status import status
 from anel.cli.backup.backup_commands import backup as backup_command
 from anel.cli.backup.backup_commands import restore as restore_command
-from anel.cli.backup.restore import Keys
 from anel.cli.backup.restore_link import RestoreLink
 from anel.cli.failures import CommandFailed
 from anel.doors.aws.sqs.backlog import depth_of

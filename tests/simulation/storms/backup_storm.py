@@ -258,9 +258,10 @@ class BackedUpQueues(BackedUp, QueueStorm):
 
     def judge_restored(self, original: Any) -> list[str]:
         complaints = [complaint for queue in NAMES for complaint in self._empty(queue)]
-        return complaints + original.history.lost_by_restore(
-            self.history, *original.backup_span
-        )
+        return [
+            *complaints,
+            *original.history.lost_by_restore(self.history, *original.backup_span),
+        ]
 
 
 class BackedUpObjects(BackedUp, ObjectStorm):

@@ -14,27 +14,23 @@ history followed by those that clients added, have that history's offsets, and t
 Source: CORRECTNESS 28; decision 0068.
 """
 
-from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import replace
 from functools import cache, partial
 from random import Random
-from typing import Any, ClassVar, NamedTuple
+from typing import Any, NamedTuple
 
-from anel.backup.reading.copies import Copies, NodeCopy
-from anel.backup.restoring.restore import Plan, discard
-from anel.backup.restoring.runs import Journal, Run, runs_in
-from anel.errors import AnelError, CommandFailed, NoSpace, RequestFailed
+from anel.backup.reading.copies import Copies
+from anel.backup.reading.selection import Keyspaces
+from anel.backup.restoring.plan import Plan
+from anel.doors.kit.backups.objects import Verdict as Fate
 from anel.simulation.checkers.history import HistoryChecker
-from anel.simulation.script import Fault, Script, Step
+from anel.simulation.script import Fault, Script
 from anel.simulation.scripted import DDL_MS_MAX
 from anel.simulation.storm import Verdict
-from anel.simulation.storms.service_storm import ServiceStorm
 from anel.simulation.world import MS
-from tests.simulation.storms.backup_storm import MemoryCopy
+from tests.simulation.storms.restore_operator import SETTLE_MS, OperatorStorm
 from tests.simulation.storms.restored_objects import (
-    Clients,
     RefusedError,
     S3Object,
     Stream,
@@ -42,15 +38,13 @@ from tests.simulation.storms.restored_objects import (
     Topic,
     subjects_of,
 )
-from tests.simulation.storms.restores import SimulatedLink, plan_for, restore
+from tests.simulation.storms.restores import Report, plan_for, restore
+from tests.simulation.storms.table_restore_storm import TableRestoreStorm
 
 DURATION_MS = 3_600
-BATCH_BYTES = 400  # So small that every large object takes several requests.
 LIVE = "live"
 GROUPS = ("readers", "latecomers")  # Only the ring's own history has the second.
-_SETTLE_MS = 3_000  # For batches to move into parts, and changes to reach their streams.
 _AGE_MS = 20_000  # Of the backups; the open transaction becomes overdue in the storm.
-_RESTORES_MAX = 8
 
 
 class History(NamedTuple):
@@ -70,27 +64,13 @@ class Backup(NamedTuple):
     taken_ns: int
 
 
-class KilledError(Exception):
-    """The restore's process has been killed."""
-
-
-class RestoreStorm(ServiceStorm):
-    """A run of restores. The arguments are those of `Scripted`."""
-
-    service = "restores"
-    subject = "ring"
-    key_counts: ClassVar[tuple[int, ...]] = (1,)
-    quiet_ms = 0
+class RestoreStorm(OperatorStorm):
+    """A run of restores of objects. The arguments are those of `Scripted`."""
 
     def __init__(self, script: Script, **setup: Any) -> None:
         super().__init__(script, **setup)
-        self.users = Clients(self.ring)
         self.subjects = subjects_of(self.users)
         self.own = History({}, {})
-        self.chance = Random(f"restores {script.seed}")
-        self.figures: Counter[str] = Counter()
-        self._link = SimulatedLink(self.ring, self.chance)
-        self._is_operating = False
         # Most restores and clients go for this object, so that they meet.
         self._focus = self.chance.choice([each for each in self.subjects if each.wanted][:4])
         self._acknowledged: dict[str, list[str]] = {each.name: [] for each in self.subjects}
@@ -101,7 +81,7 @@ class RestoreStorm(ServiceStorm):
     # ------------------------------------------------------------------ the histories
 
     def go_on_from(self, backup: Backup) -> None:
-        restore(backup.copies, backup.plan, self._link)
+        restore(backup.copies, backup.plan, self.link)
         self.world.run(DDL_MS_MAX, self.ring.has_one_schema)
         self.own = backup.history.copy()
 
@@ -125,17 +105,12 @@ class RestoreStorm(ServiceStorm):
         self.users.sdk.wait(write_all)
 
     def back_up(self, name: str) -> Backup:
-        self.world.run(_SETTLE_MS)
-        copies = [
-            NodeCopy.of(each.settings.node, MemoryCopy(each.store))
-            for each in self.ring.machines
-        ]
+        self.world.run(SETTLE_MS)
         plan, history = plan_for(name, self.ring.now_ms()), self.own.copy()
-        return Backup(Copies(copies), plan, history, self.world.now_ns)
+        return Backup(self.copies(), plan, history, self.world.now_ns)
 
     def _run(self) -> Verdict:
         self.world.now_ns = backups()[-1].taken_ns + _AGE_MS * MS
-        self._link.batch_bytes = BATCH_BYTES
         return super()._run()
 
     def _begin(self) -> None:
@@ -154,56 +129,18 @@ class RestoreStorm(ServiceStorm):
 
     # ------------------------------------------------------------------ the storm
 
-    def _play(self, step: Step) -> None:
-        """Schedule all steps at the first one, because a restore blocks until it has ended."""
-        if self._is_operating:
-            return
-        self._is_operating = True
-        for each in self.script.steps:
-            delay_ns = int((each.at_ms - step.at_ms) * MS)
-            self.world.schedule(delay_ns, partial(self._play_in_storm, each))
-        for _ in range(_RESTORES_MAX):
-            if self.world.now_ns < self.began_ns + self.script.duration_ms * MS:
-                self.operate()
-
-    def _play_in_storm(self, step: Step) -> None:
-        if self._is_storm:
-            super()._play(step)
-
-    def operate(self) -> None:
-        """Discard a restore, or run one until it fails or ends."""
-        chance, backup = self.chance, self.chance.choice(backups()[1:])
-        only = self._draw_subject(chance).wanted
-        link = _FaultyLink(self, requests=chance.randrange(6, 24 if only else 120))
-        try:
-            if (runs := self._unfinished()) and chance.random() < 0.2:
-                discard(link, chance.choice(runs))
-                self.figures["discarded"] += 1
-                return
-            plan = backup.plan._replace(what=str(only), only=only, partial=True)
-            is_first = (
-                not self.own.tokens and not self.figures["requests"] and not self._created
-            )
-            restore(backup.copies, plan._replace(merge=not is_first), link)
-            self.figures["finished"] += 1
-        except (KilledError, NoSpace, RequestFailed):
-            self.figures["interrupted"] += 1
-            self.world.run(chance.choice((0, 100, 400)))
-        except AnelError as error:
-            reasons = ("another restore has taken over", "is not empty", "the ring has a")
-            if not any(each in str(error) for each in reasons):
-                raise
-            self.figures["overtaken" if isinstance(error, CommandFailed) else "refused"] += 1
+    def restore_once(self) -> None:
+        backup, only = self.chance.choice(backups()[1:]), self._draw_subject(self.chance).wanted
+        is_first = not self.own.tokens and not self.figures["requests"] and not self._created
+        plan = backup.plan._replace(
+            selection=only or Keyspaces(), partial=True, merge=not is_first
+        )
+        restore(
+            backup.copies, plan, self.faulty_link(self.chance.randrange(7, 26 if only else 130))
+        )
 
     def _draw_subject(self, random: Random) -> Subject:
         return self._focus if random.random() < 0.6 else random.choice(self.subjects)
-
-    def _unfinished(self) -> list[Run]:
-        nodes = [each.node for each in self.ring.living() if not each.store.is_rotten]
-        found = (
-            run for node in nodes if node for run in runs_in(node.store, node.schema.schema)
-        )
-        return list({run.id: run for run in found}.values())
 
     def _client(self) -> None:
         self.users.sdk.start(partial(self._visit, self._random))
@@ -229,25 +166,20 @@ class RestoreStorm(ServiceStorm):
 
     # ------------------------------------------------------------------ afterwards
 
-    def _is_at_rest(self) -> bool:
-        return self.users.is_idle
-
     def judge_history(self, checker: HistoryChecker) -> list[str]:
         del checker  # Nobody uses the plain table.
         backup = self.chance.choice(backups()[1:])
-        plan = backup.plan._replace(what=str(None), merge=True, partial=True)
-        restore(backup.copies, plan, self._link)
-        for run in self._unfinished():
-            if current := Journal(self._link).load(run.id):
-                discard(self._link, current)
-        self.world.run(_SETTLE_MS)
-        complaints = [f"the restore {run.id} has not ended" for run in self._unfinished()]
+        report = restore(
+            backup.copies, backup.plan._replace(merge=True, partial=True), self.link
+        )
+        complaints = self.discard_all(self.link)
+        self.figures["reports compared"] += 1
         for each in self.subjects:
-            found = self.users.sdk.wait(partial(self._check, each))
+            found = self.users.sdk.wait(partial(self._check, each, backup, report))
             complaints += (f"{each.name}: {complaint}" for complaint in found)
         return complaints
 
-    async def _check(self, subject: Subject) -> list[str]:
+    async def _check(self, subject: Subject, backup: Backup, report: Report) -> list[str]:
         try:
             tokens = await subject.read()
             offsets = {}
@@ -260,6 +192,9 @@ class RestoreStorm(ServiceStorm):
             return [str(error)]
         self.figures["reads"] += 1
         complaints = list(self._judge_tokens(subject, tokens, offsets))
+        complaints += _judge_report(
+            subject, tokens, backup.history.tokens[subject.name], report
+        )
         return complaints + [f"it took a token, and holds {later}"] * (later[-1:] != ["last"])
 
     def _judge_tokens(
@@ -286,51 +221,28 @@ class RestoreStorm(ServiceStorm):
             if offset != whole.offsets.get((name, group), 0):
                 yield f"it holds {tokens}, and the group {group} is at offset {offset}"
 
-    def counts(self) -> dict[str, int]:
-        names = (
-            "writes reads refused requests interrupted overtaken discarded finished restored"
-        )
-        return {name: self.figures[name] for name in names.split()}
 
-    def events(self) -> Iterator[tuple[int, str]]:
-        return iter(())
-
-
-class _FaultyLink(SimulatedLink):
-    """Repeats requests late, pauses for another restore, and dies after some requests."""
-
-    def __init__(self, storm: RestoreStorm, requests: int) -> None:
-        super().__init__(storm.ring, storm.chance)
-        self._storm, self._requests_left = storm, requests
-        self.batch_bytes = BATCH_BYTES
-
-    def send(self, body: bytes) -> dict[str, Any]:
-        random, figures = self.random, self._storm.figures
-        figures["requests"] += 1
-        self._requests_left -= 1
-        if random.random() < (0.05 if self._requests_left else 0.5):
-            self.dispatch(body, lambda _: None, random.choice((0, 30, 1_000)) * random.random())
-        if not self._requests_left:
-            raise KilledError
-        if random.random() < 0.02 and figures["pauses"] < 3:
-            figures["pauses"] += 1
-            self._storm.operate()
-        return super().send(body)
+def _judge_report(
+    subject: Subject, tokens: list[str], wanted: list[str], report: Report
+) -> Iterator[str]:
+    """Compare what a restore in the calm says of an object with the tokens that it holds."""
+    names = [name for each in report.left_out for name in each["names"]]
+    is_named = any(subject.name in name.replace("/0", "").split() for name in names)
+    own = (each for each in report.findings if each.noun != "transactional id")
+    fates = [each.verdict for each in own if each.name == subject.name]
+    if tokens != wanted and not (
+        is_named or Fate.OTHER in fates or isinstance(subject, Stream)
+    ):
+        yield f"it holds {tokens}, and the report does not say that {wanted} did not come back"
+    if Fate.ABSENT in fates and tokens != wanted:
+        yield f"the report says that it was restored, but it holds {tokens}"
 
 
 @cache
 def backups() -> tuple[Backup, Backup, Backup]:
     """Return the backups of the histories base, left and right, which all storms share."""
 
-    def start(seed: int, now_ns: int) -> RestoreStorm:
-        script = RestoreStorm.draw_script(seed, nodes=3, faults=())
-        storm = RestoreStorm(replace(script, options=replace(script.options, replication=3)))
-        storm.world.now_ns = now_ns
-        storm.ring.start_all()
-        storm.world.run(DDL_MS_MAX, storm._knows_all_releases)
-        return storm
-
-    first = start(1, 0)
+    first = RestoreStorm.calm_ring(1, 0)
     for each in first.subjects:
         first.users.sdk.wait(each.create)
     first.world.run(DDL_MS_MAX, first.ring.has_one_schema)
@@ -339,7 +251,7 @@ def backups() -> tuple[Backup, Backup, Backup]:
     base = first.back_up("base")
     first.write("right", 4, first.subjects)
     right = first.back_up("right")
-    second = start(2, right.taken_ns)
+    second = RestoreStorm.calm_ring(2, right.taken_ns)
     second.go_on_from(base)
     second.write("left", 2, second.subjects)
     topic = next(each for each in second.subjects if isinstance(each, Topic))
@@ -347,8 +259,8 @@ def backups() -> tuple[Backup, Backup, Backup]:
     return base, right, second.back_up("left")
 
 
-def restore_storm(seed: int) -> RestoreStorm:
-    """Draw a storm. Three in four have a single node, which makes them much cheaper."""
+def restore_storm(seed: int) -> OperatorStorm:
+    """Draw a storm of objects or of tables. Three in four have one node, which is much cheaper."""
+    kind = TableRestoreStorm if seed // 4 % 2 else RestoreStorm
     nodes, faults = (1, (Fault.CRASHES,)) if seed % 4 else (3, None)
-    script = RestoreStorm.draw_script(seed, nodes=nodes, duration_ms=DURATION_MS, faults=faults)
-    return RestoreStorm(script)
+    return kind(kind.draw_script(seed, nodes=nodes, duration_ms=DURATION_MS, faults=faults))

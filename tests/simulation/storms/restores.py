@@ -3,16 +3,19 @@
 from datetime import UTC, datetime
 from functools import partial
 from random import Random
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
 from anel.backup.node.restore_service import Restoring
 from anel.backup.reading.copies import Copies
+from anel.backup.reading.selection import selected
 from anel.backup.restoring.link import Link
-from anel.backup.restoring.restore import Plan, Restore
+from anel.backup.restoring.plan import Plan
+from anel.backup.restoring.restore import Restore
 from anel.doors.http.failure import failure
 from anel.doors.http.restore import restore as answer
+from anel.doors.kit.backups.objects import Finding
 from anel.doors.kit.http import Respond, Response
 from anel.errors import AnelError, RequestFailed, StorageError, error_of
 from anel.simulation.ring import Machine, SimulatedRing
@@ -21,6 +24,16 @@ from anel.simulation.world import MS
 TRIES_MAX = 30
 _ANSWER_MS = 3_000
 _PAUSE_MS = 200
+_EFFECT_MS_MAX = 20_000  # A request of unknown outcome has taken effect by then, or never will.
+
+
+class Report(NamedTuple):
+    """What `anel restore` would print."""
+
+    tables: dict[str, dict[str, int]]
+    findings: list[Finding]
+    left_out: list[dict[str, Any]]
+    is_resumed: bool
 
 
 class SimulatedLink(Link):
@@ -28,6 +41,11 @@ class SimulatedLink(Link):
 
     def __init__(self, ring: SimulatedRing, random: Random) -> None:
         self.ring, self.random = ring, random
+        self._deadlines_ns: dict[int, int] = {}  # By request: until when it may take effect.
+
+    def is_over(self, since_ns: int) -> bool:
+        """Return whether no request of this link has been under way since some time."""
+        return all(each <= since_ns for each in self._deadlines_ns.values())
 
     def wall_ms(self) -> int:
         return self.ring.now_ms()
@@ -48,7 +66,15 @@ class SimulatedLink(Link):
 
     def dispatch(self, body: bytes, respond: Respond, delay_ms: float = 0) -> None:
         machine = self.random.choice(self.ring.living() or self.ring.machines)
-        arrive = partial(_arrive, machine, body, respond)
+        number, world = len(self._deadlines_ns), self.ring.world
+        self._deadlines_ns[number] = world.now_ns + int((delay_ms + _EFFECT_MS_MAX) * MS)
+
+        def answered(response: Response) -> None:
+            if response.status < 500:
+                self._deadlines_ns[number] = world.now_ns
+            respond(response)
+
+        arrive = partial(_arrive, machine, body, answered)
         self.ring.world.schedule(int(delay_ms * MS), arrive, machine.env)
 
 
@@ -66,5 +92,6 @@ def plan_for(name: str, taken_ms: int) -> Plan:
     return Plan(name, datetime.fromtimestamp(taken_ms / 1000, UTC).isoformat())
 
 
-def restore(backup: Copies, plan: Plan, link: Link) -> None:
-    Restore(backup, plan, link, lambda _: None).run()
+def restore(backup: Copies, plan: Plan, link: Link) -> Report:
+    run = Restore(selected(backup, plan.selection, link.now_ms()), plan, link, lambda _: None)
+    return Report(run.run(), list(run.verdicts), list(run.left_out.facts()), run.is_resumed)

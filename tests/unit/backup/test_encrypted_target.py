@@ -93,7 +93,9 @@ def test_a_wrong_key_and_no_key_are_refused(root, repository, other_key, deleted
 
 def test_a_target_with_plain_backups_takes_no_key(root, key):
     add(FolderTarget(root), "1", SECRET)
-    with pytest.raises(CommandFailed, match="is not encrypted: leave out the key"):
+    with pytest.raises(
+        CommandFailed, match=r"is not encrypted, .* you must not restore from it"
+    ):
         open_repository(str(root), None, key)
 
 

@@ -77,12 +77,12 @@ class Ring(Contact):
 def ring(monkeypatch, request):
     send = RestoreLink.put
 
-    def put_patiently(link, table, records):
+    def put_patiently(link, table, records, **part):
         if not ring.patience:
             raise Unavailable(ConsistencyLevel.QUORUM, 2, 1)
         ring.patience -= 1
         ring.puts += 1
-        return send(link, table, records)
+        return send(link, table, records, **part)
 
     monkeypatch.setattr(RestoreLink, "put", put_patiently)
     monkeypatch.setattr(library, "_SAVE_MS", -1_000)  # After each batch.
@@ -155,7 +155,9 @@ def test_a_keyspace_that_is_not_there_and_missing_copies_are_refused(
 
 
 def test_rows_that_the_ring_does_not_account_for_fail_the_restore(ring, backup, monkeypatch):
-    monkeypatch.setattr(RestoreLink, "put", lambda *_: {"written": 499, "same": 0, "kept": 0})
+    monkeypatch.setattr(
+        RestoreLink, "put", lambda *_, **__: {"written": 499, "same": 0, "kept": 0}
+    )
     with pytest.raises(CommandFailed, match=r"of 500 rows .* accounts for 499"):
         restore(ring, options(backup), as_json=True)
 

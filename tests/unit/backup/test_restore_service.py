@@ -12,7 +12,8 @@ from anel.data.replication import simple
 from anel.data.schema.schema import Schema, Stamp, encode
 from anel.data.schema.schema_state import Column, KeyspaceDefinition, TableDefinition
 from anel.data.token import murmur3_token
-from anel.doors.http.restore import Begun, Outcome, Put, TableFacts
+from anel.doors.http.restore import Begin, Begun, Outcome, Put, TableFacts
+from anel.doors.kit.ring import spawn
 from anel.doors.resp import layout
 from anel.doors.resp.element_rows import Element, State, element_row, life_start
 from anel.errors import AnelError, InvalidRequest, NotSupported, UnknownTable
@@ -41,17 +42,17 @@ class Ring:
         self.world, self.node = town.world, town.node(0)
         self.restoring = Restoring(self.node)
 
-    def begin(self, *may_hold: str) -> Begun | AnelError:
-        found: list[Begun | AnelError] = []
-        self.restoring.begin(encode(backup()), may_hold, found.append)
+    def ask(self, order):
+        found = []
+        spawn(lambda: self.restoring.carry_out(order, None), found.append)
         assert self.world.run(30_000, lambda: bool(found))
         return found[0]
 
+    def begin(self, *may_hold: str) -> Begun | AnelError:
+        return self.ask(Begin(encode(backup()), list(may_hold)))
+
     def put(self, table: str, *records: tuple[bytes, bytes], **part) -> Outcome | AnelError:
-        found: list[Outcome | AnelError] = []
-        self.restoring.put(Put(table, list(records), **part), found.append)
-        assert self.world.run(30_000, lambda: bool(found))
-        return found[0]
+        return self.ask(Put(table, list(records), **part))
 
     def value(self, table: str, key: bytes) -> row.Entry:
         known = self.node.schema.table("shop", table)
@@ -106,10 +107,8 @@ def test_tables_that_hold_rows_are_refused_unless_named(ring: Ring) -> None:
 def test_what_is_no_record_of_the_table_is_refused(ring: Ring) -> None:
     key, value = record(b"a", b"v", 1)
     for wrong in ((b"x" + key[1:], value), (key[:-1], value), (key, b"nonsense"), (b"", b"")):
-        with pytest.raises(InvalidRequest):
-            ring.put("shop.plain", wrong)
-    with pytest.raises(UnknownTable):
-        ring.put("shop.nothing", (key, value))
+        assert isinstance(ring.put("shop.plain", wrong), InvalidRequest)
+    assert isinstance(ring.put("shop.nothing", (key, value)), UnknownTable)
     assert ring.put("shop.plain") == Outcome()
 
 
@@ -150,16 +149,16 @@ def test_a_key_whose_earlier_part_may_be_gone_is_not_completed() -> None:
     assert "deleted or purged" in str(ring.put("redis.data", head, *rest, staged=never_staged))
     purging = ring.node.purging
     purging.progress = purging.progress._replace(instant=staged.issued)
-    with pytest.raises(InvalidRequest, match="deleted or purged"):
-        ring.put("redis.data", head, *rest, staged=staged)
+    refusal = ring.put("redis.data", head, *rest, staged=staged)
+    assert isinstance(refusal, InvalidRequest)
+    assert "deleted or purged" in str(refusal)
     assert not is_visible(ring, b"gone")
 
 
 def test_an_element_without_its_key_is_refused(ring: Ring) -> None:
     _, (key, value), *_ = list_rows(b"headless")
     for wrong in (key, key[:-1]):
-        with pytest.raises(InvalidRequest):
-            ring.put("redis.data", (wrong, value))
+        assert isinstance(ring.put("redis.data", (wrong, value)), InvalidRequest)
 
 
 def test_a_ring_of_paxos_rounds_takes_strings_and_refuses_collections() -> None:

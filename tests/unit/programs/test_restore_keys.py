@@ -40,7 +40,7 @@ def test_restoring_twice_writes_once() -> None:
 
 
 def test_a_key_that_exists_is_kept() -> None:
-    assert restore(string(b"new", 5)) == (RestoredKeys(kept=1), {})
+    assert restore(string(b"new", 5)) == (RestoredKeys(kept=1, kept_keys=1), {})
 
 
 def test_a_malformed_payload_is_refused() -> None:
@@ -97,4 +97,4 @@ def test_an_equal_list_is_recognised_in_any_life():
     ids=["shorter", "equal head", "another type"],
 )
 def test_a_different_list_is_kept_and_gets_no_elements(present):
-    assert restore_list(present) == (RestoredKeys(kept=3), [])
+    assert restore_list(present) == (RestoredKeys(kept=3, kept_keys=1), [])

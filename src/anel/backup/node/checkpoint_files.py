@@ -16,7 +16,7 @@ import json
 import logging
 import shutil
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from pathlib import Path
 from typing import Any, Literal
@@ -24,6 +24,8 @@ from typing import Any, Literal
 import msgspec
 
 from anel import __version__
+from anel.backup.restoring.runs import Run
+from anel.backup.unfinished import runs_in, unfinished_in
 from anel.data.schema.schema import Schema
 from anel.env import NodeId
 from anel.errors import AnelError
@@ -57,6 +59,7 @@ def manifest_of(
     *,
     has_changes: bool,
     is_recovering: bool,
+    runs: Iterable[Run],
 ) -> dict[str, Any]:
     """Return the manifest of a checkpoint taken now, without its files and instant."""
     return {
@@ -73,6 +76,7 @@ def manifest_of(
             keyspace.name: [table.name for table in keyspace.tables]
             for keyspace in schema.keyspaces()
         },
+        "unfinished": msgspec.to_builtins(unfinished_in(runs, schema)),
     }
 
 
@@ -133,6 +137,7 @@ class DiskCheckpoints:
             node.schema.schema,
             has_changes=bool(store.large.waiting),
             is_recovering=store.recovering,
+            runs=runs_in(store, node.schema.schema),
         )
 
     def keep(self, instant: Instant, done: Done) -> None:

@@ -93,6 +93,7 @@ def _environment(config: NodeConfig) -> dict[str, str]:
         "ANEL_TLS_CERTIFICATE": config.tls.certificate,
         "ANEL_TLS_KEY": config.tls.key,
         "SQLITE_TMPDIR": config.data,  # For a prune; a container may have no other disk.
+        "TMPDIR": config.data,
     }
     if config.backup.credentials_file:
         for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"):

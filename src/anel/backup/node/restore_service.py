@@ -1,317 +1,187 @@
-"""The node's side of `anel restore`, which writes a backup's rows as ordinary requests.
+"""Answers the requests that `anel restore` sends to a node (`anel.doors.http.restore`).
 
-::
+The command leads a restore, and a node keeps nothing between two requests. `anel.backup.node.loading`
+writes the rows.
 
-    plain table    a write at QUORUM with the rows' own timestamps: later writes and deletes
-                   win, and repeating it is harmless
-    parts          likewise, but with a new timestamp, which wins over their deletion
-    serial table   a program for each partition that writes only the missing rows
-                   (`anel.programs.restore`)
-    Redis keys     likewise, but key by key (`anel.programs.restore_keys`)
-    other objects  swaps, which the command puts together (`anel.backup.restoring.claims`)
-
-Tombstones are reissued, as if the deletion were repeated now: a purge then waits until all
-replicas have them. The old ring's Paxos promises and ballots, its hints and its clocks are not
-restored.
-
-Source: CORRECTNESS 8 and 15.
+Source: CORRECTNESS 28; decisions 0068 and 0111.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
-from itertools import groupby
 
 import msgspec
 from msgspec.structs import replace
 
+from anel.backup.node.loading import Loader, check_key, check_record
 from anel.backup.restoring import runs
+from anel.backup.unfinished import runs_in, unfinished_in
 from anel.coordinator.merged_page import MergedPage
-from anel.coordinator.page import Extent
 from anel.data import row
-from anel.data.clustering import decode_bytes
 from anel.data.consistency import ConsistencyLevel
 from anel.data.element_lives import head_suffix
-from anel.data.mutation import (
-    FIRST_ROW_KIND,
-    PREFIX_HEAD_SIZE,
-    ROW,
-    STATIC,
-    TABLE_SIZE,
-    decode_deletion,
-    encode,
-    encode_deletion,
-    prefix_of,
-    prefix_of_key,
-    restamp_record,
-    suffix_in,
-    token_of_key,
-)
-from anel.data.schema.schema import FILES, OWNERS, RESTORES, Schema, Table, decode
-from anel.data.schema.schema import encode as encode_schema
+from anel.data.mutation import ROW, STATIC, TABLE_SIZE, prefix_of, prefix_of_key, suffix_in
+from anel.data.schema import table_claims
+from anel.data.schema.schema import OWNERS, RESTORES, Schema, Stamp, Table, decode, encode
+from anel.data.schema.table_claims import life_of
 from anel.data.token import murmur3_token
 from anel.doors.http.restore import (
+    Begin,
     Begun,
+    ChangeClaims,
+    Empty,
     Get,
+    GetSchema,
+    Order,
     Outcome,
     Page,
     Put,
+    PutRoles,
+    PutScript,
+    Reply,
     RestoreReport,
     Results,
     Scan,
-    Staged,
     Swaps,
     TableFacts,
     Values,
 )
-from anel.doors.kit.parts.sweeper import MARK
+from anel.doors.kit.backups.rows import name_of
 from anel.doors.kit.peer_calls import SELF
+from anel.doors.kit.ring import call
 from anel.doors.resp.programs.known_scripts import digest_of
-from anel.errors import (
-    AnelError,
-    CorruptData,
-    InvalidRequest,
-    NotReady,
-    NotSupported,
-    Unconfirmed,
-    UnknownTable,
-)
-from anel.files.rows import LISTS
+from anel.errors import InvalidRequest, NotReady, NotSupported, Unconfirmed, UnknownTable
+from anel.flow import gather, pause
 from anel.limits import PROGRAM_ROWS_MAX, RANGE_RECORDS_MAX
 from anel.node.node import Node
-from anel.programs import restore as absent_rows
+from anel.node.own_states import Feature
 from anel.programs.claims import Swap, Swapped
 from anel.programs.program import Language, Program
-from anel.programs.restore_keys import Keys, Obstacle, RestoredKeys
 from anel.security.audit import Actor
 from anel.security.role import Role
 from anel.security.roles import Changes
 from anel.storage.store import Record
 from anel.storage.summary import after
 
+# Nodes that have just started announce their release within a second.
+_RELEASE_CHECKS, _RELEASE_PAUSE_MS = 20, 100
+
 
 class Restoring:
-    """Serves the requests that `anel restore` sends to this node."""
+    """Implements `anel.doors.http.restore.RestorePort`."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
+        self._loader = Loader(node)
 
-    def begin(
-        self, schema: bytes, may_hold: Sequence[str], done: Callable[[Begun | AnelError], None]
-    ) -> None:
-        """Check that the backup's tables are empty, then create what the ring's schema lacks.
-
-        Args:
-            schema: The backup's schema, encoded by `anel.data.schema.schema.encode`.
-            may_hold: The tables (KEYSPACE.TABLE) that need not be empty, or "*" for all.
-        """
-        wanted = decode(schema)
-
-        def made(error: AnelError | None) -> None:
-            if error is not None and not isinstance(error, Unconfirmed):
-                done(error)
-            else:
-                done(self._begun(list(self._tables_of(wanted))))
-
-        def looked(error: AnelError | None) -> None:
-            if error is None:
-                self._node.schema.restore(wanted, made)
-            else:
-                done(error)
-
-        must_be_empty = [
-            table
-            for table in self._tables_of(wanted)
-            if "*" not in may_hold and f"{table.keyspace}.{table.name}" not in may_hold
-        ]
-        self._look(must_be_empty, looked)
-
-    def _tables_of(self, wanted: Schema) -> Iterator[Table]:
-        for keyspace in wanted.keyspaces():
-            for table in keyspace.tables:
-                known = self._node.schema.table(keyspace.name, table.name)
-                if known is not None:
-                    yield known
-
-    def _begun(self, tables: Sequence[Table]) -> Begun:
-        return Begun(
-            self._node.ring.view.ring_id.hex(),
-            {
-                f"{table.keyspace}.{table.name}": TableFacts(
-                    f"{table.id.hex()}-{table.truncated_at}", table.is_serial
-                )
-                for table in tables
-            },
-            self._node.ring.view.is_database_0_single,
-        )
-
-    def _look(self, tables: list[Table], done: Callable[[AnelError | None], None]) -> None:
-        """Check the tables in turn, and fail at the first one that is not empty."""
-        if not tables:
-            done(None)
-            return
-        table = tables[0]
-        now_ms = self._node.coordinator.now_ms()
-        held: list[bytes] = []
-
-        def take(page: MergedPage) -> bool:
-            held.extend(key for key, raw in page.rows if _is_held(table, key, raw, now_ms))
-            return not held
-
-        def looked(error: AnelError | None) -> None:
-            if error is None and held:
-                error = InvalidRequest(
-                    f"table {table.keyspace}.{table.name} is not empty: add --merge to keep the "
-                    "ring's rows, or --replace to delete them first"
-                )
-            if error is not None:
-                done(error)
-            else:
-                self._look(tables[1:], done)
-
-        extent = Extent(
-            table.id, after(table.id), backward=False, records_max=RANGE_RECORDS_MAX
-        )
-        level = ConsistencyLevel.QUORUM
-        self._node.coordinator.walk(table, level, extent, on_page=take, done=looked)
-
-    def put(self, put: Put, done: Callable[[Outcome | AnelError], None]) -> None:
-        """Write a backup's rows; `done` gets their count, or an error if any write failed.
-
-        Raises:
-            UnknownTable: There is no such table.
-            InvalidRequest: A record is malformed.
-        """
-        table = self._existing(put.table)
-        for key, value in put.records:
-            _check(key, value)
-        records = [(table.id + key, value) for key, value in put.records]
-        partitions = [
-            (prefix, [(key[len(prefix) :], value) for key, value in rows])
-            for prefix, rows in groupby(records, key=lambda record: prefix_of_key(record[0]))
-        ]
-        if not partitions:
-            done(Outcome())
-        elif table.has_elements:
-            self._put_keys(table, partitions, put, done)
-        elif table.is_serial:
-            self._put_rows(table, partitions, done)
-        else:
-            self._write(table, partitions, done, is_new=put.is_new)
-
-    def get(self, get: Get, done: Callable[[Values | AnelError], None]) -> None:
-        """Read rows at QUORUM. A row that a tombstone covers is returned as deleted."""
-        ring = self._node.coordinator
-        values = [b""] * len(get.rows)
-        wanted = [
-            (index, table, table.id + key)
-            for index, (name, key) in enumerate(get.rows)
-            if (table := self._find(name)) is not None
-        ]
-        for _, _, key in wanted:
-            _check_key(key[TABLE_SIZE:])
-        outcomes: list[AnelError | None] = []
-
-        def take(index: int, page: MergedPage) -> bool:
-            for _, raw in page.rows:
-                values[index] = raw
-            return True
-
-        def ended(error: AnelError | None) -> None:
-            outcomes.append(error)
-            if len(outcomes) >= len(wanted):
-                done(next(filter(None, outcomes), Values(values)))
-
-        for index, table, key in wanted:
-            extent = Extent(key, key + b"\0", backward=False, records_max=RANGE_RECORDS_MAX)
-            level = ConsistencyLevel.QUORUM
-            ring.walk(table, level, extent, on_page=partial(take, index), done=ended)
-        if not wanted:
-            ended(None)
-
-    def scan(self, scan: Scan, done: Callable[[Page | AnelError], None]) -> None:
-        """Read a page of one partition's live rows at QUORUM."""
-        table, ring = self._find(scan.table), self._node.coordinator
-        if table is None:
-            done(Page())
-            return
-        start, end = table.id + scan.start, table.id + scan.end
-        _check_key(scan.start)
-        if not end.startswith(prefix_of_key(start)) or end <= start:
-            raise InvalidRequest("a scan must end after its start, in the same partition")
-
-        def on_page(page: MergedPage | AnelError) -> None:
-            if isinstance(page, AnelError):
-                done(page)
-                return
-            held = [each for each in page.rows if _is_held(table, *each, ring.now_ms())]
-            records = [(key[TABLE_SIZE:], raw) for key, raw in held]
-            done(Page(records, page.resume and page.resume[TABLE_SIZE:]))
-
-        level = ConsistencyLevel.QUORUM
-        ring.read_page(table, start, end, level, on_page, records_max=RANGE_RECORDS_MAX)
-
-    def swap(self, swaps: Swaps, done: Callable[[Results | AnelError], None]) -> None:
-        """Run swaps concurrently, or as one transaction.
-
-        Raises:
-            UnknownTable: There is no such table.
-            InvalidRequest: A swap is malformed.
-        """
-        node, name = self._node, swaps.swaps[0][0]
-        if name == f"{RESTORES}.{runs.RUNS}" and self._find(name) is None:
-            node.schema.found_tables(RESTORES, {runs.RUNS: runs.DEFINITION})
-        programs = [
-            (table, _swap_program(table, key, swap))
-            for each, key, swap in swaps.swaps
-            for table in [self._existing(each)]
-        ]
-
-        def decoded(answers: Sequence[bytes]) -> list[Swapped]:
-            return [msgspec.msgpack.decode(answer, type=Swapped) for answer in answers]
-
-        def commits(answers: list[bytes]) -> bool:
-            return all(each.is_done for each in decoded(answers))
-
-        def ended(answers: list[bytes] | AnelError) -> None:
-            if isinstance(answers, AnelError):
-                done(answers)
-            elif swaps.is_atomic and not commits(answers):
-                done(Results([replace(each, is_done=False) for each in decoded(answers)]))
-            else:
-                done(Results(decoded(answers)))
-
-        if swaps.is_atomic:
-            home = self._existing(f"{programs[0][0].keyspace}.transactions")
-            bare = [program for _, program in programs]
-            node.transactions.run(home.id, bare, commits, ended, has_vetoes=True)
-        else:
-            self._run(programs, ended)
+    async def carry_out(self, order: Order, by: Actor) -> Reply:
+        reply: Reply = Outcome()
+        match order:
+            case Begin():
+                reply = await self._begin(order)
+            case ChangeClaims():
+                reply = await self._change_claims(order)
+            case Put():
+                reply = await self._loader.put(self._existing(order.table), order)
+            case Get(rows):
+                reads = [partial(self._get, *each) for each in rows]
+                reply = Values(await gather(self._node.env, reads))
+            case Scan():
+                reply = await self._scan(order)
+            case Swaps():
+                reply = Results(await self._swap(order))
+            case GetSchema():
+                reply = Values([encode(self._node.schema.schema)])
+            case Empty(table):
+                await call(partial(self._node.coordinator.truncate, self._existing(table)))
+            case PutRoles(roles):
+                reply = await self._put_roles(roles, by)
+            case PutScript(text):
+                reply = await self._put_script(text)
+        return reply
 
     def unfinished(self) -> list[RestoreReport]:
-        node = self._node
-        try:
-            found = runs.runs_in(node.store, node.schema.schema)
-        except CorruptData:  # The status must still work, and it reports the damage.
-            return []
+        node, schema = self._node, self._node.schema.schema
+        found, now_ms = runs_in(node.store, schema), node.coordinator.now_ms()
+        by_id = {run.id: run for run in found}
         return [
             RestoreReport(
-                run.id,
-                run.what,
-                run.taken_at,
-                f"{run.claimed.noun} {run.claimed.name}" if run.claimed else "",
-                max(0, node.coordinator.now_ms() - run.active_ms) // 1000,
+                each.id,
+                each.what,
+                run.taken_at if run else "an unknown time",
+                each.omitted_text(),
+                max(0, now_ms - run.active_ms) // 1000 if run else 0,
             )
-            for run in found
+            for each in unfinished_in(found, schema)
+            for run in [by_id.get(each.id)]
         ]
 
-    def schema(self) -> Values:
-        return Values([encode_schema(self._node.schema.schema)])
+    # ------------------------------------------------------------------ tables
 
-    def empty(self, name: str, done: Callable[[Outcome | AnelError], None]) -> None:
-        """Truncate a table, which needs all nodes."""
-        self._node.coordinator.truncate(
-            self._existing(name), lambda error: done(error or Outcome())
+    async def _begin(self, order: Begin) -> Begun:
+        """Check that the backup's tables are empty, then create what the ring's schema lacks."""
+        wanted = decode(order.schema)
+        await self._learn_releases(order.claim)
+        for table in list(self._tables_of(wanted)):
+            if not (table.claim or "*" in order.may_hold or name_of(table) in order.may_hold):
+                await self._require_empty(table)
+        with suppress(Unconfirmed):
+            await call(partial(self._node.schema.restore, wanted, claim=order.claim))
+        return self._begun(self._tables_of(wanted))
+
+    async def _learn_releases(self, claim: str) -> None:
+        """Wait briefly until the peers' releases are known; refuse a claim that one would ignore."""
+        node = self._node
+        for _ in range(_RELEASE_CHECKS):
+            peers = map(node.membership.endpoint, node.membership.live_peers())
+            if self._claims_tables or all(each and "release" in each.states for each in peers):
+                break
+            await pause(node.env, _RELEASE_PAUSE_MS)
+        if claim and not self._claims_tables:
+            raise NotReady("tables can be claimed once all nodes are known to run release 0.6")
+
+    @property
+    def _claims_tables(self) -> bool:
+        return self._node.history.all_support(Feature.RELEASE_0_6)
+
+    async def _change_claims(self, order: ChangeClaims) -> Begun:
+        await self._learn_releases(order.claim)
+        if any(name.partition(".")[0] in OWNERS for name in order.lives):
+            raise NotSupported("built-in tables cannot be claimed")
+
+        def change(schema: Schema, stamp: Stamp) -> Schema:
+            for name, life in order.lives.items():
+                keyspace, _, own_name = name.partition(".")
+                table = schema.table(keyspace, own_name)
+                if table is None or life_of(table) != life:
+                    continue
+                if order.step == "empty":
+                    schema = table_claims.emptied(schema, table, order.claim, stamp)
+                elif table.claim and order.step == "drop":
+                    schema = table_claims.without(schema, table)
+                elif table.claim not in ("", order.claim):
+                    schema = table_claims.with_claim(schema, table, order.claim, stamp)
+            return schema
+
+        with suppress(Unconfirmed):
+            await call(partial(self._node.schema.change, "change a restore's claims", change))
+        return self._begun(filter(None, map(self._find, order.lives)))
+
+    def _tables_of(self, wanted: Schema) -> Iterator[Table]:
+        names = (name_of(table) for each in wanted.keyspaces() for table in each.tables)
+        return filter(None, map(self._find, names))
+
+    def _begun(self, tables: Iterator[Table]) -> Begun:
+        view = self._node.ring.view
+        facts = {
+            name_of(table): TableFacts(life_of(table), table.is_serial, table.claim)
+            for table in tables
+        }
+        return Begun(
+            view.ring_id.hex(),
+            facts,
+            view.is_database_0_single,
+            claims_tables=self._claims_tables,
         )
 
     def _find(self, name: str) -> Table | None:
@@ -319,18 +189,91 @@ class Restoring:
         return self._node.schema.table(keyspace, table)
 
     def _existing(self, name: str) -> Table:
-        table = self._find(name)
-        if table is None:
+        if (table := self._find(name)) is None:
             raise UnknownTable(f"there is no table {name}")
         return table
 
-    def put_roles(
-        self, roles: bytes, by: Actor, done: Callable[[Outcome | AnelError], None]
-    ) -> None:
+    # ------------------------------------------------------------------ reading, at QUORUM
+
+    async def _require_empty(self, table: Table) -> None:
+        start: bytes | None = table.id
+        while start is not None:
+            page = await self._page(table, start, after(table.id))
+            if self._held(table, page):
+                raise InvalidRequest(
+                    f"table {name_of(table)} is not empty: add --merge to keep the ring's rows, "
+                    "or --replace to delete them first"
+                )
+            start = page.resume
+
+    async def _get(self, name: str, key: bytes) -> bytes:
+        """Read a row. One that a tombstone covers is returned as deleted."""
+        if (table := self._find(name)) is None:
+            return b""
+        check_key(key)
+        if (
+            not table.is_serial
+        ):  # A page costs more, but waits for the programs that are committed.
+            read = self._node.coordinator.read_row
+            return await call(partial(read, table, table.id + key, ConsistencyLevel.QUORUM))
+        start: bytes | None = table.id + key
+        while start is not None:
+            page = await self._page(table, start, table.id + key + b"\0")
+            if page.rows:
+                return page.rows[0][1]
+            start = page.resume
+        return b""
+
+    async def _scan(self, scan: Scan) -> Page:
+        if (table := self._find(scan.table)) is None:
+            return Page()
+        start, end = table.id + scan.start, table.id + scan.end
+        check_key(scan.start)
+        if not end.startswith(prefix_of_key(start)) or end <= start:
+            raise InvalidRequest("a scan must end after its start, in the same partition")
+        page = await self._page(table, start, end)
+        records = [(key[TABLE_SIZE:], raw) for key, raw in self._held(table, page)]
+        return Page(records, page.resume and page.resume[TABLE_SIZE:])
+
+    async def _page(self, table: Table, start: bytes, end: bytes) -> MergedPage:
+        read = partial(self._node.coordinator.read_page, records_max=RANGE_RECORDS_MAX)
+        return await call(partial(read, table, start, end, ConsistencyLevel.QUORUM))
+
+    def _held(self, table: Table, page: MergedPage) -> list[Record]:
+        now_ms = self._node.coordinator.now_ms()
+        return [each for each in page.rows if _is_held(table, *each, now_ms)]
+
+    # ------------------------------------------------------------------ writing
+
+    async def _swap(self, order: Swaps) -> list[Swapped]:
+        """Run swaps concurrently, or as one transaction."""
+        node = self._node
+        if order.swaps[0][0] == runs.TABLE and self._find(runs.TABLE) is None:
+            node.schema.found_tables(RESTORES, {runs.RUNS: runs.DEFINITION})
+        programs = [
+            (table, _swap_program(table, key, swap))
+            for name, key, swap in order.swaps
+            for table in [self._existing(name)]
+        ]
+        if not order.is_atomic:
+            flows = [partial(self._loader.run, *each) for each in programs]
+            return _swapped(await gather(node.env, flows))
+
+        def commits(answers: list[bytes]) -> bool:
+            return all(each.is_done for each in _swapped(answers))
+
+        home = self._existing(f"{programs[0][0].keyspace}.transactions")
+        bare = [program for _, program in programs]
+        answers: list[bytes] = await call(
+            partial(node.transactions.run, home.id, bare, commits, has_vetoes=True)
+        )
+        is_done = commits(answers)
+        return [replace(each, is_done=is_done) for each in _swapped(answers)]
+
+    async def _put_roles(self, roles: bytes, by: Actor) -> Outcome:
         """Create the roles that the ring lacks, and leave existing roles unchanged."""
         wanted = msgspec.msgpack.decode(roles, type=list[Role])
-        book = self._node.roles
-        outcome = Outcome()
+        book, outcome = self._node.roles, Outcome()
 
         def missing() -> Changes:
             absent = {role.name: role for role in wanted if book.get(role.name) is None}
@@ -339,148 +282,19 @@ class Restoring:
             outcome.kept = len(wanted) - outcome.written - outcome.same
             return absent
 
-        book.change(
-            "restore the roles of a backup",
-            missing,
-            lambda error: done(error or outcome),
-            by=by,
-        )
+        await call(partial(book.change, "restore the roles of a backup", missing, by=by))
+        return outcome
 
-    def put_script(self, text: bytes, done: Callable[[Outcome | AnelError], None]) -> None:
+    async def _put_script(self, text: bytes) -> Outcome:
         """Load a script on all live nodes, with the same calls as SCRIPT LOAD."""
         calls = self._node.door_calls
         if "resp" not in calls.answerers:
             raise NotReady("the node's Redis door is not open yet")
-        keep = msgspec.msgpack.encode(("keep_script", text))
-        save = msgspec.msgpack.encode(("save_script", digest_of(text)))
-        for call in (keep, save):
-            calls.answerers["resp"](SELF, call)
-        calls.ask("resp", keep, lambda _: None)
-        calls.ask("resp", save, lambda _: done(Outcome(written=1)))
-
-    def _write(
-        self,
-        table: Table,
-        partitions: Sequence[tuple[bytes, list[Record]]],
-        done: Callable[[Outcome | AnelError], None],
-        *,
-        is_new: bool,
-    ) -> None:
-        issued = self._node.clock.now()
-
-        def stamped(suffix: bytes, raw: bytes) -> bytes:
-            # With its old timestamp, a mark would let the sweeper delete a replaced file's parts at
-            # once, before the lists of the files that share them have arrived.
-            if is_new or (table.keyspace, table.name, suffix) == (FILES, LISTS, MARK):
-                return restamp_record(suffix, raw, issued, issued)
-            return _issued(suffix, raw, issued)
-
-        mutations = [
-            (
-                table,
-                encode(
-                    issued,
-                    prefix,
-                    [(suffix, stamped(suffix, raw)) for suffix, raw in rows],
-                ),
-            )
-            for prefix, rows in partitions
-        ]
-        written = sum(len(rows) for _, rows in partitions)
-
-        def ended(error: AnelError | None) -> None:
-            done(error or Outcome(written))
-
-        level = ConsistencyLevel.QUORUM
-        self._node.coordinator.batch(
-            mutations, level, ended, server_stamped=is_new, logged=False
-        )
-
-    def _put_rows(
-        self,
-        table: Table,
-        partitions: Sequence[tuple[bytes, list[Record]]],
-        done: Callable[[Outcome | AnelError], None],
-    ) -> None:
-        def ended(answers: list[bytes] | AnelError) -> None:
-            if isinstance(answers, AnelError):
-                done(answers)
-            else:
-                done(_total([absent_rows.answer_of(answer) for answer in answers]))
-
-        programs = [
-            Program(
-                Language.RESTORE,
-                prefix,
-                tuple(suffix for suffix, _ in rows),
-                absent_rows.payload_of(rows),
-                writes=True,
-            )
-            for prefix, rows in partitions
-        ]
-        self._run([(table, program) for program in programs], ended)
-
-    def _put_keys(
-        self,
-        table: Table,
-        partitions: Sequence[tuple[bytes, list[Record]]],
-        put: Put,
-        done: Callable[[Outcome | AnelError], None],
-    ) -> None:
-        issued = self._node.clock.now()
-        life, follows = issued, b""
-        if put.staged is not None:
-            # A purge cannot finish without this node, which first waits for requests in flight.
-            # So only a purge that this node knows of can have removed the earlier parts as
-            # leftovers.
-            if self._node.purging.progress.instant >= put.staged.issued:
-                raise _refusal(Obstacle.PART_IS_GONE)
-            life, follows = put.staged.life, put.staged.last
-            _head_of(follows)
-        programs = [
-            Program(
-                Language.RESTORE_KEYS,
-                prefix,
-                _heads(rows),
-                msgspec.msgpack.encode(Keys(rows, life, follows, put.has_more)),
-                writes=True,
-            )
-            for prefix, rows in partitions
-        ]
-
-        def ended(raw: list[bytes] | AnelError) -> None:
-            if isinstance(raw, AnelError):
-                done(raw)
-                return
-            answers = [msgspec.msgpack.decode(each, type=RestoredKeys) for each in raw]
-            obstacle = max(answer.obstacle for answer in answers)
-            outcome = _total(answers)
-            if put.has_more:
-                outcome.staged = Staged(life, issued, suffix_in(table.id + put.records[-1][0]))
-            done(_refusal(obstacle) if obstacle else outcome)
-
-        self._run([(table, program) for program in programs], ended)
-
-    def _run(
-        self,
-        programs: Sequence[tuple[Table, Program]],
-        done: Callable[[list[bytes] | AnelError], None],
-    ) -> None:
-        """Run programs concurrently; `done` gets all answers in order, or the first error."""
-        answers: dict[int, bytes] = {}
-        errors: list[AnelError] = []
-
-        def ended(index: int, answer: bytes | AnelError) -> None:
-            if isinstance(answer, AnelError):
-                errors.append(answer)
-            else:
-                answers[index] = answer
-            if len(answers) + len(errors) == len(programs):
-                done(errors[0] if errors else [answers[at] for at in range(len(programs))])
-
-        levels = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
-        for index, (table, program) in enumerate(programs):
-            self._node.programs.run(table, program, *levels, partial(ended, index))
+        for message in (("keep_script", text), ("save_script", digest_of(text))):
+            question = msgspec.msgpack.encode(message)
+            calls.answerers["resp"](SELF, question)
+            await call(partial(calls.ask, "resp", question))
+        return Outcome(written=1)
 
 
 def _swap_program(table: Table, key: bytes, swap: Swap) -> Program:
@@ -489,32 +303,16 @@ def _swap_program(table: Table, key: bytes, swap: Swap) -> Program:
     suffixes = tuple(dict.fromkeys(suffix for suffix, _ in (*swap.seen, *swap.records)))
     is_built_in = table.keyspace in OWNERS and table.is_serial and not table.has_elements
     if not is_built_in or any(suffix[:1] != ROW for suffix in suffixes):
-        raise InvalidRequest(f"a swap cannot write these rows of {table.keyspace}.{table.name}")
+        raise InvalidRequest(f"a swap cannot write these rows of {name_of(table)}")
     for suffix, raw in swap.records:
         if raw:
-            _check(prefix[TABLE_SIZE:] + suffix, raw)
+            check_record(suffix, raw)
     named, payload = suffixes[:PROGRAM_ROWS_MAX], msgspec.msgpack.encode(swap)
     return Program(Language.RESTORE_SWAP, prefix, named, payload, writes=bool(swap.records))
 
 
-def _total(answers: Sequence[absent_rows.Restored | RestoredKeys]) -> Outcome:
-    return Outcome(
-        sum(answer.written for answer in answers),
-        sum(answer.same for answer in answers),
-        sum(answer.kept for answer in answers),
-    )
-
-
-def _refusal(obstacle: Obstacle) -> AnelError:
-    if obstacle is Obstacle.NEEDS_GROUPS:
-        return NotSupported(
-            "the backup holds lists, hashes, sets, sorted sets or streams, which need a ring "
-            "that agrees by Raft groups: run `anel ring --use-groups`, then the same command again"
-        )
-    return InvalidRequest(
-        "a large key was deleted or purged while it was being restored; run the same command "
-        "again: it resumes with that key"
-    )
+def _swapped(answers: list[bytes]) -> list[Swapped]:
+    return [msgspec.msgpack.decode(answer, type=Swapped) for answer in answers]
 
 
 def _is_held(table: Table, key: bytes, raw: bytes, now_ms: int) -> bool:
@@ -528,59 +326,3 @@ def _is_held(table: Table, key: bytes, raw: bytes, now_ms: int) -> bool:
     if table.has_elements and (suffix == STATIC or suffix != head_suffix(suffix)):
         return False
     return bool(table.row_expiry.resolved(row.decode(raw), now_ms))
-
-
-def _heads(rows: Sequence[Record]) -> tuple[bytes, ...]:
-    """Return the suffixes of the head rows among the rows of some Redis keys.
-
-    Raises:
-        InvalidRequest: An element does not follow its head.
-    """
-    heads: list[bytes] = []
-    for suffix, _ in rows:
-        head = _head_of(suffix)
-        if suffix == head:
-            heads.append(head)
-        elif heads[-1:] != [head]:
-            raise InvalidRequest(f"the element {suffix[:40].hex()} does not follow its key")
-    return tuple(heads)
-
-
-def _head_of(suffix: bytes) -> bytes:
-    """Return the suffix of the head row of the Redis key that a row belongs to.
-
-    Raise `InvalidRequest` if `suffix` is not that of a Redis key or element.
-    """
-    with suppress(ValueError, IndexError):
-        element_at = decode_bytes(suffix, 1)[1]
-        if suffix[:1] == ROW and decode_bytes(suffix, element_at)[1] == len(suffix):
-            return head_suffix(suffix)
-    raise InvalidRequest(f"{suffix[:40].hex()} names neither a Redis key nor an element")
-
-
-def _check_key(key: bytes) -> bytes:
-    """Return the suffix of a record's key, after checking that it has one and a valid token."""
-    whole = bytes(TABLE_SIZE) + key  # These keys lack the table id and start with the token.
-    partition_key, suffix = prefix_of_key(whole)[PREFIX_HEAD_SIZE:], suffix_in(whole)
-    if not suffix or murmur3_token(partition_key) != token_of_key(whole):
-        raise InvalidRequest(f"{key[:40].hex()} is not a record key")
-    return suffix
-
-
-def _check(key: bytes, value: bytes) -> None:
-    """Reject a record that readers of the table could not find or decode."""
-    suffix = _check_key(key)
-    try:
-        (row.decode if suffix[0] >= FIRST_ROW_KIND else decode_deletion)(value)
-    except AnelError as error:
-        raise InvalidRequest(f"the record {key[:40].hex()} cannot be read: {error}") from error
-
-
-def _issued(suffix: bytes, value: bytes, issued: int) -> bytes:
-    """Return a record with its tombstones marked as issued at `issued`.
-
-    Its write timestamps stay unchanged.
-    """
-    if suffix[0] >= FIRST_ROW_KIND:
-        return row.restamp(value, row.stamp_of(value), issued)
-    return encode_deletion(decode_deletion(value)._replace(issued=issued))

@@ -18,6 +18,7 @@ class BackupSet(Copies):
 
     Attributes:
         id: Tells this backup from all others, wherever it is read.
+        name: Its name in a target; empty for a backup of release 0.3 or older.
         taken_at: When the earliest copy was started.
         is_instant: Whether all copies are of one instant, so that no transaction is torn.
         stored_bytes: About how much disk all the nodes of its ring took.
@@ -42,6 +43,7 @@ class BackupSet(Copies):
         super().__init__(list(map(NodeCopy.of, nodes, self._stores)))
         self.taken_at: str = min(manifest["taken_at"] for manifest in manifests)
         self.is_instant = is_instant(manifests)
+        self.name: str = manifests[0].get("instant", {}).get("id", "")
         self.member_count = len(manifests[0].get("members") or manifests)
         node_bytes = sum(sum(each["files"].values()) for each in manifests) // len(manifests)
         self.stored_bytes: int = node_bytes * self.member_count

@@ -21,12 +21,14 @@ from typing import NamedTuple
 
 from anel.backup.reading.groups import late_rows
 from anel.backup.reading.transactions import finished
+from anel.backup.unfinished import Unfinished, claimed_tables, runs_of, unfinished_in
 from anel.data.log_entry import decode_snapshot
 from anel.data.mutation import STATIC, TABLE_SIZE, decode, prefix_of_key
 from anel.data.redis_rows import SCRIPTS_META
 from anel.data.replication import Replication
 from anel.data.schema.schema import Schema, Table
 from anel.data.schema.schema import decode as decode_schema
+from anel.data.schema.table_claims import without
 from anel.doors.kit.backups.rows import CopiedStore, merged
 from anel.env import NodeId
 from anel.errors import CommandFailed
@@ -97,6 +99,7 @@ class Copies:
 
     Attributes:
         schema: The merged schema of all copies, with the keyspaces' latest replication.
+        claimed: The tables that a restore had claimed, which `schema` omits.
         is_database_0_single: Whether the ring kept Redis's database 0 in one partition.
     """
 
@@ -107,7 +110,10 @@ class Copies:
             self._defined = self._defined.merge(copy.schema)
         latest = max((copy.view for copy in copies), key=lambda view: view.epoch)
         self.is_database_0_single = latest.is_database_0_single
-        self.schema = _as_placed(self._defined, latest)
+        self.schema = self._whole = _as_placed(self._defined, latest)
+        self.claimed = claimed_tables(self.schema)
+        for table in self.claimed:
+            self.schema = without(self.schema, table)
         self._late = late_rows([copy.store for copy in copies])
         self._tables = {table.id: table for table in self.tables()}
         # By table id: chosen values that are not yet applied to any copy's rows.
@@ -116,6 +122,14 @@ class Copies:
     def tables(self) -> list[Table]:
         """List the tables, in order of keyspace and name."""
         return [table for keyspace in self.schema.keyspaces() for table in keyspace.tables]
+
+    def unfinished(self) -> list[Unfinished]:
+        """Return the restores into the ring that had not ended."""
+
+        def records(start: bytes, end: bytes) -> Iterator[Record]:
+            return self._stored(self._tables[start[:TABLE_SIZE]], start, end)
+
+        return unfinished_in(runs_of(self.schema, records), self._whole)
 
     def roles(self) -> bytes:
         """Return the encoded roles from the copy that has applied the most of the ring log.

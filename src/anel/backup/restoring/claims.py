@@ -57,6 +57,13 @@ class Claim(msgspec.Struct, frozen=True):
     undo: tuple[Row, ...] = ()
 
 
+def overtaken(what: str) -> CommandFailed:
+    return CommandFailed(
+        f"another restore has taken over the {what}, or discarded it; "
+        "`anel status` shows the restores that have not ended"
+    )
+
+
 class _Guard:
     """Writes to a partition for as long as nobody else has written its claim."""
 
@@ -89,10 +96,7 @@ class _Guard:
                     raise self.overtaken()
 
     def overtaken(self) -> CommandFailed:
-        return CommandFailed(
-            f"another restore has taken over the {self.what}, or discarded it; "
-            "`anel status` shows the restores that have not ended"
-        )
+        return overtaken(self.what)
 
 
 class Claims:

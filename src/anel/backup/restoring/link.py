@@ -4,7 +4,7 @@ An unanswered request may have taken effect. A link sends it again, which is har
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any
 
@@ -42,9 +42,22 @@ class Link(ABC):
         """Return the ring's time, as far as its replies have told it."""
         return self.wall_ms() + self._ahead_ms
 
-    def begin(self, schema: Schema, may_hold: Sequence[str] = (ALL_TABLES,)) -> dict[str, Any]:
+    def begin(
+        self, schema: Schema, may_hold: Sequence[str] = (ALL_TABLES,), claim: str = ""
+    ) -> dict[str, Any]:
         """Create the parts of a schema that the ring lacks, if its other tables are empty."""
-        return self._ask("begin", schema=encode(schema), may_hold=list(may_hold))
+        claims = {"claim": claim} if claim else {}  # Release 0.5 lacks the field.
+        return self._ask("begin", schema=encode(schema), may_hold=list(may_hold), **claims)
+
+    def change_claims(
+        self, step: str, lives: Mapping[str, str], claim: str = ""
+    ) -> dict[str, dict[str, Any]]:
+        """Send a `ChangeClaims`, and return the facts of those tables that then exist."""
+        return (
+            dict(self._ask("claims", step=step, lives=lives, claim=claim)["tables"])
+            if lives
+            else {}
+        )
 
     def put(self, table: str, records: Sequence[Record], **part: object) -> dict[str, Any]:
         """Write records to a table; `part` holds further fields of the HTTP door's `Put`."""

@@ -2,32 +2,36 @@
 
 ::
 
-    refuse collisions -> create missing tables -> each door's objects, whole or not at all
-                      -> the other tables, row by row -> what hints held
+    refuse collisions -> create and claim missing tables -> each door's objects, whole or not at all
+                      -> the other tables, row by row, each released once it is whole
 
 The ring may be the original or another one, of any size. It keeps the progress, so the same backup
 resumes from any machine. A restore is *exact* if it fills an empty ring in one run: then topics keep
 their ids, groups their members, and open transactions can still commit.
 
-Source: CORRECTNESS 8 and 28; decision 0068.
+Source: CORRECTNESS 8 and 28; decisions 0068 and 0111.
 """
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 from functools import partial
-from hashlib import sha256
 from itertools import islice, product
-from typing import NamedTuple
+from typing import Any
 
 from msgspec.structs import replace
 
-from anel.backup.restoring.claims import Claims
+from anel.backup.restoring.claims import Claims, overtaken
+from anel.backup.restoring.left_out import other_state
 from anel.backup.restoring.link import ALL_TABLES, Link
-from anel.backup.restoring.runs import Claimed, Journal, Run
-from anel.backup.restoring.tables import TableCopy
+from anel.backup.restoring.plain_rows import hinted
+from anel.backup.restoring.plan import Plan
+from anel.backup.restoring.runs import Claimed, Journal, Run, TableClaim
+from anel.backup.restoring.tables import KeyCopy, PlainCopy, SerialCopy, TableCopy
 from anel.backup.restoring.writer import OUTCOMES, Writer
+from anel.backup.unfinished import claimed_tables
 from anel.data.schema.schema import OWNERS, REDIS, RESTORES, Schema, Table
+from anel.data.schema.table_claims import life_of
 from anel.doors.kit.backups.objects import (
     Attempt,
     Finding,
@@ -38,7 +42,6 @@ from anel.doors.kit.backups.objects import (
     Small,
     Source,
     Verdict,
-    Wanted,
     kinds,
     position_tables,
 )
@@ -47,36 +50,10 @@ from anel.errors import CommandFailed, InvalidRequest
 from anel.limits import RESTORE_GETS_MAX
 from anel.printable import printable
 from anel.registry import DOORS
+from anel.storage.store import Record
 
 _SAVE_MS = 2_000  # Between two saves of the progress, and two messages about it.
 _COLLISIONS_SHOWN = 20
-
-
-class Plan(NamedTuple):
-    """What to restore, and how.
-
-    Attributes:
-        backup_id: Tells this backup from all others, wherever it is read.
-        what: The selection in words. With `backup_id`, it identifies the restore.
-        keyspaces: Restore only these; all if empty.
-        only: One queue, topic or bucket in place of whole keyspaces.
-        merge: The ring's tables may hold rows.
-        replace: Empty the ring's tables first.
-        partial: Go on even if the backup may lack rows, or a name belongs to another object.
-    """
-
-    backup_id: str
-    taken_at: str
-    what: str = "everything"
-    keyspaces: tuple[str, ...] = ()
-    only: Wanted | None = None
-    merge: bool = False
-    replace: bool = False
-    partial: bool = False
-
-    @property
-    def id(self) -> str:
-        return sha256(f"{self.backup_id} {self.what}".encode()).hexdigest()[:12]
 
 
 class Restore:
@@ -85,12 +62,14 @@ class Restore:
     Attributes:
         tables: The backup's tables that the plan covers.
         verdicts: What became of the objects. The keys of a bucket share a `Finding`.
+        left_out: The rows and objects that the ring has kept in place of the backup's.
+        is_resumed: It goes on with an earlier run, whose rows it does not count.
 
     Args:
         tell: Shows a message about the progress.
 
     Raises:
-        CommandFailed: The backup lacks something that the plan needs.
+        CommandFailed: The backup may lack rows.
     """
 
     def __init__(
@@ -101,14 +80,18 @@ class Restore:
         self._reader = Reader(backup, taken_ms, link.now_ms())
         self._writer = Writer(link, self._reader, self._on_count)
         self._journal = Journal(link)
-        self._run = Run(plan.id, plan.taken_at, plan.what, link.now_ms())
+        self._run = Run(
+            plan.id, plan.taken_at, plan.what, link.now_ms(), backup=plan.backup_name
+        )
+        self._claim = ""  # Stays empty while some node would ignore it.
+        self._claimed: dict[str, str] = {}  # The lives of the tables that it holds, by name.
         self._positions = {each.table for each in position_tables()}
         self._kinds, self.tables = _chosen(backup, plan)
         self._declared = {name for kind in kinds() for name in kind.tables} | self._positions
-        self._may_hold_rows = plan.merge or plan.replace or plan.only is not None
+        self._may_hold_rows = plan.is_merge or plan.replace or plan.only is not None
         self.verdicts: Counter[Finding] = Counter()
-        for kind in self._kinds[:1] if plan.only else ():
-            next(iter(kind.find(self._reader, plan.only)))  # It refuses a wrong name.
+        self.left_out = self._writer.left_out
+        self.is_resumed = False
 
     def count_rows(self) -> dict[str, int]:
         """Read all that the plan covers, and count its rows by table."""
@@ -163,7 +146,14 @@ class Restore:
             AnelError: The ring refused or did not answer; another run resumes this one.
         """
         earlier = None if self._plan.replace else self._journal.load(self._plan.id)
-        self._refuse(is_resumed=earlier is not None)
+        self.is_resumed = earlier is not None
+        self._refuse()
+        if self._link.begin(Schema()).get("claims_tables"):
+            self._claim = str(self._plan.claim)
+        elif any(table.keyspace not in OWNERS for table in self.tables):
+            self._tell(
+                "warning: until all nodes run release 0.6, clients see tables that are restored in part"
+            )
         if self._plan.replace:
             self._empty_tables()
         self._begin(earlier)
@@ -192,14 +182,14 @@ class Restore:
 
     # Before anything is written.
 
-    def _refuse(self, *, is_resumed: bool) -> None:
+    def _refuse(self) -> None:
         plan = self._plan
-        if plan.merge or plan.only:
+        if plan.is_merge or plan.only:
             self._refuse_merge()
         if plan.replace and not plan.partial:
             self._refuse_to_separate_positions()
         verdicts = self.survey(only_names=True)
-        if plan.only and not (plan.merge or is_resumed):
+        if plan.only and not (plan.is_merge or self.is_resumed):
             _, name, verdict, _ = next(iter(verdicts))
             if verdict is not Verdict.ABSENT:
                 way = "add --merge" if len(self._kinds) > 1 else "delete it"
@@ -273,8 +263,12 @@ class Restore:
         return _with_tables(self._backup.schema, names)
 
     def _empty_tables(self) -> None:
-        self._link.begin(self._schema())  # Fails if a table's definition differs.
-        names = [name_of(table) for table in self.tables]
+        # This fails if a table's definition differs.
+        facts = self._link.begin(self._schema(), claim=self._claim)["tables"]
+        self._save()  # From here on, backups say that they may lack data.
+        own = [each for each in self.tables if self._claim and each.keyspace not in OWNERS]
+        lives = {name: facts[name]["life"] for name in map(name_of, own)}
+        names = [name for name in map(name_of, self.tables) if name not in lives]
         keyspaces = {table.keyspace for table in self.tables}
         # The ring may use tables for these objects that it had not yet created at the backup.
         names += (
@@ -290,6 +284,7 @@ class Restore:
         for name in sorted(names, key=lambda name: name not in roots):
             if name not in spared:
                 self._link.empty(name)
+        self._claim_tables("empty", lives)
 
     def _begin(self, earlier: Run | None) -> None:
         """Create missing tables, and drop the progress of those emptied since the last run."""
@@ -301,7 +296,8 @@ class Restore:
             may_hold = (
                 [ALL_TABLES] if self._may_hold_rows else [*run.lives, *sorted(self._positions)]
             )
-            facts = self._link.begin(schema, may_hold)["tables"]
+            facts = self._link.begin(schema, may_hold, self._claim)["tables"]
+            facts |= self._take_over(facts)
             lives = {name: each["life"] for name, each in facts.items()}
             emptied = [name for name, life in run.lives.items() if lives.get(name) != life]
             if not emptied:
@@ -312,9 +308,34 @@ class Restore:
         if earlier is not None:
             self._tell(f"resuming the restore {run.id}")
             run.is_exact = False  # Clients may have used the ring since.
-        run.lives = lives
+        self._claimed = {name: lives[name] for name in facts if facts[name].get("claim")}
+        for name in run.tables:
+            if name in run.lives and name not in self._claimed:
+                run.cursors[name] = (
+                    None  # It is whole, and clients may have deleted rows since.
+                )
+        run.lives, run.tables = lives, list(self._claimed)
         self._reader.is_exact = run.is_exact
         self._save()
+
+    def _take_over(self, facts: dict[str, dict[str, Any]]) -> dict[str, dict[str, Any]]:
+        """Claim the tables that other restores hold, and empty those that they fill differently."""
+        steps: dict[str, dict[str, str]] = {"set": {}, "empty": {}}
+        for name, each in facts.items():
+            if each.get("claim", "") not in ("", self._claim):
+                is_alike = TableClaim.of(each["claim"]).origin == self._plan.claim.origin
+                steps["set" if is_alike else "empty"][name] = each["life"]
+        return self._claim_tables("set", steps["set"]) | self._claim_tables(
+            "empty", steps["empty"]
+        )
+
+    def _claim_tables(self, step: str, lives: dict[str, str]) -> dict[str, dict[str, Any]]:
+        claim = str(self._plan.claim)
+        facts = self._link.change_claims(step, lives, claim)
+        for name in lives:
+            if facts.get(name, {}).get("claim") != claim:
+                raise overtaken(f"table {name}")
+        return facts
 
     def _has_no_positions(self) -> bool:
         return not any(kind.has_ids for kind in self._kinds) or self._are_empty(self._positions)
@@ -334,6 +355,9 @@ class Restore:
 
     def _note(self, kind: Kind, found: Small | Large, verdict: Verdict) -> None:
         self.verdicts[kind.finding(found, verdict)] += 1
+        if verdict is Verdict.CHANGED and found.name:
+            name = found.own_name if isinstance(found, Small) else ""
+            self.left_out.add(other_state(kind.option), [name or f"{kind.noun} {found.name}"])
 
     def _restoring_large(self, kind: Kind, objects: Iterable[Small | Large]) -> Iterator[Small]:
         """Restore the large objects, and yield the small ones."""
@@ -362,19 +386,39 @@ class Restore:
         claims = Claims(self._link, kind, run.id)
         result = claims.restore(found, self._writer, may_be_exact=self._reader.is_exact)
         run.claimed = None
+        self._save()  # Or backups would say that they omit it.
         return result
 
     def _copy_tables(self) -> None:
         cursors = self._run.cursors
         tables = {name_of(each): each for each in self.tables}
         tables = {name: each for name, each in tables.items() if name not in self._declared}
+        in_hints = hinted(self._backup, tables)
         for name, table in tables.items():
             if (start := cursors.get(name, b"")) is not None:
-                TableCopy(self._writer, table, partial(cursors.__setitem__, name)).copy(start)
+                self._copy_of(table, in_hints.get(name, [])).copy(start)
                 cursors[name] = None
-        for table, records in self._backup.waiting():
-            if name_of(table) in tables:
-                self._writer.put(name_of(table), records)
+            if life := self._claimed.get(name):
+                facts = self._link.change_claims("set", {name: life}).get(name, {})
+                if facts.get("life") != life or facts.get("claim"):
+                    raise overtaken(f"table {name}")
+
+    def _copy_of(self, table: Table, in_hints: list[Record]) -> TableCopy:
+        name = name_of(table)
+        given = (
+            self._writer,
+            table,
+            self._claimed.get(name, ""),
+            partial(self._run.cursors.__setitem__, name),
+        )
+        if table.is_serial:
+            return (KeyCopy if table.has_elements else SerialCopy)(*given)
+        return PlainCopy(
+            *given,
+            hinted=in_hints,
+            may_hold_rows=self._may_hold_rows,
+            undeletes=self._plan.undelete,
+        )
 
     def _on_count(self, table: str) -> None:
         if self._run.active_ms + _SAVE_MS <= self._link.now_ms():
@@ -395,11 +439,21 @@ class Restore:
         return sum(1 for _ in self._backup.records(table))
 
 
-def discard(link: Link, run: Run) -> None:
-    """End a restore that was abandoned. What it has published stays."""
+def discard(link: Link, id_: str) -> str | None:
+    """End a restore that was abandoned, and return what it was for, or None if it is unknown.
+
+    What it has published stays.
+    """
+    journal, schema = Journal(link), link.schema()
+    run = journal.load(id_)
+    tables = [each for each in claimed_tables(schema) if TableClaim.of(each.claim).run == id_]
+    link.change_claims("drop", {name_of(table): life_of(table) for table in tables})
+    if run is None:
+        return ", ".join(f"table {name_of(table)}" for table in tables) or None
     if run.claimed is not None:
         _discard_claim(link, run.id, run.claimed)
-    Journal(link).end(run.id)
+    journal.end(run.id)
+    return run.what
 
 
 def _discard_claim(link: Link, run: str, claimed: Claimed) -> None:
@@ -407,17 +461,15 @@ def _discard_claim(link: Link, run: str, claimed: Claimed) -> None:
     Claims(link, kind, run).discard(claimed.key, claimed.suffix, claimed.name)
 
 
-def listed(lines: list[str]) -> str:
-    """Format the first few of some lines about objects."""
+def listed(lines: list[str], count: int = 0) -> str:
+    """Format the first few of some lines about objects; `count` says that there are more."""
     shown = lines[:_COLLISIONS_SHOWN]
-    if more := len(lines) - len(shown):
+    if more := max(count, len(lines)) - len(shown):
         shown.append(f"and {more:,} more")
     return "\n".join(f"  {printable(line)}" for line in shown)
 
 
 def _chosen(backup: Source, plan: Plan) -> tuple[list[Kind], list[Table]]:
-    if unknown := [name for name in plan.keyspaces if backup.schema.keyspace(name) is None]:
-        raise CommandFailed(f"the backup has no keyspace {', '.join(unknown)}")
     tables = [
         table
         for table in backup.tables()

@@ -8,20 +8,17 @@ from typing import NamedTuple
 import msgspec
 
 from anel.backup.restoring.link import Link
-from anel.data.mutation import ROW
-from anel.data.schema.schema import RESTORES, Schema
+from anel.data.schema.schema import RESTORES
 from anel.data.schema.schema_state import Column, TableDefinition
 from anel.doors.kit.backups.objects import Row
 from anel.doors.kit.backups.rows import note_in, note_row, partition_prefix
 from anel.programs.claims import claim_row
-from anel.programs.rows import pages
-from anel.storage.store import Store
 
 RUNS = "runs"
 DEFINITION = TableDefinition(
     (Column("key", "blob", "partition"), Column("run", "blob", "clustering")), serial=True
 )
-_TABLE, _KEY = f"{RESTORES}.{RUNS}", b"runs"  # On disk: never change.
+TABLE, KEY = f"{RESTORES}.{RUNS}", b"runs"  # On disk: never change.
 
 
 class Claimed(NamedTuple):
@@ -33,6 +30,26 @@ class Claimed(NamedTuple):
     suffix: bytes
 
 
+class TableClaim(NamedTuple):
+    """The value of `Table.claim`.
+
+    Attributes:
+        run: The `Run.id` of its holder.
+        origin: Equal for runs that write the same rows, and so can go on with each other's work.
+    """
+
+    run: str
+    origin: str
+
+    @classmethod
+    def of(cls, text: str) -> "TableClaim":
+        run, _, origin = text.partition("/")
+        return cls(run, origin)
+
+    def __str__(self) -> str:
+        return f"{self.run}/{self.origin}"
+
+
 class Run(msgspec.Struct):
     """The progress of one restore. It is on disk, so never rename a field.
 
@@ -42,6 +59,8 @@ class Run(msgspec.Struct):
         is_exact: See `Reader.is_exact`.
         lives: By table, an id that changes when the table is emptied.
         cursors: By table, the key of the last row written, or None if the table is done.
+        backup: The backup's name in a target, if it has one.
+        tables: The tables that it has claimed.
     """
 
     id: str
@@ -53,6 +72,8 @@ class Run(msgspec.Struct):
     lives: dict[str, str] = {}
     cursors: dict[str, bytes | None] = {}
     claimed: Claimed | None = None
+    backup: str = ""
+    tables: list[str] = []
 
 
 class Journal:
@@ -63,7 +84,7 @@ class Journal:
         self._rows: dict[str, bytes] = {}  # As they were last seen.
 
     def load(self, id_: str) -> Run | None:
-        (raw,) = self._link.get([(_TABLE, partition_prefix(_KEY) + claim_row(id_.encode()))])
+        (raw,) = self._link.get([(TABLE, partition_prefix(KEY) + claim_row(id_.encode()))])
         return note_in(raw, Run)
 
     def save(self, run: Run) -> None:
@@ -75,17 +96,8 @@ class Journal:
     def _write(self, id_: str, raw: bytes) -> None:
         suffix = claim_row(id_.encode())
         while True:  # A try fails only if another one has succeeded.
-            seen = Row(_TABLE, _KEY, suffix, self._rows.get(id_, b""))
+            seen = Row(TABLE, KEY, suffix, self._rows.get(id_, b""))
             result = self._link.swap_one([seen], [(suffix, raw)])
             (self._rows[id_],) = result.rows
             if result.is_done:
                 return
-
-
-def runs_in(store: Store, schema: Schema) -> list[Run]:
-    """Return the unfinished restores that a node's own replica has, if it has one."""
-    if (table := schema.table(RESTORES, RUNS)) is None:
-        return []
-    rows = table.id + partition_prefix(_KEY) + ROW
-    found = (note_in(raw, Run) for _, raw in pages(store.page, rows, rows + b"\xff", False))
-    return list(filter(None, found))

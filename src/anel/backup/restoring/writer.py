@@ -11,6 +11,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
 
+from anel.backup.restoring.left_out import LeftOut
 from anel.backup.restoring.link import Link
 from anel.doors.kit.backups.objects import Reader, Row, Small, Verdict
 from anel.doors.kit.backups.rows import batches, partition_prefix
@@ -37,6 +38,7 @@ class Writer:
 
     Attributes:
         counts: By table, how many rows had each of the `OUTCOMES`.
+        left_out: What did not come back.
 
     Args:
         on_count: Is called with a table's name whenever some of its rows are counted.
@@ -45,6 +47,7 @@ class Writer:
     def __init__(self, link: Link, reader: Reader, on_count: Callable[[str], None]) -> None:
         self.link, self.reader = link, reader
         self.counts: dict[str, Counter[str]] = defaultdict(Counter)
+        self.left_out = LeftOut()
         self._on_count = on_count
 
     def count(self, table: str, outcome: str, rows: int) -> None:
@@ -52,7 +55,7 @@ class Writer:
         self._on_count(table)
 
     def put(self, table: str, records: Iterable[Record], **part: object) -> None:
-        """Write records as the ring merges rows (`anel.backup.node.restore_service`)."""
+        """Write records as the ring merges rows (`anel.backup.node.loading`)."""
         for batch in batches(records, self.link.batch_bytes):
             outcome = self.put_batch(table, batch, **part)
             for what in OUTCOMES:

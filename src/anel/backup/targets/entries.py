@@ -6,6 +6,8 @@ from typing import Annotated, NamedTuple
 
 import msgspec
 
+from anel.backup.unfinished import Unfinished
+
 FORMAT = 1  # Of a backup's entry. On disk since format 4.
 # Release 0.4 refuses to prune a target that has an object of this format among its entries.
 FENCE_FORMAT = 2
@@ -37,6 +39,7 @@ class Entry(msgspec.Struct):
         taken_at: A time just after the backup's instant; release 0.4 wrote one just before it.
         files: The chunks of each file of the folder that `anel restore` reads.
         sent_bytes: The total size of the chunks that the target lacked.
+        unfinished: The restores into the ring that had not ended.
     """
 
     name: Annotated[str, msgspec.Meta(pattern=r"^\w[\w.-]*$")]
@@ -47,6 +50,7 @@ class Entry(msgspec.Struct):
     nodes: int
     files: dict[_Path, list[Chunk]]
     sent_bytes: int = 0
+    unfinished: list[Unfinished] = []
 
     def pieces(self) -> Iterator[Piece]:
         for path in self.files:
@@ -69,6 +73,7 @@ class Heading(msgspec.Struct, order=True):
     taken_at: str
     name: str
     ring_id: str
+    unfinished: list[Unfinished] = []
 
 
 class Contents(msgspec.Struct):

@@ -1,19 +1,22 @@
 """Chooses a target's backup for `anel restore`, and fetches it: whole, or the files that are read."""
 
-import os
-import shutil
-import stat
-import tempfile
 from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple
 
-from anel.backup.targets.encrypted_target import ENCRYPTED
+from anel.backup.targets.encrypted_target import ENCRYPTED, EncryptedTarget
 from anel.backup.targets.entries import Entry, Heading, Piece
 from anel.backup.targets.progress import Step, tell
-from anel.backup.targets.repository import CHUNKS, LEASES, Repository, open_repository
+from anel.backup.targets.repository import (
+    CHUNKS,
+    LEASES,
+    Repository,
+    not_encrypted,
+    open_repository,
+)
+from anel.backup.targets.scratch import kept_folder, scratch_folder
 from anel.backup.targets.stored import UnreadableError
 from anel.backup.targets.target import open_private
 from anel.errors import CommandFailed
@@ -22,10 +25,16 @@ from anel.storage.store_copy import defer, is_deferred
 
 
 class LocalBackup(NamedTuple):
-    """The arguments of `BackupSet`: a backup's folder, and what fetches its deferred files."""
+    """A backup in a folder of this machine.
+
+    Attributes:
+        fetch: Fetches one of its deferred files; see `BackupSet`.
+        origin: The target that it comes from, and its entry there.
+    """
 
     folder: Path
     fetch: Callable[[Path], None] | None = None
+    origin: tuple[Repository, Entry] | None = None
 
 
 @contextmanager
@@ -36,37 +45,67 @@ def local_backup(
     endpoint_url: str | None = None,
     key_file: Path | None = None,
     on_demand: bool = False,
+    interruptions: tuple[type[BaseException], ...] = (),
 ) -> Iterator[LocalBackup]:
     """Yield the backup in the folder `place`, or a copy that is fetched from that target.
-
-    The copy is kept if the restore fails.
 
     Args:
         which: The backup's name, or the time before which it is the last; None for the newest.
         on_demand: Fetch the stores' tables only when they are read.
+        interruptions: The errors after which the same command would go on; see `fetched`.
     """
     if Path(place).is_dir() and not _is_target(Path(place)):
-        if which or key_file or endpoint_url:
+        if key_file:
+            raise not_encrypted(place)
+        if which or endpoint_url:
             raise CommandFailed(
-                f"{place} is not a target of `anel backup --target`, so --backup, --at, "
-                "--key-file and --endpoint-url do not apply"
+                f"{place} is not a target of `anel backup --target`, so --backup, --at and "
+                "--endpoint-url do not apply"
             )
         yield LocalBackup(Path(place))
         return
     repository = open_repository(place, endpoint_url, key_file)
     entry = repository.entry(which if isinstance(which, str) else _last(repository, which))
-    folder = _private_folder(f"anel-restore-{os.getuid()}-{entry.name}" + "-part" * on_demand)
-    copy = _Copy(repository, entry, folder)
-    what = f"{entry.name} ({bytes_text(entry.size_bytes)})"
-    if on_demand:
-        tell(f"fetching the needed files of {what} into {folder}")
-        copy.fetch_all_but_tables()
-        yield LocalBackup(folder, lambda file: copy.fetch([str(file.relative_to(folder))]))
-    else:
-        tell(f"fetching {what} into {folder}")
-        copy.fetch(entry.files)
-        yield LocalBackup(folder)
-    shutil.rmtree(folder)
+    what = "the needed files of " * on_demand + entry.name
+    tell(f"fetching {what} ({bytes_text(entry.size_bytes)})")
+    with fetched(repository, entry, on_demand=on_demand, interruptions=interruptions) as local:
+        yield local
+
+
+@contextmanager
+def fetched(
+    repository: Repository,
+    entry: Entry,
+    *,
+    on_demand: bool,
+    interruptions: tuple[type[BaseException], ...] = (),
+) -> Iterator[LocalBackup]:
+    """Yield a copy of a backup, and then delete it.
+
+    A whole copy is kept for the next run if the fetch or the restore is interrupted. If the target
+    is not encrypted, it is kept after any failure.
+    """
+    kept = None if on_demand else kept_folder(entry.name)
+    is_worth_keeping: type[BaseException] | tuple[type[BaseException], ...] = BaseException
+    with scratch_folder(kept) as folder:
+        copy, origin = _Copy(repository, entry, folder), (repository, entry)
+        if kept is None:
+            copy.fetch_all_but_tables()
+            yield LocalBackup(folder, copy.fetch_file, origin)
+            return
+        try:
+            copy.fetch(entry.files)
+            if isinstance(repository.target, EncryptedTarget):
+                is_worth_keeping = interruptions
+            yield LocalBackup(folder, None, origin)
+        except BaseException as error:
+            if isinstance(error, is_worth_keeping):
+                with suppress(OSError):  # Another run has kept its copy there meanwhile.
+                    folder.rename(kept)
+                    tell(
+                        f"the fetched files stay unencrypted in {kept} for the next run; delete them if there is none"
+                    )
+            raise
 
 
 class _Copy:
@@ -79,6 +118,9 @@ class _Copy:
         with self._writing():
             paths = [path for path in self._entry.files if not defer(self._place_of(path))]
         self.fetch(paths)
+
+    def fetch_file(self, file: Path) -> None:
+        self.fetch([str(file.relative_to(self._folder))])
 
     def fetch(self, paths: Collection[str]) -> None:
         sizes = {path: sum(chunk.size for chunk in self._entry.files[path]) for path in paths}
@@ -150,16 +192,3 @@ def _last(repository: Repository, before: datetime | None) -> str:
             f"{' at that time' if before else ''} are {listed}; choose one with --backup NAME"
         )
     return chosen[-1].name
-
-
-def _private_folder(name: str) -> Path:
-    """Return a temporary folder that only this user can read, and that a later run finds again."""
-    folder = Path(tempfile.gettempdir(), name)
-    try:
-        folder.mkdir(0o700, exist_ok=True)
-        facts = folder.lstat()
-    except OSError as error:
-        raise CommandFailed(f"{folder} cannot be created: {error.strerror}") from error
-    if facts.st_uid != os.getuid() or not stat.S_ISDIR(facts.st_mode) or facts.st_mode & 0o077:
-        raise CommandFailed(f"other users can read {folder}; TMPDIR chooses another place")
-    return folder

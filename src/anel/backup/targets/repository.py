@@ -19,7 +19,7 @@ Source: decisions 0077 and 0092.
 import re
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from hashlib import sha256
 from itertools import chain
@@ -74,12 +74,14 @@ class Pruned(NamedTuple):
     Attributes:
         keep: The numbers that were applied, including those that the target remembered.
         is_versioned: Whether the bucket has kept what was deleted, as older versions.
+        needed: The backups that were kept only because of an unfinished restore.
     """
 
     removed: list[str]
     freed_bytes: int
     keep: Keep
     is_versioned: bool
+    needed: Sequence[str] = ()
 
 
 class _Lease:
@@ -106,6 +108,15 @@ class _Lease:
                 )
 
 
+def not_encrypted(place: object) -> CommandFailed:
+    """Refuse a key for what is not encrypted. Leaving the key out could restore a forgery."""
+    return CommandFailed(
+        f"{place} is not encrypted, so the key cannot vouch for it; if it should be, somebody may "
+        "have replaced it, and you must not restore from it; to begin encrypting, choose a new "
+        "folder or prefix"
+    )
+
+
 def open_repository(
     place: str, endpoint_url: str | None, key_file: Path | None
 ) -> "Repository":
@@ -123,10 +134,7 @@ def open_repository(
     plain = chain(target.listing(BACKUPS), target.listing(CHUNKS))
     if found := next((each.name for each in plain if each.name != FENCE), None):
         if not is_encrypted(target):
-            raise CommandFailed(
-                f"{target} is not encrypted: leave out the key, or choose a new folder or "
-                "prefix for encrypted backups"
-            )
+            raise not_encrypted(target)
         tell(
             f"warning: {target.place_of(found)} is not encrypted; if release 0.4 wrote it, "
             f"delete {CHUNKS} and {BACKUPS} in {target}, but nothing below {ENCRYPTED}"
@@ -227,15 +235,24 @@ class Repository:
             Step("verifying").run(check, chunks, chunks.size_bytes)
         return faults
 
-    def prune(self, keep: Keep, spared: str = "") -> Pruned:
+    def prune(
+        self,
+        keep: Keep,
+        spared: str = "",
+        needs: Callable[["Repository", list[Heading]], set[str]] = lambda *_: set(),
+    ) -> Pruned:
         """Keep some backups of each ring, their chunks and those of running backups.
 
         Args:
             spared: The name of a backup to keep even if a wrong clock has dated others later.
+            needs: Chooses further backups to keep (`anel.backup.targets.searching`).
         """
         assert keep.newest >= 1
         keep = self._remember(keep)
-        removed = sorted(surplus(self.each(Heading), keep) - {spared})
+        backups = list(self.each(Heading))
+        old = surplus(backups, keep) - {spared}
+        needed_names = old & needs(self, backups) if old else set()
+        removed = sorted(old - needed_names)
         is_versioned = self.target.delete([_name_of(name) for name in removed])
         own = _PRUNING + token_hex(8)
         with (
@@ -266,7 +283,7 @@ class Repository:
             )
             freed_bytes = sum(leftovers.values()) + unused.size_bytes
             Step("deleting").run(delete, items, freed_bytes)
-        return Pruned(removed, freed_bytes, keep, is_versioned)
+        return Pruned(removed, freed_bytes, keep, is_versioned, sorted(needed_names))
 
     def _remember(self, keep: Keep) -> Keep:
         """Store the numbers of daily and weekly backups, and fill in those that are not given.

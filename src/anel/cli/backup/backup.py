@@ -35,6 +35,7 @@ from anel.backup.node.checkpoint_files import (
 )
 from anel.backup.reading.backup_set import is_instant
 from anel.backup.reading.copies import opened_schema, opened_view
+from anel.backup.unfinished import runs_of, unfinished_of
 from anel.cli.failures import CommandFailed
 from anel.cli.screen import bytes_text, emit
 from anel.config import OPERATOR_SOCKET
@@ -43,6 +44,7 @@ from anel.env import NodeId
 from anel.errors import AnelError, DiskFailed
 from anel.limits import CHECKPOINT_WORK_MS_MAX
 from anel.node.checkpoints import Instant
+from anel.printable import printable
 from anel.repair.purging import META as PURGE_META
 from anel.repair.purging import Kept, Phase, unpack_kept
 from anel.runtime.identity import STORE, has_left
@@ -131,6 +133,7 @@ def backup(data: str, node: int | None, to: str | None, *, as_json: bool) -> Non
 def _report(target: Path, manifests: Manifests, reason: str, *, as_json: bool) -> None:
     is_one = is_instant(list(manifests.values()))
     answer = {"backup": str(target), "is_instant": is_one, "nodes": manifests}
+    answer["unfinished"] = msgspec.to_builtins(unfinished_of(manifests.values()))
     emit(
         answer, as_json=as_json, text=lambda: _text(target, manifests, "" if is_one else reason)
     )
@@ -327,6 +330,7 @@ def _back_up(source: Path, target: Path, instant: Instant | None = None) -> _Cop
             schema,
             has_changes=store.has_changes,
             is_recovering=store.is_recovering,
+            runs=runs_of(schema, store.records),
         )
     if instant is not None:
         manifest["instant"] = msgspec.to_builtins(instant)
@@ -357,6 +361,7 @@ def _text(target: Path, copies: Manifests, reason: str) -> str:
         for name, copy in copies.items()
         if copy["recovering"]
     ]
+    lines += (printable(each.warning()) for each in unfinished_of(copies.values()))
     lines.append(
         "its files are hard links to the ring's files: copy the backup to another disk to "
         "survive a disk failure"

@@ -10,11 +10,14 @@ import click
 from anel.cli.options import complete_node, contact_option, data_option, json_option, ring_at
 
 if TYPE_CHECKING:
+    from anel.backup.reading.selection import Keys
     from anel.backup.targets.repository import Repository
+    from anel.doors.kit.backups.objects import Wanted
 
 F = TypeVar("F", bound=Callable[..., Any])
 
 _GIVEN = click.core.ParameterSource.COMMANDLINE
+_CHOOSE_ONE = "choose one of --keyspace, --table, --queue, --topic, --bucket, and Redis keys"
 _endpoint_option = click.option(
     "--endpoint-url",
     metavar="URL",
@@ -220,7 +223,16 @@ def prune(
 @click.option("--topic", help="Restore only this Kafka topic.")
 @click.option("--bucket", help="Restore only this S3 bucket.")
 @click.option(
-    "--key", "keys", multiple=True, help="Restore only this Redis key; may be repeated."
+    "--key",
+    "keys",
+    multiple=True,
+    help="Restore only this Redis key, object of --bucket, or partition of --table; may be repeated.",
+)
+@click.option(
+    "--prefix",
+    "prefixes",
+    multiple=True,
+    help="Restore only the objects of --bucket whose keys begin so; may be repeated.",
 )
 @click.option(
     "--match",
@@ -238,12 +250,17 @@ def prune(
     "--as",
     "new_name",
     metavar="NAME",
-    help="Give the table, queue, topic or bucket another name.",
+    help="Give the table, queue, topic, bucket or Redis key another name.",
 )
 @click.option(
     "--merge",
     is_flag=True,
     help=("Also restore into tables that hold rows; newer rows and existing objects stay."),
+)
+@click.option(
+    "--undelete",
+    is_flag=True,
+    help="Merge, and also bring back deleted rows of plain tables. Needs --table or --keyspace.",
 )
 @click.option(
     "--replace",
@@ -291,11 +308,13 @@ def restore(
     topic: str | None,
     bucket: str | None,
     keys: tuple[str, ...],
+    prefixes: tuple[str, ...],
     patterns: tuple[str, ...],
     database: int | None,
     new_name: str | None,
     keyspaces: tuple[str, ...],
     merge: bool,
+    undelete: bool,
     replace: bool,
     partial: bool,
     roles: bool,
@@ -312,9 +331,10 @@ def restore(
     made. The same command goes on where an earlier one ended.
     """
     from anel.backup.targets.fetching import local_backup
-    from anel.cli.backup.restore import Keys, RestoreOptions, discard_restore
+    from anel.cli.backup.restore import RestoreOptions, discard_restore
     from anel.cli.backup.restore import restore as write_back
-    from anel.doors.kit.backups.objects import Wanted
+    from anel.cli.failures import NoAnswer
+    from anel.errors import NoSpace, RequestFailed
 
     if discard is not None:
         if backup is not None or check:
@@ -329,36 +349,78 @@ def restore(
         raise click.UsageError(
             "--merge keeps the ring's rows and --replace deletes them: choose one"
         )
-    given = {"table": table, "queue": queue, "topic": topic, "bucket": bucket}
-    wanted: list[Wanted | Keys] = [
-        Wanted(kind, old, new_name) for kind, old in given.items() if old is not None
-    ]
-    if new_name is not None and not wanted:
-        raise click.UsageError("--as needs --table, --queue, --topic or --bucket")
-    if keys or patterns:
-        wanted.append(Keys(keys, patterns, database or 0))
-    elif database is not None:
-        raise click.UsageError("--database needs --key or --match")
-    if len(wanted) + bool(keyspaces) > 1:
-        raise click.UsageError(
-            "choose one of --keyspace, --table, --queue, --topic, --bucket, and --key or --match"
-        )
-    if replace and wanted and table is None:
+    named = {"table": table, "queue": queue, "topic": topic, "bucket": bucket}
+    only = _only(named, new_name, keys, prefixes, patterns, database=database)
+    if only and keyspaces:
+        raise click.UsageError(_CHOOSE_ONE)
+    if replace and only and (table is None or keys):
         raise click.UsageError(
             "--replace would delete all queues, topics, buckets or keys: delete this one, or "
             "restore it under another name with --as NAME"
+        )
+    if undelete and (replace or not (table or keyspaces)):
+        raise click.UsageError(
+            "--undelete also brings back what was deleted on purpose, so it needs --table or "
+            "--keyspace, and no --replace"
         )
     if "://" not in backup and not Path(backup).is_dir():
         raise click.BadParameter(f"there is no folder {backup}", param_hint="BACKUP")
     ring = ring_at(data, contact)[0]
     with local_backup(
-        backup, name or at, endpoint_url=endpoint_url, key_file=key_file, on_demand=bool(wanted)
+        backup,
+        name or at,
+        endpoint_url=endpoint_url,
+        key_file=key_file,
+        on_demand=only is not None,
+        interruptions=() if check else (KeyboardInterrupt, RequestFailed, NoSpace, NoAnswer),
     ) as local:
         options = RestoreOptions(
-            local.folder, keyspaces, merge, partial, check, mib_per_s, roles, replace
+            local.folder,
+            keyspaces,
+            merge,
+            partial,
+            check,
+            mib_per_s,
+            roles,
+            replace,
+            only,
+            undelete,
         )
-        only = wanted[0] if wanted else None
-        write_back(ring, options._replace(only=only, fetch=local.fetch), as_json=as_json)
+        write_back(
+            ring, options._replace(fetch=local.fetch, origin=local.origin), as_json=as_json
+        )
+
+
+def _only(
+    named: dict[str, str | None],
+    new_name: str | None,
+    keys: tuple[str, ...],
+    prefixes: tuple[str, ...],
+    patterns: tuple[str, ...],
+    *,
+    database: int | None,
+) -> "Wanted | Keys | None":
+    """Return the one thing that the options of a restore select, if they select any."""
+    from anel.backup.reading.selection import Keys
+    from anel.doors.kit.backups.objects import Wanted
+
+    wanted = [
+        Wanted(kind, name, new_name, keys, prefixes)
+        for kind, name in named.items()
+        if name is not None
+    ]
+    kind = wanted[0].kind if wanted else None
+    if prefixes and kind != "bucket":
+        raise click.UsageError("--prefix needs --bucket; for Redis keys, use --match")
+    if len(wanted) > 1 or (kind and patterns) or (keys and kind in ("queue", "topic")):
+        raise click.UsageError(_CHOOSE_ONE)
+    if database is not None and (wanted or not (keys or patterns)):
+        raise click.UsageError("--database needs --key or --match, for Redis keys")
+    if wanted:
+        return wanted[0]
+    if new_name is not None and (len(keys) != 1 or patterns):
+        raise click.UsageError("--as needs --table, --queue, --topic, --bucket or one --key")
+    return Keys(keys, patterns, database or 0, new_name) if keys or patterns else None
 
 
 @click.command(name="accept-loss")

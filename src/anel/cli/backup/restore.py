@@ -1,53 +1,55 @@
 """`anel restore`: opens a backup, runs `anel.backup.restoring.restore` on it, and prints the outcome."""
 
-import os
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Sequence
 from contextlib import closing
-from itertools import islice
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import msgspec
 
 from anel.backup.reading.backup_set import BackupSet
-from anel.backup.reading.selection import OneTable
-from anel.backup.restoring.link import Link
-from anel.backup.restoring.restore import Plan, Restore, discard, listed
+from anel.backup.reading.selection import (
+    Keys,
+    Keyspaces,
+    Selection,
+    holds,
+    omissions,
+    parts_of,
+    selected,
+)
+from anel.backup.restoring.left_out import LeftOut, Reason
+from anel.backup.restoring.plan import Plan
+from anel.backup.restoring.redis_keys import refuse_database_0, survey_keys
+from anel.backup.restoring.restore import Restore, discard
 from anel.backup.restoring.room import require_room
-from anel.backup.restoring.runs import Journal
 from anel.backup.restoring.writer import OUTCOMES
+from anel.backup.targets.entries import Entry, Heading
+from anel.backup.targets.repository import Repository
+from anel.backup.targets.searching import newest_with
 from anel.cli.backup.restore_link import RestoreLink
+from anel.cli.backup.restore_report import report_text
 from anel.cli.contact import Contact
 from anel.cli.failures import CommandFailed
-from anel.cli.screen import emit, table_text
-from anel.data import row
-from anel.data.redis_rows import KEY_EXPIRY
-from anel.data.schema.schema import REDIS, Schema, Table
-from anel.doors.kit.backups.objects import Finding, Source, Verdict, Wanted
-from anel.doors.kit.backups.rows import living, name_of
-from anel.doors.resp.restored import SomeKeys, named_key
+from anel.cli.screen import emit
+from anel.data.schema.schema import REDIS, Schema
+from anel.doors.kit.backups.objects import Missing, Source, Wanted
 from anel.errors import AnelError
-from anel.limits import RESTORE_GETS_MAX
 from anel.printable import printable
 from anel.security.role import Role
 
+_OMITTED = Reason(
+    "the backup was taken during an unfinished restore",
+    "choose an earlier one with --backup or --at",
+)
 _MAY_BE_TORN = (
     "warning: this backup is not one instant: transactions that ran while it was taken may be "
     "restored in part, and offsets may be ahead of their records"
 )
 
 
-class Keys(NamedTuple):
-    """The Redis keys that --key, --match and --database select."""
-
-    names: tuple[str, ...] = ()
-    patterns: tuple[str, ...] = ()
-    database: int = 0
-
-
 class RestoreOptions(NamedTuple):
-    """The options of `anel restore`; `anel.backup.restoring.restore.Plan` describes most of them.
+    """The options of `anel restore`; `anel.backup.restoring.plan.Plan` describes most of them.
 
     Attributes:
         backup: The backup's folder.
@@ -55,7 +57,7 @@ class RestoreOptions(NamedTuple):
         mib_per_s: The maximum transfer rate; None for no limit.
         roles: Create the backup's roles, too.
         only: One table, queue, topic or bucket, or some keys, in place of whole keyspaces.
-        fetch: See `BackupSet`.
+        fetch, origin: See `LocalBackup`.
     """
 
     backup: Path
@@ -67,7 +69,9 @@ class RestoreOptions(NamedTuple):
     roles: bool = False
     replace: bool = False
     only: Wanted | Keys | None = None
+    undelete: bool = False
     fetch: Callable[[Path], None] | None = None
+    origin: tuple[Repository, Entry] | None = None
 
 
 def restore(contact: Contact, options: RestoreOptions, *, as_json: bool) -> None:
@@ -81,7 +85,21 @@ def restore(contact: Contact, options: RestoreOptions, *, as_json: bool) -> None
         closing(BackupSet(options.backup, options.fetch)) as backup,
         closing(RestoreLink(contact.own_addresses(), options.mib_per_s)) as link,
     ):
-        source, plan = _selected(backup, options)
+        selection = options.only or Keyspaces(options.keyspaces)
+        plan = Plan(
+            backup.id,
+            backup.taken_at,
+            backup.name,
+            selection,
+            options.merge,
+            options.replace,
+            options.partial,
+            options.undelete,
+        )
+        try:
+            source = selected(backup, selection, link.now_ms())
+        except Missing as error:
+            raise CommandFailed(_missing_text(error, backup, selection, options)) from error
         run = Restore(source, plan, link, _tell)
         if not backup.is_instant and any(table.is_serial for table in run.tables):
             _tell(_MAY_BE_TORN)
@@ -95,12 +113,16 @@ def restore(contact: Contact, options: RestoreOptions, *, as_json: bool) -> None
             "scripts": len(scripts),
             "roles": {"held": held},
         }
-        if isinstance(source, SomeKeys) and not any(_heads(source, source.tables()[0], link)):
-            raise CommandFailed(f"the backup has no {plan.what}")
+        _note_lacking(run.left_out, backup, selection, link.now_ms(), options)
         if options.check:
             if _answers(contact):
                 verdicts = run.survey()
-                verdicts.update(_survey_keys(source, keys, link, options) if keys else ())
+                if keys:
+                    verdicts.update(
+                        survey_keys(
+                            source, keys, link, by_name=bool(options.only), replace=plan.replace
+                        )
+                    )
             else:
                 verdicts = run.remarks()
             answer["tables"] = {name: {"rows": rows} for name, rows in run.count_rows().items()}
@@ -108,24 +130,10 @@ def restore(contact: Contact, options: RestoreOptions, *, as_json: bool) -> None
             # This fails at once if no ring runs; the link would wait.
             status = contact.get("/status")
             if not (plan.partial or plan.only):
-                is_resumed = any(each["id"] == plan.id for each in status.get("restores", ()))
-                overlaps = is_resumed or plan.merge or plan.replace
-                copies = {
-                    each.name: each.replication_factor
-                    for each in source.schema.keyspaces()
-                    if any(table.keyspace == each.name for table in run.tables)
-                }
-                require_room(
-                    status,
-                    copies,
-                    backup.stored_bytes,
-                    run.live_bytes,
-                    members=backup.member_count,
-                    overlaps=overlaps,
-                )
+                _require_room(status, backup, source, plan, run)
             is_single = link.begin(Schema())["is_database_0_single"]
             if keys and is_single != backup.is_database_0_single:
-                _refuse_database_0(source, keys, link, is_single=is_single)
+                refuse_database_0(source, keys, link, is_single=is_single)
             answer["tables"] = run.run()
             verdicts = run.verdicts
             for text in scripts:
@@ -134,25 +142,25 @@ def restore(contact: Contact, options: RestoreOptions, *, as_json: bool) -> None
                 outcome = link.put_roles(roles)
                 answer["roles"] |= {what: outcome[what] for what in OUTCOMES}
         answer["hidden"] = run.hidden(verdicts)
+        answer["not_restored"] = list(run.left_out.facts())
         answer["objects"] = [
             {"kind": noun, "name": name, "outcome": verdict, "count": count, "remark": remark}
             for (noun, name, verdict, remark), count in verdicts.items()
             if name
         ]
-    emit(answer, as_json=as_json, text=lambda: _text(answer, is_check=options.check))
+    emit(answer, as_json=as_json, text=lambda: report_text(answer, is_check=options.check))
 
 
 def discard_restore(contact: Contact, id_: str, *, as_json: bool) -> None:
-    """End an unfinished restore, and remove the object that it was writing."""
+    """End an unfinished restore, and remove the objects that it had claimed."""
     contact.get("/status")
     with closing(RestoreLink(contact.own_addresses())) as link:
-        if (run := Journal(link).load(id_)) is None:
+        if (what := discard(link, id_)) is None:
             raise CommandFailed(
                 f"the ring has no unfinished restore {printable(id_)}; `anel status` shows them"
             )
-        discard(link, run)
-    text = f"discarded the restore of {printable(run.what)}; what it had finished stays"
-    emit({"discarded": run.id}, as_json=as_json, text=lambda: text)
+    text = f"discarded the restore of {printable(what)}; what it had finished stays"
+    emit({"discarded": id_}, as_json=as_json, text=lambda: text)
 
 
 def _tell(text: str) -> None:
@@ -169,120 +177,74 @@ def _answers(contact: Contact) -> bool:
     return True
 
 
-def _selected(backup: BackupSet, options: RestoreOptions) -> tuple[Source, Plan]:
-    only, keyspaces = options.only, options.keyspaces
-    what = f"keyspace {', '.join(sorted(keyspaces))}" if keyspaces else "everything"
-    plan = Plan(
-        backup.id,
-        backup.taken_at,
-        what,
-        keyspaces,
-        None,
-        options.merge,
-        options.replace,
-        options.partial,
-    )
-    if isinstance(only, Keys):
-        names, patterns = (list(map(os.fsencode, each)) for each in only[:2])
-        is_single = backup.is_database_0_single
-        keys = SomeKeys(backup, only.database, names, patterns, is_database_0_single=is_single)
-        given = ", ".join(each.decode(errors="replace") for each in (*names, *patterns))
-        what = f"keys {given} in Redis's database {only.database}"
-        return keys, plan._replace(what=what, merge=True)
-    if only is None:
-        return backup, plan
-    plan = plan._replace(
-        what=f"{only.kind} {only.name}" + f" as {only.target}" * bool(only.new_name)
-    )
-    if only.kind == "table":
-        return OneTable(backup, only.name, only.new_name), plan
-    return backup, plan._replace(only=only)
-
-
-def _heads(source: Source, table: Table, link: Link) -> Iterator[tuple[bytes, int, bytes]]:
-    """Yield the record's key, the database and the name of each live Redis key."""
-    for key, _ in living(table, source.records(table), link.now_ms()):
-        if named := named_key(key):
-            yield key, *named
-
-
-def _survey_keys(
-    source: Source, table: Table, link: Link, options: RestoreOptions
-) -> Iterator[Finding]:
-    """Judge Redis keys: each by its name if they were selected, and else by database."""
-    heads = _heads(source, table, link)
-    while some := list(islice(heads, RESTORE_GETS_MAX)):
-        raws = link.get((name_of(table), key) for key, _, _ in some)
-        for (_, database, name), raw in zip(some, raws, strict=True):
-            is_kept = not options.replace and KEY_EXPIRY.resolved(
-                row.decode(raw), link.now_ms()
-            )
-            verdict = Verdict.CHANGED if is_kept else Verdict.ABSENT
-            if options.only:
-                yield Finding("Redis key", name.decode(errors="backslashreplace"), verdict)
-            else:
-                yield Finding("keys of Redis database", str(database), verdict)
-
-
-def _refuse_database_0(source: Source, table: Table, link: Link, *, is_single: bool) -> None:
-    """Refuse the keys of database 0, whose layout (spread or single) differs in the ring."""
-    if any(database == 0 for _, database, _ in _heads(source, table, link)):
-        had, has = ("spread", "single") if is_single else ("single", "spread")
-        raise CommandFailed(
-            f"Redis's database 0 is {had} in the backup and {has} in this ring; restore into a "
-            f"ring made with --redis-database-0 {had}, or choose other keyspaces with --keyspace"
-        )
-
-
-def _text(answer: dict[str, Any], *, is_check: bool) -> str:
-    scripts, roles = answer["scripts"], answer["roles"]
-    lines = []
-    if scripts:
-        lines.append(f"Lua scripts: {scripts:,}" + ("" if is_check else " loaded"))
-    if "written" in roles:
-        lines.append(
-            f"roles: {roles['written']:,} created, {roles['same']:,} already there, "
-            f"{roles['kept']:,} kept as the ring has them"
-        )
-    elif roles["held"]:
-        advice = "" if is_check else " not restored; add --roles to create them"
-        lines.append(f"roles: {roles['held']:,}{advice}")
-    if answer["hidden"]:
-        lines.append(f"the ring hides some of the backup's data:\n{listed(answer['hidden'])}")
-    objects = _objects_text(answer["objects"], is_check=is_check)
-    return "\n\n".join(
-        filter(None, [_tables_text(answer["tables"]), objects, "\n".join(lines)])
-    )
-
-
-def _objects_text(objects: list[dict[str, Any]], *, is_check: bool) -> str:
-    """List all objects for a check, and otherwise the kept ones and those with a remark."""
-    rows = [(_name_of(each), each["outcome"], printable(each["remark"])) for each in objects]
-    if is_check:
-        return table_text(("object", "would be", ""), rows) if rows else ""
-    kept = [name for name, outcome, _ in rows if outcome == Verdict.CHANGED]
-    lines = [f"kept as the ring has them:\n{listed(kept)}"] if kept else []
-    return "\n".join(lines + [f"{name}: {remark}" for name, _, remark in rows if remark])
-
-
-def _name_of(found: dict[str, Any]) -> str:
-    count = f" ({found['count']:,})" if found["kind"].startswith("keys") else ""
-    return printable(f"{found['kind']} {found['name']}{count}")
-
-
-def _tables_text(counts: dict[str, dict[str, int]]) -> str:
-    if not counts:
-        return "the backup holds no tables"
-    names = list(next(iter(counts.values())))
-    rows = [(name, *(f"{count[what]:,}" for what in names)) for name, count in counts.items()]
-    text = table_text(("table", *names), rows, right=tuple(range(1, len(names) + 1)))
-    reasons = {
-        "kept": "kept: the ring holds other values for these rows, or has their objects",
-        "skipped": "skipped: these rows had been deleted, have expired, or belong to no restored object",
+def _require_room(
+    status: dict[str, Any], backup: BackupSet, source: Source, plan: Plan, run: Restore
+) -> None:
+    is_resumed = any(each["id"] == plan.id for each in status.get("restores", ()))
+    copies = {
+        each.name: each.replication_factor
+        for each in source.schema.keyspaces()
+        if any(table.keyspace == each.name for table in run.tables)
     }
-    notes = [
-        f"{total:,} {reason}"
-        for what, reason in reasons.items()
-        if (total := sum(count.get(what, 0) for count in counts.values()))
+    require_room(
+        status,
+        copies,
+        backup.stored_bytes,
+        run.live_bytes,
+        members=backup.member_count,
+        overlaps=is_resumed or plan.is_merge or plan.replace,
+    )
+
+
+def _missing_text(
+    error: Missing, backup: BackupSet, selection: Selection, options: RestoreOptions
+) -> str:
+    """Say what the backup lacks, why if that is known, and which backup has it."""
+    text = error.text
+    if isinstance(selection, Wanted) and any(
+        selection.name == name for each in backup.unfinished() for _, name in each.omitted
+    ):
+        text += ", because its restore was unfinished"
+    if options.origin is None:
+        return f"{text}; `anel restore --check` lists what it has"
+    if name := _elsewhere([selection], options).get(selection):
+        return f"{text}; the newest one that has it is {name}: choose it with --backup {name}"
+    return f"{text}, and no other backup of that ring in the target has it"
+
+
+def _note_lacking(
+    left_out: LeftOut,
+    backup: BackupSet,
+    selection: Selection,
+    now_ms: int,
+    options: RestoreOptions,
+) -> None:
+    """Note what was selected although the backup lacks it."""
+    parts = parts_of(selection)
+    lacking = [each for each in parts if len(parts) > 1 and not holds(backup, each, now_ms)]
+    found = _elsewhere(lacking, options)
+    for each in lacking:
+        advice = f"add --backup {found[each]}" if each in found else "check the name"
+        left_out.add(Reason("not in this backup", advice), [each.text])
+    if not isinstance(selection, Keyspaces):
+        for restore in backup.unfinished():
+            _tell(printable(f"warning: {restore.warning()}"))
+    elif names := omissions(backup, selection):
+        left_out.add(_OMITTED, names, len(names))
+
+
+def _elsewhere(
+    selections: Sequence[Selection], options: RestoreOptions
+) -> dict[Selection, str]:
+    """Return the newest of the ring's other backups in the target that has each selection."""
+    if options.origin is None or not selections:
+        return {}
+    repository, entry = options.origin
+    others = [
+        each
+        for each in repository.each(Heading)
+        if each.ring_id == entry.ring_id and each.name != entry.name
     ]
-    return "\n".join([text, "", *notes]) if notes else text
+    if others:
+        _tell(f"{entry.name} lacks what you named; searching the {len(others):,} other backups")
+    return newest_with(repository, others, selections)

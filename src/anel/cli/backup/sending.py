@@ -1,5 +1,6 @@
 """`anel backup --target`: sends a checkpoint of every node to a target, through one node."""
 
+import json
 import time
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -9,15 +10,19 @@ from typing import Any
 import msgspec
 
 from anel import __version__
+from anel.backup.node.checkpoint_files import MANIFEST
 from anel.backup.targets.entries import Chunk, Entry, Piece
 from anel.backup.targets.progress import Step
 from anel.backup.targets.repository import Repository
 from anel.backup.targets.retention import Keep
+from anel.backup.targets.searching import needed_for_restores
+from anel.backup.unfinished import unfinished_of
 from anel.cli.backup.target_commands import ARCHIVE_ADVICE, facts_of, pruned_facts, pruned_text
 from anel.cli.contact import Contact, Json, ask, why
 from anel.cli.failures import CommandFailed, NoAnswer
 from anel.cli.screen import bytes_text, emit
 from anel.errors import AnelError, RequestFailed
+from anel.printable import printable
 
 _ANSWER_S = 60.0  # Longer than a node waits for another, or tries to take an instant.
 _TRIES_MAX = 4  # For one read. A node that has restarted has lost its checkpoint anyway.
@@ -41,6 +46,9 @@ def send(contact: Contact, repository: Repository, keep: Keep | None, *, as_json
             nodes=len(instant["nodes"]),
             files=ring.files(instant["id"], instant["nodes"]),
         )
+        entry.unfinished = unfinished_of(
+            ring.manifest(entry, node) for node in instant["nodes"]
+        )
         archived = repository.add(entry, lambda piece: ring.read(instant["id"], piece))
     except AnelError as error:
         raise CommandFailed(
@@ -58,13 +66,14 @@ def send(contact: Contact, repository: Repository, keep: Keep | None, *, as_json
         f"which {bytes_text(entry.sent_bytes)} were sent; writes paused for "
         f"{instant['pause_ms']} ms",
         *(f"node {node[:8]} was away; the others hold its rows" for node in instant["missing"]),
+        *(printable(each.warning()) for each in entry.unfinished),
     ]
     if archived:
         lines.append(f"{archived:,} archived chunks were sent again; {ARCHIVE_ADVICE}")
     try:
         ring.ask("record", name=entry.name, target=target, taken_s=taken_s)
         if keep is not None:
-            pruned = repository.prune(keep, spared=entry.name)
+            pruned = repository.prune(keep, entry.name, needed_for_restores)
             answer |= pruned_facts(pruned)
             lines.append(pruned_text(pruned))
     except AnelError as error:
@@ -109,6 +118,10 @@ class _Ring:
             step.report(done_bytes, sum(total_bytes.values()))
         return {f"{node}/{path}": each for node in nodes for path, each in found[node].items()}
 
+    def manifest(self, entry: Entry, node: str) -> dict[str, Any]:
+        pieces = entry.pieces_of(f"{node}/{MANIFEST}")
+        return dict(json.loads(b"".join(self.read(entry.name, piece) for piece in pieces)))
+
     def read(self, instant: str, piece: Piece) -> bytes:
         node, _, path = piece.path.partition("/")
         answer = self._insist(
@@ -120,7 +133,10 @@ class _Ring:
             size=piece.chunk.size,
             is_raw=True,
         )
-        assert isinstance(answer, bytes)
+        if not isinstance(answer, bytes):
+            raise CommandFailed(
+                "the ring runs release 0.4: back it up with that release's command"
+            )
         return answer
 
     def ask(self, do: str, **fields: object) -> Json:

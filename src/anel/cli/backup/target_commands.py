@@ -2,9 +2,13 @@
 
 from typing import Any
 
+import msgspec
+
 from anel.backup.targets.entries import Entry, Heading
 from anel.backup.targets.repository import BACKUPS, CHUNKS, Pruned, Repository
 from anel.backup.targets.retention import Keep
+from anel.backup.targets.searching import needed_for_restores
+from anel.backup.unfinished import Unfinished
 from anel.cli.failures import EXIT_FAILED, EXIT_WELL
 from anel.cli.screen import bytes_text, emit, table_text
 from anel.printable import printable
@@ -31,13 +35,13 @@ def list_backups(repository: Repository, *, as_json: bool) -> None:
         for facts in backups
     ]
     head = ("backup", "ring", "nodes", "size", "sent")
-    emit(
-        {"backups": backups},
-        as_json=as_json,
-        text=lambda: (
-            table_text(head, rows, right=(2, 3, 4)) if rows else repository.no_backup().text
-        ),
+    lines = [table_text(head, rows, right=(2, 3, 4)) if rows else repository.no_backup().text]
+    lines += (
+        printable(f"{facts['name']}: {each.warning()}")
+        for facts in backups
+        for each in msgspec.convert(facts["unfinished"], list[Unfinished])
     )
+    emit({"backups": backups}, as_json=as_json, text=lambda: "\n".join(lines))
 
 
 def verify(repository: Repository, name: str | None, *, as_json: bool) -> int:
@@ -79,7 +83,7 @@ def _faults_by_backup(repository: Repository, name: str | None) -> dict[str, dic
 def prune(repository: Repository, keep: Keep, *, as_json: bool) -> None:
     if not any(any(repository.target.listing(prefix)) for prefix in (BACKUPS, CHUNKS)):
         raise repository.no_backup()
-    pruned = repository.prune(keep)
+    pruned = repository.prune(keep, needs=needed_for_restores)
     emit(pruned_facts(pruned), as_json=as_json, text=lambda: pruned_text(pruned))
 
 
@@ -99,9 +103,14 @@ def pruned_text(pruned: Pruned) -> str:
         text += f"freed {size}"
     if keep.daily or keep.weekly:
         text += f"\nthe target keeps {keep.daily} daily and {keep.weekly} weekly backups"
+    if pruned.needed:
+        text += f"\nkept until the ring's restores have ended: {', '.join(pruned.needed)}"
     return text
 
 
 def facts_of(entry: Entry) -> dict[str, Any]:
     names = ("name", "taken_at", "cluster_name", "ring_id", "nodes", "sent_bytes")
-    return {name: getattr(entry, name) for name in names} | {"bytes": entry.size_bytes}
+    return {name: getattr(entry, name) for name in names} | {
+        "bytes": entry.size_bytes,
+        "unfinished": msgspec.to_builtins(entry.unfinished),
+    }

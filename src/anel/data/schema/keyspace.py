@@ -17,6 +17,7 @@ from anel.data.schema.schema_state import Column, DroppedColumn, Fields, IndexPa
 
 COUNTER = "counter"  # CQL's name of the type.
 COMPACT_STORAGE = "compact_storage"  # The table option that records COMPACT STORAGE.
+CLAIM_OPTION = "restore:claim"  # On disk: never change. Clients see no option with a colon.
 
 _PLAIN_NAME = re.compile(r"[a-z_][a-z0-9_]*+", re.ASCII)
 _NAMES = re.compile(r'"(?>[^"]|"")*+"|[A-Za-z_][A-Za-z0-9_]*+|\'(?>[^\']|\'\')*+\'', re.ASCII)
@@ -101,6 +102,7 @@ class Table(msgspec.Struct, frozen=True):
         indexes, views: Its indexes and materialized views, in order of name.
         masks: The masks of its masked columns, by column name.
         base: For a view, the name of its base table.
+        claim: Not empty while a restore is filling it (`anel.data.schema.table_claims`).
     """
 
     id: bytes
@@ -116,6 +118,7 @@ class Table(msgspec.Struct, frozen=True):
     views: tuple[View, ...] = ()
     masks: dict[str, Mask] = {}
     base: str = ""
+    claim: str = ""
 
     @property
     def is_counter(self) -> bool:

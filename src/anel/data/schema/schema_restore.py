@@ -12,12 +12,13 @@ import msgspec
 from anel.data.dynamodb_rows import key_attributes_of
 from anel.data.replication import Replication
 from anel.data.schema.index_changes import free_name
-from anel.data.schema.keyspace import Keyspace, Table
-from anel.data.schema.schema import Schema
+from anel.data.schema.keyspace import CLAIM_OPTION, Keyspace, Table
+from anel.data.schema.schema import OWNERS, Schema
 from anel.data.schema.schema_state import (
     Column,
     IndexState,
     KeyspaceState,
+    Stamp,
     TableState,
     TypeState,
 )
@@ -25,13 +26,18 @@ from anel.data.schema.views import VIEW
 
 
 def with_missing(
-    present: Schema, backup: Schema, fit: Callable[[Replication], Replication], at: int
+    present: Schema,
+    backup: Schema,
+    fit: Callable[[Replication], Replication],
+    stamp: Stamp,
+    claim: str = "",
 ) -> Schema:
     """Return the ring's schema, plus what only the backup's schema has.
 
     Args:
         fit: Adapts a replication to the nodes that the ring has.
-        at: The change's stamp, which orders the new tables among all creations (CORRECTNESS 13).
+        stamp: Of the change; it orders the new tables among all creations (CORRECTNESS 13).
+        claim: For the new tables that are not built in (`anel.data.schema.table_claims`).
     """
     for name, wanted in backup.states.items():
         if wanted.creation is None:
@@ -53,8 +59,15 @@ def with_missing(
             tables = present.states[name].tables
             if was.creation is not None and tables.get(table, TableState()).creation is None:
                 indexes = _named_apart(was.indexes, tables)
-                made = msgspec.structs.replace(was, truncated_at=0, indexes=indexes)
-                present = present.with_new_table(name, table, made, at)
+                options = {
+                    key: each for key, each in was.options.items() if key != CLAIM_OPTION
+                }
+                if claim and name not in OWNERS:
+                    options[CLAIM_OPTION] = stamp, claim
+                made = msgspec.structs.replace(
+                    was, truncated_at=0, indexes=indexes, options=options
+                )
+                present = present.with_new_table(name, table, made, stamp.at)
     return present
 
 

@@ -17,7 +17,7 @@ from collections.abc import Mapping
 import msgspec
 from msgspec.structs import replace
 
-from anel.data.schema.keyspace import Index, Mask, Table, View, ViewCondition
+from anel.data.schema.keyspace import CLAIM_OPTION, Index, Mask, Table, View, ViewCondition
 from anel.data.schema.schema_state import (
     KEY_KINDS,
     Column,
@@ -111,7 +111,7 @@ def unpack(table: Table, state: TableState) -> Table:
         for column in table.columns
         if (text := table.options.get(MASK + column.name))
     }
-    table = replace(table, masks=masks)
+    table = replace(table, masks=masks, claim=str(table.options.get(CLAIM_OPTION, "")))
     views = tuple(_view(table, state, index) for index in table.indexes if index not in indexes)
     return replace(table, options=options, indexes=indexes, views=views)
 
@@ -144,6 +144,7 @@ def _view(table: Table, state: TableState, index: Index) -> View:
     ]
     prefix = _options_prefix(state, name)
     as_table = Table(
+        claim=table.claim,
         id=index.id * 2,
         keyspace=table.keyspace,
         name=name,

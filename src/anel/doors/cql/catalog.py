@@ -106,7 +106,8 @@ class Catalog:
         """Return the shape of a table, materialized view or system table.
 
         Raises:
-            InvalidRequest: There is no such keyspace or table (0x2200, as Cassandra words it).
+            InvalidRequest: There is no such keyspace or table (0x2200, as Cassandra words it), or
+                a restore has claimed it.
         """
         of_system = self.system.shape(keyspace, name)
         if of_system is not None:
@@ -118,6 +119,10 @@ class Catalog:
             if self.backend.schema.keyspace(keyspace) is None:
                 raise InvalidRequest(f"keyspace {keyspace} does not exist")
             raise InvalidRequest(f"table {name} does not exist")
+        if table.claim:
+            raise InvalidRequest(
+                f"table {name} is being restored; `anel status` shows the restore"
+            )
         shape = self._shapes.get(table.id)
         if shape is None or shape.table is not table:
             types = self.backend.schema.keyspace(keyspace)

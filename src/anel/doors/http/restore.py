@@ -3,6 +3,7 @@
 ::
 
     {"do": "begin", "schema": BASE64, "may_hold": ["shop.orders"]}    -> Begun
+    {"do": "claims", "step": "set", "lives": {"shop.orders": LIFE}}   -> Begun
     {"do": "put", "table": "shop.orders", "records": [[BASE64, BASE64], ...]} -> Outcome
     {"do": "get", "rows": [["shop.orders", BASE64], ...]}             -> Values
     {"do": "scan", "table": "shop.orders", "start": BASE64, "end": BASE64} -> Page
@@ -17,24 +18,44 @@ come whole, or one key in several parts (`anel.programs.restore_keys`): each par
 says `has_more`, and each but the first repeats the `staged` of the answer before.
 """
 
-from collections.abc import Callable, Sequence
-from typing import Annotated, Protocol, TypeAlias
+from collections.abc import Callable
+from typing import Annotated, Literal, Protocol, TypeAlias
 
 import msgspec
 
-from anel.doors.http.failure import failure
+from anel.doors.http.failure import respond_with
 from anel.doors.kit.http import Response
-from anel.errors import AnelError
 from anel.limits import RANGE_RECORDS_MAX, RESTORE_GETS_MAX, RESTORE_SWAPS_MAX
 from anel.programs.claims import Swap, Swapped
 from anel.security.audit import Actor
 
+_Claim = Annotated[str, msgspec.Meta(pattern=r"^(\w{1,64}/\w{1,64})?\Z")]
+
 
 class Begin(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", tag="begin"):
-    """Starts a restore with the backup's schema, and the tables that need not be empty."""
+    """Creates what the ring's schema lacks of a backup's, if the other tables are empty.
+
+    Attributes:
+        may_hold: The tables (KEYSPACE.TABLE) that need not be empty, or "*" for all. A claimed
+            table never needs to be.
+        claim: For the new tables (`anel.data.schema.table_claims`).
+    """
 
     schema: bytes
     may_hold: list[str] = []
+    claim: _Claim = ""
+
+
+class ChangeClaims(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", tag="claims"):
+    """Changes those tables that still have the given `TableFacts.life`.
+
+    The step `empty` claims a table, and deletes its rows. The others apply only to a table that is
+    claimed: `set` replaces its claim, or releases it with "", and `drop` drops it.
+    """
+
+    step: Literal["empty", "set", "drop"]
+    lives: dict[str, str]
+    claim: _Claim = ""
 
 
 class Staged(msgspec.Struct, forbid_unknown_fields=True):
@@ -57,6 +78,7 @@ class Put(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", tag="put")
     Attributes:
         is_new: The records are immutable rows of a plain table, and are to be restored even if
             the ring has deleted them.
+        life: That of a claimed table; empty for any other.
     """
 
     table: str
@@ -64,6 +86,7 @@ class Put(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", tag="put")
     has_more: bool = False
     staged: Staged | None = None
     is_new: bool = False
+    life: str = ""
 
 
 class Get(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", tag="get"):
@@ -114,39 +137,45 @@ class PutScript(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", tag=
     text: bytes
 
 
-class TableFacts(msgspec.Struct):
+class TableFacts(msgspec.Struct, omit_defaults=True):
     """What the ring reports about one table that is to be restored.
 
     Attributes:
         life: An id that changes when the table is truncated, or dropped and created again.
         is_serial: If true, only absent rows are restored, and they get new timestamps.
+        claim: See `Table.claim`.
     """
 
     life: str
     is_serial: bool
+    claim: str = ""
 
 
 class Begun(msgspec.Struct):
     """The reply to `begin`: the ring's id, its tables by full name, and database 0's mode.
 
-    The command of release 0.5 uses swaps only if it reads `has_claims`.
+    The command of release 0.5 uses swaps only if it reads `has_claims`. `claims_tables` says that
+    all nodes respect the claim of a table.
     """
 
     ring_id: str
     tables: dict[str, TableFacts]
     is_database_0_single: bool = False
     has_claims: bool = True
+    claims_tables: bool = False
 
 
 class Outcome(msgspec.Struct):
     """The reply to a write: how many records were written, already equal, or not written.
 
-    `kept` counts those for which the ring kept its own, different row.
+    `kept` counts those for which the ring kept its own, different row, and `kept_keys` the Redis
+    keys that they belong to.
     """
 
     written: int = 0
     same: int = 0
     kept: int = 0
+    kept_keys: int | msgspec.UnsetType = msgspec.UNSET
     staged: Staged | msgspec.UnsetType = msgspec.UNSET
 
 
@@ -175,7 +204,7 @@ class RestoreReport(msgspec.Struct):
     Attributes:
         id: What `anel restore --discard` takes.
         what, taken_at: The selection in words, and the time of its backup.
-        writing: The object that it has claimed last, or "".
+        writing: What it has claimed, or "".
         idle_seconds: How long ago it last saved its progress.
     """
 
@@ -186,45 +215,20 @@ class RestoreReport(msgspec.Struct):
     idle_seconds: int
 
 
+Order: TypeAlias = (
+    Begin | ChangeClaims | Put | Get | Scan | Swaps | GetSchema | Empty | PutRoles | PutScript
+)
+Reply: TypeAlias = Begun | Outcome | Values | Page | Results
+
+
 class RestorePort(Protocol):
     """A node's part in a restore (`anel.backup.node.restore_service`)."""
 
-    def begin(
-        self, schema: bytes, may_hold: Sequence[str], done: Callable[[Begun | AnelError], None]
-    ) -> None:
-        """Create the missing parts of a schema; refuse non-empty tables outside `may_hold`."""
-
-    def put(self, put: Put, done: Callable[[Outcome | AnelError], None]) -> None:
-        """Write records."""
-
-    def get(self, get: Get, done: Callable[[Values | AnelError], None]) -> None:
-        """Read rows at QUORUM."""
-
-    def scan(self, scan: Scan, done: Callable[[Page | AnelError], None]) -> None:
-        """Read a page of rows at QUORUM."""
-
-    def swap(self, swaps: Swaps, done: Callable[[Results | AnelError], None]) -> None:
-        """Run swaps."""
+    async def carry_out(self, order: Order, by: Actor) -> Reply:
+        """Carry out a request, or raise an `AnelError`."""
 
     def unfinished(self) -> list[RestoreReport]:
-        """Return the unfinished restores, as far as this node stores them."""
-
-    def schema(self) -> Values:
-        """Return the schema that this node knows."""
-
-    def empty(self, name: str, done: Callable[[Outcome | AnelError], None]) -> None:
-        """Truncate KEYSPACE.TABLE."""
-
-    def put_roles(
-        self, roles: bytes, by: Actor, done: Callable[[Outcome | AnelError], None]
-    ) -> None:
-        """Create the roles that the ring lacks."""
-
-    def put_script(self, text: bytes, done: Callable[[Outcome | AnelError], None]) -> None:
-        """Load a script on all living nodes."""
-
-
-_Body: TypeAlias = Begin | Put | Get | Scan | Swaps | GetSchema | Empty | PutRoles | PutScript
+        """Return the unfinished restores, as far as this node knows them."""
 
 
 def restore(
@@ -234,32 +238,10 @@ def restore(
 
     Raises:
         msgspec.MsgspecError: The body is malformed.
-        RequestRefused: The request cannot be carried out.
     """
+    order: Order = msgspec.json.decode(body, type=Order)
 
-    def done(outcome: Begun | Outcome | Values | Page | Results | AnelError) -> None:
-        if isinstance(outcome, AnelError):
-            respond(failure(outcome))
-        else:
-            respond(Response(msgspec.json.encode(outcome)))
+    async def answer() -> Response:
+        return Response(msgspec.json.encode(await port.carry_out(order, by)))
 
-    asked: _Body = msgspec.json.decode(body, type=_Body)
-    match asked:
-        case Begin(schema, may_hold):
-            port.begin(schema, may_hold, done)
-        case Put():
-            port.put(asked, done)
-        case Get():
-            port.get(asked, done)
-        case Scan():
-            port.scan(asked, done)
-        case Swaps():
-            port.swap(asked, done)
-        case GetSchema():
-            done(port.schema())
-        case Empty(table):
-            port.empty(table, done)
-        case PutRoles(roles):
-            port.put_roles(roles, by, done)
-        case PutScript(text):
-            port.put_script(text, done)
+    respond_with(answer, respond)

@@ -7,9 +7,10 @@ from msgspec.structs import replace
 
 from anel.data.mutation import ROW, TABLE_SIZE
 from anel.data.schema.schema import REDIS, REDIS_TABLE, Schema, Table
-from anel.doors.kit.backups.objects import Source
-from anel.doors.kit.backups.rows import head_key, key_of, partition_of, partition_prefix
+from anel.doors.kit.backups.objects import Missing, Source
+from anel.doors.kit.backups.rows import head_key, key_of, living, partition_of, partition_prefix
 from anel.doors.resp.databases import DATABASES, SINGLE, database_of
+from anel.doors.resp.layout import NO_ELEMENT
 from anel.doors.resp.protocol.glob import check_patterns, matcher
 from anel.errors import CommandFailed
 from anel.storage.store import Record
@@ -26,6 +27,9 @@ class SomeKeys:
     """A view of a backup with the keys of one database that have a name or match a pattern.
 
     Keys that are given by name are found without reading the others.
+
+    Args:
+        new_name: The name under which the view shows its only key.
     """
 
     def __init__(
@@ -36,6 +40,7 @@ class SomeKeys:
         patterns: Sequence[bytes],
         *,
         is_database_0_single: bool,
+        new_name: bytes | None = None,
     ) -> None:
         check_patterns(patterns)
         if number >= len(DATABASES):
@@ -44,9 +49,10 @@ class SomeKeys:
         self._database = (SINGLE if is_database_0_single else DATABASES)[number]
         self._names = set(names)
         self._matchers = list(map(matcher, patterns))
+        self._new_head = None if new_name is None else self._head_of(new_name)
         self.gap = backup.gap
         if backup.schema.table(REDIS, REDIS_TABLE) is None:
-            raise CommandFailed("the backup has no Redis keys")
+            raise Missing("the backup has no Redis keys")
         state = backup.schema.states[REDIS]
         state = replace(state, tables={REDIS_TABLE: state.tables[REDIS_TABLE]})
         self.schema = Schema({REDIS: state}, backup.schema.created_until)
@@ -55,6 +61,22 @@ class SomeKeys:
         return list(self.schema.keyspaces()[0].tables)
 
     def records(self, table: Table, start: bytes = b"") -> Iterator[Record]:
+        if (new := self._new_head) is None:
+            return self._chosen(table, start)
+        # Tombstones are applied first, because they would not cover the new name.
+        rows = living(table, self._chosen(table, b""), now_ms=0)
+        renamed = (
+            (_stem(new) + key.removeprefix(_stem(head_key(key))), raw) for key, raw in rows
+        )
+        return dropwhile(lambda record: record[0] <= start, renamed)
+
+    def _head_of(self, name: bytes) -> bytes:
+        head = b"".join(self._database.place(bytes(TABLE_SIZE), name))[TABLE_SIZE:]
+        if named_key(head) != (self._database.number, name):
+            raise CommandFailed("that name is reserved; choose another one for --as")
+        return head
+
+    def _chosen(self, table: Table, start: bytes) -> Iterator[Record]:
         for head, rows in groupby(self._candidates(table, start), key=_owner):
             if not head or self._is_chosen(head):  # Tombstones may cover the chosen keys.
                 yield from rows
@@ -79,6 +101,11 @@ class SomeKeys:
         return number == self._database.number and (
             name in self._names or any(matches(name) for matches in self._matchers)
         )
+
+
+def _stem(head: bytes) -> bytes:
+    """Return what the record keys of a Redis key's head and elements begin with."""
+    return head.removesuffix(NO_ELEMENT)
 
 
 def _owner(record: Record) -> bytes:

@@ -347,7 +347,7 @@ class Transactions:
             return None
         return answer if isinstance(answer, AnelError) else decode_answers(answer)
 
-    def _by_group(self, prefixes: Iterable[bytes]) -> list[list[bytes]]:
+    def by_group(self, prefixes: Iterable[bytes]) -> list[list[bytes]]:
         """Batch partitions by their probable group. One of an unknown group is a batch alone."""
         groups: dict[int | bytes, list[bytes]] = {}
         for prefix in prefixes:
@@ -490,7 +490,7 @@ class Transactions:
         granted: dict[bytes, list[bytes]] = {}
         for wave in _waves(partitions):
             by_prefix = {each.prefix: each for each in wave}
-            shares = self._by_group(by_prefix)
+            shares = self.by_group(by_prefix)
             results = await gather(
                 self._env,
                 [
@@ -608,7 +608,7 @@ class Transactions:
         }
         is_finished = True
         for wave in _waves(list(steps)):
-            shares = [{each: steps[each] for each in share} for share in self._by_group(wave)]
+            shares = [{each: steps[each] for each in share} for share in self.by_group(wave)]
             finished = await gather(self._env, [partial(self._finish, each) for each in shares])
             is_finished = is_finished and all(finished)
         return is_finished

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from functools import cache, partial
 
 from anel import __version__
+from anel.backup.node.restore_service import Restoring
 from anel.data.consistency import ConsistencyLevel
 from anel.data.dynamodb_rows import KEYSPACE as DYNAMODB
 from anel.data.redis_rows import tag_of
@@ -58,7 +59,6 @@ from anel.runtime.admin.health import health_measures, health_report, measuremen
 from anel.runtime.admin.key_lookup import REDIS, partition_key
 from anel.runtime.admin.machines import shared_machine_warnings
 from anel.runtime.admin.measures import node_measures
-from anel.runtime.admin.restoring import Restoring
 from anel.runtime.admin.ring_orders import (
     about_to_be,
     begin_log_anew,

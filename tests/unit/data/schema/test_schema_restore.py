@@ -30,20 +30,20 @@ def two_at_most(was: Replication) -> Replication:
 
 def test_what_is_missing_is_made_as_it_was_with_its_dropped_columns() -> None:
     backup = shop().drop_columns("shop", "t", ["gone"], dropped_at=77)
-    made = with_missing(Schema(), backup, two_at_most, 9)
+    made = with_missing(Schema(), backup, two_at_most, Stamp(9, bytes(16)))
     keyspace = made.keyspace("shop")
     assert keyspace is not None
     assert keyspace.replication_factor == 2  # As many as there are nodes.
     assert [type_.name for type_ in keyspace.types] == ["place"]
     (table,) = keyspace.tables
     assert table.dropped["gone"].dropped_at == 77
-    assert with_missing(made, backup, two_at_most, 9) == made
+    assert with_missing(made, backup, two_at_most, Stamp(9, bytes(16))) == made
 
 
 def test_a_table_dropped_since_gets_a_new_id_and_others_stay() -> None:
     ring = shop().drop_table("shop", "t")
     ring = ring.create_table("shop", "other", TableDefinition((KEY,)), STAMP)
-    made = with_missing(ring, shop(), lambda was: was, 9).keyspace("shop")
+    made = with_missing(ring, shop(), lambda was: was, Stamp(9, bytes(16))).keyspace("shop")
     before = shop().keyspace("shop")
     assert made is not None
     assert before is not None
@@ -58,12 +58,12 @@ def test_an_index_whose_name_is_taken_gets_a_free_one() -> None:
     ring = shop().drop_table("shop", "t")
     ring = ring.create_table("shop", "other", TableDefinition(COLUMNS), STAMP)
     ring = ring.create_index("shop", "other", "by_v", of_v, STAMP)
-    made = with_missing(ring, backup, lambda was: was, 9)
+    made = with_missing(ring, backup, lambda was: was, Stamp(9, bytes(16)))
     keyspace = made.keyspace("shop")
     assert keyspace is not None
     names = {table.name: [index.name for index in table.indexes] for table in keyspace.tables}
     assert names == {"other": ["by_v"], "t": ["by_v_1"]}
-    assert with_missing(made, backup, lambda was: was, 9) == made
+    assert with_missing(made, backup, lambda was: was, Stamp(9, bytes(16))) == made
 
 
 def test_tables_that_cannot_take_each_others_rows_are_told() -> None:

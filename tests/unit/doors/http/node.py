@@ -28,7 +28,7 @@ from anel.doors.http.entrance import Entrance
 from anel.doors.http.files.store import FileStore
 from anel.doors.http.restore import Begun, Outcome, Put, RestorePort, TableFacts
 from anel.doors.kit.http_session import HttpSession
-from anel.errors import AnelError, InvalidRequest, NotReady, UnknownTable
+from anel.errors import InvalidRequest, NotReady, UnknownTable
 from anel.security.audit import Actor
 from anel.security.logins import Logins
 from anel.security.passes import Passes
@@ -43,17 +43,13 @@ class FakeRestoring:
     def __init__(self) -> None:
         self.put_records: list[tuple[bytes, bytes]] = []
 
-    def begin(
-        self, schema: bytes, may_hold: Sequence[str], done: Callable[[Begun | AnelError], None]
-    ) -> None:
-        if not may_hold:
-            done(InvalidRequest("table shop.orders holds rows"))
-        else:
-            done(Begun("cc" * 16, {"shop.orders": TableFacts(schema.hex(), is_serial=True)}))
-
-    def put(self, put: Put, done: Callable[[Outcome | AnelError], None]) -> None:
-        self.put_records += put.records
-        done(Outcome(len(put.records), 0, 0))
+    async def carry_out(self, order, by) -> Begun | Outcome:
+        if isinstance(order, Put):
+            self.put_records += order.records
+            return Outcome(len(order.records), 0, 0)
+        if not order.may_hold:
+            raise InvalidRequest("table shop.orders holds rows")
+        return Begun("cc" * 16, {"shop.orders": TableFacts(order.schema.hex(), is_serial=True)})
 
 
 class FakeFaults:

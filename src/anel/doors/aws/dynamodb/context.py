@@ -7,6 +7,7 @@ from anel.data.dynamodb_rows import KEYSPACE
 from anel.doors.aws.dynamodb.catalog import Catalog, not_found, table_name
 from anel.doors.aws.dynamodb.statistics import Statistics
 from anel.doors.aws.dynamodb.table import ItemTable, stored_name
+from anel.doors.aws.errors import AwsError
 from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json, Structure
 from anel.doors.kit.changes.relay import Relay
@@ -27,7 +28,13 @@ class Context(NamedTuple):
 
     def table(self, name_or_arn: str, *permissions: Permission) -> ItemTable:
         """Return the table for an operation on items, if the caller has the permissions."""
-        return self._find(table_name(name_or_arn), permissions, is_named=False)
+        table = self._find(table_name(name_or_arn), permissions, is_named=False)
+        if table.stored.claim:  # AWS has this code for a table that is CREATING, too.
+            raise AwsError(
+                "ResourceNotFoundException",
+                f"Requested resource not found: Table: {table.name} is being restored",
+            )
+        return table
 
     def managed_table(self, name_or_arn: str, *permissions: Permission) -> ItemTable:
         """Like `table`, for operations on the table itself, whose not-found error names it."""

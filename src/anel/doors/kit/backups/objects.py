@@ -49,24 +49,48 @@ def tombstones_before(backup: Source, table: Table, start: bytes) -> Iterator[Re
     if start and start != (prefix := partition_of(start)):
         first_row = prefix + bytes((FIRST_ROW_KIND,))
         yield from takewhile(
-            lambda record: record[0] < first_row, backup.records(table, prefix)
+            lambda record: record[0] < first_row and record[0] <= start,
+            backup.records(table, prefix),
         )
 
 
+class Missing(CommandFailed):
+    """The backup lacks what was named; another backup may have it."""
+
+
 class Wanted(NamedTuple):
-    """The object that --table, --queue, --topic or --bucket selects, and its --as name."""
+    """The object that --table, --queue, --topic or --bucket selects, and its --as name.
+
+    Attributes:
+        keys, prefixes: If there are any, only these objects of a bucket or partitions of a table.
+    """
 
     kind: str
     name: str
     new_name: str | None = None
+    keys: tuple[str, ...] = ()
+    prefixes: tuple[str, ...] = ()
 
     @property
     def target(self) -> str:
         """The object's name in the ring."""
         return self.name if self.new_name is None else self.new_name
 
-    def missing(self) -> CommandFailed:
-        return CommandFailed(f"the backup has no {self.kind} {self.name}")
+    @property
+    def is_part(self) -> bool:
+        return bool(self.keys or self.prefixes)
+
+    @property
+    def text(self) -> str:
+        """The selection in words, without the new name."""
+        parts = [
+            *(f"key {each}" for each in self.keys),
+            *(f"prefix {each}" for each in self.prefixes),
+        ]
+        return f"{', '.join(parts)} in " * self.is_part + f"{self.kind} {self.name}"
+
+    def missing(self) -> Missing:
+        return Missing(f"the backup has no {self.text}")
 
     def invalid(self, rule: str) -> CommandFailed:
         return CommandFailed(
@@ -122,6 +146,7 @@ class Small(NamedTuple):
         over: Returns the root to write in place of the ring's raw row, if that matters.
         overwrites: It is a position, and takes the place of the ring's row.
         remark: What the operator should know if it is restored.
+        own_name: Tells it from the others that share its `name`.
     """
 
     name: str
@@ -133,6 +158,7 @@ class Small(NamedTuple):
     over: Callable[[bytes], bytes] | None = None
     overwrites: bool = False
     remark: str = ""
+    own_name: str = ""
 
     @property
     def root(self) -> Row:

@@ -24,10 +24,10 @@ from anel.data.mutation import (
     STATIC,
     TABLE_SIZE,
     merge_record,
-    prefix_of_key,
     suffix_in,
 )
 from anel.data.row import Entry
+from anel.data.row_expiry import may_end
 from anel.data.schema.keyspace import Table
 from anel.data.token import murmur3_token, prefix_of
 from anel.limits import RANGE_RECORDS_MAX
@@ -37,6 +37,7 @@ from anel.storage.store import Record
 
 T = TypeVar("T")
 
+_HEAD_SIZE = PREFIX_HEAD_SIZE - TABLE_SIZE  # The token, and the size of the partition key.
 _STAMP = 1  # A placeholder timestamp for all entries; the ring replaces it.
 _END_OF_TIME = row.BIAS
 _NOTE = b"\0restore"  # On disk: never change.
@@ -57,7 +58,7 @@ class CopiedStore(Protocol):
 
 def partition_of(key: bytes) -> bytes:
     """Return the part of a record's key that names its partition."""
-    return prefix_of_key(bytes(TABLE_SIZE) + key)[TABLE_SIZE:]
+    return key[: _HEAD_SIZE + int.from_bytes(key[_HEAD_SIZE - 2 : _HEAD_SIZE])]
 
 
 def partition_prefix(key: bytes) -> bytes:
@@ -67,7 +68,7 @@ def partition_prefix(key: bytes) -> bytes:
 
 def key_of(prefix: bytes) -> bytes:
     """Return the partition key in such a part."""
-    return prefix[PREFIX_HEAD_SIZE - TABLE_SIZE :]
+    return prefix[_HEAD_SIZE:]
 
 
 def head_key(key: bytes) -> bytes:
@@ -115,7 +116,8 @@ def merged(*runs: Iterable[Record]) -> Iterator[Record]:
     key, value = b"", b""
     for found, other in heapq.merge(*runs):
         if found == key:
-            value = merge_record(suffix_in(key), value, other)
+            if other != value:
+                value = merge_record(suffix_in(key), value, other)
             continue
         if key:
             yield key, value
@@ -150,8 +152,11 @@ def living(table: Table, records: Iterable[Record], now_ms: int) -> Iterator[Rec
                 continue
             if suffix == STATIC and (table.has_elements or lock_in(value) is not None):
                 continue
-            covers = covers or Covers(tombstones)
-            left = row.encode(_live(table, row.decode(value), now_ms, covers.over(suffix)))
+            if value[1] == row.SIMPLE and not (tombstones or table.dropped or may_end(value)):
+                left = row.restamp(value, _STAMP)  # Nearly always, at a tenth of the cost.
+            else:
+                covers = covers or Covers(tombstones)
+                left = row.encode(_live(table, row.decode(value), now_ms, covers.over(suffix)))
             is_left_over = lives is not None and lives.is_left_over(suffix, value, left)
             if left and not is_left_over:
                 yield key, left
@@ -160,7 +165,7 @@ def living(table: Table, records: Iterable[Record], now_ms: int) -> Iterator[Rec
 def _live(
     table: Table, entries: Sequence[Entry], now_ms: int, covered_to: int | None
 ) -> list[Entry]:
-    entries = [entry for entry in entries if not _is_dropped(table, entry)]
+    entries = [entry for entry in entries if not is_dropped(table, entry)]
     if table.row_expiry is None:
         found = row.live_entries(entries, now_ms, covered_to)
     else:
@@ -171,6 +176,7 @@ def _live(
     ]
 
 
-def _is_dropped(table: Table, entry: Entry) -> bool:
+def is_dropped(table: Table, entry: Entry) -> bool:
+    """Return whether an entry is void because its column was dropped."""
     dropped = table.dropped.get(entry.name.decode("utf-8", "replace"))
     return dropped is not None and entry.timestamp <= dropped.dropped_at

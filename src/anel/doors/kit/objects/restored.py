@@ -36,6 +36,7 @@ from anel.doors.kit.objects.rows import (
     UPLOAD,
     WATCH,
     row_of,
+    shard_of,
     shards_of,
     versions_in,
 )
@@ -53,7 +54,7 @@ def _buckets(reader: Reader, wanted: Wanted | None) -> Iterator[tuple[Bucket, st
     if wanted is None:
         return ((bucket, name) for name, bucket in buckets.items())
     if wanted.name not in buckets:
-        raise wanted.missing()
+        raise Wanted(wanted.kind, wanted.name).missing()
     if not BUCKET_NAME.fullmatch(wanted.target):
         raise wanted.invalid("3 to 63 lowercase letters, digits, '.' and '-'")
     return iter([(buckets[wanted.name], wanted.target)])
@@ -104,10 +105,12 @@ def _private(raw: bytes) -> bytes:
 
 
 def _find_keys(reader: Reader, wanted: Wanted | None) -> Iterator[Small]:
+    is_missing = True
     for bucket, name in _buckets(reader, wanted):
         public = _public_access(reader, bucket, name)
         for old, new in _shards(bucket, name):
-            for found, records in _in_shard(reader, old, is_renamed=old != new):
+            for found, records in _in_shard(reader, old, wanted, is_renamed=old != new):
+                is_missing = False
                 is_public = public.may_read(
                     found.key, has_public_acl=found.metadata.has_public_acl
                 )
@@ -118,10 +121,13 @@ def _find_keys(reader: Reader, wanted: Wanted | None) -> Iterator[Small]:
                     versions=[one for record in records for one in versions_in(*record)],
                     size_bytes=found.size if isinstance(found, Object) else 0,
                     remark="public" if is_public else "",
+                    own_name=f"object {found.key} of bucket {name}",
                 )
             if wanted is None:
                 for event in _rows(reader, old, EVENT):
                     yield Small("", [Row(_OBJECTS, new, *event)], needs=HEAD)
+    if is_missing and wanted is not None and wanted.is_part:
+        raise wanted.missing()
 
 
 def _public_access(reader: Reader, bucket: Bucket, name: str) -> PublicAccess:
@@ -133,13 +139,13 @@ def _public_access(reader: Reader, bucket: Bucket, name: str) -> PublicAccess:
 
 
 def _in_shard(
-    reader: Reader, shard: bytes, *, is_renamed: bool
+    reader: Reader, shard: bytes, wanted: Wanted | None, *, is_renamed: bool
 ) -> Iterator[tuple[Object | Upload, list[Record]]]:
     """Yield each object and each open upload with its rows, the root first.
 
     A copy has no public ACL, and no torrent, which would name the original's bucket.
     """
-    for suffix, raw in _rows(reader, shard, OBJECT):
+    for suffix, raw in _objects(reader, shard, wanted):
         stored = object_in(raw, Object, 0)
         assert stored is not None
         listed = row_of(ENTRY, stored.key)
@@ -150,13 +156,30 @@ def _in_shard(
             if found := object_in(entry, Entry, 0):
                 entry = object_row(replace(found, has_public_acl=False))
         yield stored, [(suffix, raw), (listed, entry), (WATCH, b"")]
-    for suffix, raw in _rows(reader, shard, UPLOAD):
+    for suffix, raw in () if wanted and wanted.is_part else _rows(reader, shard, UPLOAD):
         upload = object_in(raw, Upload, 0)
         assert upload is not None
         if is_renamed and upload.metadata.has_public_acl:
             upload = replace(upload, metadata=_without_acl(upload.metadata))
             raw = object_row(upload, due_ms=reader.taken_ms + OBJECT_UPLOAD_IDLE_MS)
         yield upload, [(suffix, raw), *_rows(reader, shard, PART, upload.id)]
+
+
+def _objects(reader: Reader, shard: bytes, wanted: Wanted | None) -> Iterator[Record]:
+    """Yield the root rows of a shard's objects, or of the wanted ones, each once."""
+    if wanted is None or not wanted.is_part:
+        yield from _rows(reader, shard, OBJECT)
+        return
+    prefixes: tuple[str, ...] = ()
+    for prefix in sorted(wanted.prefixes):
+        if not prefix.startswith(prefixes):
+            prefixes += (prefix,)
+            yield from _rows(reader, shard, OBJECT, prefix)
+    for key in dict.fromkeys(wanted.keys):
+        if shard_of(wanted.name, key) == shard and not key.startswith(prefixes):
+            suffix = row_of(OBJECT, key)
+            if raw := reader.row(_OBJECTS, shard, suffix):
+                yield suffix, raw
 
 
 def _without_acl(metadata: Metadata) -> Metadata:

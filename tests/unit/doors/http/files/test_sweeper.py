@@ -79,7 +79,8 @@ def test_a_restored_mark_gives_the_restore_another_hour() -> None:
     )
     assert library.world.run(WAIT_MS, lambda: bool(ended))
     assert any(key.endswith(MARK) for key, _ in rows)
-    Restoring(library.town.node(0)).put(Put("anel_files.lists", rows), ended.append)
+    restoring = Restoring(library.town.node(0))
+    spawn(lambda: restoring.carry_out(Put("anel_files.lists", rows), None), ended.append)
     assert library.world.run(WAIT_MS, lambda: len(ended) == 2)
     sweep(library, sweeper)
     assert rows_of(library, PARTS) == 2

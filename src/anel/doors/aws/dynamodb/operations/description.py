@@ -44,7 +44,7 @@ def describe(
         "TableName": table.name,
         "TableArn": arn,
         "TableId": str(UUID(bytes=table.stored.id, version=4)),
-        "TableStatus": status,
+        "TableStatus": "CREATING" if table.stored.claim and status == "ACTIVE" else status,
         "CreationDateTime": created_s,
         "AttributeDefinitions": [
             {"AttributeName": name, "AttributeType": attribute.type}

@@ -1,0 +1,50 @@
+"""What was selected for a restore and did not come back: the reasons, and the first few names."""
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from itertools import islice
+from typing import Any, NamedTuple
+
+_NAMES_MAX = 10  # For each reason. A restore rarely has more than two, and so fills a screen.
+
+
+class Reason(NamedTuple):
+    """Why something did not come back, and what would bring it."""
+
+    why: str
+    advice: str
+
+
+DELETED = Reason("deleted in the ring", "add --undelete, with --table or --keyspace")
+OTHER_ROW = Reason(
+    "the ring has other values", "restore the table under another name with --table and --as"
+)
+
+
+def other_state(option: str) -> Reason:
+    """Return the reason for an object that the ring has, and that `option` selects, if any does."""
+    rename = f", or restore it under another name with --{option} and --as" if option else ""
+    return Reason("kept as the ring has it", f"delete it first{rename}")
+
+
+@dataclass
+class _Names:
+    count: int = 0
+    names: list[str] = field(default_factory=list)
+
+
+class LeftOut:
+    """Counts what did not come back, by reason."""
+
+    def __init__(self) -> None:
+        self._by_reason: dict[Reason, _Names] = {}
+
+    def add(self, reason: Reason, names: Iterable[str], count: int = 1) -> None:
+        """Count some things; `names` is read only as far as they can be shown."""
+        known = self._by_reason.setdefault(reason, _Names())
+        known.count += count
+        known.names += islice(names, min(count, _NAMES_MAX - len(known.names)))
+
+    def facts(self) -> Iterator[dict[str, Any]]:
+        for (why, advice), known in self._by_reason.items():
+            yield {"reason": why, "advice": advice, "count": known.count, "names": known.names}

@@ -1,0 +1,47 @@
+"""Looks at a backup's Redis keys before any is written."""
+
+from collections.abc import Iterator
+from itertools import islice
+
+from anel.backup.restoring.link import Link
+from anel.data import row
+from anel.data.redis_rows import KEY_EXPIRY
+from anel.data.schema.schema import Table
+from anel.doors.kit.backups.objects import Finding, Source, Verdict
+from anel.doors.kit.backups.rows import living, name_of
+from anel.doors.resp.restored import named_key
+from anel.errors import CommandFailed
+from anel.limits import RESTORE_GETS_MAX
+
+
+def survey_keys(
+    source: Source, table: Table, link: Link, *, by_name: bool, replace: bool
+) -> Iterator[Finding]:
+    """Judge Redis keys, each by its name or else by database."""
+    heads = _heads(source, table, link)
+    while some := list(islice(heads, RESTORE_GETS_MAX)):
+        raws = link.get((name_of(table), key) for key, _, _ in some)
+        for (_, database, name), raw in zip(some, raws, strict=True):
+            is_kept = not replace and KEY_EXPIRY.resolved(row.decode(raw), link.now_ms())
+            verdict = Verdict.CHANGED if is_kept else Verdict.ABSENT
+            if by_name:
+                yield Finding("Redis key", name.decode(errors="backslashreplace"), verdict)
+            else:
+                yield Finding("keys of Redis database", str(database), verdict)
+
+
+def refuse_database_0(source: Source, table: Table, link: Link, *, is_single: bool) -> None:
+    """Refuse the keys of database 0, whose layout (spread or single) differs in the ring."""
+    if any(database == 0 for _, database, _ in _heads(source, table, link)):
+        had, has = ("spread", "single") if is_single else ("single", "spread")
+        raise CommandFailed(
+            f"Redis's database 0 is {had} in the backup and {has} in this ring; restore into a "
+            f"ring made with --redis-database-0 {had}, or choose other keyspaces with --keyspace"
+        )
+
+
+def _heads(source: Source, table: Table, link: Link) -> Iterator[tuple[bytes, int, bytes]]:
+    """Yield the record's key, the database and the name of each live Redis key."""
+    for key, _ in living(table, source.records(table), link.now_ms()):
+        if named := named_key(key):
+            yield key, *named

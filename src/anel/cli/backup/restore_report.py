@@ -1,0 +1,68 @@
+"""The text in which `anel restore` says what it did, or with --check what it would do."""
+
+from typing import Any
+
+from anel.backup.restoring.restore import listed
+from anel.cli.screen import table_text
+from anel.printable import printable
+
+_NOTES = {
+    "kept": "kept: the ring has other values for these rows, has deleted them, or has their objects",
+    "skipped": "skipped: these rows had been deleted, have expired, or belong to no restored object",
+}
+
+
+def report_text(answer: dict[str, Any], *, is_check: bool) -> str:
+    scripts, roles = answer["scripts"], answer["roles"]
+    lines = []
+    if scripts:
+        lines.append(f"Lua scripts: {scripts:,}" + ("" if is_check else " loaded"))
+    if "written" in roles:
+        lines.append(
+            f"roles: {roles['written']:,} created, {roles['same']:,} already there, "
+            f"{roles['kept']:,} kept as the ring has them"
+        )
+    elif roles["held"]:
+        advice = "" if is_check else " not restored; add --roles to create them"
+        lines.append(f"roles: {roles['held']:,}{advice}")
+    if answer["hidden"]:
+        lines.append(f"the ring hides some of the backup's data:\n{listed(answer['hidden'])}")
+    paragraphs = [
+        _tables_text(answer["tables"]),
+        _objects_text(answer["objects"], is_check=is_check),
+        *map(_left_out_text, answer["not_restored"]),
+        "\n".join(lines),
+    ]
+    return "\n\n".join(filter(None, paragraphs))
+
+
+def _left_out_text(facts: dict[str, Any]) -> str:
+    names = listed(facts["names"], facts["count"])
+    return f"not restored: {printable(facts['reason'])}; {facts['advice']}\n{names}"
+
+
+def _objects_text(objects: list[dict[str, Any]], *, is_check: bool) -> str:
+    """List all objects for a check, and otherwise those with a remark."""
+    rows = [(_name_of(each), each["outcome"], printable(each["remark"])) for each in objects]
+    if is_check:
+        return table_text(("object", "would be", ""), rows) if rows else ""
+    return "\n".join(f"{name}: {remark}" for name, _, remark in rows if remark)
+
+
+def _name_of(found: dict[str, Any]) -> str:
+    count = f" ({found['count']:,})" if found["kind"].startswith("keys") else ""
+    return printable(f"{found['kind']} {found['name']}{count}")
+
+
+def _tables_text(counts: dict[str, dict[str, int]]) -> str:
+    if not counts:
+        return "the backup holds no tables"
+    names = list(next(iter(counts.values())))
+    rows = [(name, *(f"{count[what]:,}" for what in names)) for name, count in counts.items()]
+    text = table_text(("table", *names), rows, right=tuple(range(1, len(names) + 1)))
+    notes = [
+        f"{total:,} {note}"
+        for what, note in _NOTES.items()
+        if (total := sum(count.get(what, 0) for count in counts.values()))
+    ]
+    return "\n".join([text, "", *notes]) if notes else text
