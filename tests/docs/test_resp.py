@@ -20,7 +20,7 @@ def test_a_changed_table_is_noticed() -> None:
 def test_the_page_gives_every_reason_for_running_tag_by_tag() -> None:
     told = PAGE.read_text().partition("## What is not atomic")[2].partition("\n## ")[0]
     reasons = re.findall(r"^\| `(\w+)` \|", told, flags=re.MULTILINE)
-    assert reasons == list(open_door(FakeNode()).non_atomic)
+    assert reasons == list(open_door(FakeNode()).statistics.non_atomic)
 
 
 def test_the_bounds_are_those_of_the_code() -> None:

@@ -225,6 +225,9 @@ class FakeNode:
     def now_ms(self) -> int:
         return self.time_us // 1000
 
+    def round_trip_ns(self) -> int:
+        return 0
+
     def wall_us(self) -> int:
         return self.time_us
 
