@@ -11,8 +11,8 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from anel.doors.resp.commands.command_table import BY_NAME
-from anel.doors.resp.commands.later import LATER
+from anel.doors.resp.command_table import BY_NAME
+from anel.doors.resp.declarations.later import LATER
 
 PAGE = Path(__file__).resolve().parents[1] / "docs/reference/resp.md"
 

@@ -197,7 +197,7 @@ register(
         metrics={
             "anel_resp_non_atomic_total{reason}": "Commands on several hash tags that ran tag by tag."
         },
-        due_rows={"redis.data": "anel.doors.resp.leases:sweep_due"},
+        due_rows={"redis.data": "anel.doors.resp.state.leases:sweep_due"},
         merged_by_row=("anel_redis.functions",),
         views={
             "redis": View(

@@ -7,7 +7,7 @@ import msgspec
 
 from anel.config import Resp
 from anel.doors.resp.acl.users import AclUsers
-from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.opening import build_door
 from anel.doors.resp.protocol.reply import OK
 from anel.programs.program import Language

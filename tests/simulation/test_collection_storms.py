@@ -14,9 +14,9 @@ import pytest
 
 from anel.doors.kit.key_batcher import _KeyQueue
 from anel.doors.kit.watches import LongPoll
-from anel.doors.resp.programs.scripts import Run
-from anel.doors.resp.server.script_runs import _Running
-from anel.doors.resp.waiting import Blocked
+from anel.doors.resp.execution.waiting import Blocked
+from anel.doors.resp.scripts.runner import _Running
+from anel.doors.resp.scripts.runs import Run
 from anel.errors import AnelError, InvalidRequest, OutcomeUnknown
 from anel.simulation.script import Fault
 from anel.simulation.storms.conditional_script import draw_conditional_script

@@ -5,9 +5,9 @@ from random import Random
 
 import pytest
 
-from anel.doors.resp.programs.rehearsal import Rehearsed
 from anel.doors.resp.pubsub.script_messages import MessageReceiver, MessageSender
-from anel.doors.resp.server.script_clock import ScriptClock
+from anel.doors.resp.scripts.clock import ScriptClock
+from anel.doors.resp.scripts.rehearsal import Rehearsed
 from anel.internode.messages import MessageType
 from anel.node.own_states import Feature
 from anel.raft.leader import Leader

@@ -9,7 +9,8 @@ from collections import Counter
 import pytest
 from msgspec.structs import replace
 
-from anel.doors.resp.programs import rehearsal, scripts
+from anel.doors.resp.scripts import rehearsal
+from anel.doors.resp.scripts import runs as scripts
 from anel.errors import Overloaded
 from anel.programs.read_set import ReadSet
 from anel.raft.leader import Leader

@@ -24,7 +24,7 @@ from anel.doors.http.door import StatusDoor
 from anel.doors.http.functions import report_starting
 from anel.doors.kit.activity import Activity
 from anel.doors.kit.door import OpenDoor
-from anel.doors.resp.server.script_texts import ScriptTexts
+from anel.doors.resp.scripts.texts import ScriptTexts
 from anel.env import Address, address_text, short
 from anel.errors import ConfigurationError, CorruptData
 from anel.internode.handshake import Hello

@@ -14,7 +14,7 @@ from hashlib import sha256
 
 import redis
 
-from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.command_table import BY_NAME
 from tests.clients.kit.redis_server import RedisServer
 from tests.unit.doors.resp.acl.people import Superuser
 

@@ -6,7 +6,7 @@ import pytest
 import redis
 
 from anel.doors.resp.acl import rules
-from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.command_table import BY_NAME
 from tests.clients.kit.acl_compare import compare
 from tests.clients.kit.redis_server import RedisServer
 

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from anel.doors.resp.commands.command_table import BY_NAME
-from anel.doors.resp.commands.later import LATER
+from anel.doors.resp.command_table import BY_NAME
+from anel.doors.resp.declarations.later import LATER
 from anel.doors.resp.protocol.glob import matcher
 from tests.clients.kit.redis_server import RedisServer
 from tests.vectors.conversations import Conversation, array, load

@@ -11,10 +11,10 @@ from anel.data import mutation, row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import TABLE_SIZE
 from anel.doors.resp.acl.users import AclUsers
-from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.layout import prefix_of_tag, suffix_of
 from anel.doors.resp.opening import build_door
-from anel.doors.resp.server.script_texts import ScriptTexts
+from anel.doors.resp.scripts.texts import ScriptTexts
 from anel.errors import AnelError, InvalidRequest, NoSpace
 from anel.limits import DISK_HEADROOM_BYTES, HINT_REPLAY_IN_FLIGHT, LEAVES, MIB
 from anel.node.disk_space import Level

@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 
-from anel.doors.resp import running, short_paths
+from anel.doors.resp.execution import running, short_paths
 from anel.doors.resp.layout import place, string_row
 from anel.doors.resp.plan import plan_of_key
 from anel.raft.evaluation import Evaluation

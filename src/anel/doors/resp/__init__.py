@@ -1,1 +1,1 @@
-"""The Redis door: RESP2 and RESP3."""
+"""The Redis door: RESP2 and RESP3. `pyproject.toml` lists its layers, from the top."""

@@ -15,18 +15,18 @@ from anel.doors.kit.peer_calls import PeerCalls
 from anel.doors.kit.watches import Watches
 from anel.doors.resp.databases import Database
 from anel.doors.resp.functions.cache import LibraryCache
-from anel.doors.resp.leases import Leases
 from anel.doors.resp.plan import Part, Plan
 from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.reply import NULLS
 from anel.doors.resp.pubsub.keyspace_events import KeyspaceEvents
 from anel.doors.resp.pubsub.subscriptions import Names, Subscriptions
 from anel.doors.resp.pubsub.tracking import Mode, Tracking
-from anel.doors.resp.server.cursors import Cursors
-from anel.doors.resp.server.key_counts import KeyCounts
-from anel.doors.resp.server.pause import Pause
-from anel.doors.resp.server.sentinel import Sentinel
-from anel.doors.resp.server.statistics import Statistics
+from anel.doors.resp.state.cursors import Cursors
+from anel.doors.resp.state.key_counts import KeyCounts
+from anel.doors.resp.state.leases import Leases
+from anel.doors.resp.state.pause import Pause
+from anel.doors.resp.state.sentinel import Sentinel
+from anel.doors.resp.state.statistics import Statistics
 from anel.errors import AnelError
 from anel.security.logins import Logins
 from anel.security.roles import ANYONE, Anyone, Principal
@@ -48,7 +48,7 @@ BatchedScript: TypeAlias = tuple["Client", Part]
 
 
 class Lane(NamedTuple):
-    """What the scripts of one batch have in common (`script_batches.py`).
+    """What the scripts of one batch have in common (`scripts.batches`).
 
     Attributes:
         rights: The encoded ACL rules of their users.
@@ -114,19 +114,12 @@ class Usage(NamedTuple):
 
 
 class ProcessFacts(NamedTuple):
-    """What INFO and CONFIG GET tell of the node's process.
+    """What INFO and CONFIG GET tell of the node's process."""
 
-    Attributes:
-        version: Anel's version.
-        port: The listening port.
-        usage: Returns the current resource usage.
-        lines: Returns extra lines for INFO's section `anel`.
-    """
-
-    version: str = ""
+    version: str = ""  # Anel's.
     port: int = 0
     usage: Callable[[], Usage] = Usage
-    lines: Callable[[], Mapping[str, str]] = dict
+    lines: Callable[[], Mapping[str, str]] = dict  # For INFO's section `anel`.
 
 
 class ScriptCache(Protocol):
@@ -255,7 +248,7 @@ class Push(Protocol):
 
 
 class Releasable(Protocol):
-    """A command that waits for a key (`anel.doors.resp.waiting.Blocked`)."""
+    """A command that waits for a key (`anel.doors.resp.execution.waiting.Blocked`)."""
 
     def release(self, reply: bytes | None = None) -> None:
         """Stop waiting and send `reply`, or by default the reply for a timeout."""

@@ -17,21 +17,21 @@ from anel.doors.kit.peer_calls import PeerCalls
 from anel.doors.kit.watches import Watches
 from anel.doors.resp.acl.users import AclUsers
 from anel.doors.resp.client import Client, ProcessFacts, RespDoor, Usage, Users
-from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.databases import DATABASES, SINGLE, Database
 from anel.doors.resp.functions.cache import LibraryCache
-from anel.doors.resp.leases import Leases
 from anel.doors.resp.pubsub.event_classes import read_classes
 from anel.doors.resp.pubsub.keyspace_events import KeyspaceEvents
 from anel.doors.resp.pubsub.script_messages import MessageReceiver
 from anel.doors.resp.pubsub.subscriptions import Subscriptions
 from anel.doors.resp.pubsub.tracking import Tracking
-from anel.doors.resp.server.key_counts import KeyCounts
-from anel.doors.resp.server.pause import Pause
-from anel.doors.resp.server.script_texts import ScriptTexts
-from anel.doors.resp.server.sentinel import Sentinel
-from anel.doors.resp.server.statistics import Statistics
+from anel.doors.resp.scripts.texts import ScriptTexts
 from anel.doors.resp.session import RespSession
+from anel.doors.resp.state.key_counts import KeyCounts
+from anel.doors.resp.state.leases import Leases
+from anel.doors.resp.state.pause import Pause
+from anel.doors.resp.state.sentinel import Sentinel
+from anel.doors.resp.state.statistics import Statistics
 from anel.env import address_text
 from anel.limits import RESP_CONNECTIONS_MAX
 

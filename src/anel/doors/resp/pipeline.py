@@ -19,7 +19,7 @@ does no I/O.
 from collections import deque
 from collections.abc import Iterable, KeysView
 
-from anel.doors.resp.commands.command import Command
+from anel.doors.resp.declarations.command import Command
 
 
 class Turn:

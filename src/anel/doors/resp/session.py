@@ -3,7 +3,7 @@
 A connection's commands behave as if they ran one after another. A command starts at once unless
 an earlier one is using its keys (`pipeline.py`), and replies are sent in order. A barrier (SCAN,
 FLUSHALL, HELLO) waits until no command is running, and none starts while it runs. A script
-is a barrier too, except to the scripts that can share its batch (`script_batches.py`). There are
+is a barrier too, except to the scripts that can share its batch (`scripts.batches`). There are
 limits on running commands, on buffered replies, and on the work done before other connections get
 their turn. Under load, commands also wait for the door's admission. They are never refused for
 that, since many Redis clients do not retry, but they are dropped if their client leaves meanwhile.
@@ -26,18 +26,18 @@ from anel.doors.kit.admission import ABANDONED, NO_SEAT, Seat, Verdict
 from anel.doors.kit.door import Connection
 from anel.doors.kit.session import PacedSession
 from anel.doors.resp.client import Client, Lane, Operation, RespDoor
-from anel.doors.resp.commands.command import Command
-from anel.doors.resp.commands.command_table import TABLE
-from anel.doors.resp.commands.subcommand import find_subcommand
+from anel.doors.resp.command_table import TABLE
+from anel.doors.resp.declarations.command import Command
+from anel.doors.resp.declarations.subcommand import find_subcommand
 from anel.doors.resp.pipeline import Pipeline, Turn
 from anel.doors.resp.plan import Plan
 from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.parser import RequestParser
 from anel.doors.resp.protocol.reply import error
-from anel.doors.resp.pubsub.tracking_commands import note_read
 from anel.doors.resp.server.monitoring import show
-from anel.doors.resp.server.sentinel import NO_REPLICAS
 from anel.doors.resp.server.slow_commands import count_queued, measure, reject
+from anel.doors.resp.server.tracking_commands import note_read
+from anel.doors.resp.state.sentinel import NO_REPLICAS
 from anel.doors.resp.transaction import exec_wrongly, keep
 from anel.errors import AnelError, NotReady, UnknownTable
 from anel.limits import (

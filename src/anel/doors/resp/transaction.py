@@ -24,8 +24,16 @@ from anel.coordinator.fault import fault
 from anel.doors.kit.fanout import Done, Fanout
 from anel.doors.kit.ring import call
 from anel.doors.resp.client import Client, Operation, Transaction
-from anel.doors.resp.commands.command import ALL_KEYS, SUBCOMMAND, Command
-from anel.doors.resp.flows import in_flow
+from anel.doors.resp.declarations.command import ALL_KEYS, SUBCOMMAND, Command
+from anel.doors.resp.execution.flows import in_flow
+from anel.doors.resp.execution.running import check_plan
+from anel.doors.resp.execution.shared_pipelines import is_done, share_pipeline
+from anel.doors.resp.execution.submitting import (
+    TagProgram,
+    run_in_group,
+    run_program,
+    run_together,
+)
 from anel.doors.resp.layout import check_keys
 from anel.doors.resp.plan import (
     ACROSS_TAGS,
@@ -41,12 +49,9 @@ from anel.doors.resp.programs import payload
 from anel.doors.resp.programs.payload import SCRIPT
 from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.reply import NULL_ARRAYS, OK, array, error
-from anel.doors.resp.pubsub.tracking_commands import note_read
-from anel.doors.resp.running import check_plan
-from anel.doors.resp.script_questions import run_scripts
-from anel.doors.resp.server.script_commands import note_queued
-from anel.doors.resp.shared_pipelines import is_done, share_pipeline
-from anel.doors.resp.submitting import TagProgram, run_in_group, run_program, run_together
+from anel.doors.resp.scripts.questions import run_scripts
+from anel.doors.resp.scripts.script_commands import note_queued
+from anel.doors.resp.server.tracking_commands import note_read
 from anel.errors import AnelError, CorruptData, InvalidRequest, NotSupported
 from anel.flow import gather
 from anel.limits import (
@@ -269,12 +274,14 @@ class Execution(Operation):
         )
         return TagProgram(share.tag, list(keys), asked, writes)
 
+    def _submit(self, share: _Share, program: TagProgram, done: Done) -> None:
+        tag, keys, asked, writes = program
+        is_open = any(self._part(place).is_open for place in share.places)
+        submit = partial(run_program, self.client, tag, keys, writes=writes, is_open=is_open)
+        run_scripts(self.client, submit, asked, done)
+
     def _run_whole(self) -> None:
-        tag, keys, asked, writes = self._program(self._whole_share)
-        is_open = any(self._part(place).is_open for place in self._places)
-        run_scripts(
-            self.client, tag, keys, asked, self._ran_whole, writes=writes, is_open=is_open
-        )
+        self._submit(self._whole_share, self._program(self._whole_share), self._ran_whole)
 
     def _ran_whole(self, answer: bytes | AnelError) -> None:
         if isinstance(answer, InvalidRequest) and self._may_split:  # Nothing was done.
@@ -305,9 +312,9 @@ class Execution(Operation):
         Fanout(backend, self._shares, self._start, self._take, done=self._decided).start()
 
     def _start(self, share: _Share, done: Done) -> None:
-        tag, keys, asked, writes = self._program(share)
-        if len(keys) > RESP_PROGRAM_KEYS_MAX and tag != ACROSS_TAGS:
-            done(failure(too_many_keys("transaction", tag)))
+        program = self._program(share)
+        if len(program.keys) > RESP_PROGRAM_KEYS_MAX and share.tag != ACROSS_TAGS:
+            done(failure(too_many_keys("transaction", share.tag)))
             return
 
         def take(answer: bytes | AnelError) -> None:
@@ -315,8 +322,7 @@ class Execution(Operation):
             # replies.
             done(failure(answer) if isinstance(answer, AnelError) else answer)
 
-        is_open = any(self._part(place).is_open for place in share.places)
-        run_scripts(self.client, tag, keys, asked, take, writes=writes, is_open=is_open)
+        self._submit(share, program, take)
 
     def _take(self, index: int, answer: bytes) -> AnelError | None:
         places = self._shares[index].places

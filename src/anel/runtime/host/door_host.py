@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from anel.config import NodeConfig
 from anel.doors.kit.activity import Activity
 from anel.doors.resp.client import Usage
-from anel.doors.resp.server.script_texts import ScriptTexts
+from anel.doors.resp.scripts.texts import ScriptTexts
 from anel.env import Address
 from anel.node.node import Node
 from anel.runtime.admin.admin import NodeAdmin

@@ -12,14 +12,14 @@ from importlib import import_module
 from types import ModuleType
 
 from anel.config.settings import Resp
-from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.programs import evaluator as resp
 from anel.doors.resp.programs import full_disks, in_group
-from anel.doors.resp.programs.rehearsal import run_commands
 from anel.doors.resp.pubsub.script_messages import MessageSender
-from anel.doors.resp.server.script_clock import ScriptClock
-from anel.doors.resp.server.script_runs import Interpreters, ScriptRunner
-from anel.doors.resp.server.script_texts import ScriptTexts
+from anel.doors.resp.scripts.clock import ScriptClock
+from anel.doors.resp.scripts.rehearsal import run_commands
+from anel.doors.resp.scripts.runner import Interpreters, ScriptRunner
+from anel.doors.resp.scripts.texts import ScriptTexts
 from anel.env import Callback
 from anel.node.node import Node
 from anel.node.own_states import Feature

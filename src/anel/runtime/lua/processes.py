@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from anel.doors.resp.client import REDIS_VERSION
-from anel.doors.resp.programs.scripts import Script
+from anel.doors.resp.scripts.runs import Script
 from anel.errors import AnelError, InternalError, InvalidRequest, Overloaded
 from anel.limits import RESP_SCRIPT_BYTES_MAX, RESP_SCRIPTS_WAITING_MAX, SLICE_NS_MAX
 from anel.runtime.lua.frames import CALL, DEFERRED, LOG, SIZE, TEXT, Job, framed
@@ -181,7 +181,7 @@ class _Process:
 
 
 class LuaProcesses:
-    """Implements `anel.doors.resp.server.script_runs.Interpreters` with a pool of processes.
+    """Implements `anel.doors.resp.scripts.runner.Interpreters` with a pool of processes.
 
     Args:
         seconds_max: Returns a script's CPU time limit. Other commands on its partition wait

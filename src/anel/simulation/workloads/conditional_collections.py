@@ -20,7 +20,7 @@ from anel.config import Resp
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.resp.acl.users import AclUsers
 from anel.doors.resp.client import RespDoor
-from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.opening import build_door
 from anel.doors.resp.protocol.reply import bulks
 from anel.doors.resp.session import RespSession

@@ -11,9 +11,9 @@ from random import Random
 from typing import Any, Protocol
 
 from anel.config.settings import Resp
-from anel.doors.resp.programs.scripts import Script
 from anel.doors.resp.protocol.reply import array, bulk, bulks
-from anel.doors.resp.server.script_texts import ScriptTexts
+from anel.doors.resp.scripts.runs import Script
+from anel.doors.resp.scripts.texts import ScriptTexts
 from anel.env import Env
 from anel.errors import AnelError, InvalidRequest
 from anel.flow import Signal

@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from anel.doors.resp.commands.command import Command
-from anel.doors.resp.commands.command_table import TABLE
+from anel.doors.resp.command_table import TABLE
+from anel.doors.resp.declarations.command import Command
 from anel.testing.explore.origins import Line
 from anel.testing.races.values import Plain, plain, text_of
 

@@ -17,12 +17,12 @@ from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.kit.backend import NodePlace, Page, Table
 from anel.doors.resp.acl.users import AclUsers
 from anel.doors.resp.client import ProcessFacts, RespDoor
-from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.functions import libraries
 from anel.doors.resp.opening import build_door
 from anel.doors.resp.programs.evaluator import evaluate
-from anel.doors.resp.server.sentinel import Sentinel
 from anel.doors.resp.session import RespSession
+from anel.doors.resp.state.sentinel import Sentinel
 from anel.env import Callback, NodeId
 from anel.errors import AnelError
 from anel.programs.program import Language

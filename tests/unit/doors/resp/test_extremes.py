@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.command_table import BY_NAME
 from tests.clients.kit.redis_collections import GROUPS
 from tests.clients.kit.redis_compare import generator
 from tests.clients.kit.redis_mistakes import EXTREMES, with_mistake

@@ -3,7 +3,7 @@
 import pytest
 
 from anel.doors.resp import transaction
-from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.command_table import BY_NAME
 from anel.limits import (
     RESP_ARGUMENTS_MAX,
     RESP_COMMAND_KEYS_MAX,

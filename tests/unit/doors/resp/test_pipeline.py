@@ -1,6 +1,6 @@
 """Pipeline: who waits for whom among the commands of one connection."""
 
-from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.pipeline import Pipeline, Turn
 
 GET = BY_NAME["get"]

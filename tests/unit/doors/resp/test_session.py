@@ -10,7 +10,7 @@ from msgspec import structs
 
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.kit.backend import Table
-from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.layout import key_of
 from anel.errors import AnelError, Overloaded
 from anel.limits import (

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from anel.doors.resp.programs.known_scripts import digest_of
-from anel.doors.resp.programs.scripts import Script
+from anel.doors.resp.scripts.runs import Script
 from anel.errors import AnelError, InvalidRequest, Overloaded
 from anel.limits import MIB, RESP_REQUEST_BYTES_MAX
 from anel.runtime.loop import new_event_loop

@@ -7,8 +7,8 @@ from anel.doors.resp.acl.rules import CATEGORIES, EVERYTHING, NOTHING, RuleError
 from anel.doors.resp.acl.user_change import Draft, digests, is_open, joined
 from anel.doors.resp.acl.users import AclUsers
 from anel.doors.resp.client import DEFAULT_USER, Client, Operation
-from anel.doors.resp.commands.command import ADMIN, Command, subcommand
-from anel.doors.resp.commands.subcommand import run_subcommand
+from anel.doors.resp.declarations.command import ADMIN, Command, subcommand
+from anel.doors.resp.declarations.subcommand import run_subcommand
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, failure, wrong_arity
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Value, encode, error

@@ -4,11 +4,11 @@ from collections.abc import Mapping
 
 import msgspec
 
-from anel.doors.resp.acl.key_access import READ, access_of, key_accesses
 from anel.doors.resp.acl.log import AclLog, Denial
 from anel.doors.resp.acl.rules import CommandNames, Selector
 from anel.doors.resp.client import Client
-from anel.doors.resp.commands.command import ONE_KEY, Command
+from anel.doors.resp.declarations.command import ONE_KEY, Command
+from anel.doors.resp.declarations.key_access import READ, access_of, key_accesses
 from anel.doors.resp.programs.known_scripts import called_by
 from anel.doors.resp.protocol.glob import Matcher, matcher
 from anel.doors.resp.protocol.reply import error

@@ -13,9 +13,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property, reduce
 
-from anel.doors.resp.acl.key_access import READ, WRITE
-from anel.doors.resp.commands.command import Command
-from anel.doors.resp.commands.later import LATER
+from anel.doors.resp.declarations.command import Command
+from anel.doors.resp.declarations.key_access import READ, WRITE
+from anel.doors.resp.declarations.later import LATER
 
 CATEGORIES = (
     "keyspace",

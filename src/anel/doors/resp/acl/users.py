@@ -10,12 +10,12 @@ functions. A superuser may do everything.
 from collections.abc import Callable, Mapping
 
 from anel.doors.resp.acl.guard import NOT_LOGGED_IN, Guard, NotLoggedIn
-from anel.doors.resp.acl.key_access import READ, WRITE
 from anel.doors.resp.acl.log import AclLog, Denial
 from anel.doors.resp.acl.rules import EVERYTHING, CommandNames, Selector, read_rules
 from anel.doors.resp.acl.user_change import is_open
 from anel.doors.resp.client import DEFAULT_USER, Client
-from anel.doors.resp.commands.command import Command
+from anel.doors.resp.declarations.command import Command
+from anel.doors.resp.declarations.key_access import READ, WRITE
 from anel.security.logins import Logins
 from anel.security.permissions import Permission, table_path
 from anel.security.roles import ANYONE, Principal

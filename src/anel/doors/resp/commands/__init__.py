@@ -1,1 +1,1 @@
-"""The command table, with each data command's arity, key positions and flags."""
+"""The commands on keys, by type, each with its arity, key positions and flags."""

@@ -1,14 +1,7 @@
 """The table of commands on bitmaps and HyperLogLogs, both of which are stored as strings."""
 
-from anel.doors.resp.commands.command import (
-    ALL_KEYS,
-    ONE_KEY,
-    READ,
-    SLOW_READ,
-    WRITE,
-    Keys,
-)
 from anel.doors.resp.commands.data_command import data_command
+from anel.doors.resp.declarations.command import ALL_KEYS, ONE_KEY, READ, SLOW_READ, WRITE, Keys
 
 _BOUND_NOTE = "At most 16 MiB."
 _PER_BYTE = "O(N) for N bytes of the string"

@@ -3,10 +3,10 @@
 from dataclasses import replace
 from functools import partial
 
-from anel.doors.resp.commands.command import TWO_KEYS, Command, CountedKeys, Keys
 from anel.doors.resp.commands.data_command import data_command
+from anel.doors.resp.declarations.command import TWO_KEYS, Command, CountedKeys, Keys
+from anel.doors.resp.execution.waiting import blocking, checked_plan
 from anel.doors.resp.plan import Spread
-from anel.doors.resp.waiting import blocking, checked_plan
 
 _POP = ("write", "noscript", "blocking")
 _FAST_POP = (*_POP, "fast")

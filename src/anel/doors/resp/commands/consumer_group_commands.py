@@ -1,14 +1,14 @@
 """The table of consumer group commands; `programs.streams` implements them."""
 
 from anel.doors.resp.client import Client, Operation
-from anel.doors.resp.commands.command import DELETE, ONE_KEY, SLOW_READ, WRITE, Keys, Run
 from anel.doors.resp.commands.data_command import container, data_command
 from anel.doors.resp.commands.stream_commands import StreamKeys
+from anel.doors.resp.declarations.command import DELETE, ONE_KEY, SLOW_READ, WRITE, Keys, Run
+from anel.doors.resp.execution.running import run_planned
+from anel.doors.resp.execution.waiting import Blocked
 from anel.doors.resp.plan import MakePlan
 from anel.doors.resp.programs.key_view import RefusalError
 from anel.doors.resp.programs.streams.streams import ReadOptions
-from anel.doors.resp.running import run_planned
-from anel.doors.resp.waiting import Blocked
 
 _SECOND = Keys(2, 2, 1)
 _PER_ENTRY = "O(N) for N entries"

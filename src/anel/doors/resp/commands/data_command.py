@@ -4,14 +4,14 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
 
-from anel.doors.resp.batching import run_batched
-from anel.doors.resp.commands.command import ONE_KEY, PAIRED_KEYS, Command, Keys, Run
-from anel.doors.resp.commands.subcommand import find_subcommand, help_of, run_subcommand
 from anel.doors.resp.databases import SPREAD, Database
+from anel.doors.resp.declarations.command import ONE_KEY, PAIRED_KEYS, Command, Keys, Run
+from anel.doors.resp.declarations.subcommand import find_subcommand, help_of, run_subcommand
+from anel.doors.resp.execution.batching import run_batched
+from anel.doors.resp.execution.short_paths import runner
 from anel.doors.resp.plan import MakePlan, Plan, Spread, plan_of, plan_of_key
 from anel.doors.resp.programs.steps import STEPS
 from anel.doors.resp.protocol.failure import wrong_arity
-from anel.doors.resp.short_paths import runner
 from anel.errors import NotSupported
 
 

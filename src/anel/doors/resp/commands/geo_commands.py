@@ -1,13 +1,7 @@
 """The table of geo commands; `programs.types.geo` implements them."""
 
-from anel.doors.resp.commands.command import (
-    ONE_KEY,
-    SLOW_READ,
-    TWO_KEYS,
-    WRITE,
-    StoredKeys,
-)
 from anel.doors.resp.commands.data_command import data_command
+from anel.doors.resp.declarations.command import ONE_KEY, SLOW_READ, TWO_KEYS, WRITE, StoredKeys
 
 _UNITS = "M | KM | FT | MI"
 _AREA = (

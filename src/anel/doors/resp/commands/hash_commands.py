@@ -1,13 +1,7 @@
 """The table of hash commands; `programs.types.hashes` implements them."""
 
-from anel.doors.resp.commands.command import (
-    FAST_WRITE,
-    ONE_KEY,
-    READ,
-    SLOW_READ,
-    WRITE,
-)
 from anel.doors.resp.commands.data_command import data_command
+from anel.doors.resp.declarations.command import FAST_WRITE, ONE_KEY, READ, SLOW_READ, WRITE
 
 _ADD = (*WRITE, "fast")
 _PER_FIELD = "O(N) for N fields"

@@ -2,7 +2,8 @@
 
 from dataclasses import replace
 
-from anel.doors.resp.commands.command import (
+from anel.doors.resp.commands.data_command import data_command
+from anel.doors.resp.declarations.command import (
     ALL_KEYS,
     DELETE,
     FAST_WRITE,
@@ -15,7 +16,6 @@ from anel.doors.resp.commands.command import (
     Command,
     StoredKeys,
 )
-from anel.doors.resp.commands.data_command import data_command
 from anel.doors.resp.plan import Spread
 
 _FLAGS = "[NX | XX | GT | LT]"

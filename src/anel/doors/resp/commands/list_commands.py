@@ -1,6 +1,7 @@
 """The table of list commands; `programs.types.lists` implements them."""
 
-from anel.doors.resp.commands.command import (
+from anel.doors.resp.commands.data_command import data_command
+from anel.doors.resp.declarations.command import (
     DELETE,
     FAST_WRITE,
     ONE_KEY,
@@ -10,7 +11,6 @@ from anel.doors.resp.commands.command import (
     WRITE,
     CountedKeys,
 )
-from anel.doors.resp.commands.data_command import data_command
 
 _PUSH = (*WRITE, "fast")
 _MOVABLE = (*DELETE, "movablekeys")

@@ -9,9 +9,10 @@ from dataclasses import replace
 from functools import partial
 
 from anel.doors.resp.client import Client, Operation
-from anel.doors.resp.commands.command import FAST_WRITE, ONE_KEY, TWO_KEYS, WRITE, Command
 from anel.doors.resp.commands.data_command import data_command
 from anel.doors.resp.databases import DATABASES, SPREAD, Database, program_on
+from anel.doors.resp.declarations.command import FAST_WRITE, ONE_KEY, TWO_KEYS, WRITE, Command
+from anel.doors.resp.execution.running import run_planned
 from anel.doors.resp.layout import check_keys
 from anel.doors.resp.plan import Plan, plan_of
 from anel.doors.resp.programs.keys import SAME_KEY
@@ -19,7 +20,6 @@ from anel.doors.resp.programs.payload import replies_of, transaction
 from anel.doors.resp.protocol.failure import NOT_32_BITS, NOT_AN_INTEGER, SYNTAX, failure
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import NULLS, OK, ONE, ZERO, error
-from anel.doors.resp.running import run_planned
 from anel.errors import AnelError, NotSupported, WriteTimeout
 from anel.programs.transactions.coordinator import Decision, Locks, TransactionResult
 

@@ -1,6 +1,7 @@
 """The table of set commands; `programs.types.sets` implements them."""
 
-from anel.doors.resp.commands.command import (
+from anel.doors.resp.commands.data_command import data_command
+from anel.doors.resp.declarations.command import (
     ALL_KEYS,
     FAST_WRITE,
     ONE_KEY,
@@ -11,7 +12,6 @@ from anel.doors.resp.commands.command import (
     WRITE,
     CountedKeys,
 )
-from anel.doors.resp.commands.data_command import data_command
 
 _ADD = (*WRITE, "fast")
 _PER_MEMBER = "O(N) for N members"

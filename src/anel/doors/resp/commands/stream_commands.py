@@ -5,14 +5,22 @@ from collections.abc import Callable
 from functools import partial
 
 from anel.doors.resp.client import Client, Operation
-from anel.doors.resp.commands.command import DELETE, ONE_KEY, READ, SLOW_READ, WRITE, Keys, Run
 from anel.doors.resp.commands.data_command import data_command
 from anel.doors.resp.databases import Database
+from anel.doors.resp.declarations.command import (
+    DELETE,
+    ONE_KEY,
+    READ,
+    SLOW_READ,
+    WRITE,
+    Keys,
+    Run,
+)
+from anel.doors.resp.execution.running import run_planned
+from anel.doors.resp.execution.waiting import Blocked
 from anel.doors.resp.plan import MakePlan, Plan, plan_of
 from anel.doors.resp.programs.key_view import RefusalError
 from anel.doors.resp.programs.streams.streams import ReadOptions
-from anel.doors.resp.running import run_planned
-from anel.doors.resp.waiting import Blocked
 
 _ADD = (*WRITE, "fast")
 _REMOVE = (*DELETE, "fast")

@@ -1,6 +1,7 @@
 """The table of string commands; `programs.types` implements them."""
 
-from anel.doors.resp.commands.command import (
+from anel.doors.resp.commands.data_command import data_command
+from anel.doors.resp.declarations.command import (
     ALL_KEYS,
     FAST_WRITE,
     ONE_KEY,
@@ -11,7 +12,6 @@ from anel.doors.resp.commands.command import (
     TWO_KEYS,
     WRITE,
 )
-from anel.doors.resp.commands.data_command import data_command
 from anel.doors.resp.plan import Spread
 
 _PER_BYTE = "O(N) for N bytes of the string"

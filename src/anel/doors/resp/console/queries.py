@@ -7,10 +7,10 @@ from typing import Any
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.kit.views import Query, Row, Sheet, cell, number_in, page_of
 from anel.doors.resp.client import Client, RespDoor
-from anel.doors.resp.commands.command import Command
-from anel.doors.resp.commands.command_table import TABLE
-from anel.doors.resp.commands.subcommand import find_subcommand
-from anel.doors.resp.flows import reply_of
+from anel.doors.resp.command_table import TABLE
+from anel.doors.resp.declarations.command import Command
+from anel.doors.resp.declarations.subcommand import find_subcommand
+from anel.doors.resp.execution.flows import reply_of
 from anel.doors.resp.protocol.failure import wrong_arity
 from anel.doors.resp.protocol.inline import split_words
 from anel.errors import InvalidRequest, NotAuthorised, NotReady

@@ -1,1 +1,1 @@
-"""Libraries of Lua functions: FUNCTION and FCALL."""
+"""The ring's libraries of Lua functions, and each node's cache of them."""

@@ -1,4 +1,4 @@
-"""Pops that leave a copy of their element in a hidden hash; see `anel.doors.resp.leases`.
+"""Pops that leave a copy of their element in a hidden hash; see `anel.doors.resp.state.leases`.
 
 ::
 

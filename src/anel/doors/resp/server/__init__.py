@@ -1,1 +1,1 @@
-"""Commands about the connection, the server, scripts and the whole keyspace."""
+"""Commands about the connection, the server, pub/sub and the whole keyspace."""

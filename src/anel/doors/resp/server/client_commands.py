@@ -3,12 +3,12 @@
 from math import inf
 
 from anel.doors.resp.client import Client, Operation
-from anel.doors.resp.commands.command import ADMIN, Command, subcommand
-from anel.doors.resp.commands.subcommand import run_subcommand, wrong_subcommand
+from anel.doors.resp.declarations.command import ADMIN, Command, subcommand
+from anel.doors.resp.declarations.subcommand import run_subcommand, wrong_subcommand
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Verbatim, bulk, encode, error
-from anel.doors.resp.pubsub import tracking_commands
+from anel.doors.resp.server import tracking_commands
 from anel.doors.resp.server.connection import is_name
 from anel.errors import InvalidRequest
 from anel.limits import RESP_PAUSE_MS_MAX, RESP_REPLY_BYTES_MAX

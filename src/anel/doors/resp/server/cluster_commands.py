@@ -13,14 +13,14 @@ from binascii import crc_hqx
 from anel.data.redis_rows import tag_of
 from anel.doors.kit.backend import NodePlace
 from anel.doors.resp.client import Client, Operation
-from anel.doors.resp.commands.command import ADMIN, ANY_TIME, Command, subcommand
-from anel.doors.resp.commands.subcommand import refused, run_subcommand
-from anel.doors.resp.flows import in_flow
+from anel.doors.resp.declarations.command import ADMIN, ANY_TIME, Command, subcommand
+from anel.doors.resp.declarations.subcommand import refused, run_subcommand
+from anel.doors.resp.execution.flows import in_flow
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Value, Verbatim, bulks, encode, error
-from anel.doors.resp.server.primaries import machines, ranked, redis_id
 from anel.doors.resp.server.scan import count_keys, list_keys
+from anel.doors.resp.state.primaries import machines, ranked, redis_id
 
 SLOTS = 16_384
 _DISABLED = error(

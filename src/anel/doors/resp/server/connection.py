@@ -3,7 +3,7 @@
 from functools import partial
 
 from anel.doors.resp.client import REDIS_VERSION, Client, Operation
-from anel.doors.resp.commands.command import ANY_TIME, SESSION, Command
+from anel.doors.resp.declarations.command import ANY_TIME, SESSION, Command
 from anel.doors.resp.protocol.failure import NOT_32_BITS, NOT_AN_INTEGER, wrong_arity
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Value, bulk, bulks, encode, error

@@ -4,13 +4,13 @@ from functools import partial
 
 from anel.doors.kit.ring import Ring, call
 from anel.doors.resp.client import Client
-from anel.doors.resp.commands.command import DELETE, Command
 from anel.doors.resp.databases import Database
-from anel.doors.resp.flows import in_flow, reply_of
+from anel.doors.resp.declarations.command import DELETE, Command
+from anel.doors.resp.execution.flows import in_flow, reply_of
+from anel.doors.resp.execution.running import run_planned
 from anel.doors.resp.plan import Plan, Spread, plan_of
 from anel.doors.resp.protocol.failure import SYNTAX
 from anel.doors.resp.protocol.reply import OK
-from anel.doors.resp.running import run_planned
 from anel.doors.resp.server.scan import pages_of
 from anel.flow import gather
 

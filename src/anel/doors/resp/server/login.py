@@ -6,7 +6,7 @@ A login holds back the connection's later commands, which then run as the new us
 from collections.abc import Callable
 
 from anel.doors.resp.client import DEFAULT_USER, Client, Operation
-from anel.doors.resp.commands.command import SESSION, Command
+from anel.doors.resp.declarations.command import SESSION, Command
 from anel.doors.resp.protocol.failure import SYNTAX
 from anel.doors.resp.protocol.reply import OK, error
 from anel.errors import LoginFailed

@@ -1,7 +1,7 @@
 """MONITOR: shows each incoming command, with its sender, to the monitoring clients."""
 
 from anel.doors.resp.client import Client
-from anel.doors.resp.commands.command import Command
+from anel.doors.resp.declarations.command import Command
 
 _ESCAPES = {
     0x07: "\\a",

@@ -13,17 +13,17 @@ from hashlib import blake2b
 from anel.doors.kit.backend import Page
 from anel.doors.kit.ring import Ring, Scan, call
 from anel.doors.resp.client import Client
-from anel.doors.resp.commands.command import READ, SLOW_READ, Command
 from anel.doors.resp.databases import Database
-from anel.doors.resp.flows import in_flow
+from anel.doors.resp.declarations.command import READ, SLOW_READ, Command
+from anel.doors.resp.execution.flows import in_flow
+from anel.doors.resp.execution.submitting import ask_key_count
+from anel.doors.resp.execution.weak_reads import read_level
 from anel.doors.resp.layout import KEY_HASH_SIZE, TYPE_NAMES, head_of
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX, reply_too_large
 from anel.doors.resp.protocol.glob import Matcher, matcher
 from anel.doors.resp.protocol.numbers import cursor_of, integer_of
 from anel.doors.resp.protocol.reply import bulk, bulks, error
-from anel.doors.resp.server.cursors import CURSOR_BITS, cursor_of_row, first_token
-from anel.doors.resp.submitting import ask_key_count
-from anel.doors.resp.weak_reads import read_level
+from anel.doors.resp.state.cursors import CURSOR_BITS, cursor_of_row, first_token
 from anel.errors import RequestFailed
 from anel.limits import (
     RANGE_RECORDS_MAX,

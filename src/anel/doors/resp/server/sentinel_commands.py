@@ -8,11 +8,11 @@ from functools import partial
 
 from anel.doors.kit.backend import NodePlace
 from anel.doors.resp.client import Client, Operation
-from anel.doors.resp.commands.command import Command, subcommand
-from anel.doors.resp.commands.later import refuse
-from anel.doors.resp.commands.subcommand import refused, run_subcommand
+from anel.doors.resp.declarations.command import Command, subcommand
+from anel.doors.resp.declarations.later import refuse
+from anel.doors.resp.declarations.subcommand import refused, run_subcommand
 from anel.doors.resp.protocol.reply import NULL_ARRAYS, Status, Value, encode, error
-from anel.doors.resp.server.primaries import machines, redis_id
+from anel.doors.resp.state.primaries import machines, redis_id
 
 _NO_MASTER = error("ERR No such master with that name")
 _NO_QUORUM = error("NOQUORUM this node cannot reach most of its ring: ask another node")

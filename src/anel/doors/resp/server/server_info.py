@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 
 from anel.doors.resp.client import NO_TABLE, REDIS_VERSION, Client, Operation
-from anel.doors.resp.commands.command import ADMIN, ANY_TIME, Command, subcommand
-from anel.doors.resp.commands.subcommand import refused, run_subcommand
+from anel.doors.resp.declarations.command import ADMIN, ANY_TIME, Command, subcommand
+from anel.doors.resp.declarations.subcommand import refused, run_subcommand
 from anel.doors.resp.programs.known_scripts import digest_of
 from anel.doors.resp.protocol.failure import failure, wrong_arity
 from anel.doors.resp.protocol.glob import check_patterns, matcher

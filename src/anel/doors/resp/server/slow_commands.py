@@ -12,8 +12,8 @@ from typing import NamedTuple
 from anel.coordinator.tracing import Trace
 from anel.doors.kit.meter import BOUNDS_NS, Measurement, OperationStats
 from anel.doors.resp.client import Client, Operation, Users
-from anel.doors.resp.commands.command import ADMIN, Command, subcommand
-from anel.doors.resp.commands.subcommand import find_subcommand, run_subcommand
+from anel.doors.resp.declarations.command import ADMIN, Command, subcommand
+from anel.doors.resp.declarations.subcommand import find_subcommand, run_subcommand
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Value, Verbatim, encode, error
 from anel.limits import REQUEST_TEXT_CHARS_MAX

@@ -4,7 +4,8 @@ Source: redis-server 7.0.15.
 """
 
 from anel.doors.resp.client import REDIS_VERSION, Client
-from anel.doors.resp.commands.command import (
+from anel.doors.resp.commands.data_command import container, data_command
+from anel.doors.resp.declarations.command import (
     ADMIN,
     ANY_TIME,
     SLOW_READ,
@@ -12,8 +13,7 @@ from anel.doors.resp.commands.command import (
     Keys,
     subcommand,
 )
-from anel.doors.resp.commands.data_command import container, data_command
-from anel.doors.resp.commands.subcommand import refused
+from anel.doors.resp.declarations.subcommand import refused
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Value, Verbatim, encode, error

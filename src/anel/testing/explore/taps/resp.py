@@ -9,8 +9,8 @@ from functools import partial
 from typing import Any, cast
 
 from anel.doors.kit.door import Connection, OpenDoor, Session
-from anel.doors.resp.commands.command import Command
-from anel.doors.resp.commands.command_table import TABLE
+from anel.doors.resp.command_table import TABLE
+from anel.doors.resp.declarations.command import Command
 from anel.doors.resp.protocol.parser import RequestParser
 from anel.doors.resp.protocol.reply import bulk, bulks
 from anel.testing.explore.trial import (

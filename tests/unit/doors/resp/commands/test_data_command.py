@@ -1,7 +1,7 @@
 """Entries of commands on keys: what they plan from a client's words."""
 
-from anel.doors.resp.commands.command import PAIRED_KEYS, WRITE
 from anel.doors.resp.commands.data_command import data_command
+from anel.doors.resp.declarations.command import PAIRED_KEYS, WRITE
 from anel.doors.resp.plan import Plan, Spread
 
 MSET = data_command(

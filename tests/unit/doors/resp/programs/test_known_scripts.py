@@ -8,7 +8,7 @@ from anel.doors.resp.layout import suffix_of
 from anel.doors.resp.programs import payload
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.programs.known_scripts import SCRIPTS
-from anel.doors.resp.server.script_commands import digest_of
+from anel.doors.resp.scripts.script_commands import digest_of
 from anel.programs.program import Moment
 from tests.unit.doors.resp.fake_node import FakeConnection
 

@@ -5,7 +5,7 @@ from types import ModuleType
 
 import pytest
 
-from anel.doors.resp.commands.command_table import BY_NAME
+from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.programs import expire_and_ttl, keys, known_scripts
 from anel.doors.resp.programs.steps import STEPS
 from anel.doors.resp.programs.streams import streams

@@ -1,0 +1,241 @@
+"""Runs the plan of a command on keys: as one program, as a transaction, or part by part."""
+
+from functools import partial
+
+from anel.data.consistency import ConsistencyLevel
+from anel.doors.kit.fanout import Done, Fanout, Start
+from anel.doors.resp.client import Client, Operation
+from anel.doors.resp.execution.local_strings import read_string, write_string
+from anel.doors.resp.execution.submitting import (
+    TagProgram,
+    run_in_group,
+    run_program,
+    run_together,
+)
+from anel.doors.resp.execution.weak_reads import (
+    WEAK_LEVELS,
+    may_retry_at_one,
+    read_level,
+    read_weakly,
+)
+from anel.doors.resp.plan import ACROSS_TAGS, MakePlan, Part, Plan, Spread, tags_differ
+from anel.doors.resp.programs.payload import SCRIPT, one_command, replies_of, transaction
+from anel.doors.resp.protocol.failure import failure, too_large
+from anel.doors.resp.protocol.reply import OK, array
+from anel.errors import AnelError, InvalidRequest
+
+
+def run_planned(make_plan: MakePlan, client: Client, words: list[bytes]) -> bytes | Operation:
+    """Run a command as programs."""
+    plan = make_plan(words, client.database)
+    if isinstance(plan, bytes):
+        return plan
+    check_plan(client, plan)
+    operation: PartRun | PartsRun
+    if len(plan.parts) == 1:
+        operation = PartRun(client)
+        start_program(client, plan, plan.parts[0], operation.done)
+    else:
+        operation = PartsRun(client, plan)
+        operation.begin()
+    return operation.reply or operation
+
+
+def check_plan(client: Client, plan: Plan) -> None:
+    """Refuse a command that needs a transaction, if the ring has none.
+
+    Raises:
+        InvalidRequest: The keys have several hash tags, and the ring agrees by Paxos rounds.
+    """
+    if plan.is_across_tags and not client.door.has_transactions:
+        name = plan.parts[0].words[0]
+        is_script = name in (SCRIPT, b"eval", b"evalsha")
+        raise tags_differ("a script, in database 0" if is_script else name.decode().upper())
+
+
+class PartRun(Operation):
+    """A running command that consists of one program."""
+
+    def done(self, answer: bytes | AnelError) -> None:
+        self.finish(answer if isinstance(answer, bytes) else failure(answer))
+
+
+class PartsRun(Operation):
+    """A running command on keys of several hash tags, whose parts run concurrently."""
+
+    def __init__(self, client: Client, plan: Plan) -> None:
+        super().__init__(client)
+        self._plan = plan
+        self._replies = [b""] * len(plan.parts)
+        self._failed = b""  # The error of a failed write part; no further part starts.
+        self._size = 0
+
+    def begin(self) -> None:
+        """Run the parts as one transaction, or else each by itself."""
+        client, plan = self.client, self._plan
+        if plan.spread is Spread.PIECEMEAL:
+            self._run_each()
+        elif not plan.writes and any(
+            read_level(client, part.tag) in WEAK_LEVELS for part in plan.parts
+        ):
+            self._run_each("weak_read")
+        elif not client.door.has_transactions:
+            self._run_each("old_ring")
+        elif not self._read_single_copies():
+            commands = [part.words for part in plan.parts]
+            payload = transaction(
+                commands, (), protocol=client.protocol, is_read=not plan.writes
+            )
+            run_in_group(
+                client,
+                plan.keys,
+                payload,
+                self._ran_in_group,
+                self._run_with_locks,
+                writes=plan.writes,
+            )
+
+    def _ran_in_group(self, answer: bytes | AnelError) -> None:
+        if isinstance(answer, AnelError):
+            self._failed_together(answer)
+        else:
+            self._ran(replies_of(answer) or [])
+
+    def _run_with_locks(self) -> None:
+        client, plan = self.client, self._plan
+        if len({part.tag for part in plan.parts}) < len(plan.parts):
+            self._run_each("too_large")
+            return
+        payloads = (
+            one_command(part.words, protocol=client.protocol, is_read=not plan.writes)
+            for part in plan.parts
+        )
+        programs = [
+            TagProgram(part.tag, part.keys, payload, plan.writes)
+            for part, payload in zip(plan.parts, payloads, strict=True)
+        ]
+        run_together(client, programs, lambda reply: not reply.startswith(b"-"), self._ran)
+
+    def _read_single_copies(self) -> bool:
+        """Answer MGET from local rows if this node has the only copy of every key.
+
+        Return whether it did. The reads are synchronous, so together they are atomic.
+        """
+        if self._plan.spread is not Spread.JOINED:
+            return False
+        replies, size = [], 0
+        for key in self._plan.keys:
+            reply = read_string(_nothing, self.client, [b"get", key])
+            if reply is None or reply.startswith(b"-") or too_large(size := size + len(reply)):
+                return False
+            replies.append(reply)
+        self.finish(array(replies))
+        return True
+
+    def _ran(self, replies: list[bytes] | AnelError) -> None:
+        if isinstance(replies, InvalidRequest):  # Nothing was done.
+            self._run_each("too_large")
+        elif isinstance(replies, AnelError):
+            self._failed_together(replies)
+        elif refusal := next((each for each in replies if each.startswith(b"-")), None):
+            self.finish(refusal)
+        else:
+            self._replies = replies
+            self._end(None)
+
+    def _failed_together(self, reason: AnelError) -> None:
+        client, plan = self.client, self._plan
+        if not plan.writes and any(
+            may_retry_at_one(client, part.tag, reason) for part in plan.parts
+        ):
+            self._run_each("weak_read")
+        else:
+            self._end(reason)
+
+    def _run_each(self, reason: str = "") -> None:
+        if reason:
+            self.client.door.statistics.non_atomic[reason] += 1
+        start: Start = partial(start_part, self.client, self._plan)
+        if self._plan.writes:
+            start = self._start_write
+        backend = self.client.backend
+        Fanout(backend, self._plan.parts, start, self._take, done=self._end).start()
+
+    def _start_write(self, part: Part, done: Done) -> None:
+        # After a failure, wait for the running parts before ending the command. Their outcome
+        # must be known by then, and the next command on their keys must come after them.
+        if self._failed:
+            done(self._failed)
+            return
+
+        def take(answer: bytes | AnelError) -> None:
+            if isinstance(answer, AnelError):
+                self._failed = answer = failure(answer)
+            done(answer)
+
+        start_part(self.client, self._plan, part, take)
+
+    def _take(self, index: int, reply: bytes) -> AnelError | None:
+        self._replies[index] = reply
+        self._size += len(reply)
+        return too_large(self._size)
+
+    def _end(self, reason: AnelError | None) -> None:
+        if reason is not None:
+            self.finish(failure(reason))
+            return
+        reply = self._plan.reply(self._replies)
+        # A key may be named many times.
+        refusal = too_large(len(reply))
+        self.finish(reply if refusal is None else failure(refusal))
+
+
+def start_part(client: Client, plan: Plan, part: Part, done: Done) -> None:
+    """Start one of a command's parts; `done` takes its reply or an error.
+
+    Nearly every part of MGET or MSET has one key, and then takes the fast path of GET or SET.
+    """
+    run = partial(start_program, client, plan, part, done)
+    if len(part.keys) > 1:
+        run()
+    elif part.words[0] == b"mget":
+        reply = read_string(_nothing, client, part.words)
+        if reply is None or reply.startswith(b"-"):
+            run()
+        else:
+            done(array([reply]))
+    elif part.words[0] != b"mset" or not write_string(
+        client,
+        part.words[-2],
+        part.words[-1],
+        lambda is_written: done(OK) if is_written else run(),
+    ):
+        run()
+
+
+def start_program(client: Client, plan: Plan, part: Part, done: Done) -> None:
+    """Start the program of a part; `done` takes its reply or an error."""
+    is_read = not plan.writes
+    payload = one_command(part.words, protocol=client.protocol, is_read=is_read)
+    if is_read and part.tag != ACROSS_TAGS:
+        if (level := read_level(client, part.tag)) in WEAK_LEVELS:
+            read_weakly(client, part, payload, level, done)
+            return
+        if client.is_readonly:
+            done = partial(_retry_at_one, client, part, payload, done)
+    run_program(
+        client, part.tag, part.keys, payload, done, writes=plan.writes, is_open=part.is_open
+    )
+
+
+def _retry_at_one(
+    client: Client, part: Part, payload: bytes, done: Done, answer: bytes | AnelError
+) -> None:
+    if may_retry_at_one(client, part.tag, answer):
+        read_weakly(client, part, payload, ConsistencyLevel.ONE, done)
+    else:
+        done(answer)
+
+
+def _nothing(*_: object) -> None:
+    """Return None, as `read_string`'s fallback for callers that run the program themselves."""

@@ -1,0 +1,224 @@
+"""Sends programs to their keys' leaders: for one hash tag, one Raft group, or with locks."""
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from itertools import chain
+from typing import NamedTuple
+
+from anel.coordinator.fault import guarded
+from anel.data.consistency import ConsistencyLevel
+from anel.data.redis_rows import tag_of
+from anel.doors.kit.fanout import Done
+from anel.doors.resp.client import Client
+from anel.doors.resp.databases import program_on
+from anel.doors.resp.execution.across_tags import run_across_tags
+from anel.doors.resp.execution.weak_reads import WEAK_LEVELS, read_level
+from anel.doors.resp.execution.write_effects import NOTHING, WriteEffects
+from anel.doors.resp.layout import prefix_of_tag
+from anel.doors.resp.plan import ACROSS_TAGS
+from anel.doors.resp.programs.in_group import program_in_group
+from anel.doors.resp.programs.payload import (
+    OTHER_TAGS,
+    SCRIPT,
+    TOO_LARGE,
+    Flag,
+    Kind,
+    framed,
+    one_command,
+    told,
+    untold,
+    with_flag,
+)
+from anel.doors.resp.protocol.reply import OK
+from anel.env import Callback
+from anel.errors import AnelError
+from anel.programs.partitions import REFUSED
+
+SERIAL = ConsistencyLevel.SERIAL
+QUORUM = ConsistencyLevel.QUORUM  # The commit level, which is ignored for a serial table.
+
+
+def run_program(
+    client: Client,
+    tag: bytes,
+    keys: Sequence[bytes],
+    payload: bytes,
+    done: Callable[[bytes | AnelError], None],
+    *,
+    writes: bool,
+    is_open: bool = False,
+    is_shared: bool = False,
+    did_nothing: Callable[[bytes | AnelError], bool] = NOTHING.__contains__,
+) -> None:
+    """Run a program on keys of one tag, or of ACROSS_TAGS, serialised with others on them.
+
+    Args:
+        is_open: Whether it may use keys that it does not name. If such a key has another tag, the
+            program starts again as a transaction.
+        is_shared: Whether the program also contains other clients' commands.
+        did_nothing: Returns whether a write's result shows that nothing changed, in which case
+            no blocked client is woken.
+    """
+    if writes:
+        write = WriteEffects(client, keys, SCRIPT in payload, is_shared, did_nothing, done)
+        done = write.on_result
+        if write.reports_changes:
+            payload = with_flag(payload, Flag.TELLS)
+    table, take = client.table, guarded(done, done)
+    if tag == ACROSS_TAGS:
+        _run_across_tags(client, keys, payload, take, writes=writes, is_open=is_open)
+        return
+    if is_open and client.database.tag is None and client.door.has_transactions:
+        widen = partial(
+            _run_across_tags, client, keys, payload, take, writes=writes, is_open=True
+        )
+        take = partial(_widen_if_needed, widen, take)
+        payload = with_flag(payload, Flag.ANY_TAGS)
+    program = program_on(table.id, client.database, tag, keys, payload, writes=writes)
+    client.backend.programs.run(table, program, SERIAL, QUORUM, take)
+
+
+def _run_across_tags(
+    client: Client,
+    keys: Sequence[bytes],
+    payload: bytes,
+    done: Done,
+    *,
+    writes: bool,
+    is_open: bool,
+) -> None:
+    with_locks: Callback
+    if payload[1] == Kind.BATCH:  # Its scripts take their locks one by one.
+        with_locks = partial(done, framed(()))
+    else:
+        with_locks = partial(
+            run_across_tags, client.backend, client.table.id, keys, payload, done
+        )
+    _submit_to_group(client, keys, payload, done, with_locks, writes=writes, is_open=is_open)
+
+
+def run_in_group(
+    client: Client,
+    keys: Sequence[bytes],
+    payload: bytes,
+    done: Done,
+    otherwise: Callback,
+    *,
+    writes: bool,
+) -> None:
+    """Run a program on keys of several hash tags at the leader of their common Raft group.
+
+    If the keys share no group, or the leader refuses the program, nothing is done and
+    `otherwise` is called instead of `done`.
+    """
+    if writes:
+        write = WriteEffects(client, keys, False, False, NOTHING.__contains__, done)
+        done = write.on_result
+        if write.reports_changes:
+            payload = with_flag(payload, Flag.TELLS)
+    _submit_to_group(
+        client, keys, payload, guarded(done, done), otherwise, writes=writes, is_open=False
+    )
+
+
+def _submit_to_group(
+    client: Client,
+    keys: Sequence[bytes],
+    payload: bytes,
+    done: Done,
+    otherwise: Callback,
+    *,
+    writes: bool,
+    is_open: bool,
+) -> None:
+    transactions, table = client.backend.transactions, client.table
+    prefixes = None if is_open else (prefix_of_tag(table.id, tag_of(key)) for key in keys)
+    if not transactions.share_a_group(table.id, prefixes):
+        otherwise()
+        return
+
+    def take(answer: bytes | AnelError) -> None:
+        if answer in (REFUSED, TOO_LARGE):
+            otherwise()
+        else:
+            done(answer)
+
+    program = program_in_group(table.id, keys[0] if keys else b"", payload, writes=writes)
+    named = (client.database.place(table.id, key) for key in keys)
+    transactions.run_in_group(table, program, named, guarded(take, done))
+
+
+def _widen_if_needed(widen: Callable[[], None], done: Done, answer: bytes | AnelError) -> None:
+    if answer == OTHER_TAGS:
+        widen()
+    else:
+        done(answer)
+
+
+def ask_key_count(client: Client, done: Callable[[int | None], None]) -> None:
+    """Ask a replica how many keys the client's database has.
+
+    `done` gets None if no count is available, and the caller must then scan the database.
+    """
+    tag = client.database.tag
+    if tag is None or read_level(client, tag) in WEAK_LEVELS or not client.backend.uses_raft:
+        done(None)
+        return
+
+    def answered(answer: bytes | AnelError) -> None:
+        # An error will show in the scan.
+        done(int(answer[1:]) if isinstance(answer, bytes) and answer[:1] == b":" else None)
+
+    payload = one_command([b"anel.dbsize"], protocol=client.protocol, is_read=True)
+    run_program(client, tag, (), payload, answered, writes=False)
+
+
+class TagProgram(NamedTuple):
+    """The program that a transaction runs on the keys of one hash tag."""
+
+    tag: bytes
+    keys: Sequence[bytes]
+    payload: bytes
+    writes: bool
+
+
+def run_together(
+    client: Client,
+    shares: Sequence[TagProgram],
+    accepts: Callable[[bytes], bool],
+    done: Callable[[list[bytes] | AnelError], None],
+    *,
+    is_shared: bool = False,
+) -> None:
+    """Run each tag's program in its partition, as one transaction.
+
+    Nothing is written unless every answer is accepted; `done` gets the answers either way.
+    """
+    table, transactions = client.table.id, client.backend.transactions
+    written = [key for share in shares if share.writes for key in share.keys]
+    flags = Flag.ANY_TAGS | (Flag.TELLS if written and client.door.events.are_wanted else 0)
+    programs = [
+        program_on(table, client.database, tag, keys, with_flag(payload, flags), writes=writes)
+        for tag, keys, payload, writes in shares
+    ]
+    if not written:
+        transactions.read(table, programs, guarded(done, done))
+        return
+    write = WriteEffects(
+        client, written, False, is_shared, NOTHING.__contains__, lambda _: None
+    )
+
+    def should_commit(results: list[bytes]) -> bool:
+        return all(accepts(untold(result)[0]) for result in results)
+
+    def ended(results: list[bytes] | AnelError) -> None:
+        if isinstance(results, AnelError):
+            write.on_result(results)
+            done(results)
+            return
+        answers, changes = zip(*map(untold, results), strict=True)
+        if all(map(accepts, answers)):
+            write.on_result(told(OK, chain.from_iterable(changes)))
+        done(list(answers))
+
+    transactions.run(table, programs, should_commit, guarded(ended, done))

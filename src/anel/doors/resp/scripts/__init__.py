@@ -1,0 +1,27 @@
+"""Lua scripts and functions: EVAL, FCALL, and their way from a client to a log entry.
+
+A program must be a quick, pure function of its rows, and a script is neither. So it runs *before* its
+program, in a process that can be killed, and the program commits only what that run would do again.
+
+::
+
+    the client's node
+      script_commands    EVAL and FCALL find the script (`texts`, `function_commands`)
+      batches            the scripts that wait for one hash tag, a *lane*, become one program
+      questions          sends it by digests, and again with a text or with INFO's answer if asked
+    the keys' leader
+      rehearsal          runs its scripts in turn on the current rows, and writes nothing
+      runner             runs one in Lua (`anel.runtime.lua`), and checks and executes its commands
+      runs               records those commands, so that they can be replayed without Lua
+      rehearsal          at the commit, keeps the result if nothing that was read has changed;
+                         otherwise it replays the commands, and runs a script again if they
+                         get other replies or if it has called TIME
+
+The leader rehearses the programs of all nodes one after another, as a *convoy* that shares an entry
+(`anel.programs.convoys`). If a script's keys span Raft groups, the client's node does the leader's
+part, under locks (`execution.across_tags`). Scripts on one key see a rising TIME (`clock`), and their
+messages keep the order of their commits (`pubsub.script_messages`). Rings with Paxos rounds run no
+Lua, only the built-in scripts of `programs.known_scripts`.
+
+Source: CORRECTNESS 16, 18 and 19; decisions 0038, 0096 and 0103.
+"""

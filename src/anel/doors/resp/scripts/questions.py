@@ -1,0 +1,87 @@
+"""Answers what scripts ask for: their own text, INFO, PUBSUB, and the receivers of a PUBLISH.
+
+A script runs at its keys' leader, which knows neither the client's node nor the ring's subscribers,
+and which must not hold the keys while it waits for other nodes. So the script ends with its
+questions, having changed nothing, and this node sends it again with the answers.
+"""
+
+from collections.abc import Callable
+from copy import copy
+from functools import partial
+
+import msgspec
+from msgspec.structs import replace
+
+from anel.doors.kit.fanout import Done
+from anel.doors.kit.ring import call, spawn
+from anel.doors.resp.client import Client
+from anel.doors.resp.execution.flows import reply_of
+from anel.doors.resp.programs.payload import QUESTIONS, SCRIPT, Payload, encode, read
+from anel.doors.resp.protocol.failure import failure
+from anel.doors.resp.pubsub.subscriptions import Kind
+from anel.doors.resp.scripts.runs import TEXT_QUESTION, Question, script_in, words_of
+from anel.doors.resp.server.pubsub_commands import pubsub
+from anel.doors.resp.server.server_info import info
+from anel.errors import AnelError, InvalidRequest
+from anel.flow import gather
+from anel.limits import FANOUT_MAX, RESP_SCRIPT_QUESTION_ROUNDS_MAX
+
+_KINDS = {b"publish": Kind.CHANNEL, b"spublish": Kind.SHARD}
+
+
+def run_scripts(
+    client: Client, submit: Callable[[bytes, Done], None], payload: bytes, done: Done
+) -> None:
+    """Submit a payload, and resubmit it with answers while scripts in it have questions."""
+
+    def on_result(result: bytes | AnelError) -> None:
+        if isinstance(result, bytes) and result.startswith(QUESTIONS):
+            spawn(partial(_run_with_answers, client, submit, payload, result), done)
+        else:
+            done(result)
+
+    submit(_with_scripts(read(payload), text=None) if SCRIPT in payload else payload, on_result)
+
+
+def _with_scripts(payload: Payload, **fields: object) -> bytes:
+    """Encode a payload, with these fields replaced in each of its scripts."""
+    commands = [
+        words_of(replace(script_in(words), **fields)) if words[0] == SCRIPT else words
+        for words in payload.commands
+    ]
+    return encode(payload._replace(commands=commands))
+
+
+async def _run_with_answers(
+    client: Client, submit: Callable[[bytes, Done], None], payload: bytes, result: bytes
+) -> bytes:
+    decoded = read(payload)
+    scripts = sum(words[0] == SCRIPT for words in decoded.commands)
+    answers: dict[Question, bytes] = {}
+    texts: dict[str, None] = {"text": None}
+    for _ in range(RESP_SCRIPT_QUESTION_ROUNDS_MAX + scripts):
+        questions = msgspec.msgpack.decode(result[len(QUESTIONS) :], type=list[Question])
+        if questions == [TEXT_QUESTION]:
+            texts = {}
+        else:
+            asks = [partial(_answer, client, question) for question in questions]
+            replies = await gather(client.backend, asks, at_most=FANOUT_MAX)
+            answers.update(zip(questions, replies, strict=True))
+        result = await call(partial(submit, _with_scripts(decoded, answers=answers, **texts)))
+        if not result.startswith(QUESTIONS):
+            return result
+    raise InvalidRequest("the script sends different server commands each time it runs")
+
+
+async def _answer(client: Client, question: Question) -> bytes:
+    if (kind := _KINDS.get(question[0])) is not None:
+        counts = await client.door.calls.answers("receivers", kind, question[1])
+        return b":%d\r\n" % sum(counts.values())
+    asker = copy(client)
+    asker.protocol = 2  # Scripts use RESP2, whatever the connection uses.
+    try:
+        return await reply_of(
+            (info if question[0] == b"info" else pubsub)(asker, list(question))
+        )
+    except AnelError as reason:
+        return failure(reason)

@@ -1,0 +1,236 @@
+"""Runs a program with scripts ahead of its commit, and keeps the result if it is still valid."""
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+
+import msgspec
+from msgspec.structs import replace
+
+from anel.data import row
+from anel.data.mutation import ROW
+from anel.doors.resp.element_rows import element_of
+from anel.doors.resp.layout import lasting_head_of
+from anel.doors.resp.programs.changes import Change
+from anel.doors.resp.programs.evaluator import execute
+from anel.doors.resp.programs.execution import Execution
+from anel.doors.resp.programs.fetching import FetchedRows
+from anel.doors.resp.programs.key_view import is_head, needs_groups
+from anel.doors.resp.programs.payload import (
+    QUESTIONS,
+    RAN,
+    SCRIPT,
+    Kind,
+    Payload,
+    encode,
+    framed,
+    read,
+)
+from anel.doors.resp.scripts.runs import (
+    TEXT_QUESTION,
+    QuestionsError,
+    Run,
+    RunScript,
+    replay,
+    run_in,
+    script_in,
+    words_of,
+    words_of_run,
+)
+from anel.errors import Overloaded
+from anel.limits import KEY_BATCH_BYTES_MAX, PROGRAM_SHARING_MS
+from anel.programs.program import Moment, Outcome, Prepared, UnreadyError
+from anel.programs.read_set import ReadSet, Reread
+from anel.programs.rows import Rows
+
+_RUNS_MAX = 10  # Expiry, and writes that bypass programs such as a repair's, can force a rerun.
+
+
+class Rehearsed(bytes):
+    """A payload whose scripts have run, together with the execution in which they did.
+
+    Its bytes alone are a complete program, which replays the scripts' commands.
+    """
+
+    execution: Execution
+    reads: ReadSet
+
+    def outcome_on(self, rows: Rows, moment: Moment) -> Outcome | None:
+        """Return the rehearsal's outcome as of `moment`, or None if what it read has changed.
+
+        Raises:
+            UnsureError: A key that it used has since expired by some clocks only.
+            UnreadyError: A script must run again, because one that saw a later TIME may have
+                committed first.
+        """
+        view = self.execution.view
+        rereads = self.reads.read_again(rows)
+        restamped = None if rereads is None else _restamped(rereads)
+        if restamped is None and self.reads.is_whole:
+            payload = read(self)
+            for at, words in enumerate(payload.commands):
+                if words[0] == RAN and run_in(words).reads_clock:
+                    raise run_again(payload, at)
+        if restamped is None or (restamped and view.reads_stamps):
+            return None
+        if not view.expires_alike(moment):
+            return None
+        view.move_to(rows, moment, restamped)
+        return self.execution.outcome()
+
+
+def _restamped(rereads: list[Reread]) -> dict[int, int] | None:
+    """Map the old timestamps of rows to their new ones; return None if more than that changed.
+
+    The writes of an earlier program in a convoy get a later timestamp when they commit. Commands
+    do compare timestamps for equality (`RankIndex.find`), so the mapping must be one to one.
+    """
+    if all(before == after for _, before, after in rereads):
+        return {}
+    stamps: dict[int, int] = {}
+    for suffix, before, after in rereads:
+        is_keys = suffix.startswith(ROW)
+        if len(before) != len(after) or not (is_keys or before == after):
+            return None
+        if not (is_keys and before):
+            continue
+        (content, old), (same, new) = _split(suffix, before), _split(suffix, after)
+        if content != same or stamps.setdefault(old, new) != new:
+            return None
+    return stamps if len(set(stamps.values())) == len(stamps) else None
+
+
+def _split(suffix: bytes, raw: bytes) -> tuple[object, int]:
+    """Return the content of a key's head or element, and its timestamp."""
+    if not is_head(suffix):
+        return element_of(raw), row.stamp_of(raw)
+    head = lasting_head_of(raw)
+    if head is None:
+        return None, row.stamp_of(raw)
+    return replace(head, timestamp=0), head.timestamp
+
+
+def run_commands(
+    run: RunScript, payload: bytes, rows: Mapping[bytes, bytes], moment: Moment
+) -> Outcome:
+    """Evaluate a payload of commands that may include scripts.
+
+    Raises:
+        UnreadyError: A script has to run first.
+    """
+    if isinstance(payload, Rehearsed) and isinstance(rows, Rows) and not moment.is_full:
+        kept = payload.outcome_on(rows, moment)
+        if kept is not None:
+            return kept
+    decoded = read(payload)
+    if moment.is_full and decoded.kind is Kind.BATCH:
+        return Outcome(framed(()))  # Its scripts come again singly, and so are judged singly.
+    reads = None
+    if (
+        SCRIPT in payload
+        and any(words[0] == SCRIPT for words in decoded.commands)
+        and isinstance(rows, Rows)
+        and not isinstance(rows, FetchedRows)  # Those are read anew for each run.
+        and decoded.kind is not Kind.VERSIONS
+    ):
+        rows = reads = ReadSet(rows)
+    try:
+        return execute(Execution(decoded, rows, moment), partial(_on_script, run, reads))
+    except QuestionsError as asked:
+        return Outcome(QUESTIONS + msgspec.msgpack.encode(asked.args))
+
+
+def _on_script(run: RunScript, reads: ReadSet | None, execution: Execution) -> None:
+    if not execution.view.reads_more:
+        raise needs_groups("Lua scripts")
+    if not _replay_runs(execution):
+        return
+    if script_in(execution.payload.commands[len(execution.replies)]).runs >= _RUNS_MAX:
+        raise Overloaded(
+            f"other clients changed the script's keys in each of {_RUNS_MAX} runs: retry"
+        )
+    raise UnreadyError(_Rehearsal(run, execution, reads).run_script)
+
+
+def _replay_runs(execution: Execution) -> bool:
+    """Execute commands up to a script that has not run; return whether there is one."""
+    while execution.advance():
+        words = execution.payload.commands[at := len(execution.replies)]
+        if words[0] == SCRIPT:
+            return True
+        if (replayed := replay(execution.view, words)) is None:
+            raise run_again(execution.payload, at)
+        execution.add(*replayed)
+    return False
+
+
+def run_again(payload: Payload, at: int) -> UnreadyError:
+    """Return the `UnreadyError` that discards the runs of the script `at` and of those after it."""
+    commands = list(payload.commands)
+    for later in range(at, len(commands)):
+        if commands[later][0] == RAN:
+            script = run_in(commands[later]).script
+            commands[later] = words_of(replace(script, runs=script.runs + (later == at)))
+    again = encode(payload._replace(commands=commands))
+    return UnreadyError(lambda prepared: prepared(again))
+
+
+class _Rehearsal:
+    """Goes from one script to the next for as long as the view holds exactly their effects.
+
+    Args:
+        reads: What the execution has read; None if its result is not to be kept.
+    """
+
+    def __init__(self, run: RunScript, execution: Execution, reads: ReadSet | None) -> None:
+        self._run, self._execution, self._reads = run, execution, reads
+        self._commands = list(execution.payload.commands)
+        self._is_batch = execution.payload.kind is Kind.BATCH
+        self._duration_ms = 0.0
+
+    def run_script(self, prepared: Prepared) -> None:
+        execution = self._execution
+        script = script_in(self._commands[len(execution.replies)])
+        self._run(execution.view, script, partial(self._on_run, prepared))
+
+    def _on_run(self, prepared: Prepared, run: Run, events: Sequence[Change]) -> None:
+        execution = self._execution
+        at = len(execution.replies)
+        if self._is_batch and at and (run.needs_more or execution.view.reads_stamps):
+            # It must not involve the scripts before it, so it waits for the next batch.
+            # Only a script whose text is missing has surely left nothing in the view.
+            prepared(self._payload(at, is_kept=run.questions == (TEXT_QUESTION,)))
+            return
+        self._commands[at] = words_of_run(run)
+        self._duration_ms += run.duration_ms
+        if not run.is_whole:
+            prepared(self._payload(at + 1, is_kept=False))
+            return
+        execution.add(run.reply, events)
+        if self._is_batch and (
+            self._duration_ms > PROGRAM_SHARING_MS
+            or execution.reply_bytes > KEY_BATCH_BYTES_MAX
+        ):
+            prepared(self._payload(at + 1, is_kept=True))
+            return
+        try:
+            has_script = _replay_runs(execution)
+        except Exception:  # noqa: BLE001 - The program meets it again, and tells of it.
+            prepared(self._payload(len(execution.replies), is_kept=False))
+            return
+        if has_script:
+            self.run_script(prepared)
+        else:
+            prepared(self._payload(len(self._commands), is_kept=True))
+
+    def _payload(self, count: int, *, is_kept: bool) -> bytes:
+        """Return the prepared payload. A batch is cut to its first `count` commands."""
+        execution, reads = self._execution, self._reads
+        commands = self._commands[:count] if self._is_batch else self._commands
+        payload = encode(execution.payload._replace(commands=commands))
+        # The keys that it created keep the rehearsal's timestamp as their life, which is unique
+        # only if it is later than their stored rows.
+        if not is_kept or reads is None or reads.newest >= execution.view.new_life:
+            return payload
+        rehearsed = Rehearsed(payload)
+        rehearsed.execution, rehearsed.reads = execution, reads
+        return rehearsed

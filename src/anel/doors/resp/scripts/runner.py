@@ -1,0 +1,264 @@
+"""Runs a Lua script on a partition's rows, and checks and executes the commands it calls."""
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from functools import lru_cache, partial
+from hashlib import sha256
+from typing import Protocol
+
+import msgspec
+from msgspec.structs import replace
+
+from anel.doors.resp.acl.guard import Guard
+from anel.doors.resp.acl.log import AclLog
+from anel.doors.resp.acl.rules import CommandNames, Selector
+from anel.doors.resp.databases import database_of
+from anel.doors.resp.declarations.command import Command
+from anel.doors.resp.layout import SHORT_KEY_BYTES, check_keys
+from anel.doors.resp.plan import tags_differ
+from anel.doors.resp.programs.changes import Change
+from anel.doors.resp.programs.key_view import KeyView
+from anel.doors.resp.protocol.failure import failure
+from anel.doors.resp.protocol.numbers import integer_of
+from anel.doors.resp.protocol.reply import NULLS, OK, ZERO, bulk, error, time_reply
+from anel.doors.resp.pubsub.subscriptions import RESERVED_CHANNEL, SENTINEL_CHANNELS
+from anel.doors.resp.scripts.clock import ScriptClock
+from anel.doors.resp.scripts.runs import SETRESP, TEXT_QUESTION, Commands, Question, Run, Script
+from anel.doors.resp.scripts.texts import ScriptTexts
+from anel.errors import AnelError, InvalidRequest, NotSupported
+from anel.limits import RESP_REQUEST_BYTES_MAX
+
+_UNKNOWN = error("ERR Unknown Redis command called from script")
+_WRONG_ARITY = error("ERR Wrong number of args calling Redis command from script")
+_NOT_ALLOWED = error("ERR This Redis command is not allowed from script")
+_READ_ONLY = error("ERR Write commands are not allowed from read-only scripts.")
+_NO_COMMAND = error("ERR The user executing the script can't run this command or subcommand")
+_NO_KEY = error(
+    "ERR The user executing the script can't access at least one of the keys mentioned in the "
+    "command arguments"
+)
+_NO_CHANNEL = error(
+    "ERR The user executing the script can't publish to the channel mentioned in the command"
+)
+_DENIALS = {"command": _NO_COMMAND, "key": _NO_KEY, "channel": _NO_CHANNEL}
+_PUBLISH = ("publish", "spublish")
+_PUBLISHING = re.compile(rb"""["']s?publish["']""", re.IGNORECASE)
+# In Lua only a statement can follow these tokens.
+_PUBLISH_STATEMENT = re.compile(
+    rb"""(?:\A|[;)]|\b(?:then|else|do|end))\s{0,200}redis\.p?call\( ?["']s?publish["']""",
+    re.IGNORECASE,
+)
+_OVER = error("ERR the script is over: it will run again, or has failed")
+
+
+class Interpreters(Protocol):
+    """Runs Lua outside the node's process."""
+
+    def run(
+        self,
+        script: Script,
+        null: bytes,
+        call: Callable[[list[bytes]], bytes],
+        done: Callable[[bytes | AnelError], None],
+    ) -> None:
+        """Run a script, which has both its text and its digest.
+
+        Args:
+            null: The null reply of the caller's RESP version.
+            call: Runs a command that the script calls.
+            done: Called once, with the script's reply or an error.
+        """
+
+
+class ScriptRunner:
+    """Runs scripts on this node's rows; see `anel.doors.resp.scripts.runs.RunScript`.
+
+    Args:
+        commands: The door's commands, by lower-case name.
+        now_ns: The monotonic clock.
+        clock: Answers TIME.
+        loaded: The scripts that EVALSHA finds on this node.
+    """
+
+    def __init__(
+        self,
+        interpreters: Interpreters,
+        commands: Mapping[str, Command],
+        now_ns: Callable[[], int],
+        clock: ScriptClock,
+        loaded: ScriptTexts,
+    ) -> None:
+        self._interpreters = interpreters
+        self._now_ns = now_ns
+        self.commands, self.clock = commands, clock
+        self.guard_of = lru_cache(maxsize=64)(partial(_guard, commands))
+        self._loaded = loaded
+        self._received = ScriptTexts()  # Libraries, and scripts that this node's door lacks.
+
+    def __call__(
+        self, view: KeyView, script: Script, done: Callable[[Run, Sequence[Change]], None]
+    ) -> None:
+        text = self._text_of(script)
+        if text is None:
+            done(Run(script, 0, 0, (), b"", b"", False, (TEXT_QUESTION,)), ())
+            return
+        null, began_ns = NULLS[view.protocol], self._now_ns()
+        running = _Running(self, view, script, text)
+
+        def ended(reply: bytes | AnelError) -> None:
+            duration_ms = (self._now_ns() - began_ns) / 1e6
+            done(running.end(reply, duration_ms), running.commands.changes)
+
+        whole = replace(script, text=text)
+        self._interpreters.run(whole, null, running.call, ended)
+
+    def _text_of(self, script: Script) -> bytes | None:
+        digest = script.digest
+        if script.text is None:
+            text = self._loaded.find(digest)
+            return self._received.find(digest) if text is None else text
+        if not script.only_compiles and digest not in self._loaded:
+            self._received.add(digest, script.text)
+        return script.text
+
+
+class _Running:
+    """One run of a script: validates its commands, runs them, and records the result."""
+
+    def __init__(
+        self, runner: ScriptRunner, view: KeyView, script: Script, text: bytes
+    ) -> None:
+        self._runner, self._script, self._text = runner, script, text
+        self._database = database_of(script.tag)
+        self._guard = runner.guard_of(script.rights) if script.rights else None
+        self._now_ms, self._chance = view.now_ms, view.chance
+        self._takes_any_key = view.takes_any_key
+        self._time_us = 0  # What TIME has answered; it stands still during a script.
+        self._size = 0
+        self._is_over = False
+        self._questions: dict[Question, None] = {}
+        self.commands = Commands(view, self._now_ms, self._chance)
+
+    def call(self, words: list[bytes]) -> bytes:
+        """Run a command."""
+        self._size += sum(map(len, words))
+        if self._is_over:
+            return _OVER
+        try:
+            if self._size > RESP_REQUEST_BYTES_MAX:
+                raise InvalidRequest(
+                    f"a script may call commands of {RESP_REQUEST_BYTES_MAX} bytes in all"
+                )
+            if words[0] == SETRESP:
+                return self._step(words)
+            command = self._runner.commands.get(words[0].lower().decode("latin-1"))
+            if command is None:
+                return _UNKNOWN
+            if refusal := self._refusal(command, words):
+                return refusal
+            # Nine in ten of a queue's commands need no plan.
+            if command.step and self._takes_any_key and len(words[1]) <= SHORT_KEY_BYTES:
+                return self._step([command.step, *words[1:]])
+            return self._run(command, words)
+        except AnelError as reason:
+            return failure(reason)
+
+    def _refusal(self, command: Command, words: list[bytes]) -> bytes | None:
+        if not command.words_min <= len(words) <= command.words_max:
+            return _WRONG_ARITY
+        if "noscript" in command.flags and command.name not in {"ping", "echo"}:
+            return _NOT_ALLOWED
+        if self._script.is_read and ("write" in command.flags or command.name in _PUBLISH):
+            return _READ_ONLY
+        if command.name in _PUBLISH and words[1] in SENTINEL_CHANNELS:
+            return RESERVED_CHANNEL
+        if self._guard is None:
+            return None
+        denial = self._guard.denial(words)
+        return self._guard.sort_refusal(words) if denial is None else _DENIALS[denial.reason]
+
+    def _run(self, command: Command, words: list[bytes]) -> bytes:
+        name = command.name
+        match name:
+            case "time":
+                self._time_us = self._time_us or self._runner.clock.now_us()
+                return time_reply(self._time_us)
+            case "ping" if len(words) == 1:
+                return b"+PONG\r\n"
+            case "ping" | "echo":
+                return bulk(words[1])
+            case "select" if integer_of(words[1]) == self._script.database:
+                return OK
+            case "publish" | "spublish":
+                reply = self._step([name.encode(), *words[1:]])
+                if not _uses_receivers(self._text):
+                    return reply
+                return self._answer((name.encode(), words[1]), ZERO)
+            case "info" | "pubsub":
+                return self._answer((name.encode(), *words[1:]), _OVER)
+            case "scan" | "keys" | "dbsize" | "randomkey" | "flushdb":
+                if not self._takes_any_key:
+                    raise NotSupported(
+                        f"{name.upper()} in a script needs Raft groups, or a database in one partition, such as 1"
+                    )
+                return self._step([name.encode(), *words[1:]])
+            case _:
+                pass
+        make_plan = command.plan
+        if make_plan is None:
+            raise NotSupported(f"{name.upper()} is not supported in scripts")
+        plan = make_plan(words, self._database)
+        if isinstance(plan, bytes):
+            return plan
+        check_keys(plan.keys)
+        if not self._takes_any_key and any(part.tag != self._script.tag for part in plan.parts):
+            raise tags_differ("a script, in database 0")
+        return plan.reply([self._step(part.words) for part in plan.parts])
+
+    def _answer(self, question: Question, meanwhile: bytes) -> bytes:
+        """Return the known reply to a script's command about the server.
+
+        If there is none yet, record the question and return the placeholder `meanwhile`.
+        """
+        answer = self._script.answers.get(question)
+        if answer is None:
+            self._questions[question] = None
+        return meanwhile if answer is None else answer
+
+    def _step(self, words: list[bytes]) -> bytes:
+        try:
+            return self.commands.run(words)
+        except Exception:  # noqa: BLE001 - The program meets it again, and tells of it.
+            self._is_over = True
+            return _OVER
+
+    def end(self, reply: bytes | AnelError, duration_ms: float) -> Run:
+        """Return the record of this run. After an error it changes nothing."""
+        commands, began = self.commands, (self._script, self._now_ms, self._chance)
+        commands.end()
+        if isinstance(reply, AnelError):
+            return Run(*began, (), sha256().digest(), failure(reply), False, (), duration_ms)
+        return Run(
+            *began,
+            tuple(commands.done),
+            commands.replies,
+            reply,
+            not (self._is_over or self._questions),
+            tuple(self._questions),
+            duration_ms,
+            reads_clock=bool(self._time_us),
+        )
+
+
+@lru_cache(maxsize=64)
+def _uses_receivers(text: bytes) -> bool:
+    """Return whether a script may use the receiver count that PUBLISH returns.
+
+    Most scripts discard it, and so need no second run to learn it.
+    """
+    return not 0 < len(_PUBLISHING.findall(text)) == len(_PUBLISH_STATEMENT.findall(text))
+
+
+def _guard(commands: Mapping[str, Command], rights: bytes) -> Guard:
+    selectors = msgspec.json.decode(rights, type=list[Selector])
+    return Guard(selectors, CommandNames(commands), commands, AclLog())

@@ -1,0 +1,1 @@
+"""What a node's door remembers between commands, apart from pub/sub."""
