@@ -40,6 +40,12 @@ RUN_AS_PROGRAMS = {
         for door in DOORS.values()
         for view in door.views.values()
     },
+    **{
+        place.partition(":")[0]: "tests/clients/all_ports/test_top.py runs `anel top`"
+        for door in DOORS.values()
+        for place in door.usage.values()
+    },
+    "anel.doors.kit.usage": "tests/clients/all_ports/test_top.py runs `anel top`",
     "anel.testing.plugin": "pytest loads it",
     FIRST_COPY.partition(":")[0]: "each test with a first-copy keyspace imports it",
     **{

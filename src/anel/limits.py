@@ -140,6 +140,7 @@ DISK_HEADROOM_SHARE = 1 / 16  # Of the store, in addition: for tombstones and co
 DISK_HEADROOM_BYTES_MAX = 4_096 * MIB  # which need no more than this.
 DISK_RESERVE_BYTES_MAX = 32 * MIB  # For a start, which rewrites a commit log of 24 MiB.
 DISK_QUOTA_BYTES_MIN = 160 * MIB  # Below it a new node would soon be short of space.
+INODES_FREE_MIN = 256  # A flush, a compaction and a backup together create a few dozen files.
 DISK_FULL_SOON_S = 6 * 3_600  # Filling sooner is a warning: time enough to add a node.
 SMALL_WRITE_BYTES_MAX = 4 * KIB  # The bookkeeping of a job, which full disks still take.
 GARBAGE_SHARE_MAX = 1 / 4  # Of a store's bytes or rows; more deleted data starts a purge,
@@ -242,6 +243,8 @@ REQUESTS_LISTED_MAX = 100  # In one answer of /requests.
 REQUEST_TEXT_CHARS_MAX = 200  # Of a kept request's key, statement or error.
 TRACES_PER_S_MAX = 10  # For each door while somebody watches: more than a person can read.
 TRACES_BURST_MAX = 30  # So that every request of a short script is traced.
+HOT_KEYS_MINUTES_MAX = 60  # For so long a node remembers which keys were hot.
+TOP_LISTED_MAX = 50  # Hot keys in one answer, and sizes.
 TRACE_STEPS_MAX = 200  # Of one request; further ones are only counted.
 
 # The console's views of the data.

@@ -92,6 +92,8 @@ class Door(NamedTuple):
             start with `anel_NAME_`, counters end in `_total`, and one `{label}` may follow.
         backlogs: By KEYSPACE.TABLE, MODULE:FUNCTION that measures the work that waits there
             (`anel.doors.kit.backlog`). It is imported only once that table exists.
+        usage: By KEYSPACE, MODULE:CLASS that names its hot keys and measures its data for
+            `anel top` (`anel.doors.kit.usage`), if they are not simply tables.
         views, query_languages: What it adds to the console, by names that are unique among
             doors.
     """
@@ -117,6 +119,7 @@ class Door(NamedTuple):
     merged_by_row: tuple[str, ...] = ()
     freeing_space: tuple[str, ...] = ()
     replacing_rows: tuple[str, ...] = ()
+    usage: Mapping[str, str] = MappingProxyType({})
 
     @property
     def modules(self) -> list[str]:
@@ -199,6 +202,7 @@ register(
         },
         due_rows={"redis.data": "anel.doors.resp.state.leases:sweep_due"},
         merged_by_row=("anel_redis.functions",),
+        usage={"redis": "anel.doors.resp.console.usage:RedisUsage"},
         views={
             "redis": View(
                 "Redis keys",
@@ -308,6 +312,11 @@ register(
             ),
         },
         backlogs={"anel_aws.queues": "anel.doors.aws.sqs.backlog:measure"},
+        usage={
+            "dynamodb": "anel.doors.aws.usage:TableUsage",
+            "anel_aws": "anel.doors.aws.usage:QueueUsage",
+            "anel_s3": "anel.doors.aws.usage:BucketUsage",
+        },
         views={
             "dynamodb": View(
                 "DynamoDB tables",
@@ -373,6 +382,7 @@ register(
             "anel_kafka_protocol_errors_total": "Kafka connections closed after a protocol error.",
         },
         backlogs={"anel_kafka.groups": "anel.doors.kafka.groups.lag:measure"},
+        usage={"anel_kafka": "anel.doors.kafka.usage:TopicUsage"},
         views={
             "topics": View(
                 "Kafka topics",

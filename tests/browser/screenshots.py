@@ -3,7 +3,7 @@
 python -m tests.browser.screenshots             the pictures of the README and the manual
 python -m tests.browser.screenshots --all DIR   every page at both widths and in both themes
 
-Name `traffic`, `data`, `chapter`, `faults`, `large` or `machines` to take only those. The published
+Name `traffic`, `data`, `chapter`, `faults`, `health`, `large` or `machines` to take only those. The published
 pictures use the font Inter (Debian's fonts-inter).
 """
 
@@ -24,6 +24,8 @@ from tests.browser.sample_ring import LargeRing, SampleRing, sample_ring, stand_
 PUBLISHED = {  # The theme of each, and a height that cuts through nothing.
     "overview": ("light", 606),
     "faults": ("dark", 792),
+    "at-risk": ("light", 276),
+    "failing": ("light", 276),
     "request": ("light", 640),
     "record": ("light", 730),
     "backlog": ("light", 338),
@@ -70,6 +72,7 @@ def data(page: Page, ring: SampleRing) -> Iterator[str]:
         ring_page="ring",
         lookup="ring?key=greeting",
         chord="ring?key=greeting&route=chord",
+        top="top",
         data="data",
         keys="data?path=redis&path=db0",
         tables="data?path=cql",
@@ -114,6 +117,17 @@ def faults(page: Page, ring: SampleRing) -> Iterator[str]:
     yield from visit(page, ring, overview_down="overview", lookup_down="ring?key=visits:0")
 
 
+def health(page: Page, ring: SampleRing) -> Iterator[str]:
+    for node, state in ((1, "at risk"), (2, "failing")):
+        page.goto(f"{ring.url}#/faults")
+        kill = page.get_by_role("button", name=f"Kill node {node}")
+        if kill.is_enabled():  # The scene `faults` leaves a node dead.
+            kill.click()
+        page.locator("#verdict", has_text=f"The ring is {state}").wait_for()
+        page.wait_for_timeout(8_000)
+        yield from visit(page, ring, **{state.replace(" ", "_"): "overview"})
+
+
 def large(page: Page, ring: SampleRing) -> Iterator[str]:
     LargeRing().stand_in(page)
     page.goto("about:blank")
@@ -135,7 +149,9 @@ def machines(page: Page, ring: SampleRing) -> Iterator[str]:
 
 
 # Each brings the page into one state after the other, and yields the name of the state.
-SCENES = {scene.__name__: scene for scene in (traffic, data, chapter, faults, large, machines)}
+SCENES = {
+    scene.__name__: scene for scene in (traffic, data, chapter, faults, health, large, machines)
+}
 
 
 def publish(page: Page, name: str) -> None:

@@ -410,6 +410,19 @@ def test_a_ring_of_64_nodes_stays_readable(console: Page) -> None:
     audit(console, with_axe=False)
 
 
+def test_the_page_top_names_a_hot_key_as_text_and_the_largest_data(
+    console: Page, ring: SampleRing
+) -> None:
+    pipeline = ring.redis.pipeline(transaction=False)
+    for _ in range(3_000):
+        pipeline.exists(HOSTILE_KEY)
+    pipeline.execute()
+    follow(console, "Top")
+    expect(rows(console, "Hottest keys").filter(has_text=HOSTILE_KEY)).to_have_count(1)
+    expect(rows(console, "Largest data").filter(has_text="shop.people")).to_have_count(1)
+    audit(console)
+
+
 def test_a_killed_node_is_shown_suspect_dead_and_back(console: Page) -> None:
     follow(console, "Faults")
     events = console.get_by_role("list", name="Events")
@@ -425,6 +438,9 @@ def test_a_killed_node_is_shown_suspect_dead_and_back(console: Page) -> None:
     press(console, "Start writing")
     expect(console.get_by_text(re.compile("on node 0 for node 1"))).to_be_visible()
     press(console, "Stop writing")
+    expect(console.locator("#health")).to_contain_text("At risk: 2 of 3 up")
+    for words in ("One more failure could stop all keys.", "Node 1 is down.", "Start node 1"):
+        expect(console.locator("#verdict")).to_contain_text(words)
     audit(console)
     press(console, "Heal node 1")
     expect(events.get_by_role("listitem")).to_contain_text(

@@ -44,7 +44,8 @@ def test_seeds_draw_every_feature_and_leave_each_out():
         for script in scripts
         for feature in {*script.workloads, *script.settings, *(s.kind for s in script.steps)}
     )
-    features = {*CLIENTS_MAX, *SETTINGS, *Kind} - {Kind.PROBE, Kind.PLACE, Kind.SWITCH}
+    of_other_storms = {Kind.PROBE, Kind.PLACE, Kind.SWITCH, Kind.HUNG_DISK}
+    features = {*CLIENTS_MAX, *SETTINGS, *Kind} - of_other_storms
     assert {each for each in features if not 0 < seen[each] < 200} == {Kind.CLIENT}
 
 

@@ -31,6 +31,7 @@ from anel.cli.screen import door_titles
 from anel.cli.setup.command import init
 from anel.cli.windows import check_command
 from anel.errors import AnelError
+from anel.limits import HOT_KEYS_MINUTES_MAX, TOP_LISTED_MAX
 from anel.printable import printable
 from anel.registry import DOORS, INTERNODE_PORT
 from anel.supervisors.up_options import (
@@ -364,6 +365,34 @@ def why(
     from anel.cli.admin.why import why as explain
 
     explain(*ring_at(data, contact), key, table, database, as_json=as_json)
+
+
+@cli.command()
+@click.option(
+    "--minutes",
+    type=click.IntRange(1, HOT_KEYS_MINUTES_MAX),
+    default=5,
+    show_default=True,
+    help="How far back requests are counted.",
+)
+@click.option(
+    "--count",
+    type=click.IntRange(1, TOP_LISTED_MAX),
+    default=10,
+    show_default=True,
+    help="How many lines each list has.",
+)
+@data_option
+@contact_option
+@json_option
+def top(*, minutes: int, count: int, data: str, contact: str | None, as_json: bool) -> None:
+    """Show the hottest keys, and which tables, queues, topics and buckets take the space.
+
+    Nodes sample their requests all the time, so this also shows what happened before you looked.
+    """
+    from anel.cli.admin.top import top as show
+
+    show(ring_at(data, contact)[0], minutes, count, as_json=as_json)
 
 
 @cli.command()

@@ -77,6 +77,10 @@ class Contact:
         query = f"?{urlencode(fields, doseq=True)}" if fields else ""
         return self._ask("GET", path + query, None, PATIENCE_SECONDS)
 
+    def get_slowly(self, path: str) -> Json:
+        """Like `get`, for an answer that takes many reads."""
+        return self._ask("GET", path, None, CHANGE_PATIENCE_SECONDS)
+
     def change(self, method: str, path: str, body: Body) -> Json:
         """Send a modifying request to the first node that answers."""
         return self._ask(method, path, body, CHANGE_PATIENCE_SECONDS)

@@ -10,10 +10,11 @@ GROUPS = {
         "down": "Stop the ring.",
     },
     "Look at a ring": {
-        "status": "Show the nodes, what works now, and what to do next.",
+        "status": "Show whether the ring is well, and what to do next.",
         "ring": "Show which node holds which token range.",
         "lookup": "Show a key's token and replicas.",
         "why": "Show each replica's copy of a key, and which write won.",
+        "top": "Show the hottest keys, and what takes the space.",
         "functions": "Show the functions, their lag and their output.",
     },
     "Work with data": {

@@ -6,7 +6,7 @@ from anel.system import IS_WINDOWS
 # These only talk to a ring, or run one in their own process. The others run servers, signal
 # them, or work on their folders.
 COMMANDS = {
-    *("status", "ring", "lookup", "why", "functions"),
+    *("status", "ring", "lookup", "why", "top", "functions"),
     *("get", "put", "update", "del", "keyspace"),
     *("explore", "sim", "scenario", "lab"),
     *("config", "completion", "version"),

@@ -21,6 +21,7 @@ from typing import NamedTuple
 from anel.coordinator.batch_write import BatchWrite, Delivery
 from anel.coordinator.disk_wait import DiskWait
 from anel.coordinator.services import Failure, Services
+from anel.coordinator.tracing import Exchange
 from anel.coordinator.write import Written
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import token_of
@@ -142,6 +143,7 @@ class LoggedBatch:
         "_kept",
         "_late",
         "_level",
+        "_logging",
         "_may_be_kept",
         "_mutations",
         "_parts",
@@ -172,6 +174,7 @@ class LoggedBatch:
         self._value = value
         self._level = level
         self._done = done
+        self._logging = Exchange(services.self_id, "Log the batch", "Ack")
         self._server_stamped = server_stamped
         # The id is random, since a batch from before a restart may still be in a log.
         self._batch = services.self_id + services.env.random.randbytes(8)
@@ -186,7 +189,7 @@ class LoggedBatch:
         self._refused: list[Status] = []
         self._request = 0
         self._ended = False
-        self._mutations = UnloggedBatch(len(parts), done, "BATCH", is_kept=True)
+        self._mutations = UnloggedBatch(len(parts), self._answer, "BATCH", is_kept=True)
         self._undelivered = len(parts)
         self._is_delivered = True
         self._has_hints = False
@@ -221,6 +224,7 @@ class LoggedBatch:
             node = self._candidates.pop(0)
             message = pack_batch_store(self._request, self._batch, self._value)
             if services.env.send(node, message):
+                self._logging.asked.append(((node,), services.env.now_ns()))
                 self._asked.append(node)
                 self._waiting.append(node)
                 if not services.liveness.is_hampered(node):
@@ -232,6 +236,7 @@ class LoggedBatch:
         if peer not in self._waiting:
             return
         self._waiting.remove(peer)
+        self._logging.replied.append((peer, self._services.env.now_ns()))
         status = Status(BATCH_STORE_REPLY.unpack(message)[2])
         if status is Status.OK:
             self._kept += 1
@@ -256,7 +261,13 @@ class LoggedBatch:
         self._time_out()
 
     def _time_out(self) -> None:
-        self._done(self._timeout())
+        self._answer(self._timeout())
+
+    def _answer(self, outcome: Failure | None) -> None:
+        """Answer with the steps of the logging, and of the write that has ended last, if any."""
+        tracer = self._services.replica.tracer
+        last = tracer.recall or list
+        tracer.answer(lambda: self._logging.recall() + last(), self._done, outcome)
 
     def _timeout(self) -> WriteTimeout:
         return WriteTimeout(self._level, self._wanted, self._kept, write_type="BATCH_LOG")

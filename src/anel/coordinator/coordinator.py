@@ -18,7 +18,6 @@ from anel.coordinator.batch import (
     when_located,
 )
 from anel.coordinator.credit import Credit
-from anel.coordinator.disk_wait import DiskWait
 from anel.coordinator.index_page import IndexPage, IndexScan
 from anel.coordinator.merged_page import MergedPage
 from anel.coordinator.page import Extent, OwnPage, PageDone, PageOperation
@@ -42,9 +41,18 @@ from anel.coordinator.slots import Slot, Slots
 from anel.coordinator.truncate import TruncateOperation
 from anel.coordinator.write import SingleCopyWrite, WriteOperation, Written
 from anel.data.consistency import ConsistencyLevel
-from anel.data.mutation import KEY_TOKEN, MUTATION_TOKEN, TOKEN_BIAS, token_of_key
+from anel.data.mutation import (
+    KEY_TOKEN,
+    MUTATION_TABLE,
+    MUTATION_TOKEN,
+    PREFIX_HEAD_SIZE,
+    TOKEN_BIAS,
+    prefix_of_key,
+    token_of_key,
+)
 from anel.data.schema.schema import Keyspace, Table
 from anel.data.timestamp import HybridClock
+from anel.derived.hot_keys import HotKeys
 from anel.derived.index_search import Lookup
 from anel.env import Callback, Env, NodeId
 from anel.errors import NoSpace, Overloaded, UnknownTable
@@ -118,6 +126,7 @@ class Coordinator:
             Later(env, WRITE_HELD_MS),
             Later(env, PATIENCE_MS),
             Credit(env),
+            HotKeys(env.now_ns),
             before_page=before_page,
             permits=Permits(in_flight_max),
             write_timeout_ms=write_timeout_ms,
@@ -134,6 +143,7 @@ class Coordinator:
         self._batches = batches
         self._replica = replica
         self._room = replica.room
+        self._hot_keys = services.hot_keys
         self._clock = clock
         self._scans = Slots(env, SCAN_PAGES_MAX, replica.tracer)
 
@@ -175,6 +185,8 @@ class Coordinator:
         if self._room.full and self._room.refuses(mutation):
             permit(NoSpace())
             return
+        if next(self._hot_keys.turns):
+            self._hot_keys.note(prefix_of_key(mutation[MUTATION_TABLE.start :]), is_write=True)
         clock = self._clock
         if clock.last_us > clock.ceiling_us:
             self._when_covered(
@@ -201,9 +213,7 @@ class Coordinator:
             refuse()
         else:
             timeout_ms = self.services.write_timeout_ms
-            self._clock.when_covered(
-                DiskWait(self.services.requests, timeout_ms, begin, refuse)
-            )
+            self._clock.when_covered(self.services.await_own_disk(timeout_ms, begin, refuse))
 
     def _write(
         self,
@@ -273,6 +283,10 @@ class Coordinator:
             if self._room.full and self._room.refuses(mutation):
                 permit(NoSpace())
                 return
+            if next(self._hot_keys.turns):
+                self._hot_keys.note(
+                    prefix_of_key(mutation[MUTATION_TABLE.start :]), is_write=True
+                )
             parts.append(Part(keyspace, mutation))
         if not parts:
             permit(None)
@@ -336,6 +350,8 @@ class Coordinator:
         if keyspace is None:
             permit(_dropped(table))
             return
+        if next(self._hot_keys.turns):
+            self._hot_keys.note(prefix_of_key(key), is_write=False)
         replication = keyspace.replication
         if (
             not keyspace.first_copy
@@ -396,6 +412,8 @@ class Coordinator:
         )
         replication = keyspace.replication
         is_scan = start[: KEY_TOKEN.stop] != end[: KEY_TOKEN.stop]
+        if not is_scan and len(start) > PREFIX_HEAD_SIZE and next(self._hot_keys.turns):
+            self._hot_keys.note(prefix_of_key(start), is_write=False)
         operation: Callable[..., PageOperation | IndexScan] = PageOperation
         if lookup is not None:
             operation = partial(IndexScan if is_scan else IndexPage, lookup=lookup)

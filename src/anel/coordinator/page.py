@@ -12,6 +12,7 @@ partitions or pages. Source: CORRECTNESS 10 and 11.
 """
 
 from collections.abc import Callable
+from functools import partial
 from typing import NamedTuple, TypeAlias
 
 from anel.coordinator.merged_page import (
@@ -137,7 +138,7 @@ class PageOperation(ReadExecutor):
         self._extent = extent
         self._start_key = extent.start
         self._end_key = extent.end
-        self._done = done
+        self._done = partial(services.replica.tracer.answer, self._exchange.recall, done)
         self._replies: list[PageReply] = []
         self._merged: Merged | None = None
 
@@ -225,6 +226,7 @@ class PageOperation(ReadExecutor):
         if reply.peer not in self._waiting:
             return  # A duplicate reply.
         self._waiting.remove(reply.peer)
+        self._exchange.replied.append((reply.peer, self._services.env.now_ns()))
         if status is not Status.OK:
             self._refused(reply.peer, status)
             return

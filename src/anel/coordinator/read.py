@@ -9,6 +9,7 @@ again as a page of one row, which applies them (`PageOperation`).
 """
 
 from collections.abc import Callable
+from functools import partial
 from typing import TypeAlias
 
 from anel.coordinator.merged_page import MergedPage
@@ -80,7 +81,7 @@ class ReadOperation(ReadExecutor):
     ) -> None:
         super().__init__(services, keyspace, table, level)
         self._key = key
-        self._done = done
+        self._done = partial(services.replica.tracer.answer, self._exchange.recall, done)
         self._values: list[tuple[NodeId, bytes]] = []
         self._merged = b""
 
@@ -122,6 +123,7 @@ class ReadOperation(ReadExecutor):
         if peer not in self._waiting:
             return  # A duplicate reply.
         self._waiting.remove(peer)
+        self._exchange.replied.append((peer, self._services.env.now_ns()))
         if status == _OK:
             self._values.append((peer, value))
             if self._is_enough():

@@ -27,6 +27,7 @@ from collections.abc import Sequence
 
 from anel.coordinator.read_repair import ReadRepair
 from anel.coordinator.services import Services, refusal_text
+from anel.coordinator.tracing import Exchange
 from anel.data.consistency import ConsistencyLevel, Joint, Quorum
 from anel.data.schema.schema import Keyspace, Table
 from anel.env import NodeId
@@ -46,6 +47,7 @@ class ReadExecutor(ABC):
         "_each",
         "_ended",
         "_epoch",
+        "_exchange",
         "_issued",
         "_joint",
         "_keyspace",
@@ -72,6 +74,7 @@ class ReadExecutor(ABC):
         self._each: dict[str, int] | None = None
         self._joint: Joint | None = None
         self._epoch = 0
+        self._exchange = Exchange(services.self_id, "Read", "Rows")
         self._issued = 0
         self._among: tuple[NodeId, ...] | None = None  # If set, only these replicas are asked.
         self._candidates: list[NodeId] = []
@@ -222,6 +225,7 @@ class ReadExecutor(ABC):
         services = self._services
         while self._candidates and not self._ended:
             node = self._candidates.pop(0)
+            self._exchange.asked.append(((node,), services.env.now_ns()))
             if node == services.self_id:
                 self._waiting.append(node)
                 self._ask_here(self._round)

@@ -162,7 +162,7 @@ class Replica:
         self.locked = indexes.locked.prefixes
         self.half_applied: dict[bytes, int] = {}
         self.scans = ScanTurns(env)
-        self.tracer = Tracer(env.wall_us)
+        self.tracer = Tracer(env.wall_us, env.now_ns)
         self.is_stalled = False
         self.mutations = 0
         self.reads = 0

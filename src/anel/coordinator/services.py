@@ -3,6 +3,7 @@
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TypeAlias
 
 from anel.coordinator.credit import Credit
@@ -15,6 +16,7 @@ from anel.data.consistency import ConsistencyLevel, Joint, Quorum
 from anel.data.mutation import TABLE_SIZE, token_of_key
 from anel.data.schema.schema import Keyspace, Table
 from anel.data.timestamp import HybridClock
+from anel.derived.hot_keys import HotKeys
 from anel.derived.vectors import NEEDS_EXTRA
 from anel.env import Callback, Env, NodeId
 from anel.errors import (
@@ -116,6 +118,7 @@ class Services:
         retry: Repeats requests after RETRY_MS, when ring views differed.
         held: Answers writes after WRITE_HELD_MS, while a replica is behind (`credit`).
         patience: Passes over the holders of a logged batch that are silent for PATIENCE_MS.
+        hot_keys: Samples the partitions of requests, by their prefixes.
         stretch: The factor by which a busy machine lengthens timeouts; `*_timeout_ms` include it.
     """
 
@@ -134,6 +137,7 @@ class Services:
     held: Later
     patience: Later
     credit: Credit
+    hot_keys: HotKeys
     before_page: BeforePage
     permits: Permits
     write_timeout_ms: int
@@ -175,27 +179,35 @@ class Services:
 
         self.ring.locate(token, keyspace.replication, located)
 
+    def await_own_disk(
+        self, timeout_ms: int, take: Callable[[*Results], None], late: Callback
+    ) -> Callable[[*Results], None]:
+        """Return a callback for the end of an fsync; if that takes too long, call `late` instead."""
+        tracer = self.replica.tracer
+        recall = partial(tracer.local_step, "Wait for this node's disk", self.env.now_ns())
+        answer = partial(tracer.answer, recall)
+        taken: Callable[[*Results], None] = partial(answer, take)
+        return DiskWait(self.requests, timeout_ms, taken, partial(answer, late))
+
     def await_own_write(
         self,
         level: ConsistencyLevel,
         take: Callable[[*Results], None],
         fail: Callable[[WriteTimeout], None],
-    ) -> DiskWait[*Results]:
+    ) -> Callable[[*Results], None]:
         """Return a callback for the local replica's ack, which fails the write if it is late."""
         timeout_ms = self.write_timeout_ms
-        return DiskWait(
-            self.requests, timeout_ms, take, lambda: fail(WriteTimeout(level, 1, 0))
-        )
+        return self.await_own_disk(timeout_ms, take, lambda: fail(WriteTimeout(level, 1, 0)))
 
     def await_own_read(
         self,
         level: ConsistencyLevel,
         take: Callable[[*Results], None],
         fail: Callable[[ReadTimeout], None],
-    ) -> DiskWait[*Results]:
+    ) -> Callable[[*Results], None]:
         """Return a callback for the local replica's rows, which may have to wait for an fsync."""
         timeout_ms = self.read_timeout_ms
-        return DiskWait(self.requests, timeout_ms, take, lambda: fail(ReadTimeout(level, 1, 0)))
+        return self.await_own_disk(timeout_ms, take, lambda: fail(ReadTimeout(level, 1, 0)))
 
     def keyspace_of(self, table_id: bytes) -> Keyspace | None:
         """Return the keyspace of a table, or None if the table does not exist."""

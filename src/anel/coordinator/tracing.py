@@ -4,9 +4,13 @@ While a node works for a traced request, `Tracer.current` is that request's trac
 read, written or sent meanwhile becomes a step of it. A trace is carried over into a callback only
 if that callback certainly serves the same request. A trace may therefore lack steps, but it never
 has another request's. Steps between nodes are recorded by `anel.runtime.net.wiretap`.
+
+Few requests are traced, and nobody knows beforehand which will be slow. So an operation offers a
+*recall* while it passes on its outcome: a function that makes coarser steps from what the operation
+had to remember anyway. A door calls it only if the request turns out to have been slow.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Literal, ParamSpec, Protocol, TypeAlias, TypeVar
 
@@ -37,6 +41,10 @@ class TraceStep(msgspec.Struct, array_like=True):
     start_us: int | None
     end_us: int | None
     about: bytes = b""
+
+
+Recall: TypeAlias = Callable[[], list[TraceStep]]
+"""Returns the steps of an operation that has just ended, timed by the monotonic clock."""
 
 
 class Trace:
@@ -86,12 +94,15 @@ class Tracer:
     Attributes:
         tap: Records the messages of traced requests. It is None in the simulation, whose transcript
             has all messages anyway.
+        recall: That of the operation whose outcome is being passed on right now, if any.
     """
 
-    __slots__ = ("current", "tap", "wall_us")
+    __slots__ = ("current", "now_ns", "recall", "tap", "wall_us")
 
-    def __init__(self, wall_us: Callable[[], int]) -> None:
+    def __init__(self, wall_us: Callable[[], int], now_ns: Callable[[], int] = int) -> None:
         self.wall_us = wall_us
+        self.now_ns = now_ns
+        self.recall: Recall | None = None
         self.current: Trace | None = None
         self.tap: Tap | None = None
 
@@ -119,6 +130,16 @@ class Tracer:
         """Wrap a callback so that it runs under the current trace, whenever it is called."""
         return partial(self.run, self.current, callback)
 
+    def answer(self, recall: Recall, done: Callable[..., None], *outcome: Any) -> None:
+        """Pass an outcome to `done`, and offer the operation's steps meanwhile."""
+        self.recall = recall
+        done(*outcome)
+        self.recall = None
+
+    def local_step(self, label: str, since_ns: int) -> list[TraceStep]:
+        """Recall an operation that has waited for one thing on this node."""
+        return [TraceStep(HERE, HERE, "local", label, since_ns // 1000, self.now_ns() // 1000)]
+
     def timed(self, label: str, done: Callable[P, None]) -> Callable[P, None]:
         """Return a callback that records the time from now until its call as a local step."""
         trace, start_us = self.current, self.wall_us()
@@ -142,3 +163,34 @@ class Tracer:
         if trace:
             now_us = self.wall_us()
             trace.add(TraceStep(HERE, HERE, "hint", "Store a hint", now_us, now_us, replica))
+
+
+class Exchange:
+    """When a read or a write asked which replicas, and when they replied.
+
+    Attributes:
+        asked, replied: The replicas, each with the monotonic time.
+    """
+
+    __slots__ = ("_labels", "_own", "asked", "replied")
+
+    def __init__(self, own: bytes, request: str, reply: str) -> None:
+        self._own = own
+        self._labels = request, reply
+        self.asked: list[tuple[Sequence[bytes], int]] = []
+        self.replied: list[tuple[bytes, int]] = []
+
+    def recall(self) -> list[TraceStep]:
+        request, reply = self._labels
+        replied_us = {node: at_ns // 1000 for node, at_ns in self.replied}
+        steps = [
+            TraceStep(HERE, HERE, "local", request, at_ns // 1000, replied_us.get(node))
+            if node == self._own
+            else TraceStep(HERE, node, "replica", request, at_ns // 1000, None)
+            for nodes, at_ns in self.asked
+            for node in nodes
+        ]
+        replies = (each for each in replied_us.items() if each[0] != self._own)
+        return steps + [
+            TraceStep(node, HERE, "replica", reply, None, at_us) for node, at_us in replies
+        ]

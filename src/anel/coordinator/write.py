@@ -22,6 +22,7 @@ from functools import partial
 from typing import TypeAlias
 
 from anel.coordinator.services import Failure, Services, refusal_text
+from anel.coordinator.tracing import Exchange
 from anel.data.consistency import ConsistencyLevel, Joint, Quorum
 from anel.data.mutation import restamp, token_of
 from anel.data.schema.schema import Keyspace
@@ -114,6 +115,7 @@ class WriteOperation:
         "_deadline",
         "_dominant",
         "_done",
+        "_exchange",
         "_is_paused",
         "_keyspace",
         "_level",
@@ -142,7 +144,8 @@ class WriteOperation:
         self._keyspace = keyspace
         self._mutation = mutation
         self._level = level
-        self._done = done
+        self._exchange = exchange = Exchange(services.self_id, "Write", "Reply")
+        self._done = partial(services.replica.tracer.answer, exchange.recall, done)
         self._server_stamped = server_stamped
         self._required = 0
         self._quorum: Quorum | Joint | None = None
@@ -243,6 +246,7 @@ class WriteOperation:
             else:
                 self._answer(self._failure())  # An earlier attempt may have been applied.
             return
+        self._exchange.asked.append((tuple(waiting), services.env.now_ns()))
         for node in unreached:
             self._hint(node)
         if self_id in waiting:
@@ -319,6 +323,7 @@ class WriteOperation:
         waiting = self._waiting
         if peer not in waiting:
             return  # A duplicate ack.
+        self._exchange.replied.append((peer, self._services.env.now_ns()))
         if status == _OK:
             waiting.remove(peer)
             if self._answered_ns:

@@ -54,6 +54,10 @@ class Links:
         """Drop the probes of a peer that has died, restarted or left."""
         self.lossy.pop(peer, None)
 
+    def loss(self, peer: NodeId) -> float:
+        """Return the share of a peer's latest probes that were lost."""
+        return sum(self.lossy[peer].losses) / PROBES_KEPT if peer in self.lossy else 0.0
+
     def is_cut(self, peer: NodeId) -> bool:
         return peer in self.lossy and self.lossy[peer].is_cut
 

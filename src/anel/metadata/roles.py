@@ -6,13 +6,17 @@ is rebuilt whenever another entry came first, so the second of two conflicting c
 Source: decisions 0028 and 0078.
 """
 
+from functools import partial
+
 import msgspec
 
+from anel.coordinator.disk_wait import DiskWait
 from anel.data.log_entry import EntryKind
 from anel.data.schema.schema_state import Stamp
 from anel.env import Callback
 from anel.errors import CorruptData, InvalidRequest, RequestFailed, RequestRefused
-from anel.limits import ROLES_BYTES_MAX
+from anel.internode.requests import Requests
+from anel.limits import ROLES_BYTES_MAX, WRITE_TIMEOUT_MS
 from anel.metadata.log import RingLog
 from anel.metadata.log_gossip import LogGossip
 from anel.security.role import Role
@@ -29,11 +33,14 @@ _state_decoder = msgspec.msgpack.Decoder(list[Role])
 class RoleBook(Roles):
     """This node's copy of the roles, and the applier of ROLES entries."""
 
-    def __init__(self, store: Store, log: RingLog, gossip: LogGossip) -> None:
+    def __init__(
+        self, store: Store, log: RingLog, gossip: LogGossip, requests: Requests
+    ) -> None:
         super().__init__()
         self._store = store
         self._log = log
         self._gossip = gossip
+        self._requests = requests
         self._encoded = b""  # Empty until there has been an entry.
 
     def load(self) -> None:
@@ -78,7 +85,10 @@ class RoleBook(Roles):
         def decided(outcome: RequestRefused | RequestFailed | None) -> None:
             if outcome is None:
                 self._gossip.tell_all()
-                self._store.when_durable(lambda: done(None), forced=True)
+                # The voters have it on disk, so a hung disk here only delays the answer.
+                end = partial(done, None)
+                in_time = DiskWait(self._requests, WRITE_TIMEOUT_MS, end, end)
+                self._store.when_durable(in_time, forced=True)
             else:
                 done(outcome)
 

@@ -17,13 +17,14 @@ replication is in the ring view (`anel.metadata.ring_changes`).
 """
 
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping, Sequence
 from functools import partial
 from typing import Protocol
 
 import msgspec
 
 from anel.coordinator.disk_wait import DiskWait
+from anel.coordinator.tracing import Tracer
 from anel.data.log_entry import EntryKind
 from anel.data.schema.built_in import RANK_CHOSEN, redis_schema, with_own_tables
 from anel.data.schema.schema import Schema, Stamp, Table, decode, difference, digest_of, encode
@@ -111,6 +112,7 @@ class SchemaBook(SchemaChanges):
     Attributes:
         schema: The current schema.
         digest: Its hash in hexadecimal, which is equal on nodes with the same schema.
+        tracer: Offers the steps of a change while it is answered; the node sets its own.
         listeners: Called without arguments after each change.
     """
 
@@ -131,6 +133,7 @@ class SchemaBook(SchemaChanges):
         self._requests = requests
         self._is_alive = is_alive
         self._is_stalled = is_stalled
+        self.tracer = Tracer(env.wall_us, env.now_ns)
         self._now = now
         self._pulling: dict[NodeId, bool] = {}
         self._heard: dict[NodeId, str] = {}
@@ -232,6 +235,8 @@ class SchemaBook(SchemaChanges):
             done(NotReady("the node has no ring yet"))
             return
 
+        began_ns = self._env.now_ns()
+
         def make(stamp: Stamp) -> tuple[str, bytes] | None:
             changed = change(self.schema, stamp)
             if changed == self.schema:
@@ -247,10 +252,13 @@ class SchemaBook(SchemaChanges):
             return what, body
 
         def decided(outcome: RequestRefused | RequestFailed | None) -> None:
+            tracer = self.tracer
+            steps = tracer.local_step("Agree on the change in the ring's log", began_ns)
+            spread = partial(tracer.local_step, "Wait until all nodes have it", tracer.now_ns())
             if outcome is None:
-                self._spread(done)
+                self._spread(partial(tracer.answer, lambda: steps + spread(), done))
             else:
-                done(outcome)
+                tracer.answer(steps.copy, done, outcome)
 
         self._log.propose(EntryKind.SCHEMA, make, decided)
 
@@ -285,64 +293,58 @@ class SchemaBook(SchemaChanges):
             )
 
     def _spread(self, done: Done) -> None:
-        """Sync the schema here and push it to all live nodes in parallel; then call `done`."""
-        others = [node for node in self._ring.members if node != self._ring.self_id]
-        living = [node for node in others if self._is_alive(node)]
+        """Sync the schema here and push it to all live nodes in parallel; then call `done`.
+
+        A stalled node is not waited for. It has the change in memory at once, but cannot confirm it.
+        """
+        own = self._ring.self_id
+        living = [node for node in self._ring.members if node != own and self._is_alive(node)]
         pushed = self.digest
-        push = Push(self._encoded, self._news.report())
-
+        confirmed: list[NodeId] = []
         waiting = [True, True]  # For this node's disk, and for the others.
-        confirmed: Replies[Schema | None] = {}
 
-        is_synced_here = True
-
-        def awaited(found: Replies[Schema | None]) -> list[NodeId]:
-            # A stalled node has the change in memory at once, and can never confirm it.
-            return [node for node in living if node not in found and not self._is_stalled(node)]
+        def behind(nodes: Sequence[NodeId], answered: Container[NodeId]) -> list[NodeId]:
+            return [
+                node for node in nodes if node not in answered and not self._is_stalled(node)
+            ]
 
         def answered(found: Replies[Schema | None]) -> None:
-            confirmed.update(found)
+            confirmed.extend(found)
+            self._agreed.update((peer, pushed) for peer in living if self._is_stalled(peer))
             for peer, theirs in found.items():
                 self._agreed[peer] = self._learn(theirs) or pushed
             come(1)
 
-        def time_out() -> None:
-            nonlocal is_synced_here
-            is_synced_here = False
+        def synced_here() -> None:
+            confirmed.append(own)
             come(0)
 
         def come(which: int) -> None:
             waiting[which] = False
-            if not any(waiting):
-                synced()
-
-        def synced() -> None:
-            if is_synced_here:
-                self._tell_agreed(pushed, living)
-            behind = [short(node) for node in awaited(confirmed)]
-            behind += [short(self._ring.self_id)] * (not is_synced_here)
-            if behind:
-                done(
-                    Unconfirmed(
-                        "the change was committed, but these nodes have not confirmed it "
-                        f"yet: {', '.join(behind)} (anel status)"
-                    )
-                )
-            else:
-                done(None)
+            if any(waiting):
+                return
+            self._tell_agreed(pushed, living)
+            names = ", ".join(map(short, behind([own, *living], confirmed)))
+            text = (
+                f"the change was committed, but these nodes have not confirmed it yet: {names}"
+            )
+            done(Unconfirmed(f"{text} (anel status)") if names else None)
 
         Poll(
             self._env,
             self._requests,
             living,
-            (MessageType.SCHEMA_PUSH, push),
+            (MessageType.SCHEMA_PUSH, Push(self._encoded, self._news.report())),
             read=_known_schema,
             timeout_ms=PUSH_TIMEOUT_MS,
             done=answered,
-            is_enough=lambda found: not awaited(found),
+            is_enough=lambda found: not behind(living, found),
         )
-        in_time = DiskWait(self._requests, PUSH_TIMEOUT_MS, partial(come, 0), time_out)
-        self._store.when_durable(in_time, forced=True)
+        if self._is_stalled(own):
+            come(0)
+        else:
+            in_time = DiskWait(self._requests, PUSH_TIMEOUT_MS, synced_here, partial(come, 0))
+            self._store.when_durable(in_time, forced=True)
 
     def _tell_agreed(self, digest: str, living: list[NodeId]) -> None:
         holders = [peer for peer in living if self._agreed.get(peer) == digest]

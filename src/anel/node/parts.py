@@ -397,7 +397,7 @@ class NodeParts:
             log=self.log,
             unfinished=self._unfinished_log,
         )
-        self.roles = RoleBook(store, self.log, self.log_gossip)
+        self.roles = RoleBook(store, self.log, self.log_gossip, self.requests)
         self.log_recovery = LogRecovery(
             env=env,
             store=store,
@@ -435,6 +435,7 @@ class NodeParts:
     def _introduce(self) -> None:
         """Subscribe parts to those built after them, and register the appliers of the log."""
         self.schema.connect(self.log, self.log_gossip, self.change_requests.place)
+        self.schema.tracer = self.replica.tracer
         self.schema.listeners.append(self.indexes.follow_schema)
         self.membership.when_up.append(self.hint_replay.node_up)
         self.membership.when_up.append(self.schema.came_back)

@@ -283,7 +283,7 @@ class Proposer:
             late=partial(self._late, batch),
             lateness=batch.late,
         )
-        self._services.clock.when_covered(partial(polled.ask, scope.acceptors))
+        polled.ask_when_covered(scope.acceptors)
 
     def _promised(
         self, batch: Batch, scope: Scope, ballot: Ballot, reports: Mapping[NodeId, Report]
@@ -501,7 +501,7 @@ class Proposer:
             late=partial(self._late, batch),
             lateness=batch.late,
         )
-        self._services.clock.when_covered(partial(polled.ask, scope.acceptors))
+        polled.ask_when_covered(scope.acceptors)
 
     def _chosen(
         self, batch: Batch, proposal: Proposal, accept: Accept, refused: Sequence[NodeId]

@@ -214,7 +214,7 @@ class Proposers:
             )
             return
         is_single_copy = len(scope.acceptors) == 1  # Only the replica itself may propose then.
-        for node in able:
+        for node in sorted(able, key=services.liveness.is_hampered):
             if node == self_id:
                 self.propose(request)
                 return

@@ -6,8 +6,10 @@ each retry after a timeout.
 """
 
 from collections.abc import Callable, Collection, Sequence
+from functools import partial
 from typing import Generic, NamedTuple, TypeVar
 
+from anel.coordinator.disk_wait import DiskWait
 from anel.coordinator.services import Services
 from anel.env import NodeId
 from anel.internode.messages import Status
@@ -112,6 +114,15 @@ class Round(Generic[T]):
         self._request = self._services.requests.start(self, self._timeout_ms)
         self._message = self._rpc.message(self._request)
         self.ask_also(acceptors)
+
+    def ask_when_covered(self, acceptors: Sequence[NodeId]) -> None:
+        """Ask once the clock's durable ceiling covers the ballot; time out if the disk hangs."""
+        services, clock = self._services, self._services.clock
+        if clock.is_covered(clock.last_us):
+            self.ask(acceptors)
+        else:
+            ask, timeout_ms = partial(self.ask, acceptors), services.write_timeout_ms
+            clock.when_covered(DiskWait(services.requests, timeout_ms, ask, self.on_deadline))
 
     def ask_also(self, acceptors: Sequence[NodeId]) -> None:
         """Send the request to more acceptors, under the same deadline."""

@@ -18,6 +18,7 @@ from anel.coordinator.services import Services
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import token_of_key
 from anel.data.schema.keyspace import Table
+from anel.data.schema.schema import REDIS
 from anel.errors import (
     AnelError,
     InvalidRequest,
@@ -89,6 +90,9 @@ class ProgramRunner:
         if (refusal := self._refusal(table, program, level)) is not None:
             permit(refusal)
             return
+        # A program of Redis has the commands on many keys, so its door samples those.
+        if table.keyspace != REDIS and next(services.hot_keys.turns):
+            services.hot_keys.note(program.prefix, is_write=program.writes)
         timeout_ms = services.write_timeout_ms if program.writes else services.read_timeout_ms
         deadline_ns = services.env.now_ns() + timeout_ms * _NS
         request = ProgramRequest(program, level, commit_level, permit, deadline_ns)

@@ -10,7 +10,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-from anel.coordinator.disk_wait import DiskWait, Results
+import msgspec
+
 from anel.coordinator.services import Services
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
@@ -22,6 +23,8 @@ from anel.limits import MIB, ROW_BYTES_MAX
 from anel.programs.port import Overwritten, RowRead
 from anel.programs.preparing import Preparing
 
+_NS = 1_000_000
+_LOOK_MS = 100
 _WRITTEN_AT_ONCE = MIB  # Bytes in one batch, so that large values are not in memory twice.
 _OK = Status.OK
 
@@ -124,12 +127,13 @@ class SingleCopy:
             return False  # A program can wait until the clock's ceiling is durable.
         mutation = one_row(stamp, prefix, suffix, row_at(stamp))
 
+        answer = self._overwrites.await_sync([done]) if store.waits else done
+
         def on_ack(status: Status, dominant: int | None) -> None:
-            done(status is _OK and dominant is None)
+            answer(status is _OK and dominant is None)
 
         self._begun["writes"] += 1
-        in_time = self._overwrites.await_sync(on_ack, [done]) if store.waits else on_ack
-        self._replica.mutate(self._ring.epoch, Origin.CLIENT, mutation, in_time)
+        self._replica.mutate(self._ring.epoch, Origin.CLIENT, mutation, on_ack)
         return True
 
 
@@ -139,6 +143,13 @@ class _Overwrite(NamedTuple):
     key: bytes
     row_at: Callable[[int], bytes]
     done: Overwritten
+
+
+class _Unsynced(msgspec.Struct, eq=False):
+    """Writes that wait for one fsync."""
+
+    since_ns: int
+    waiting: list[Overwritten]
 
 
 class Overwrites:
@@ -155,6 +166,8 @@ class Overwrites:
         self._replica = services.replica
         self._store = services.replica.store
         self._gathered: list[_Overwrite] = []
+        self._unsynced: dict[_Unsynced, None] = {}  # Until they are answered.
+        self._is_timed = False
         self._epoch = 0
 
     def add(self, write: _Overwrite) -> None:
@@ -213,22 +226,38 @@ class Overwrites:
             self._env.post(partial(_tell, written, is_written=False))
             return
         self._replica.mutations += len(written)
-        tell = partial(_tell, written, is_written=True)
-        self._store.when_durable(self.await_sync(tell, written))
+        self._store.when_durable(self.await_sync(written))
 
-    def await_sync(
-        self, take: Callable[[*Results], None], waiting: list[Overwritten]
-    ) -> DiskWait[*Results]:
-        """Return a callback for the end of an fsync, which fails these writes if it is late."""
-        services = self._services
+    def await_sync(self, written: list[Overwritten]) -> Callable[..., None]:
+        """Return the callback that answers these writes after their fsync, unless that is late.
 
-        def time_out() -> None:
-            for done in waiting:
-                error = OutcomeUnknown(ConsistencyLevel.SERIAL, 1, 0)
+        One timer serves all batches, since a `DiskWait` for each would add 1 % to a SET.
+        """
+        batch = _Unsynced(self._env.now_ns(), written)
+        self._unsynced[batch] = None
+        if not self._is_timed:
+            self._time_out()
+        return partial(self._answer, batch)
+
+    def _answer(self, batch: _Unsynced, outcome: bool | OutcomeUnknown = True) -> None:
+        tracer = self._replica.tracer
+        tracer.recall = partial(tracer.local_step, "Wait for this node's disk", batch.since_ns)
+        for done in batch.waiting if self._unsynced.pop(batch, True) is None else ():
+            done(outcome)
+        tracer.recall = None
+
+    def _time_out(self) -> None:
+        """Fail the batches that have waited too long, and look again while any waits."""
+        services, unsynced, now_ns = self._services, self._unsynced, self._env.now_ns()
+        oldest_ns = now_ns - services.write_timeout_ms * _NS
+        for batch in [each for each in unsynced if each.since_ns <= oldest_ns]:
+            error = OutcomeUnknown(ConsistencyLevel.SERIAL, 1, 0)
+            for _ in batch.waiting:
                 services.permits.count_failure(error)
-                done(error)
-
-        return DiskWait(services.requests, services.write_timeout_ms, take, time_out)
+            self._answer(batch, error)
+        self._is_timed = bool(unsynced)
+        if unsynced:
+            self._env.set_timer(_LOOK_MS, self._time_out)
 
 
 def _tell(waiting: list[Overwritten], *, is_written: bool) -> None:

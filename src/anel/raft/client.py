@@ -13,10 +13,12 @@
 Source: Ongaro (2014), section 6.3; CORRECTNESS 18.
 """
 
+from collections.abc import Callable
 from functools import partial
 
 from anel.coordinator.services import Services
 from anel.coordinator.slots import Slot, Slots
+from anel.coordinator.tracing import HERE, TraceStep
 from anel.data.mutation import TABLE_SIZE, token_of_key
 from anel.data.schema.keyspace import Keyspace
 from anel.env import Callback, NodeId
@@ -40,6 +42,8 @@ from anel.ring.ring import Ring
 _NS = 1_000_000
 _DOUBLINGS_MAX = 3  # Each timeout doubles the next one, since the leader may just be busy.
 _BUSY_DOUBLINGS = 2
+_ATTEMPTS_RECALLED = 8
+_WAIT_RECALLED_US = 1_000
 _ROUND_TRIPS = (
     3  # To the leader, for an entry in flight on the partition, and for its own entry.
 )
@@ -60,6 +64,7 @@ class _Pending:
         suspect: A node that did not reply. It is avoided until `suspect_until_ns`, even if others
             name it as the leader.
         timeouts: How many attempts have timed out.
+        earlier: The first few attempts that failed: their nodes, and when they began and ended.
     """
 
     node: NodeId | None = None
@@ -72,6 +77,7 @@ class _Pending:
     suspect: NodeId | None = None
     suspect_until_ns = 0
     timeouts = 0
+    earlier: tuple[tuple[NodeId, int, int], ...] = ()
 
     def __init__(
         self, request: ProgramRequest, id_: ProgramId, slot: Slot, deadline_ns: int
@@ -81,6 +87,39 @@ class _Pending:
         self.slot = slot
         self.sent_ns = 0
         self.deadline_ns = deadline_ns
+
+    def leave(self, node: NodeId, now_ns: int) -> None:
+        """End the present attempt, which `node` has refused or not answered."""
+        self.node = None
+        if len(self.earlier) < _ATTEMPTS_RECALLED:
+            self.earlier += ((node, self.sent_ns, now_ns),)
+
+    def recall(self, own: NodeId, now_ns: Callable[[], int]) -> list[TraceStep]:
+        """Implement `anel.coordinator.tracing.Recall`."""
+        attempts = [(*each, "No result") for each in self.earlier]
+        if self.node is not None:
+            attempts.append((self.node, self.sent_ns, now_ns(), "Result"))
+        steps: list[TraceStep] = []
+        since_us = self.slot.since_ns // 1000
+        for node, sent_ns, ended_ns, outcome in attempts:
+            sent_us, ended_us = sent_ns // 1000, ended_ns // 1000
+            if sent_us - since_us >= _WAIT_RECALLED_US:
+                label = "Wait for a leader" if steps else "Wait for a turn or a leader"
+                steps.append(TraceStep(HERE, HERE, "local", label, since_us, sent_us))
+            if node == own:
+                label = "Run as the leader, and wait for a majority"
+                steps.append(TraceStep(HERE, HERE, "local", label, sent_us, ended_us))
+            else:
+                steps.append(
+                    TraceStep(HERE, node, "raft", "Forward to the leader", sent_us, None)
+                )
+                steps.append(TraceStep(node, HERE, "raft", outcome, None, ended_us))
+            since_us = ended_us
+        if self.node is None:
+            steps.append(
+                TraceStep(HERE, HERE, "local", "Wait for a leader", since_us, now_ns() // 1000)
+            )
+        return steps
 
 
 class RaftClient:
@@ -102,7 +141,7 @@ class RaftClient:
         self._distance_ns = 0  # What the ring's round trips may add to an attempt.
         self._tracer = services.replica.tracer
         self._slots = Slots(host.env, GROUP_RUNNING_MAX, self._tracer)
-        self.single_member = SingleMemberPath(host, self._admit)
+        self.single_member = SingleMemberPath(host, self._admit, self._tracer)
         self.local_reads = LocalReads(host, services, self._admit)
 
     @property
@@ -294,7 +333,7 @@ class RaftClient:
         elif attempt != pending.attempt & 0xFF or pending.node != peer:
             return  # A refusal of an earlier attempt says nothing about the present one.
         elif reply == Reply.NOT_LEADER:
-            pending.node = None
+            pending.leave(peer, self._host.env.now_ns())
             leader = NodeId(body) if len(body) == 16 else peer
             is_suspect = (
                 leader == pending.suspect and pending.sent_ns < pending.suspect_until_ns
@@ -342,7 +381,8 @@ class RaftClient:
     def _resend(self, pending: _Pending) -> None:
         """Retry a request whose present attempt may have been executed."""
         pending.is_retry = True
-        node, pending.node = pending.node, None
+        if (node := pending.node) is not None:
+            pending.leave(node, self._host.env.now_ns())
         self._retry_later(pending, node)
 
     def link_down(self, peer: NodeId) -> None:
@@ -369,11 +409,11 @@ class RaftClient:
                 elif self._is_deposed(pending):
                     self._resend(pending)
             elif not pending.request.program.writes:
-                self._finish(
+                self._time_out(
                     pending, ReadTimeout(pending.request.level, self._majority(pending), 0)
                 )
             elif pending.is_retry or pending.node is not None:
-                self._finish(pending, self._unknown(pending))
+                self._time_out(pending, self._unknown(pending))
             else:
                 self._finish(
                     pending, Overloaded("the key's Raft group has no leader: nothing was done")
@@ -401,9 +441,16 @@ class RaftClient:
         self._host.counters.unknown += 1
         return OutcomeUnknown(pending.request.level, self._majority(pending), 0)
 
+    def _time_out(self, pending: _Pending, error: AnelError) -> None:
+        if pending.node is not None:
+            pending.leave(pending.node, self._host.env.now_ns())
+        self._finish(pending, error)
+
     def _finish(self, pending: _Pending, answer: bytes | AnelError) -> None:
         del self._pending[pending.id[0]]
         if self._tracer.tap is not None:
             self._tracer.tap.program_ended(pending.id[0])
         pending.slot.leave()
+        self._tracer.recall = partial(pending.recall, self._host.self_id, self._tracer.now_ns)
         pending.request.done(answer)
+        self._tracer.recall = None

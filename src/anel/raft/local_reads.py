@@ -83,6 +83,7 @@ class LocalReads:
         self._services = services
         self._owner_of = host.owner_of
         self._fall_back = fall_back
+        self._tracer = services.replica.tracer
         self._queued: dict[Member, list[_Read]] = {}
         self._asked: dict[Member, _Batch] = {}  # One batch in flight for each group.
         self._traces: dict[Member, list[Trace]] = {}  # Of the queued reads that are traced.
@@ -125,7 +126,9 @@ class LocalReads:
         for member, batch in list(self._asked.items()):
             if batch.is_answered:
                 del self._asked[member]
+                self._tracer.recall = partial(self._recall, batch)
                 self._evaluate(member, batch)
+                self._tracer.recall = None
         for member in [member for member in self._queued if member not in self._asked]:
             self._ask(member, self._queued.pop(member))
 
@@ -153,6 +156,16 @@ class LocalReads:
         start_us, end_us = (now_us if end == HERE else None for end in (source, target))
         for trace in batch.traces:
             trace.add(TraceStep(source, target, kind, label, start_us, end_us))
+
+    def _recall(self, batch: _Batch) -> list[TraceStep]:
+        leader, host = batch.leader, self._host
+        if leader is None or leader == host.self_id:
+            return self._tracer.local_step("Confirm the lead with a majority", batch.asked_ns)
+        asked_us, now_us = batch.asked_ns // 1000, host.env.now_ns() // 1000
+        return [
+            TraceStep(HERE, leader, "raft", "Ask for the read index", asked_us, None),
+            TraceStep(leader, HERE, "raft", "Read index", None, now_us),
+        ]
 
     def on_reply(self, member: Member, message: bytes) -> None:
         """Handle READ_POINT_REPLY: advance the commit index, and give the batch its read point.

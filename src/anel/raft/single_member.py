@@ -14,6 +14,7 @@ Source: CORRECTNESS 5 and 16.
 from collections.abc import Callable
 from functools import partial
 
+from anel.coordinator.tracing import Tracer
 from anel.data.mutation import TABLE_SIZE
 from anel.errors import OutcomeUnknown, ReadTimeout
 from anel.programs.port import ProgramRequest
@@ -29,10 +30,13 @@ class SingleMemberPath:
         fall_back: Submits a program through the log instead.
     """
 
-    def __init__(self, host: GroupHost, fall_back: Callable[[ProgramRequest], None]) -> None:
+    def __init__(
+        self, host: GroupHost, fall_back: Callable[[ProgramRequest], None], tracer: Tracer
+    ) -> None:
         self._host = host
         self._owner_of = host.owner_of
         self._fall_back = fall_back
+        self._tracer = tracer
         self._queue: list[ProgramRequest] = []
         # Results, by batch number.
         self._unsynced: dict[int, list[tuple[ProgramRequest, bytes]]] = {}
@@ -121,11 +125,16 @@ class SingleMemberPath:
     def _answer_later(self, answers: list[tuple[ProgramRequest, bytes]]) -> None:
         self._number += 1
         self._unsynced[self._number] = answers
-        self._host.batch.when_synced(partial(self._answer, self._number))
+        self._host.batch.when_synced(
+            partial(self._answer, self._number, self._host.env.now_ns())
+        )
 
-    def _answer(self, number: int) -> None:
+    def _answer(self, number: int, since_ns: int) -> None:
+        tracer = self._tracer
+        tracer.recall = partial(tracer.local_step, "Wait for this node's disk", since_ns)
         for request, answer in self._unsynced.pop(number):
             request.done(answer)
+        tracer.recall = None
 
     def on_timer(self, now_ns: int) -> None:
         """Time out the requests that are still waiting for an fsync at their deadline."""

@@ -471,6 +471,8 @@ class NodeServer:
             calls=node.door_calls,
             roles=node.roles,
             memory_bytes=lambda: usage().resident_bytes,
+            partitions=node.coordinator.services.hot_keys,
+            rows=lambda: {id_: node.store.summary(id_).rows for id_ in node.store.tables()},
         )
         if self._store_kind == "rocks":
             self._backups = BackupService(node, self.config)

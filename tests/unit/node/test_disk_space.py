@@ -19,7 +19,7 @@ from anel.errors import AnelError, InvalidRequest, NoSpace
 from anel.limits import DISK_HEADROOM_BYTES, HINT_REPLAY_IN_FLIGHT, LEAVES, MIB
 from anel.node.disk_space import Level
 from anel.programs.program import Language, Outcome, Program
-from anel.runtime.admin.disks import disk_warnings, lack_of_space
+from anel.runtime.admin.disks import disk_warnings
 from anel.runtime.host.door_backend import DoorBackend
 from anel.runtime.host.languages import teach_scripts
 from anel.security.logins import Logins
@@ -70,9 +70,9 @@ def is_refused(ring, *commands):
 
 
 def test_a_short_disk_is_a_problem_and_refuses_nothing(ring, disks):
-    assert lack_of_space(ring.node(0)) is None
+    assert ring.node(0).health.findings() == []
     disks.leave_free(ring, SHORT, SHORT, SHORT)
-    assert "is short of disk space" in lack_of_space(ring.node(0))[0]
+    assert "is short of disk space" in ring.node(0).health.findings()[0].text
     assert ring.ask(0, "SET new value") == "OK"
 
 
@@ -86,7 +86,10 @@ def test_a_disk_that_fills_steadily_is_forecast(ring, disks):
 
 def test_full_disks_refuse_growth_and_nothing_else_until_there_is_room(ring, disks):
     disks.leave_free(ring, FULL, FULL, PLENTY)
-    assert "writes that add data are refused" in lack_of_space(ring.node(2))[0]
+    assert "writes that add data are refused" in ring.node(2).health.findings()[0].text
+    assert (
+        ring.node(2).health.verdict().effect == "writes that add data are refused for all keys"
+    )
     assert is_refused(ring, "SET new value")
     assert is_refused(ring, "MULTI", "SET new value", "SET other value", "EXEC")
     assert ring.ask(1, "EXISTS new other") == "0"
@@ -458,7 +461,7 @@ def test_the_status_names_a_dead_node_that_holds_up_the_purge(ring, disks):
     ring.ring.crash(2)
     disks.leave_free(ring, SHORT, SHORT)
     node = ring.ring.machines[0].node
-    assert ring.world.run(30_000, lambda: "`anel remove`" in lack_of_space(node)[1])
+    assert ring.world.run(30_000, lambda: "`anel remove`" in node.health.findings()[0].remedy)
 
 
 def test_an_order_purges_long_before_the_next_turn(ring):

@@ -12,8 +12,10 @@ from anel.cli.doctor.finding import Finding, Level
 from anel.cli.machine.plan import memory_needed
 from anel.cli.screen import bytes_text
 from anel.config import NodeConfig
+from anel.limits import INODES_FREE_MIN
 from anel.runtime.open_files import FILES_MIN
 from anel.system import IS_LINUX, IS_MACOS, open_files
+from anel.system.files import free_inodes
 from anel.system.resources import memory_bytes
 
 FREE_SHARE_MIN = 0.1  # RocksDB writes a new table file before it deletes the old one.
@@ -91,7 +93,18 @@ def _disk(data: Path) -> Iterator[Finding]:
             f"a sync takes {took_ms:.0f} ms, and each acknowledged write waits for one: use "
             "a local SSD, and keep write-heavy programs off this disk",
         )
+    if (inodes := free_inodes(folder)) is not None and inodes < INODES_FREE_MIN:
+        text = f"only {inodes} inodes are free at {folder}: delete other files there"
+        yield Finding("problem", "disk", text)
     space = shutil.disk_usage(folder)
+    # Even a file system that keeps nothing for root has a few blocks that nobody can use.
+    if (kept := space.total - space.used - space.free) > space.total // 100:
+        yield Finding(
+            "ok",
+            "disk",
+            f"{bytes_text(kept)} are kept for root. If root fills them too, a node of another "
+            "user cannot start on its reserve; on ext4, `tune2fs -m 0` prevents that",
+        )
     free = f"{bytes_text(space.free)} of {bytes_text(space.total)} free at {folder}"
     if space.free < max(FREE_BYTES_MIN, FREE_SHARE_MIN * space.total):
         level: Level = "problem" if space.free < FREE_BYTES_MIN else "warning"

@@ -1,7 +1,7 @@
 """Request statistics and traces for the whole ring, gathered from every node's meters.
 
 Any node answers for the whole ring by asking the others. Requests are traced only while a user is
-viewing them; otherwise a node only counts them.
+viewing them; otherwise a node counts them, samples their keys, and recalls the steps of slow ones.
 """
 
 from collections.abc import Callable, Iterator
@@ -11,6 +11,7 @@ from typing import Any, Protocol, TypeAlias
 import msgspec
 
 from anel.coordinator.tracing import Tracer, TraceStep
+from anel.derived.hot_keys import HotKey, HotKeys
 from anel.doors.kit.meter import Measurement, Meter
 from anel.doors.kit.peer_calls import SELF, DoorCalls, PeerCalls
 from anel.doors.kit.series import TICK_MS, WINDOWS, History, Points, Series
@@ -19,6 +20,7 @@ from anel.limits import REQUESTS_LISTED_MAX, TRACES_BURST_MAX, TRACES_PER_S_MAX
 from anel.registry import DOORS
 from anel.security.roles import ANYONE, Principal, Roles
 
+PARTITIONS = ""
 _WATCH_MS = 15_000  # Tracing continues this long after the requests were last listed.
 _REFILL_MS = 200
 _SLOWEST_KEPT_MS = 15 * 60_000
@@ -82,6 +84,8 @@ class Activity:
 
     Args:
         memory_bytes: Returns the resident memory of the node's process.
+        partitions: The coordinator's sample of partitions.
+        rows: Returns the number of rows in the node's store, by table id.
     """
 
     def __init__(
@@ -93,12 +97,15 @@ class Activity:
         calls: DoorCalls,
         roles: Roles,
         memory_bytes: Callable[[], int],
+        partitions: HotKeys | None = None,
+        rows: Callable[[], dict[bytes, int]] = dict,
     ) -> None:
         self._world = world
         self._node = node
         self._tracer = tracer
         self._roles = roles
         self._memory_bytes = memory_bytes
+        self._partitions = partitions or HotKeys(world.now_ns)
         self._started_ms = self._wall_ms()
         self._watched_until_ns = 0
         self._histories: dict[str, History] = {}
@@ -112,6 +119,8 @@ class Activity:
             "stats": self._own_stats,
             "requests": self._own_requests,
             "trace": self._own_trace,
+            "hot_keys": self._own_hot_keys,
+            "rows": lambda _: rows(),
         }
         self._schedule_tick()
 
@@ -173,6 +182,28 @@ class Activity:
             protocols.append(series)
         return Stats(steps[0] * step_ms, step_ms, list(memory), protocols, memory)
 
+    # Hot keys and rows. Nodes of release 0.5 do not answer these calls.
+
+    def hot_keys(
+        self, minutes: int, done: Callable[[list[dict[str, list[HotKey]]]], None]
+    ) -> None:
+        """Collect each node's hottest keys: under `PARTITIONS`, or the door that sampled them."""
+        form = list[dict[str, list[HotKey]]]
+        self._calls.ask(
+            lambda replies: done(msgspec.convert(list(replies.values()), form)),
+            "hot_keys",
+            minutes,
+        )
+
+    def _own_hot_keys(self, _: NodeId, minutes: int) -> dict[str, list[HotKey]]:
+        sources = {door: meter.hot_keys for door, meter in self.meters.items()}
+        sources[PARTITIONS] = self._partitions
+        return {name: each.hottest(minutes) for name, each in sources.items()}
+
+    def rows(self, done: Callable[[list[dict[bytes, int]]], None]) -> None:
+        """Collect how many rows each node has, by table id."""
+        self._calls.ask(lambda replies: done(list(replies.values())), "rows")
+
     # Single requests.
 
     def requests(
@@ -217,8 +248,7 @@ class Activity:
     def _own_trace(self, _: NodeId, role: str | None, id_: str) -> TraceReport | None:
         for door, request in self._visible(role, with_slow=True):
             if self._id_of(door, request) == id_:
-                trace = request.trace
-                steps, omitted = ([], 0) if trace is None else (trace.steps, trace.omitted)
+                steps, omitted = request.steps()
                 return TraceReport(
                     self._report(door, request), request.started_us, steps, omitted
                 )
@@ -253,7 +283,7 @@ class Activity:
             started_ms=request.started_us // 1000,
             duration_us=request.duration_us,
             error=request.error,
-            has_steps=request.trace is not None,
+            has_steps=request.trace is not None or bool(request.recalled),
         )
 
     def _watch(self) -> None:

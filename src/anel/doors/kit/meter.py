@@ -17,16 +17,22 @@ import heapq
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Awaitable, Callable, Generator, Iterable, Sequence
+from functools import partial
 from types import coroutine
 from typing import Any, TypeVar
 
-from anel.coordinator.tracing import Trace, Tracer
+from msgspec.structs import replace
+
+from anel.coordinator.tracing import Trace, Tracer, TraceStep
+from anel.derived.hot_keys import HotKeys
+from anel.flow import Signal
 from anel.limits import (
     METER_NAMES_MAX,
     REQUEST_TEXT_CHARS_MAX,
     REQUESTS_KEPT_MAX,
     SLOW_REQUEST_US,
     SLOWEST_REQUESTS_MAX,
+    TRACE_STEPS_MAX,
 )
 from anel.security.permissions import Permission
 from anel.security.roles import ANYONE, Principal
@@ -98,6 +104,7 @@ class Measurement:
         is_waiting: Whether it waits on purpose, so that it is counted but not timed.
         details: What else its door wants to keep with it.
         describe_later: Fills in the description when it is first needed.
+        recalled: If it was slow but not traced, the steps that its operations could recall.
     """
 
     id = 0
@@ -111,6 +118,7 @@ class Measurement:
     is_waiting = False
     details: Any = None
     describe_later: "Callable[[Measurement], None] | None" = None
+    recalled: Sequence[TraceStep] = ()
 
     def __init__(
         self, meter: "Meter", client: str, started_ns: int, trace: Trace | None
@@ -145,8 +153,54 @@ class Measurement:
         return self._meter.tracer.run(self.trace, function, *arguments)
 
     def follow(self, work: Awaitable[T]) -> Awaitable[T]:
-        """Await part of a flow as part of this request, so that its steps are traced."""
-        return work if self.trace is None else self._follow(work.__await__())
+        """Await part of a flow as part of this request, so that its steps are traced or recalled."""
+        return (self._watch if self.trace is None else self._follow)(work.__await__())
+
+    @coroutine
+    def _watch(self, steps: Generator[Any, None, T]) -> Generator[Any, None, T]:
+        """A flow resumes on a later turn, when the recall is gone, so take that as the signal fires."""
+        try:
+            while True:
+                relay: Signal[None] = Signal()
+                steps.send(None).when_fired(partial(self._on_fired, relay))
+                yield relay
+        except StopIteration as end:
+            result: T = end.value
+            return result
+        finally:
+            steps.close()
+
+    def _on_fired(self, relay: Signal[None]) -> None:
+        meter = self._meter
+        # What ends before half of that time is not why a request is slow.
+        if 2 * (meter.now_ns() - self._started_ns) >= meter.slow_ns and not self.is_waiting:
+            self.recall()
+        relay.fire(None)
+
+    def recall(self) -> None:
+        """Keep the steps of the operation that is answering this request right now, if any."""
+        recall = self._meter.tracer.recall
+        if recall is not None and len(self.recalled) < TRACE_STEPS_MAX:
+            self.recalled = [*self.recalled, *recall()]
+
+    def steps(self) -> tuple[list[TraceStep], int]:
+        """Return its steps, timed by the wall clock, and the number of those that did not fit."""
+        if self.trace is not None:
+            return self.trace.steps, self.trace.omitted
+        offset_us = self.started_us - self._started_ns // 1000
+
+        def shifted(at_us: int | None) -> int | None:
+            if at_us is None:
+                return None
+            return min(
+                max(at_us + offset_us, self.started_us), self.started_us + self.duration_us
+            )
+
+        steps = [
+            replace(each, start_us=shifted(each.start_us), end_us=shifted(each.end_us))
+            for each in self.recalled
+        ]
+        return steps, 0
 
     @coroutine
     def _follow(self, steps: Generator[Any, None, T]) -> Generator[Any, None, T]:
@@ -189,6 +243,7 @@ class Meter:
         slow_ns: A request that takes this long enters the slow log.
         samples_left: How many more requests may be traced now; 0 while nobody is watching.
         recent: The latest traced requests.
+        hot_keys: For a door whose keys are not partitions, and which so samples them itself.
     """
 
     def __init__(self, now_ns: Callable[[], int], tracer: Tracer | None = None) -> None:
@@ -198,6 +253,7 @@ class Meter:
         self.errors: dict[str, int] = {}
         self.slow_ns = SLOW_REQUEST_US * 1000
         self.samples_left = 0
+        self.hot_keys = HotKeys(now_ns)
         self.recent: deque[Measurement] = deque(maxlen=REQUESTS_KEPT_MAX)
         self._slow: deque[Measurement] = deque()  # The slow log: the latest slow requests.
         # The slowest of those that have left the slow log, as a heap.
@@ -244,7 +300,7 @@ class Meter:
         replicas.
         """
         self.record(operation, duration_ns)
-        request = Measurement(self, client, 0, None)
+        request = Measurement(self, client, self.now_ns() - duration_ns, None)
         request.duration_us, request.describe_later = duration_ns // 1000, describe
         self.keep(request, is_slow=True)
 
@@ -265,6 +321,7 @@ class Meter:
         request.id = self._last_id
         if request.trace is None:
             request.started_us = self.tracer.wall_us() - request.duration_us
+            request.recall()
         else:
             request.started_us = request.trace.started_us
             request.duration_us = max(self.tracer.wall_us() - request.started_us, 0)

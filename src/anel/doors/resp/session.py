@@ -35,7 +35,7 @@ from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.parser import RequestParser
 from anel.doors.resp.protocol.reply import error
 from anel.doors.resp.server.monitoring import show
-from anel.doors.resp.server.slow_commands import count_queued, measure, reject
+from anel.doors.resp.server.slow_commands import count_queued, measure, note_key, reject
 from anel.doors.resp.server.tracking_commands import note_read
 from anel.doors.resp.state.sentinel import NO_REPLICAS
 from anel.doors.resp.transaction import exec_wrongly, keep
@@ -369,6 +369,8 @@ class RespSession(PacedSession):
             return reject(client, command, words, self._refuse_while_subscribed(command, words))
         if refusal is not None and command.needs_data:
             return reject(client, command, words, refusal)
+        if next(meter.hot_keys.turns):
+            note_key(client, command, words)
         trace = meter.sample() if meter.samples_left else None
         started_ns = meter.now_ns()
         try:

@@ -1,12 +1,12 @@
 """Reads this node's gauges once a second, gossips its vitals, and follows those of its peers."""
 
 from anel.env import NodeId
+from anel.limits import INODES_FREE_MIN
 from anel.node.health.gauges import DiskGauge, FailureGauge, LeaderGauge
 from anel.node.health.vitals import HEALTHY, PEERS_NAMED_MAX, STATE, Disk, Vitals, vitals_of
 from anel.node.own_states import Feature, level_of
 from anel.node.parts import NodeParts
 
-_INODES_FREE_MIN = 256  # A flush, a compaction and a backup together create a few dozen files.
 _LOSSY_PROBES = 3  # Of the last eight.
 
 
@@ -61,7 +61,7 @@ class Monitor:
         if self.disk.is_stuck:
             self._node.replica.stall()
         self.free_inodes = inodes = self._node.store.free_inodes()
-        lacks_inodes = inodes is not None and inodes < _INODES_FREE_MIN
+        lacks_inodes = inodes is not None and inodes < INODES_FREE_MIN
         links = self._link_vitals() if self._links.lossy or self._ailing else ((), (), False)
         leaderless, failures = self._leaders.read(), self.failures.read()
         vitals = Vitals(disk, lacks_inodes, *links, leaderless, *failures, is_detoured)

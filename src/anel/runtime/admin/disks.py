@@ -6,7 +6,6 @@ from math import inf
 from anel.env import NodeId, short
 from anel.limits import DISK_FULL_SOON_S
 from anel.node.disk_space import Level, Space
-from anel.node.health import causes
 from anel.node.node import Node
 from anel.printable import duration_text
 
@@ -34,9 +33,3 @@ def disk_measures(node: Node) -> Iterator[tuple[str, str, float]]:
 def _spaces(node: Node) -> list[tuple[NodeId, Space]]:
     live = (each.node for each in node.membership.endpoints() if each.is_alive)
     return [(each, space) for each in live if (space := node.disk_space.of(each))]
-
-
-def lack_of_space(node: Node) -> tuple[str, str] | None:
-    """Return what a lack of space does to the ring and how to end it, or None if none lacks it."""
-    evidence = causes.Evidence(node, node.membership.endpoints(), {}, ())
-    return next(((each.text, each.remedy) for each in causes.lack_of_space(evidence)), None)

@@ -30,9 +30,13 @@ def measurements_report(node: Node) -> MeasurementsReport:
 
 
 def _links(node: Node) -> list[LinkReport]:
-    lossy = node.membership.detector.links.lossy
+    round_trips, links = node.requests.round_trips.by_peer, node.membership.detector.links
     return [
-        LinkReport(peer.hex(), None, sum(lossy[peer].losses) / 8 if peer in lossy else 0.0)
+        LinkReport(
+            peer.hex(),
+            round(round_trips[peer].mean_ns / 1e6, 3) if peer in round_trips else None,
+            links.loss(peer),
+        )
         for peer in node.membership.live_peers()
     ]
 

@@ -16,17 +16,21 @@ from anel.doors.kit.origin import refusal_of_origin
 from anel.doors.kit.ring import call
 from anel.doors.kit.series import WINDOWS
 from anel.errors import InvalidRequest, NotAuthorised, NotReady, UnknownTable
+from anel.limits import HOT_KEYS_MINUTES_MAX
 from anel.security.permissions import Permission, shown, table_path
 from anel.security.roles import ANYONE, Principal
 
 if TYPE_CHECKING:
     from anel.doors.http.inspection.backlog import Backlog
     from anel.doors.http.inspection.data import Data
+    from anel.doors.http.inspection.top import Top
 
 ROUTES = {
     "/stats": "request rates and latencies of the ring",
     "/requests": "sampled and slow requests, with their steps",
     "/backlog": "charts of the deepest queues and of the consumers that lag most",
+    "/top": "the hottest keys and partitions",
+    "/space": "the tables, queues, topics and buckets that take most space",
     "/why": "each replica's copy of a key, and which write wins",
     "/data": "one page of a view of the data",
     "/query": "run a CQL statement, a Redis command or PartiQL",
@@ -44,6 +48,8 @@ class Inspection:
             ("GET", "/stats"): self._stats,
             ("GET", "/requests"): self._requests,
             ("GET", "/backlog"): lambda who, _: self._backlog.report(who),
+            ("GET", "/top"): self._hottest,
+            ("GET", "/space"): lambda who, _: self._top(who).space(),
             ("GET", "/why"): self._why,
             ("GET", "/data"): lambda who, request: self._data.browse(who, request),
             ("GET", "/query"): lambda *_: self._data.languages(),
@@ -97,6 +103,19 @@ class Inspection:
         if report is None:
             raise UnknownTable("this request is not kept any more; pick one from /requests")
         return diagram(report, node_names(self._host.admin.status()))
+
+    def _top(self, who: Principal) -> "Top":
+        from anel.doors.http.inspection.top import Top  # Most nodes never need it.
+
+        return Top(self._host, who)
+
+    async def _hottest(self, who: Principal, request: Request) -> object:
+        text = request.query.get("minutes", ["5"])[-1]
+        if text not in map(str, range(1, HOT_KEYS_MINUTES_MAX + 1)):
+            raise InvalidRequest(
+                f"invalid minutes {text[:40]!r}; use 1 to {HOT_KEYS_MINUTES_MAX}"
+            )
+        return await self._top(who).hottest(int(text))
 
     async def _why(self, who: Principal, request: Request) -> object:
         from anel.doors.http.inspection.why import explain

@@ -10,6 +10,7 @@ from functools import partial
 from typing import NamedTuple
 
 from anel.coordinator.tracing import Trace
+from anel.derived.hot_keys import KEY_BYTES_MAX
 from anel.doors.kit.meter import BOUNDS_NS, Measurement, OperationStats
 from anel.doors.resp.client import Client, Operation, Users
 from anel.doors.resp.declarations.command import ADMIN, Command, subcommand
@@ -95,6 +96,13 @@ def _describe(
         request.is_visible_to = partial(_may_read, users, keys)
 
 
+def note_key(client: Client, command: Command, words: list[bytes]) -> None:
+    """Count a sampled command for its first key (`anel.derived.hot_keys`)."""
+    if keys := command.keys_of(words):
+        key = bytes([client.database.number]) + keys[0][:KEY_BYTES_MAX]
+        client.door.meter.hot_keys.note(key, is_write="readonly" not in command.flags)
+
+
 def reject(client: Client, command: Command, words: list[bytes], reply: bytes) -> bytes:
     """Count a command that is refused before it runs, and return the refusal."""
     if not _is_probe(words):
@@ -108,6 +116,8 @@ def count_queued(client: Client, command: Command, words: list[bytes], reply: by
         reject(client, command, words, reply)
     else:
         client.door.meter.operations[_name_of(command, words)].untimed += 1
+        if next(client.door.meter.hot_keys.turns):
+            note_key(client, command, words)
 
 
 def _is_probe(words: list[bytes]) -> bool:

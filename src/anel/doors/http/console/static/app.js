@@ -13,6 +13,7 @@ const PAGES = {
   overview: "Overview",
   ring: "Ring",
   requests: "Requests",
+  top: "Top",
   data: "Data",
   query: "Query",
   faults: "Faults",

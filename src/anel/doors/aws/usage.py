@@ -1,0 +1,100 @@
+"""DynamoDB's tables, queues and buckets in `anel top` (`anel.doors.kit.usage`)."""
+
+from collections.abc import Mapping
+from functools import cached_property
+
+from anel.data.mutation import prefix_of
+from anel.data.schema.keyspace import Table
+from anel.data.token import murmur3_token
+from anel.doors.aws.door import AwsDoor
+from anel.doors.aws.dynamodb.catalog import Catalog
+from anel.doors.aws.sqs import rows as queue_rows
+from anel.doors.aws.sqs.backlog import depth_of, queue_names
+from anel.doors.aws.sqs.follow_ups import QUEUES
+from anel.doors.kit.many_reads import for_each
+from anel.doors.kit.objects.rows import CATALOG, OBJECTS
+from anel.doors.kit.usage import Place, Size, Usage, sizes_or_unknown
+from anel.doors.kit.views import cell
+from anel.security.permissions import Kind
+
+_MESSAGES_SAMPLED = 50
+_LISTINGS_MAX = 50  # Of a thousand objects each, which is a few seconds' work.
+
+
+class TableUsage(Usage):
+    kind = "DynamoDB table"
+
+    def name_of(self, table: Table) -> str:
+        return self._names.get(table.id, table.name)
+
+    @cached_property
+    def _names(self) -> dict[bytes, str]:
+        return {each.stored.id: each.name for each in Catalog(self.request.ring).tables()}
+
+
+class QueueUsage(Usage):
+    """A queue is one partition. The keyspace's other tables, such as streams, count as tables."""
+
+    async def place_of(self, table: Table, key: bytes) -> Place | None:
+        if table.name != QUEUES:
+            return await super().place_of(table, key)
+        name = key.decode(errors="replace")
+        return Place("queue", cell(name)) if self._may_read(name) else None
+
+    async def sizes(self, rows: Mapping[bytes, float]) -> list[Size]:
+        ring = self.request.ring
+        names = list(filter(self._may_read, await queue_names(ring)))
+        queues = sizes_or_unknown("queue", names, await for_each(ring, names, self._size))
+        others = [each for each in self.keyspace.tables if each.name != QUEUES]
+        return queues + await self.table_sizes(others, rows)
+
+    def _may_read(self, name: str) -> bool:
+        return self.request.may_read(Kind.QUEUE.path(name))
+
+    async def _size(self, name: str) -> Size:
+        """Multiply the number of messages by the mean size of the newest ones."""
+        ring, table = self.request.ring, self.keyspace.table(QUEUES)
+        depth = await depth_of(ring, name, searches_max=1)
+        counts = None if depth is None else depth.description
+        count = counts.waiting + counts.delayed + counts.in_flight if counts else 0
+        if table is None or not count:
+            return Size("queue", name, 0, "exact")
+        prefix = prefix_of(table.id, murmur3_token(name.encode()), name.encode())
+        first, last = queue_rows.body_row(0), queue_rows.body_row((1 << 64) - 1)
+        sampled = min(count, _MESSAGES_SAMPLED)
+        page = await ring.read_page(
+            table, prefix + first, prefix + last, backward=True, rows_max=sampled
+        )
+        sizes = [len(raw) for _, raw in page.rows]
+        return Size("queue", name, count * sum(sizes) // max(len(sizes), 1), "about")
+
+
+class BucketUsage(Usage):
+    door: AwsDoor
+
+    async def place_of(self, table: Table, key: bytes) -> Place | None:
+        if table.name != OBJECTS or key == CATALOG:
+            return await super().place_of(table, key)
+        name, _, shard = key.decode(errors="replace").rpartition("/")
+        return Place("bucket", cell(name), f"shard {shard}") if self._may_read(name) else None
+
+    async def sizes(self, rows: Mapping[bytes, float]) -> list[Size]:
+        del rows
+        store = self.door.objects
+        buckets = await store.list_buckets() if store.is_in_use else []
+        names = [each.name for each in buckets if self._may_read(each.name)]
+        found = await for_each(self.request.ring, names, self._size)
+        return sizes_or_unknown("bucket", names, found)
+
+    def _may_read(self, name: str) -> bool:
+        return self.request.may_read(Kind.S3_BUCKET.path(name))
+
+    async def _size(self, name: str) -> Size:
+        size_bytes, after = 0, ""
+        for _ in range(_LISTINGS_MAX):
+            listing = await self.door.objects.list_objects(name, after=after)
+            size_bytes += sum(entry.size for entry in listing.entries)
+            if listing.next is None:
+                return Size("bucket", name, size_bytes, "exact")
+            after = listing.next
+        return Size("bucket", name, size_bytes, "at least")
