@@ -1,3 +1,5 @@
+"""Clients of the ring, and what the tests store in."""
+
 import boto3
 import pytest
 from redis import Redis
