@@ -175,9 +175,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--anel-explore", action="store_true", help=text)
     text = "run each test again with two of its calls overlapping"
     group.addoption("--anel-races", action="store_true", help=text)
-    text = f"how many pairs of calls to overlap for each test; by default {races.PAIRS_DEFAULT}"
+    text = f"after how many runs a test's other calls are left out; by default {races.RUNS_DEFAULT}"
     group.addoption(
-        "--anel-race-pairs", metavar="N", type=int, default=races.PAIRS_DEFAULT, help=text
+        "--anel-race-runs", metavar="N", type=int, default=races.RUNS_DEFAULT, help=text
     )
     text = (
         "run the tests with a fault or a race that --anel-explore or --anel-races has printed"

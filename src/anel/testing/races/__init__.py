@@ -2,7 +2,7 @@
 
     requests.py   what a request of each client touches, and whether its condition has failed
     hooks.py      hooks the clients, so that a request can be noted and held back
-    calls.py      finds the functions through which a test calls the application, and diverts them
+    calls.py      finds the functions through which a test calls the application
     copies.py     gives a repeated call arguments and a test client of its own
     turns.py      runs two calls, one request at a time
     stored.py     reads what the rings hold afterwards
@@ -17,4 +17,6 @@ Replays, markers and the baseline are those of `anel.testing.explore`. docs/howt
 the manual, and decision 0113 gives the reasons.
 """
 
-PAIRS_DEFAULT = 10  # For each test; a pair without a race takes about three runs.
+RUNS_DEFAULT = (
+    15  # With the first two runs and the end of the last pair, a test takes about 20.
+)

@@ -1,24 +1,20 @@
-"""Finds the functions through which a test calls the application, and diverts their calls.
+"""Finds the functions through which a test calls the application, so that they can be diverted.
 
 Such an *entry* is whatever the test's own code has called: a function of the application, a
-library's decorator around one, or a method of a test client. The test may hold it under any name,
-so the function object stays and its code is replaced for one run.
+library's decorator around one, or a method of a test client.
 """
 
 import asyncio
-import gc
 import inspect
 import sys
-from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager, suppress
-from functools import cache, partial
+from collections.abc import Collection, Iterator
+from contextlib import suppress
 from types import CodeType, FrameType, FunctionType
 from typing import Any
 
+from anel.testing.explore.diversion import functions_with
 from anel.testing.explore.origins import Sources
 from anel.testing.races.hooks import stack
-
-STAND_IN_FILE = "<anel races>"
 
 _GENERATES = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 # Each of these is only a part of what its caller does.
@@ -31,10 +27,6 @@ _PARTS = {
     "__anext__",
     "<module>",
 }
-
-
-def is_coroutine(code: CodeType) -> bool:
-    return bool(code.co_flags & inspect.CO_COROUTINE)
 
 
 def entries_of_request(sources: Sources, test_thread: int) -> Iterator[CodeType]:
@@ -91,7 +83,7 @@ class Functions:
 
     def of(self, entries: Collection[CodeType]) -> list[FunctionType]:
         if wanted := [code for code in entries if code not in self._lasting]:
-            functions = [f for f in gc.get_referrers(*wanted) if isinstance(f, FunctionType)]
+            functions = functions_with(wanted)
             for code in wanted:
                 found = [each for each in functions if each.__code__ is code]
                 # A fixture may define a function anew for each run.
@@ -102,39 +94,3 @@ class Functions:
 
     def forget_closures(self) -> None:
         self._lasting = {code for code in self._lasting if "<locals>" not in code.co_qualname}
-
-
-@contextmanager
-def diverted(function: FunctionType, run: Callable[..., Any]) -> Iterator[None]:
-    """Make each call of a function a call of `run`, with a copy of the function first."""
-    code, defaults = function.__code__, function.__kwdefaults__
-    copy = FunctionType(
-        code,
-        function.__globals__,
-        function.__name__,
-        function.__defaults__,
-        function.__closure__,
-    )
-    copy.__kwdefaults__ = defaults
-    function.__code__ = _stand_in(len(code.co_freevars), is_async=is_coroutine(code))
-    function.__kwdefaults__ = {"_anel_run": partial(run, copy)}
-    try:
-        yield
-    finally:
-        function.__code__, function.__kwdefaults__ = code, defaults
-
-
-@cache
-def _stand_in(free_variables: int, *, is_async: bool) -> CodeType:
-    """Compile code that passes its call on. A function takes only code that fits its closure."""
-    names = ", ".join(f"v{number}" for number in range(free_variables))
-    source = f"""
-def outer({names}):
-    {"async " * is_async}def stand_in(*arguments, _anel_run, **named):
-        return {"await " * is_async}_anel_run(*arguments, **named)
-        [{names}]
-"""
-    code = compile(source, STAND_IN_FILE, "exec")
-    for _ in ("outer", "stand_in"):
-        code = next(each for each in code.co_consts if isinstance(each, CodeType))
-    return code

@@ -10,6 +10,8 @@ from anel.testing.races.runs import Outcome
 from anel.testing.races.stored import Fact
 from anel.testing.races.values import Result, Word, masked, text_of, words_in
 
+_DELETES = re.compile(r"delete|remove|log_?out", re.IGNORECASE)
+_DELETIONS = {"DEL", "UNLINK", "HDEL", "SREM", "ZREM", "DeleteItem", "DeleteObject", "DELETE"}
 _ID = re.compile(r"[\w-]{8,}")
 
 
@@ -85,7 +87,7 @@ class Judge:
         """
         if any(result.is_crash for result in outcome.results.values()):
             return False
-        return any(
+        return self._has_deleted_twice(outcome) or any(
             _has_retried(outcome.requests(call))
             or self._has_seen_a_stage(outcome, call)
             or (
@@ -93,6 +95,24 @@ class Judge:
                 and self._is_as_if_alone(outcome, 1 - call, alone(1 - call))
             )
             for call in (0, 1)
+        )
+
+    def _has_deleted_twice(self, outcome: Outcome) -> bool:
+        """Return whether both calls only confirm a deletion. A call that redeems something does more."""
+        writes = [each for call in (0, 1) for each in outcome.requests(call) if each.is_write]
+        is_purpose = all(
+            result.verb == "answers 204"
+            or any(
+                _DELETES.search(f.function)
+                for each in outcome.requests(call)
+                for f in each.frames[:1]
+            )
+            for call, result in outcome.results.items()
+        )
+        return (
+            is_purpose
+            and all(each.operation in _DELETIONS for each in writes)
+            and self._stored(outcome) in map(self._stored, self._orders)
         )
 
     def _has_given_way(self, outcome: Outcome, call: int) -> bool:
@@ -165,6 +185,8 @@ class Judge:
         return _Entry(None, masked(fact.place, is_stable), text_of(fact.value, is_stable))
 
     def _result(self, result: Result) -> str:
+        if result.is_rejection:  # It does not matter which of its checks has stopped a call.
+            return "is rejected"
         return f"{result.verb} {text_of(result.value, self._stable.__contains__)}"
 
     def _facts_among(self, outcome: Outcome, entries: Counter[_Entry]) -> list[Fact]:

@@ -13,6 +13,7 @@ import pytest
 
 from anel.testing.clock import monotonic
 from anel.testing.explore import RACE
+from anel.testing.explore.diversion import STAND_IN_FILE, diverted
 from anel.testing.explore.findings import Findings
 from anel.testing.explore.origins import Sources
 from anel.testing.explore.plugin import interrupted_after
@@ -27,7 +28,7 @@ from anel.testing.explore.reruns import (
     run_once,
 )
 from anel.testing.races import story
-from anel.testing.races.calls import STAND_IN_FILE, Functions, diverted
+from anel.testing.races.calls import Functions
 from anel.testing.races.hooks import Hooks
 from anel.testing.races.runs import Call, Discovery, Overlap, Pair, Run, Schedule, Survey
 from anel.testing.races.search import Race, Searched, pairs_of, search
@@ -59,8 +60,8 @@ class Racer:
         return text.startswith(RACE)
 
     def check(self, replays: Sequence[str], patterns: Sequence[str]) -> None:
-        if self._config.option.anel_race_pairs < 0:
-            raise ValueError("--anel-race-pairs cannot be negative")
+        if self._config.option.anel_race_runs < 0:
+            raise ValueError("--anel-race-runs cannot be negative")
         for text in replays:
             if not _REPLAY.fullmatch(text):
                 raise ValueError(
@@ -111,12 +112,15 @@ class Racer:
             )
             survey = Survey(self._sources)
         calls = [call for call in survey.calls if survey.written and self._counts(call)]
+        if unfit := [call.name for call in calls if call.needs_process]:
+            remarks.append(
+                f"{item.name} overlaps no call that forks or handles signals: {unfit[0]}"
+            )
+            calls = [call for call in calls if not call.needs_process]
         failure = joined([self._replay(item, survey, calls, text) for text in replays])
         if failure or not self.is_on:
             return failure
-        result = self._search(
-            item, survey, pairs_of(calls), self._config.option.anel_race_pairs
-        )
+        result = self._search(item, survey, pairs_of(calls), self._config.option.anel_race_runs)
         return self._attach(item, reports, result, patterns, remarks, len(calls))
 
     def _counts(self, call: Call) -> bool:
@@ -138,7 +142,7 @@ class Racer:
         return joined([*(story.story(item.name, race) for race in result.races), *troubles])
 
     def _search(
-        self, item: pytest.Item, survey: Survey, pairs: Sequence[Pair], pairs_max: int
+        self, item: pytest.Item, survey: Survey, pairs: Sequence[Pair], runs_max: int
     ) -> Searched:
         def run(pair: Pair, schedule: Schedule) -> Overlap:
             stores = Stores(self._aws_clients)
@@ -148,7 +152,7 @@ class Racer:
             self._run(item, overlap)
             return overlap
 
-        return search(pairs, run, pairs_max)
+        return search(pairs, run, runs_max)
 
     def _run(self, item: pytest.Item, run: Run) -> Reports:
         self._runs += 1
@@ -179,7 +183,7 @@ class Racer:
         with ExitStack() as diversions:
             for function in self._functions.of(entries):
                 diversions.enter_context(diverted(function, run.enter))
-            diversions.enter_context(patch.object(run, "is_in_test", True))
+            diversions.enter_context(run.in_test())
             if run is not self._discovery and self._timeout_s < inf:
                 # The test may hang before its two calls, which have their own limit.
                 diversions.enter_context(interrupted_after(2 * self._timeout_s))
@@ -200,14 +204,10 @@ class Racer:
         new = [race for race in wanted if story.entry_of(race) not in self._findings.baseline]
         races = [] if self._findings.is_updating else new
         remarks += [_trouble(item, *each) for each in result.troubles]
-        if result.left_out:
-            remarks.append(
-                f"{item.name} has {plural(result.left_out, 'more pair')} of calls than "
-                "--anel-race-pairs allows"
-            )
         counts = {
             "calls": calls,
-            "pairs": result.pairs,
+            "left_out": result.left_out,
+            "cut_short": int(result.left_out > 0),
             "overlaps": result.overlaps,
             "runs": self._runs,
             "accepted": len(result.races) - len(wanted),
@@ -243,6 +243,11 @@ class Racer:
         if total["accepted"]:
             text += f" Left out {plural(total['accepted'], 'accepted race')}."
         texts = [text, *self._findings.summary()]
+        if total["left_out"]:
+            texts.append(
+                f"Left out {plural(total['left_out'], 'pair')} of calls in "
+                f"{plural(total['cut_short'], 'test')}. To search them, raise --anel-race-runs."
+            )
         if not total["calls"]:
             texts.append(
                 "In no passing test did the application write to Anel. Add --anel, or use one of "

@@ -257,10 +257,16 @@ def cql_statement(
         text = str(getattr(statement, "query_string", statement))
     verb = next(iter(text.upper().split()), "")
     tables = [name for name in _tables(text) if not name.startswith("system")]
+    if (
+        verb == "BEGIN" and not tables
+    ):  # The driver forgets prepared statements that nobody holds.
+        tables = [""]
     if verb not in _CQL_VERBS or not tables:
         return None
     touches = [Touch(name.rpartition(".")[2]) for name in tables]
-    keyspace = tables[0].rpartition(".")[0] or session.keyspace
+    keyspace = (
+        tables[0].rpartition(".")[0] or getattr(query, "keyspace", "") or session.keyspace
+    )
     content = plain(
         {"text": text, "values": getattr(query, "values", parameters), "in": keyspace}
     )

@@ -5,25 +5,30 @@ later call is taken from the run that has listed it.
 """
 
 import asyncio
+import os
+import random
+import signal
 import sys
 import threading
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from contextvars import Context, copy_context
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 from types import CodeType, FrameType, FunctionType
 from typing import Any, NamedTuple
+from unittest.mock import patch
 
 import pytest
 
 from anel.testing.clock import monotonic
+from anel.testing.explore import diversion
 from anel.testing.explore.origins import Line, Sources
 from anel.testing.local_node import LocalNode
 from anel.testing.races import copies
-from anel.testing.races.calls import entries_of_request, is_coroutine
+from anel.testing.races.calls import entries_of_request
 from anel.testing.races.copies import Copier, Scene
 from anel.testing.races.hooks import Caller, caller, set_to, stack
 from anel.testing.races.requests import Request
@@ -32,6 +37,7 @@ from anel.testing.races.turns import Side, Turns, locks_across_loops
 from anel.testing.races.values import Plain, Result, plain, raised, returned
 
 _ENDED = "the run ends once its two calls have been made"
+_UNITTEST_FIXTURES = ("_callSetUp", "_callTearDown", "_callCleanup")
 _DATA = (str, bytes, int, float, list, tuple, dict)
 
 
@@ -43,6 +49,7 @@ class Call(Caller):
         name: Its function's name, and its number among the calls with that name: `reveal:2`.
         line: The test's line that has made it.
         is_alone: The test has made no other call meanwhile.
+        needs_process: It has set a signal's handler or has forked, which no thread should do.
     """
 
     name: str
@@ -53,6 +60,7 @@ class Call(Caller):
     scene: Scene = field(init=False)
     requests: list[Request] = field(default_factory=list)
     is_alone: bool = True
+    needs_process: bool = False
     has_async: bool = False
     has_raised: bool = False
     has_ended: bool = False
@@ -97,12 +105,18 @@ class Schedule(NamedTuple):
 
 
 class Outcome(NamedTuple):
-    """What two calls have done. `events` has their requests, and their numbers as they end."""
+    """What two calls have done.
+
+    Attributes:
+        events: Their requests, and their numbers as they end.
+        is_random: They have drawn from the module `random`.
+    """
 
     schedule: Schedule
     results: dict[int, Result]
     events: list[Request | int]
     facts: list[Fact]
+    is_random: bool
 
     def requests(self, call: int) -> list[Request]:
         return [
@@ -115,7 +129,10 @@ class Run:
 
     def __init__(self, sources: Sources) -> None:
         self._sources = sources
-        self.is_in_test = False
+
+    def in_test(self) -> AbstractContextManager[object]:
+        """Return a context manager for the time between the test's setup and its teardown."""
+        return nullcontext()
 
     def on_request(self, request: Request, node: LocalNode | None) -> None:
         """Note a request of the test, its fixtures or the application."""
@@ -133,9 +150,13 @@ class Discovery(Run):
         self.entries: set[CodeType] = set()
         self.has_writes = False
         self._thread = threading.get_ident()
+        self._is_in_test = False
+
+    def in_test(self) -> AbstractContextManager[object]:
+        return patch.object(self, "_is_in_test", True)
 
     def on_request(self, request: Request, node: LocalNode | None) -> None:
-        if self.is_in_test and (found := set(entries_of_request(self._sources, self._thread))):
+        if self._is_in_test and (found := set(entries_of_request(self._sources, self._thread))):
             self.entries |= found
             self.has_writes |= request.is_write and node is not None
 
@@ -148,7 +169,7 @@ class _Diverting(Run, ABC):
         self._counts = Counter[str]()
 
     def enter(self, function: FunctionType, /, *arguments: Any, **named: Any) -> Any:
-        frames, is_async = stack(sys._getframe(1)), is_coroutine(function.__code__)
+        frames, is_async = stack(sys._getframe(1)), diversion.is_async(function.__code__)
         if caller.get() is not None or not self._is_from_test(frames, is_async=is_async):
             return function(*arguments, **named)
         name = function.__code__.co_name.strip("<>")
@@ -167,6 +188,8 @@ class _Diverting(Run, ABC):
         """Return what the entry returns; for a coroutine function, an awaitable."""
 
     def _is_from_test(self, frames: list[FrameType], *, is_async: bool) -> bool:
+        if any(frame.f_code.co_name in _UNITTEST_FIXTURES for frame in frames):
+            return False
         for frame in reversed(frames):
             if is_async and frame.f_code.co_qualname == "Handle._run":  # It is a task's root.
                 return True
@@ -194,6 +217,19 @@ class Survey(_Diverting):
     def _take(self, call: Call, scene: Callable[[], Scene], run: Callable[[], Any]) -> Any:
         call.scene = scene()
         return _within(self._noting(call), call, run)
+
+    @contextmanager
+    def in_test(self) -> Iterator[None]:
+        def noted(function: Callable[..., Any], *arguments: Any) -> Any:
+            if isinstance(call := caller.get(), Call):
+                call.needs_process = True
+            return function(*arguments)
+
+        with ExitStack() as patches:
+            for module, name in ((signal, "signal"), (os, "fork")):
+                if function := getattr(module, name, None):
+                    patches.enter_context(patch.object(module, name, partial(noted, function)))
+            yield
 
     @contextmanager
     def _noting(self, call: Call) -> Iterator[None]:
@@ -275,7 +311,9 @@ class Overlap(_Diverting):
                 )
             order = [starts[schedule.first], starts[1 - schedule.first]]
             usual_s = max(call.seconds for call in pair)
+            dice = random.getstate()
             has_ended = turns.conduct(order[: 2 - schedule.is_alone], usual_s, self._timeout_s)
+        is_random = random.getstate() != dice
         if not has_ended:
             self.trouble = "they did not both end"
             return
@@ -292,11 +330,11 @@ class Overlap(_Diverting):
             for message in each.published
         ]
         results = {side.number: side.result for side in turns.sides if side.result}
-        self.outcome = Outcome(schedule, results, events, facts)
+        self.outcome = Outcome(schedule, results, events, facts, is_random)
 
 
 def _is_async(call: Call) -> bool:
-    return is_coroutine(call.function.__code__)
+    return diversion.is_async(call.function.__code__)
 
 
 def _within(block: AbstractContextManager[None], call: Call, run: Callable[[], Any]) -> Any:

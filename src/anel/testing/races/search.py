@@ -12,33 +12,35 @@ from anel.testing.races.runs import Call, Outcome, Overlap, Pair, Schedule
 
 # Each repeats the overlap and then the orders, so that a clock's tick shows in the orders too.
 _CONFIRMATIONS = 2
+_RANDOM_CONFIRMATIONS = 5  # Two tossed coins then pass for a race once in 7,000 overlaps.
+
+
+class Cause(NamedTuple):
+    """Where a call starts to rely on what another call may change. One cause is one bug.
+
+    That is its last read before the point, or else its last write. The frame is the innermost
+    one that also leads to the call's next write, so it is no helper that many callers share.
+    """
+
+    operation: str
+    frame: Frame | None
 
 
 class Race(NamedTuple):
     """An overlap with an outcome that no order of the whole calls gives."""
 
     pair: Pair
+    cause: Cause
     outcome: Outcome
     difference: Difference
     orders: list[Outcome]
 
     @property
-    def before(self) -> list[Request]:
-        """The requests that the first call has made before the other one started."""
+    def window(self) -> tuple[Request, Request]:
+        """The first call's two requests between which the other call must not run."""
         first, point, _ = self.outcome.schedule
-        return self.outcome.requests(first)[:point]
-
-    @property
-    def overtaken(self) -> Request:
-        """The first call's request that has come too late: a write, if it has made one."""
-        first, point, _ = self.outcome.schedule
-        rest = self.outcome.requests(first)[point:]
-        return next((each for each in rest if each.is_write), rest[0])
-
-    @property
-    def frames(self) -> tuple[Frame, ...]:
-        """Where the first call was overtaken. Two bugs may share a helper's line, but not these."""
-        return self.overtaken.frames
+        assert point is not None
+        return _window(self.outcome.requests(first), point, self.outcome.requests(1 - first))
 
 
 @dataclass
@@ -47,12 +49,11 @@ class Searched:
 
     Attributes:
         overlaps: How many schedules were tried, without their repetitions.
-        left_out: The pairs beyond the limit.
+        left_out: How many pairs were beyond the limit.
         troubles: The pairs that could not be judged, with the reason.
     """
 
     races: list[Race] = field(default_factory=list)
-    pairs: int = 0
     overlaps: int = 0
     left_out: int = 0
     troubles: list[tuple[Pair, str]] = field(default_factory=list)
@@ -82,15 +83,22 @@ def pairs_of(calls: Sequence[Call]) -> list[Pair]:
 
 
 def search(
-    pairs: Sequence[Pair], run: Callable[[Pair, Schedule], Overlap], pairs_max: int
+    pairs: Sequence[Pair], run: Callable[[Pair, Schedule], Overlap], runs_max: int
 ) -> Searched:
-    result = Searched(left_out=max(len(pairs) - pairs_max, 0))
-    for pair in pairs[:pairs_max]:
-        result.pairs += 1
+    """Search pairs until `runs_max` runs have been spent on those that show no race."""
+    result, runs = Searched(), 0
+    for pair in pairs:
+        if runs >= runs_max:
+            result.left_out += 1
+            continue
+        one = _PairSearch(pair, run, result)
         try:
-            _PairSearch(pair, run, result).search()
+            if race := one.search():
+                result.races.append(race)
+                continue
         except _NoOutcomeError as error:
             result.troubles.append((pair, str(error)))
+        runs += one.runs
     return result
 
 
@@ -98,26 +106,24 @@ class _PairSearch:
     def __init__(
         self, pair: Pair, run: Callable[[Pair, Schedule], Overlap], result: Searched
     ) -> None:
+        self.runs = 0
         self._pair = pair
         self._run_test = run
         self._result = result
         self._orders: dict[int, list[Outcome]] = {0: []} if pair.is_twin else {0: [], 1: []}
-        self._alone = cache(
-            lambda call: self._run_test(pair, Schedule(call, is_alone=True)).outcome
-        )
+        self._alone = cache(lambda call: self._run(Schedule(call, is_alone=True)))
 
-    def search(self) -> None:
-        known = {race.frames for race in self._result.races}
-        for schedule, rest in self._schedules():
-            if known & {each.frames for each in rest if each.is_write}:
-                continue  # That write is known to come too late.
-            self._result.overlaps += 1
-            if race := self._try(schedule):
-                self._result.races += [race] if race.frames not in known else []
-                return
+    def search(self) -> Race | None:
+        known = {race.cause for race in self._result.races}
+        for schedule, cause in self._schedules():
+            if cause not in known:
+                self._result.overlaps += 1
+                if race := self._try(schedule, cause):
+                    return race
+        return None
 
-    def _schedules(self) -> Iterator[tuple[Schedule, list[Request]]]:
-        """Yield each overlap to try, with the first call's requests after its point."""
+    def _schedules(self) -> Iterator[tuple[Schedule, Cause]]:
+        """Yield each overlap to try, with the cause of the race that it may show."""
         earlier, later = self._pair
         firsts = {0: earlier.requests}
         seen = [list(earlier.requests), list(later.requests)]
@@ -127,9 +133,9 @@ class _PairSearch:
             seen = [[*each, *reverse.requests(call)] for call, each in enumerate(seen)]
         for first, requests in firsts.items():
             for point in _points(requests, seen[1 - first]):
-                yield Schedule(first, point), requests[point:]
+                yield Schedule(first, point), _cause(*_window(requests, point, seen[1 - first]))
 
-    def _try(self, schedule: Schedule) -> Race | None:
+    def _try(self, schedule: Schedule, cause: Cause) -> Race | None:
         self._run_orders(1)
         outcome = self._run(schedule)
         if len(outcome.requests(schedule.first)) <= (schedule.point or 0):
@@ -138,7 +144,7 @@ class _PairSearch:
         if self._is_fine(outcomes, is_sure=False):
             return None
         self._run_orders(2)
-        for _ in range(_CONFIRMATIONS):
+        for _ in range(_RANDOM_CONFIRMATIONS if outcome.is_random else _CONFIRMATIONS):
             if self._is_fine(outcomes):
                 return None
             outcomes.append(self._run(schedule))
@@ -148,7 +154,7 @@ class _PairSearch:
         difference = self._judge().difference(outcome)
         assert difference is not None
         return Race(
-            self._pair, outcome, difference, [runs[-1] for runs in self._orders.values()]
+            self._pair, cause, outcome, difference, [runs[-1] for runs in self._orders.values()]
         )
 
     def _is_fine(self, outcomes: list[Outcome], *, is_sure: bool = True) -> bool:
@@ -176,6 +182,7 @@ class _PairSearch:
             )
 
     def _run(self, schedule: Schedule) -> Outcome:
+        self.runs += 1
         run = self._run_test(self._pair, schedule)
         if run.outcome is None:
             how = "one after the other" if schedule.point is None else "overlapping"
@@ -195,6 +202,29 @@ def _points(requests: Sequence[Request], others: Sequence[Request]) -> list[int]
         if conflicts[point - 1] and any(conflicts[point:]):
             points.setdefault((requests[point - 1].site, requests[point].site), point)
     return list(points.values())
+
+
+def _window(
+    requests: Sequence[Request], point: int, others: Sequence[Request]
+) -> tuple[Request, Request]:
+    before, after = requests[:point], requests[point:]
+    reads = [
+        read
+        for read in before
+        if not read.is_write and any(read.conflicts(each, is_same_run=False) for each in others)
+    ]
+    return (reads or before)[-1], next((each for each in after if each.is_write), after[0])
+
+
+def _cause(opening: Request, closing: Request) -> Cause:
+    shared = None
+    for one, two in zip(opening.frames, closing.frames, strict=False):
+        if one.function != two.function:
+            break
+        shared = one
+        if one != two:
+            break
+    return Cause(opening.operation, shared or next(iter(opening.frames), None))
 
 
 def _path(call: Call) -> Hashable:

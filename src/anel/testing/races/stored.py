@@ -1,7 +1,6 @@
 """Reads all that a ring holds for a service, through clients of its own."""
 
 from collections.abc import Callable, Collection, Iterator
-from contextlib import closing
 from importlib import import_module
 from typing import Any, NamedTuple
 
@@ -89,16 +88,17 @@ def _keys(used: Any, node: LocalNode) -> Iterator[Fact]:
     is_valkey = any(each.__module__.startswith("valkey") for each in type(used).__mro__)
     module = import_module("valkey.client" if is_valkey else "redis.client")
     host, port = node.address("resp")
-    with closing(
-        module.Valkey(host, port, **own) if is_valkey else module.Redis(host, port, **own)
-    ) as redis:
+    redis = (module.Valkey if is_valkey else module.Redis)(host, port, **own)
+    try:
         for key in sorted(redis.keys()):
             kind, ttl = redis.pipeline(transaction=False).type(key).ttl(key).execute()
             value = _REDIS_READS[kind](redis, key) if kind in _REDIS_READS else redis.dump(key)
             place = f"the key {key.decode(errors='replace')}"
             yield Fact(place, plain(value))
-            if ttl >= 0:
+            if ttl is not None and ttl >= 0:
                 yield Fact(place, "an expiry", is_remark=True)
+    finally:
+        redis.connection_pool.disconnect()
 
 
 def _rows(session: Any, keyspace: str) -> Iterator[Fact]:

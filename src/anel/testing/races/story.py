@@ -15,7 +15,7 @@ from anel.testing.races.values import Plain, Result, text_of
 
 _VALUE_CHARS_MAX = 90
 _CELL_CHARS_MAX = 36  # Two columns and a file's name fit the report's width.
-_ROWS_MAX = 30
+_EVENTS_MAX = 12
 _PLACES_MAX = 3
 _LONG_ID = re.compile(r"\b([0-9a-f]{4})[0-9a-f-]{20,}")
 
@@ -50,17 +50,19 @@ def replay_of(pair: Pair) -> str:
     return RACE + "+".join(dict.fromkeys(call.name for call in pair))
 
 
-def functions_of(race: Race) -> list[str]:
+def _names(race: Race) -> list[str]:
     """Name each call by its outermost function in the application that the other lacks."""
     first = race.outcome.schedule.first
     others = race.outcome.requests(1 - first)
     other = next((each for each in others if each.is_write), others[-1] if others else None)
-    stacks = [_functions(race.overtaken), _functions(other) if other else []]
+    stacks = [_functions(race.window[1]), _functions(other) if other else []]
+    if race.pair.is_twin or stacks[0] == stacks[1]:
+        return [(stacks[0] or [race.pair[first].function.__name__])[0]]
     names = []
     for own, rest, call in zip(stacks, stacks[::-1], (first, 1 - first), strict=True):
-        distinct = [name for name in own if name not in rest] or own
+        distinct = own[:1] if own[:1] != rest[:1] else [n for n in own if n not in rest] or own
         names.append(distinct[0] if distinct else race.pair[call].function.__name__)
-    return names[:1] if race.pair.is_twin else names
+    return names
 
 
 def _functions(request: Request) -> list[str]:
@@ -71,27 +73,26 @@ def _functions(request: Request) -> list[str]:
 
 
 def pattern_of(race: Race) -> str:
-    return RACE + "+".join(sorted(set(functions_of(race))))
+    frame = race.cause.frame
+    return RACE + (frame.function if frame else _names(race)[0])
 
 
 def place_of(race: Race) -> str:
-    """Name the bug. One place counts as one bug."""
-    request, names = race.overtaken, _functions(race.overtaken)
-    if not request.frames:
-        return f"{request.operation} in {functions_of(race)[0]}"
-    return f"{request.operation} at {request.frames[-1].line} in {names[0]}"
+    operation, frame = race.cause
+    if frame is None:
+        return f"{operation} in {_names(race)[0]}"
+    return f"{operation} at {frame.line} in {frame.function}"
 
 
 def entry_of(race: Race) -> str:
     """Name a race for the baseline, without line numbers or the names of tests."""
-    request = race.overtaken
-    path = " > ".join(f"{frame.line.shown}::{frame.function}" for frame in request.frames)
-    text = request.frames[-1].line.text if request.frames else ""
-    return " ".join(filter(None, (pattern_of(race), path, request.operation, text)))
+    operation, frame = race.cause
+    code = (frame.line.shown, operation, frame.line.text) if frame else (operation,)
+    return " ".join((pattern_of(race), *code))
 
 
 def story(test: str, race: Race) -> str:
-    names = functions_of(race)
+    names = _names(race)
     who = f"two calls of {names[0]}" if len(set(names)) == 1 else " and ".join(names)
     seen, usual = _symptoms(race)
     return "\n\n".join(
@@ -138,7 +139,7 @@ def _results(race: Race, outcome: Outcome) -> str:
     if one == two:
         verb, _, rest = one.partition(" ")
         return f"both {verb.removesuffix('s')} {rest}"
-    if len(set(names := functions_of(race))) == 1:
+    if len(set(names := _names(race))) == 1:
         return f"one {one} and the other {two}"
     return f"{names[0]} {one} and {names[1]} {two}"
 
@@ -185,9 +186,13 @@ def _side_by_side(race: Race, names: list[str]) -> list[tuple[str, ...]]:
     outcome, first = race.outcome, race.outcome.schedule.first
     titles = names if len(set(names)) > 1 else ["first call", "second call"]
     rows: list[tuple[str, ...]] = [("", "", *titles)]
-    start = max(outcome.events.index(race.before[-1]) - _ROWS_MAX // 3, 0)
-    rows += [("", f"({start} more)")] if start else []
-    for event in outcome.events[start : start + _ROWS_MAX]:
+    shown, skipped = _telling(race), 0
+    for event in outcome.events:
+        if event not in shown:
+            skipped += 1
+            continue
+        rows += [("", f"({skipped} more)")] if skipped else []
+        skipped = 0
         if isinstance(event, Request):
             line = str(event.frames[-1].line).rpartition("/")[2] if event.frames else ""
             call, text = event.caller, _request(event)
@@ -195,11 +200,24 @@ def _side_by_side(race: Race, names: list[str]) -> list[tuple[str, ...]]:
             line, call, text = "", event, _result(outcome.results[event])
         cells = [shortened(_brief(text), _CELL_CHARS_MAX), ""]
         rows.append(
-            (">" * (event is race.overtaken), line, *cells[:: 1 if call == first else -1])
+            (">" * (event is race.window[1]), line, *cells[:: 1 if call == first else -1])
         )
-    if rest := outcome.events[start + _ROWS_MAX :]:
-        rows.append(("", f"({len(rest)} more)"))
     return rows
+
+
+def _telling(race: Race) -> list[Request | int]:
+    """Return the events to show: all of a short story, else those on the data that it is about."""
+    events, difference = race.outcome.events, race.difference
+    if len(events) <= _EVENTS_MAX:
+        return events
+    places = {fact.place.split(" ", 2)[-1] for fact in (*difference.extra, *difference.missing)}
+    targets = {race.window[0].target, *places}
+    sites: dict[object, Request] = {}
+    for each in events:
+        if isinstance(each, Request) and each.target in targets:
+            sites.setdefault((each.caller, each.site), each)
+    writes_first = sorted(sites.values(), key=lambda request: not request.is_write)
+    return [0, 1, *race.window, *writes_first[: _EVENTS_MAX - 4]]
 
 
 def _request(request: Request) -> str:
@@ -218,15 +236,16 @@ def _request(request: Request) -> str:
 def _lines(race: Race) -> Iterator[tuple[str, str]]:
     """Yield the test's lines that make the calls, and the application's around the overlap."""
     other = race.outcome.requests(1 - race.outcome.schedule.first)
-    requests = [*race.before[-1:], race.overtaken, *[r for r in other if r.is_write][:1]]
+    requests = [*race.window, *[each for each in other if each.is_write][:1]]
+    frames = [frame for request in requests for frame in request.frames[-2:]]
     lines = [call.line for call in race.pair if call.line]
-    lines += sorted(frame.line for request in requests for frame in request.frames[-2:])
+    lines += sorted(frame.line for frame in (*frames, race.cause.frame) if frame)
     for line in dict.fromkeys(lines):
         yield str(line), shortened(line.text, _VALUE_CHARS_MAX)
 
 
 def _remedy(race: Race) -> str:
-    write, last = race.overtaken, race.before[-1]
+    last, write = race.window
     if any(fact.place.startswith("the queue") for fact in race.difference.extra):
         return _REMEDIES["sqs"]
     if write.operation in ("DEL", "UNLINK") and last.operation == "GET":

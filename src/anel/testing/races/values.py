@@ -46,6 +46,10 @@ class Result(NamedTuple):
     def has_raised(self) -> bool:
         return self.verb.startswith("raises")
 
+    @property
+    def is_rejection(self) -> bool:
+        return not self.is_crash and self.verb.startswith(("raises", "answers 4"))
+
 
 def returned(value: object) -> Result:
     if _is_response(value):

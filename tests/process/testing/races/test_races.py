@@ -46,11 +46,13 @@ def test_racy_code_is_blamed_and_correct_code_is_not(tmp_path):
     assert len(cases) > 40
     found = {name: values(case, "anel_race_bugs") for name, case in cases.items()}
     assert found == {name: ["1" if "racy" in name else "0"] for name in cases}
-    assert all(values(case, "anel_race_overlaps") != ["0"] for case in cases.values())
+    idle = [name for name, case in cases.items() if values(case, "anel_race_overlaps") == ["0"]]
+    assert sorted(idle) == ["test_only_set_up", "test_signal_handler"]
     remarks = [remark for case in cases.values() for remark in values(case, "anel_remark")]
     assert remarks == [
         "test_plain[acquire] could not judge race:acquire:1: one after the other, they did not "
-        "both end"
+        "both end",
+        "test_signal_handler overlaps no call that forks or handles signals: serve:1",
     ]
 
 
@@ -78,12 +80,26 @@ def test_an_accepted_race_fails_no_test(vault):
     assert (failure(case), values(case, "anel_race_accepted")) == ("", ["1"])
 
 
-def test_the_baseline_accepts_a_race_that_has_moved_but_not_one_of_another_caller(
-    vault, tmp_path
-):
+def test_the_baseline_accepts_a_race_that_has_moved(vault, tmp_path):
     both = ("--anel-races", "--anel-explore", "--anel-pairs=0")
     assert not failure(vault(*both, "--anel-update-baseline"))
-    assert "race:reveal vault.py::reveal DEL" in (tmp_path / "anel-baseline.txt").read_text()
-    assert not failure(vault("--anel-races", code=f"\n\n{VAULT}"))
-    other_caller = f"{VAULT}\ntake = reveal\ndef reveal(store):\n    return take(store)\n"
-    assert "overlap" in failure(vault("--anel-races", "-n1", code=other_caller))
+    assert "race:reveal vault.py GET secret =" in (tmp_path / "anel-baseline.txt").read_text()
+    moved = f"\n\n{VAULT}"
+    assert not failure(vault("--anel-races", code=moved))
+
+
+def test_the_baseline_hides_no_new_race_behind_a_helper(vault):
+    helpers = (
+        "read = lambda store: store.get('door')\ndrop = lambda store: store.delete('door')\n"
+    )
+    body = "(store):\n    secret = read(store)\n    drop(store)\n    return secret\n"
+    assert not failure(
+        vault("--anel-races", "--anel-update-baseline", code=f"{helpers}def reveal{body}")
+    )
+    other = f"{helpers}def take{body}reveal = take\n"
+    assert "two calls of take overlap" in failure(vault("--anel-races", "-n1", code=other))
+
+
+def test_pairs_beyond_the_limit_are_counted(vault):
+    case = vault("--anel-races", "--anel-race-runs=0")
+    assert (failure(case), values(case, "anel_race_left_out")) == ("", ["1"])

@@ -2,7 +2,8 @@
 
 import asyncio
 
-from anel.testing.races.calls import Functions, diverted
+from anel.testing.explore.diversion import diverted
+from anel.testing.races.calls import Functions
 
 
 def doubled(function, *arguments, **named):

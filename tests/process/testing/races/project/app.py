@@ -7,6 +7,7 @@ import itertools
 import json
 import random
 import secrets
+import signal
 import threading
 import time
 import uuid
@@ -133,7 +134,29 @@ class Orders:
         return self.store.get(order) == b"new" and self.store.set(order, "shipped")
 
 
+def redeem(store):
+    if not store.exists("code"):
+        raise LookupError("no such code")
+    store.delete("code")
+
+
 # Correct code.
+
+
+def remove_code(store):
+    redeem(store)
+
+
+def register(store):
+    if store.exists("email"):
+        raise ValueError("the address is taken")
+    if not store.msetnx({"name": 1, "email": 1}):
+        raise LookupError("the name is taken")
+
+
+def serve(store):
+    signal.signal(signal.SIGINT, signal.getsignal(signal.SIGINT))
+    count(store)
 
 
 def count_under_redis_lock(store):

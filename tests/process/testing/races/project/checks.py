@@ -36,7 +36,7 @@ def named(racy, right):
 @named(
     "count count_decorated count_or_forget count_after_setnx charge_once_or_crash announce",
     "count_under_redis_lock count_under_thread_lock count_with_retries count_or_report "
-    "count_unless_busy sweep_unless_running charge_once enqueue cached acquire",
+    "count_unless_busy sweep_unless_running charge_once enqueue cached acquire register",
 )
 def test_plain(store, name):
     getattr(app, name)(store)
@@ -119,6 +119,24 @@ class TestOrders(unittest.TestCase):
         order = self.orders.create()
         assert self.orders.cancel(order)
         assert not self.orders.ship(order)
+
+
+class TestSetUp(unittest.TestCase):
+    def setUp(self):
+        app.count(self.enterContext(redis.Redis.from_url(URL)))
+
+    def test_only_set_up(self):
+        pass
+
+
+@named("redeem", "remove_code")
+def test_deletion(store, name):
+    store.set("code", 1)
+    getattr(app, name)(store)
+
+
+def test_signal_handler(store):
+    app.serve(store)
 
 
 def test_blocking_pop_as_a_lock(store):
