@@ -95,7 +95,7 @@ class CheckpointFiles(Protocol):
         """Delete a checkpoint, complete or not."""
 
 
-class Step(IntEnum):
+class CheckpointStep(IntEnum):
     """A step of the protocol. Sent between nodes: never renumber."""
 
     PREPARE = 0
@@ -122,7 +122,7 @@ class Order(msgspec.Struct, frozen=True, array_like=True):
     `instant` is set only for the KEEP step.
     """
 
-    step: Step
+    step: CheckpointStep
     id: str
     instant: Instant | None = None
 
@@ -179,23 +179,23 @@ class Participant:
         id_, files = order.id, self.files
         if files is None:
             return Report(State.FAILED, "it keeps its data in memory only")
-        if order.step is Step.PREPARE and id_ not in self._own and _is_id(id_):
+        if order.step is CheckpointStep.PREPARE and id_ not in self._own and _is_id(id_):
             self._prepare(files, id_)
         own = self._own.get(id_)
         if own is None:
             return Report(State.FAILED, "it has restarted, or abandoned the checkpoint")
         match order.step, own.report.state:
-            case Step.PAUSE, State.PREPARED:
+            case CheckpointStep.PAUSE, State.PREPARED:
                 self._pause(files, id_, own)
-            case Step.RESUME, State.PAUSED:
+            case CheckpointStep.RESUME, State.PAUSED:
                 self._resume(own)
                 self._expire_in(CHECKPOINT_WORK_MS_MAX, id_, own)
                 own.report.state = State.TAKEN
-            case Step.KEEP, State.TAKEN if order.instant and order.instant.id == id_:
+            case CheckpointStep.KEEP, State.TAKEN if order.instant and order.instant.id == id_:
                 self._expire_in(CHECKPOINT_KEPT_MS, id_, own)
                 own.report.state = State.WORKING
                 files.keep(order.instant, partial(self._worked, own, State.KEPT))
-            case Step.DROP, _:
+            case CheckpointStep.DROP, _:
                 self._drop(id_)
             case _:
                 pass  # A repeated or late order.
@@ -289,7 +289,7 @@ class Checkpoints:
 
     def drop(self, id_: str) -> None:
         """Delete a checkpoint on all nodes. On a node that misses this, it expires within a day."""
-        order = Order(Step.DROP, id_)
+        order = Order(CheckpointStep.DROP, id_)
         self.participant.obey(order)
         for node in self._everyone():
             if node != self._services.self_id:
@@ -323,15 +323,17 @@ class Checkpoints:
     ) -> Instant:
         own, is_alive = self._services.self_id, self._services.liveness.is_alive
         alive = [node for node in self._everyone() if node == own or is_alive(node)]
-        prepared = await self._insist(Order(Step.PREPARE, id_), alive)
+        prepared = await self._insist(Order(CheckpointStep.PREPARE, id_), alive)
         nodes = [node for node in alive if node in prepared]
         _require(State.PREPARED, nodes, prepared)
         self._check_majorities(prepared, stopped)  # Before anybody is paused in vain.
         timeout_ms = BACKUP_PAUSE_MS_MAX * self._services.stretch
         _require(
-            State.PAUSED, nodes, await self._ask(Order(Step.PAUSE, id_), nodes, timeout_ms)
+            State.PAUSED,
+            nodes,
+            await self._ask(Order(CheckpointStep.PAUSE, id_), nodes, timeout_ms),
         )
-        taken = await self._insist(Order(Step.RESUME, id_), nodes)
+        taken = await self._insist(Order(CheckpointStep.RESUME, id_), nodes)
         _require(State.TAKEN, nodes, taken)
         for node, report in taken.items():
             if (report.epoch, report.schema) != (self._ring.epoch, self._schema.digest):
@@ -348,7 +350,11 @@ class Checkpoints:
             [node.hex() for node in self._everyone() if node not in nodes],
             max((report.pause_ms for report in taken.values()), default=0),
         )
-        _require(State.KEPT, nodes, await self._insist(Order(Step.KEEP, id_, instant), nodes))
+        _require(
+            State.KEPT,
+            nodes,
+            await self._insist(Order(CheckpointStep.KEEP, id_, instant), nodes),
+        )
         return instant
 
     def _check_majorities(

@@ -239,7 +239,10 @@ class DiskSpace:
     # ------------------------------------------------------------------ reclaiming
 
     def reclaim(self) -> None:
-        """Purge, sweep and compact now, as far as the rules allow."""
+        """Start a purge, a sweep and a compaction now, without waiting for their turns.
+
+        The purge still needs every node, and the sweep still waits for leases (CORRECTNESS 8, 29).
+        """
         self._ordered_at = self._env.wall_us()
         self._want_purge(self._ordered_at)
         self._store.compact()

@@ -65,7 +65,7 @@ class Follower:
                 self._reply(peer, term, max(prev_index - 1, log.applied), status=False)
                 return
             if len(message) > APPEND.size:
-                if self.member.host.batch.is_full or self._stands_aside():
+                if self.member.host.batch.is_backlogged or self._stands_aside():
                     return  # The leader resends it once the disk keeps up, or has room.
                 index += 1
                 if not self._append(index, message[APPEND.size :]):

@@ -49,8 +49,8 @@ from anel.raft.ranges.ownership import (
     Group,
     Open,
     RangeOwnership,
+    RangeStep,
     Span,
-    Step,
     without,
 )
 from anel.raft.ranges.placement import (
@@ -241,7 +241,7 @@ class Groups(GroupHost):
         elif not member.log.term and member.group.members[0] == self.self_id:
             self.roles[member.group.id].election.campaign()
 
-    def next_step(self, member: Member) -> Step | None:
+    def next_step(self, member: Member) -> RangeStep | None:
         return self._steps.next.get(member.group.id)
 
     def start(self) -> None:

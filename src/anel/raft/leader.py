@@ -65,7 +65,7 @@ from anel.raft.messages import (
 from anel.raft.plain_tables import WriteBack
 from anel.raft.progress import ProgressTracker
 from anel.raft.ranges.handover import Handover
-from anel.raft.ranges.ownership import Drop, Forget, Open, RangeOwnership, Step, without
+from anel.raft.ranges.ownership import Drop, Forget, Open, RangeOwnership, RangeStep, without
 from anel.raft.read_index import Read, ReadIndex
 from anel.raft.replication import Replicator
 
@@ -84,7 +84,7 @@ class Leader:
         self._host = host = member.host
         self._queue: deque[tuple[NodeId, ClientRequest]] = deque()
         self.in_flight = InFlight()
-        self._steps: list[Step] = []
+        self._steps: list[RangeStep] = []
         self._long: LongProgram | None = None  # Until its entry is applied.
         self._long_failure: tuple[ProgramId, AnelError] | None = None  # The latest.
         self._spans = member.log.ownership.spans
@@ -146,7 +146,7 @@ class Leader:
             if self._steps and log.applied == log.last:
                 self._append_step()
             if self._queue and (log.applied == log.last or self._may_follow(now_ns)):
-                if self._host.batch.is_full:
+                if self._host.batch.is_backlogged:
                     self.member.wake_later()
                 else:
                     self._append_programs(now_ns)
@@ -535,7 +535,7 @@ class Leader:
 
     # ------------------------------------------------------------------ range ownership
 
-    def propose(self, step: Step) -> None:
+    def propose(self, step: RangeStep) -> None:
         if self.is_ready and step not in self._steps:
             self._steps.append(step)
             self.member.stir()
@@ -691,7 +691,7 @@ def _too_large() -> InvalidRequest:
     )
 
 
-def _is_valid(step: Step, ownership: RangeOwnership) -> bool:
+def _is_valid(step: RangeStep, ownership: RangeOwnership) -> bool:
     """Return whether `step` can be applied to `ownership` and has not been applied before."""
     if isinstance(step, Open) and step.chosen is not None:
         return without(step.spans, ownership.from_rounds) == step.spans

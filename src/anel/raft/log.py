@@ -34,7 +34,7 @@ from anel.limits import (
     PROGRAM_SLICE_STEPS,
 )
 from anel.raft.messages import ENTRY, Item, ProgramId, items_in, step_in
-from anel.raft.ranges.ownership import Open, RangeOwnership, Span, Step
+from anel.raft.ranges.ownership import Open, RangeOwnership, RangeStep, Span
 from anel.raft.retries import ResultCache
 from anel.raft.write_batch import WriteBatch
 from anel.storage.store import Record
@@ -88,7 +88,7 @@ class GroupLog:
         self._bytes = 0
         self.applied_writes = self.applied_bytes = 0
         self._pinned = 1 << 63
-        self._steps: dict[int, Step] = {}  # The ownership steps among unapplied entries.
+        self._steps: dict[int, RangeStep] = {}  # The ownership steps among unapplied entries.
         self.term, self.vote = 0, _NOBODY
         stored = batch.state(self._name + b"t")
         if stored is not None:
@@ -159,7 +159,7 @@ class GroupLog:
         self._batch.put(self._name_of(index), entry)
         self._track(index, entry)
 
-    def _note_step(self, index: int, step: Step | None) -> None:
+    def _note_step(self, index: int, step: RangeStep | None) -> None:
         if step is not None:
             self._steps[index] = step
 
@@ -303,7 +303,7 @@ class GroupLog:
         """
         return self._batch.state(self._name + b"l") == _U64.pack(index)
 
-    def _apply_step(self, step: Step, stamp: int) -> None:
+    def _apply_step(self, step: RangeStep, stamp: int) -> None:
         self.set_ownership(self.ownership.after(step, stamp))
         if isinstance(step, Open) and not step.is_initial:
             self.results.forget(stamp)  # Only the previous owner has those of older programs.

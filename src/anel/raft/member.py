@@ -22,7 +22,7 @@ from anel.raft.log import GroupLog
 from anel.raft.messages import ClientRequest, ReadPoint, Reply
 from anel.raft.plain_tables import PlainTables, WriteBack
 from anel.raft.ranges.keyspaces import Keyspaces
-from anel.raft.ranges.ownership import Group, Open, Span, Step
+from anel.raft.ranges.ownership import Group, Open, RangeStep, Span
 from anel.raft.write_batch import WriteBatch
 from anel.storage.store import Store
 
@@ -219,7 +219,7 @@ class GroupHost(ABC):
         """Return a group to which `member`'s group should hand ranges over, and those ranges."""
 
     @abstractmethod
-    def next_step(self, member: "Member") -> Step | None:
+    def next_step(self, member: "Member") -> RangeStep | None:
         """Return the `Open` of a new keyspace or the `Forget` of a dropped one, if one is due."""
 
     @abstractmethod
@@ -305,7 +305,7 @@ class LeaderPort(Protocol):
         if the leader cannot give a read point now.
         """
 
-    def propose(self, step: Step) -> None:
+    def propose(self, step: RangeStep) -> None:
         """Queue an ownership step. It is discarded if it is no longer valid when its turn comes."""
 
     def propose_next_step(self) -> None:

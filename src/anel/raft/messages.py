@@ -45,7 +45,7 @@ from anel.errors import CorruptData
 from anel.internode.messages import MessageType
 from anel.programs.program import Language, Program
 from anel.programs.rows import no_pause
-from anel.raft.ranges.ownership import Group, Step
+from anel.raft.ranges.ownership import Group, RangeStep
 from anel.storage.store import Record
 
 VOTE = Struct(">BQQQQB")
@@ -262,14 +262,14 @@ class GroupInfo(msgspec.Struct, frozen=True, array_like=True):
 
 
 _PREFIX_SIZE = slice(ENTRY.size + 20, ENTRY.size + 24)  # In an entry's first item.
-_steps = msgspec.msgpack.Decoder(Step)
+_steps = msgspec.msgpack.Decoder(RangeStep)
 
 
-def pack_step(step: Step) -> bytes:
+def pack_step(step: RangeStep) -> bytes:
     """Encode an ownership step as the only item of an entry."""
     return pack_item(((0, 0), msgspec.msgpack.encode(step), b"", ()))
 
 
-def step_in(entry: bytes) -> Step | None:
+def step_in(entry: bytes) -> RangeStep | None:
     """Return the ownership step in an entry, or None if the entry is empty or holds programs."""
     return _steps.decode(items_in(entry)[0][1]) if entry[_PREFIX_SIZE] == b"\0\0\0\0" else None

@@ -48,7 +48,7 @@ class WriteBatch:
         is_broken: The store is corrupt, so nothing more is written or acknowledged.
         is_held_up: The store refused the last write as overloaded. Until a retry succeeds, some
             applied rows are visible only through this batch.
-        is_full: So much is waiting that no more entries should be appended.
+        is_backlogged: So much is waiting that no more entries should be appended.
     """
 
     def __init__(
@@ -71,7 +71,7 @@ class WriteBatch:
         self._waiting: list[Callback] = []
         self._forced: list[Callback] = []  # These need an fsync whatever the setting.
         self._is_pausing = False
-        self.is_broken = self.is_held_up = self.is_full = False
+        self.is_broken = self.is_held_up = self.is_backlogged = False
 
     def wake(self) -> None:
         """Schedule `end_tick` for the end of this tick, once."""
@@ -194,12 +194,12 @@ class WriteBatch:
                 self.is_held_up = self._is_pausing = True
                 for table in dict.fromkeys(key[:TABLE_SIZE] for key in self._rows):
                     self._hold(table)
-                self.is_full = self.waiting_bytes > WAITING_BYTES_MAX
+                self.is_backlogged = self.waiting_bytes > WAITING_BYTES_MAX
                 self.env.set_timer(_RETRY_MS, self._try_again)
                 return
             self._rows, self._states = {}, {}
         if self.is_held_up:
-            self.is_held_up = self.is_full = False
+            self.is_held_up = self.is_backlogged = False
             self._truncations.clear()
         if self._waiting:
             waiting, self._waiting = self._waiting, []

@@ -28,11 +28,11 @@ from anel.internode.messages import REPLY, MessageType, body_of, pack_control, r
 from anel.repair.exchange import Exchange, Totals, Way
 from anel.repair.leaves import (
     Comparison,
+    ComparisonStatus,
     LeafRun,
     Leaves,
     LeavesAnswer,
     Span,
-    Verdict,
     compare,
     compare_with,
     runs_of,
@@ -150,34 +150,36 @@ class AntiEntropy:
         reply = pack_control(MessageType.LEAVES | REPLY, request_of(message), answer)
         self._env.send(peer, reply)
 
-    def _answer(self, peer: NodeId, question: Leaves) -> tuple[Verdict, int, list[LeafRun]]:
+    def _answer(
+        self, peer: NodeId, question: Leaves
+    ) -> tuple[ComparisonStatus, int, list[LeafRun]]:
         services = self._services
-        verdict = Verdict.COMPARED
+        verdict = ComparisonStatus.COMPARED
         if question.epoch != services.ring.epoch:
-            verdict = Verdict.WRONG_EPOCH
+            verdict = ComparisonStatus.WRONG_EPOCH
             if question.epoch > services.ring.epoch:
                 services.ring.pull(peer)
         elif services.store.recovering:
-            verdict = Verdict.RECOVERING
+            verdict = ComparisonStatus.RECOVERING
         elif self._partner == peer and services.node < peer:
-            verdict = Verdict.BUSY
+            verdict = ComparisonStatus.BUSY
         elif question.table:
             verdict = self._verdict_on(question)
-        if verdict is not Verdict.COMPARED or not question.spans:
+        if verdict is not ComparisonStatus.COMPARED or not question.spans:
             return verdict, 0, []
         compared, runs = compare(services.store.summary(question.table), question.spans)
         return verdict, compared, runs
 
-    def _verdict_on(self, question: Leaves) -> Verdict:
+    def _verdict_on(self, question: Leaves) -> ComparisonStatus:
         table = self._services.tables.get(question.table)
         if table is None:
-            return Verdict.UNKNOWN_TABLE
+            return ComparisonStatus.UNKNOWN_TABLE
         if table.truncated_at != question.truncated_at:
-            return Verdict.TRUNCATED
+            return ComparisonStatus.TRUNCATED
         if self._services.is_fenced(question.table):
-            return Verdict.TRUNCATED  # It is about to be truncated.
+            return ComparisonStatus.TRUNCATED  # It is about to be truncated.
         if not self._services.store.summary(question.table).is_complete:
-            return Verdict.INCOMPLETE
+            return ComparisonStatus.INCOMPLETE
         return verdict_on_purge(self._services.bounds, question.purge)
 
     # For a purge.
@@ -312,7 +314,7 @@ class AntiEntropy:
         found: Comparison = await compare_with(
             services, turn.peer, table=table.id, truncated_at=table.truncated_at, spans=spans
         )
-        return found.differing if found.verdict is Verdict.COMPARED else None
+        return found.differing if found.verdict is ComparisonStatus.COMPARED else None
 
     async def _look_again(self, turn: Turn, first: dict[int, int]) -> list[int] | None:
         if len(first) > SURELY_REAL:

@@ -32,7 +32,7 @@ from anel.env import NodeId
 from anel.errors import StorageError
 from anel.internode.messages import REPLY, MessageType, body_of, pack_control, request_of
 from anel.limits import RANGE_BYTES_MAX, RANGE_RECORDS_MAX, READ_TIMEOUT_MS
-from anel.repair.leaves import Verdict
+from anel.repair.leaves import ComparisonStatus
 from anel.repair.services import RepairServices, RepairTable
 from anel.storage.store import Page, Record
 from anel.storage.summary import record_hash
@@ -78,7 +78,7 @@ class Lacking(Struct, array_like=True, frozen=True):
         xor: The XOR of the hashes of all records below `resume`.
     """
 
-    verdict: Verdict
+    verdict: ComparisonStatus
     resume: bytes = b""
     records: list[tuple[bytes, bytes]] = []
     absent: bytes = b""
@@ -118,12 +118,12 @@ def answer(services: RepairServices, peer: NodeId, message: bytes) -> None:
 
 def _found(services: RepairServices, peer: NodeId, question: HeldRows) -> Lacking:
     verdict = _verdict_on(services, peer, question)
-    if verdict is not Verdict.COMPARED:
+    if verdict is not ComparisonStatus.COMPARED:
         return Lacking(verdict)
     try:
         return _looked(services, question)
     except StorageError:
-        return Lacking(Verdict.DAMAGED)
+        return Lacking(ComparisonStatus.DAMAGED)
 
 
 def _looked(services: RepairServices, question: HeldRows) -> Lacking:
@@ -134,20 +134,20 @@ def _looked(services: RepairServices, question: HeldRows) -> Lacking:
     return _compared(services.store.page(start, end, RANGE_RECORDS_MAX, size_bytes), question)
 
 
-def _verdict_on(services: RepairServices, peer: NodeId, question: HeldRows) -> Verdict:
+def _verdict_on(services: RepairServices, peer: NodeId, question: HeldRows) -> ComparisonStatus:
     if question.epoch != services.ring.epoch:
         services.ring.pull(peer)
-        return Verdict.WRONG_EPOCH
+        return ComparisonStatus.WRONG_EPOCH
     if services.store.recovering:
-        return Verdict.RECOVERING
+        return ComparisonStatus.RECOVERING
     if services.bounds.is_dropping:
-        return Verdict.BUSY  # Records not yet purged here would go back to the peer.
+        return ComparisonStatus.BUSY  # Records not yet purged here would go back to the peer.
     table = services.tables.get(question.table)
     if table is None:
-        return Verdict.UNKNOWN_TABLE
+        return ComparisonStatus.UNKNOWN_TABLE
     if table.truncated_at != question.truncated_at or services.is_fenced(question.table):
-        return Verdict.TRUNCATED
-    return Verdict.COMPARED
+        return ComparisonStatus.TRUNCATED
+    return ComparisonStatus.COMPARED
 
 
 def _page(services: RepairServices, start: bytes, end: bytes) -> Page:
@@ -156,7 +156,7 @@ def _page(services: RepairServices, start: bytes, end: bytes) -> Page:
 
 def _sum_compared(page: Page, question: HeldRows) -> Lacking:
     is_equal = not page.more and _xor_of(page.records) == question.xor
-    return Lacking(Verdict.COMPARED, question.end if is_equal else question.start)
+    return Lacking(ComparisonStatus.COMPARED, question.end if is_equal else question.start)
 
 
 def _compared(page: Page, question: HeldRows) -> Lacking:
@@ -171,7 +171,7 @@ def _compared(page: Page, question: HeldRows) -> Lacking:
     ]
     resume = page.records[-1][0] + b"\0" if page.more else question.end
     places = Packed(f">{len(absent)}H").pack(*absent)
-    return Lacking(Verdict.COMPARED, resume, records, places, _sum_of(hashes))
+    return Lacking(ComparisonStatus.COMPARED, resume, records, places, _sum_of(hashes))
 
 
 def _hashes(records: Iterable[Record]) -> list[int]:
@@ -262,9 +262,9 @@ class Finder:
         )
         if told is None:
             return "the peer did not answer"
-        if told.verdict is Verdict.WRONG_EPOCH:
+        if told.verdict is ComparisonStatus.WRONG_EPOCH:
             services.ring.pull(self._peer)
-        if told.verdict is not Verdict.COMPARED:
+        if told.verdict is not ComparisonStatus.COMPARED:
             return f"the peer could not compare: {told.verdict.name}"
         self.asked_bytes += len(start) + len(end) + len(whole) + len(digests)
         self.asked_bytes += len(told.absent)

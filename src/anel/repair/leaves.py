@@ -39,7 +39,7 @@ _Leaf = Annotated[int, Meta(ge=0, lt=LEAVES)]
 _Xor = Annotated[bytes, Meta(min_length=XOR_SIZE, max_length=XOR_SIZE)]
 
 
-class Verdict(IntEnum):
+class ComparisonStatus(IntEnum):
     """The outcome of a comparison. Sent between nodes since format 1: never renumber."""
 
     COMPARED = 0
@@ -92,7 +92,7 @@ class LeavesAnswer(Struct, array_like=True, frozen=True):
         fence: The peer's `PurgeBounds.fence` and `.purged`, or -1 if it does not know them.
     """
 
-    verdict: Verdict
+    verdict: ComparisonStatus
     schema: bytes
     compared: int
     runs: list[LeafRun]
@@ -108,7 +108,7 @@ class Comparison(NamedTuple):
         differing: For each leaf that differs, this node's hash XORed with the peer's; never 0.
     """
 
-    verdict: Verdict | None
+    verdict: ComparisonStatus | None
     schema: bytes
     differing: dict[int, int]
 
@@ -227,15 +227,15 @@ async def compare_with(
         answer = await services.ask(peer, part, _read_answer, READ_TIMEOUT_MS)
         if answer is None:
             return Comparison(None, b"", {})
-        if answer.verdict is Verdict.WRONG_EPOCH:
+        if answer.verdict is ComparisonStatus.WRONG_EPOCH:
             services.ring.pull(peer)
-        if answer.verdict is not Verdict.COMPARED:
+        if answer.verdict is not ComparisonStatus.COMPARED:
             return Comparison(answer.verdict, answer.schema, {})
         if answer.runs:
             found.update(differing(services.store.summary(table), answer.runs))
         at += max(1, answer.compared)
         if at >= len(spans):
-            return Comparison(Verdict.COMPARED, answer.schema, found)
+            return Comparison(ComparisonStatus.COMPARED, answer.schema, found)
 
 
 async def ask_fence(services: RepairServices, peer: NodeId) -> tuple[int, int] | None:
@@ -245,19 +245,25 @@ async def ask_fence(services: RepairServices, peer: NodeId) -> tuple[int, int] |
     return None if answer is None or answer.fence[0] < 0 else answer.fence
 
 
-def verdict_on_purge(bounds: PurgeBounds, theirs: PurgeOf) -> Verdict:
+def verdict_on_purge(bounds: PurgeBounds, theirs: PurgeOf) -> ComparisonStatus:
     """Return COMPARED if two nodes' purge states let them compare rows, or else a refusal.
 
     A node that has already purged would get the data back from one that is about to.
     """
     swept_from, purged, dropped_to, ready_for = theirs
     if swept_from > bounds.fence:
-        return Verdict.INCOMPLETE  # Old writes might still arrive here.
+        return ComparisonStatus.INCOMPLETE  # Old writes might still arrive here.
     if purged < bounds.dropped_to or bounds.purged < dropped_to:
-        return Verdict.BUSY  # An old copy of a disk was restored, and will soon be detected.
+        return (
+            ComparisonStatus.BUSY
+        )  # An old copy of a disk was restored, and will soon be detected.
     if bounds.is_dropping or 0 < ready_for <= bounds.dropped_to:
-        return Verdict.BUSY
-    return Verdict.BUSY if 0 < bounds.ready_for <= dropped_to else Verdict.COMPARED
+        return ComparisonStatus.BUSY
+    return (
+        ComparisonStatus.BUSY
+        if 0 < bounds.ready_for <= dropped_to
+        else ComparisonStatus.COMPARED
+    )
 
 
 def _read_answer(message: bytes) -> LeavesAnswer:

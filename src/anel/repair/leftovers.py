@@ -18,7 +18,7 @@ from typing import Protocol
 from anel.env import NodeId, short
 from anel.flow import Flow, gather, pause
 from anel.repair.exchange import Exchange, Totals, Way
-from anel.repair.leaves import Comparison, Span, Verdict, compare_with, runs_of
+from anel.repair.leaves import Comparison, ComparisonStatus, Span, compare_with, runs_of
 from anel.repair.range_transfer import RANGES_AT_ONCE
 from anel.repair.services import RepairServices, RepairTable
 from anel.ring.token_range import TokenRange
@@ -141,7 +141,7 @@ class Leftovers:
     async def _give(self, table: RepairTable, owner: NodeId, spans: list[Span]) -> str:
         services = self._services
         found = await self._compare(table, owner, spans)
-        if found.verdict is not Verdict.COMPARED:
+        if found.verdict is not ComparisonStatus.COMPARED:
             said = "no answer" if found.verdict is None else found.verdict.name
             return f"node {short(owner)} to take over rows ({said})"
         exchange = Exchange(services, self._totals, peer=owner, table=table, way=Way.THERE)
@@ -163,7 +163,7 @@ class Leftovers:
                 truncated_at=table.truncated_at,
                 spans=spans,
             )
-            if found.verdict is not Verdict.BUSY or tries == TRIES:
+            if found.verdict is not ComparisonStatus.BUSY or tries == TRIES:
                 return found
             tries += 1
             # With jitter, or two nodes in lockstep would collide forever.

@@ -25,7 +25,14 @@ from anel.flow import Flow, pause, side_by_side
 from anel.internode.messages import MessageType, body_of, pack_control
 from anel.limits import READ_TIMEOUT_MS
 from anel.repair.exchange import Exchange, Totals, Way
-from anel.repair.leaves import SPAN_LEAVES_MAX, Span, Verdict, bridged, compare_with, runs_of
+from anel.repair.leaves import (
+    SPAN_LEAVES_MAX,
+    ComparisonStatus,
+    Span,
+    bridged,
+    compare_with,
+    runs_of,
+)
 from anel.repair.services import RepairServices, RepairTable
 from anel.ring.change_messages import AskProgress, Progress
 from anel.ring.ring_view import RingView
@@ -226,7 +233,7 @@ class RangeTransfer:
         if answer.epoch != epoch:
             return f"node {name} to learn of the change"
         found = await compare_with(services, source, table=b"", truncated_at=0, spans=[])
-        if found.verdict is not Verdict.COMPARED:
+        if found.verdict is not ComparisonStatus.COMPARED:
             return f"node {name} ({_said(found.verdict)})"
         if found.schema != services.tables.digest():
             return f"the schema of node {name} and of this node to be the same"
@@ -257,7 +264,7 @@ class RangeTransfer:
         found = await compare_with(
             services, source, table=table.id, truncated_at=table.truncated_at, spans=_cut(span)
         )
-        if found.verdict is not Verdict.COMPARED:
+        if found.verdict is not ComparisonStatus.COMPARED:
             return f"node {short(source)} to compare its rows ({_said(found.verdict)})"
         exchange = Exchange(services, self.totals, peer=source, table=table, way=Way.HERE)
         summary = services.store.summary(table.id)
@@ -272,7 +279,7 @@ def _cut(span: Span) -> Sequence[Span]:
     return [span]
 
 
-def _said(verdict: Verdict | None) -> str:
+def _said(verdict: ComparisonStatus | None) -> str:
     return "no answer" if verdict is None else verdict.name
 
 

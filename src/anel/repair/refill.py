@@ -27,7 +27,7 @@ from typing import Protocol
 from anel.env import NodeId, short
 from anel.flow import Flow, pause
 from anel.repair.exchange import Exchange, Totals, Way
-from anel.repair.leaves import Verdict, bridged, compare_with, shared_spans
+from anel.repair.leaves import ComparisonStatus, bridged, compare_with, shared_spans
 from anel.repair.services import RepairServices, RepairTable
 from anel.ring.token_range import TokenRange
 from anel.storage.store import synced
@@ -191,13 +191,13 @@ class Refill:
         if not services.membership.is_alive(peer):
             return f"node {name}, which is down: start it"
         found = await compare_with(services, peer, table=b"", truncated_at=0, spans=[])
-        if found.verdict is Verdict.COMPARED:
+        if found.verdict is ComparisonStatus.COMPARED:
             if found.schema == services.tables.digest():
                 return ""
             return f"the schema of node {name} and of this node to be the same"
         if found.verdict is None:
             return f"node {name}, which does not answer: start it"
-        if found.verdict is Verdict.RECOVERING:
+        if found.verdict is ComparisonStatus.RECOVERING:
             return f"node {name}, which is recovering itself: {_WAYS_OUT}"
         return f"node {name} ({found.verdict.name})"
 
@@ -213,7 +213,7 @@ class Refill:
             found = await compare_with(
                 services, peer, table=table.id, truncated_at=table.truncated_at, spans=spans
             )
-            if found.verdict is not Verdict.COMPARED:
+            if found.verdict is not ComparisonStatus.COMPARED:
                 verdict = found.verdict.name if found.verdict is not None else "no answer"
                 return f"node {short(peer)} to compare its rows ({verdict})"
             exchange = Exchange(services, self.totals, peer=peer, table=table, way=Way.HERE)

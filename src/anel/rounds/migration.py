@@ -53,7 +53,7 @@ from anel.paxos.value import records_of, unpack_value
 from anel.raft.member import Member
 from anel.raft.ranges.ownership import Group, Open, Span, by_keyspace, without
 from anel.repair.exchange import Exchange, Totals, Way
-from anel.repair.leaves import Verdict, compare_with, runs_of
+from anel.repair.leaves import ComparisonStatus, compare_with, runs_of
 from anel.repair.services import RepairServices, RepairTable, Slices
 from anel.ring.ring_view import RingView
 from anel.storage.store import Record, synced
@@ -264,7 +264,7 @@ class RoundsMigration:
         found = await compare_with(
             services, peer, table=table.id, truncated_at=table.truncated_at, spans=cut
         )
-        if found.verdict is not Verdict.COMPARED:
+        if found.verdict is not ComparisonStatus.COMPARED:
             return False
         exchange = Exchange(services, self._totals, peer=peer, table=table, way=Way.HERE)
         for run in runs_of(list(found.differing)):

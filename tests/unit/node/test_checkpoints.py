@@ -7,7 +7,7 @@ import pytest
 from anel.data.consistency import ConsistencyLevel
 from anel.errors import BackupFailed, DiskFailed
 from anel.limits import BACKUP_PAUSE_MS_MAX, CHECKPOINTS_MAX
-from anel.node.checkpoints import ATTEMPTS, Instant, Order, State, Step
+from anel.node.checkpoints import ATTEMPTS, CheckpointStep, Instant, Order, State
 from anel.simulation.ring import Parts
 from anel.storage.memory import MemoryStore
 from tests.kit.ring import WholeRing
@@ -57,8 +57,8 @@ class Ring(WholeRing):
         return self.node(index).checkpoints.participant.obey(Order(step, id_))
 
     def pause(self, index, id_=ID):
-        self.obey(index, Step.PREPARE, id_)
-        return self.obey(index, Step.PAUSE, id_)
+        self.obey(index, CheckpointStep.PREPARE, id_)
+        return self.obey(index, CheckpointStep.PAUSE, id_)
 
 
 def test_all_nodes_keep_a_checkpoint_until_it_is_dropped():
@@ -82,23 +82,23 @@ def test_a_pause_holds_writes_back_and_ends_by_itself(durability):
     assert ring.clients.history.acknowledged() == 1
     ring.world.run(20)
     assert ring.clients.history.acknowledged() == 2
-    assert "its pause ended" in ring.obey(0, Step.RESUME).error
+    assert "its pause ended" in ring.obey(0, CheckpointStep.RESUME).error
     assert ring.node(0).store.waits is (durability == "group")
 
 
 def test_a_late_copy_of_the_order_pauses_nobody_again():
     ring = Ring(1)
     ring.pause(0)
-    ring.obey(0, Step.RESUME)
-    assert ring.obey(0, Step.PAUSE).state is State.TAKEN
+    ring.obey(0, CheckpointStep.RESUME)
+    assert ring.obey(0, CheckpointStep.PAUSE).state is State.TAKEN
 
 
 def test_one_backup_cannot_end_or_prolong_the_pause_of_another():
     ring = Ring(1)
     ring.pause(0)
     assert "another backup" in ring.pause(0, "2b").error
-    ring.obey(0, Step.DROP, "2b")
-    assert ring.obey(0, Step.RESUME).state is State.TAKEN
+    ring.obey(0, CheckpointStep.DROP, "2b")
+    assert ring.obey(0, CheckpointStep.RESUME).state is State.TAKEN
 
 
 def test_two_backups_at_once_both_succeed():
@@ -182,5 +182,5 @@ def test_a_disk_that_refuses_fails_the_backup_and_pauses_nobody_for_long():
 def test_checkpoints_that_nobody_drops_are_bounded_and_ids_name_no_other_folder():
     ring = Ring(1)
     ids = [ring.take().id for _ in range(CHECKPOINTS_MAX + 1)]
-    assert ring.obey(0, Step.PREPARE, "../store").state is State.FAILED
+    assert ring.obey(0, CheckpointStep.PREPARE, "../store").state is State.FAILED
     assert ring.files(0).ids == ids[1:]

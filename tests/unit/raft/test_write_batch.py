@@ -87,7 +87,7 @@ def test_entries_on_one_key_that_wait_for_a_disk_are_bounded() -> None:
         town.run(0, b"set", town.partition.tag, b"x" * BIG)
         town.world.run(10)
     journal = town.member(2).host.batch
-    assert journal.is_full
+    assert journal.is_backlogged
     assert journal.waiting_bytes < WAITING_BYTES_MAX + 4 * BIG
 
 
@@ -158,7 +158,7 @@ def with_a_full_leader(*slow: int) -> GroupRing:
     for _ in range(5):
         town.run(0, b"append", town.partition.tag, b"x" * (WAITING_BYTES_MAX // 4))
         town.world.run(20)
-        if town.member(0).host.batch.is_full:
+        if town.member(0).host.batch.is_backlogged:
             break
     for index in slow:
         slow_disk(town, index)
@@ -185,7 +185,7 @@ def test_it_lets_another_one_lead_as_soon_each_time() -> None:
     journal = town.member(0).host.batch
     for _ in range(5):
         store = slow_disk(town, 0)
-        while not journal.is_full:
+        while not journal.is_backlogged:
             town.run(0, b"set", town.partition.tag, b"x" * (WAITING_BYTES_MAX // 4))
             town.world.run(20)
         assert town.world.run(1_500, lambda: town.leaders() in ([1], [2]))

@@ -20,7 +20,7 @@ from anel.internode.messages import REPLY, MessageType, pack_control
 from anel.limits import LEAVES, MIB
 from anel.repair import anti_entropy
 from anel.repair.anti_entropy import BUSY_BYTES_PER_S, BUSY_RECORDS_PER_S, Turn
-from anel.repair.leaves import Leaves, Verdict, shared_spans, verdict_on_purge
+from anel.repair.leaves import ComparisonStatus, Leaves, shared_spans, verdict_on_purge
 from anel.repair.purge_bounds import PurgeBounds
 from anel.simulation.world import Weather
 from tests.kit.nodes import node_id
@@ -477,17 +477,21 @@ def test_rows_move_together_with_the_tombstone_over_them(
 
 def test_who_has_removed_and_who_is_about_to_are_not_compared() -> None:
     bounds = PurgeBounds(HybridClock(lambda: 0, lambda: 0, 0, lambda _: None))
-    assert verdict_on_purge(bounds, (0, 0, 0, 0)) is Verdict.COMPARED
-    assert verdict_on_purge(bounds, (5, 5, 0, 0)) is Verdict.INCOMPLETE  # It takes old rows.
+    assert verdict_on_purge(bounds, (0, 0, 0, 0)) is ComparisonStatus.COMPARED
+    assert (
+        verdict_on_purge(bounds, (5, 5, 0, 0)) is ComparisonStatus.INCOMPLETE
+    )  # It takes old rows.
     bounds.raise_to(5, 5)
-    assert verdict_on_purge(bounds, (5, 5, 0, 0)) is Verdict.COMPARED
+    assert verdict_on_purge(bounds, (5, 5, 0, 0)) is ComparisonStatus.COMPARED
     bounds.ready_for = 5
-    assert verdict_on_purge(bounds, (0, 5, 0, 5)) is Verdict.COMPARED
-    assert verdict_on_purge(bounds, (0, 5, 5, 0)) is Verdict.BUSY
+    assert verdict_on_purge(bounds, (0, 5, 0, 5)) is ComparisonStatus.COMPARED
+    assert verdict_on_purge(bounds, (0, 5, 5, 0)) is ComparisonStatus.BUSY
     bounds.ready_for, bounds.dropped_to = 0, 5
-    assert verdict_on_purge(bounds, (0, 5, 5, 0)) is Verdict.COMPARED
-    assert verdict_on_purge(bounds, (0, 5, 0, 5)) is Verdict.BUSY
-    assert verdict_on_purge(bounds, (0, 4, 4, 0)) is Verdict.BUSY  # A disk of the past.
+    assert verdict_on_purge(bounds, (0, 5, 5, 0)) is ComparisonStatus.COMPARED
+    assert verdict_on_purge(bounds, (0, 5, 0, 5)) is ComparisonStatus.BUSY
+    assert (
+        verdict_on_purge(bounds, (0, 4, 4, 0)) is ComparisonStatus.BUSY
+    )  # A disk of the past.
 
 
 def test_many_tables_are_listed_once_and_compared_once_until_in_sync(monkeypatch) -> None:

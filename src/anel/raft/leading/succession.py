@@ -135,7 +135,7 @@ class Succession:
     def _with_healthy_disk(self, now_ns: int) -> NodeId | None:
         """Return the follower with the longest log, if this node's disk has stopped keeping up."""
         own, followers = self._tracker.own, self._tracker.followers
-        if not self._host.batch.is_full:
+        if not self._host.batch.is_backlogged:
             own.disk_ok_ns = now_ns
         elif now_ns - own.disk_ok_ns > ELECTION_TIMEOUT_MS_MAX * _MS:
             since_ns = now_ns - ELECTION_TIMEOUT_MS * _MS

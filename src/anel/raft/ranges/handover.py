@@ -24,7 +24,7 @@ import msgspec
 from anel.env import NodeId
 from anel.internode.messages import MessageType, pack_control
 from anel.raft.member import Member
-from anel.raft.ranges.ownership import Drop, Group, Open, Seal, Span, Step
+from anel.raft.ranges.ownership import Drop, Group, Open, RangeStep, Seal, Span
 from anel.raft.snapshot import STAGED_MS, LastPage, SnapshotSender, handover_end
 
 PATIENCE_MS = 30_000  # How long to wait for silent members of the target group.
@@ -72,7 +72,10 @@ class Handover:
     """
 
     def __init__(
-        self, member: Member, propose: Callable[[Step], None], count_alive: Callable[[], int]
+        self,
+        member: Member,
+        propose: Callable[[RangeStep], None],
+        count_alive: Callable[[], int],
     ) -> None:
         self._member = member
         self._host = member.host

@@ -106,7 +106,7 @@ class Forget(msgspec.Struct, frozen=True, array_like=True, tag=4):
     spans: tuple[Span, ...]
 
 
-Step: TypeAlias = Seal | Open | Drop | Forget
+RangeStep: TypeAlias = Seal | Open | Drop | Forget
 
 
 class Leaving(msgspec.Struct, frozen=True, array_like=True):
@@ -133,7 +133,7 @@ class RangeOwnership(msgspec.Struct, frozen=True, array_like=True):
     last_opened: dict[int, int] = {}
     from_rounds: tuple[Span, ...] = ()
 
-    def after(self, step: Step, stamp: int) -> "RangeOwnership":
+    def after(self, step: RangeStep, stamp: int) -> "RangeOwnership":
         """Return the ownership after `step`, whose entry has the given stamp."""
         if isinstance(step, Seal):
             leaving = Leaving(step.to, step.spans, stamp)

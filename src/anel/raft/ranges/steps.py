@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 from anel.limits import LEAVES
 from anel.raft.member import Member
 from anel.raft.ranges.keyspaces import Keyspaces
-from anel.raft.ranges.ownership import Forget, Group, Open, Step, by_keyspace
+from anel.raft.ranges.ownership import Forget, Group, Open, RangeStep, by_keyspace
 from anel.raft.ranges.placement import assignments_of, spans_by_group, within
 
 
@@ -20,7 +20,7 @@ class KeyspaceSteps:
         self._keyspaces = keyspaces
         # The steps that open initial ranges, by (keyspace number, epoch) and then by group id.
         self._initial_openings: dict[tuple[int, int], dict[int, Open]] = {}
-        self.next: dict[int, Step] = {}
+        self.next: dict[int, RangeStep] = {}
 
     def find_openings(self, join: Callable[[Group], Member | None]) -> None:
         """Join the groups that must open the initial ranges of new keyspaces."""
@@ -40,7 +40,7 @@ class KeyspaceSteps:
 
     def update(self, members: Mapping[int, Member]) -> None:
         """Recompute `next` for every group."""
-        steps: dict[int, Step] = {}
+        steps: dict[int, RangeStep] = {}
         for id_, member in members.items():
             ownership = member.log.ownership
             own = [(first, last) for first, last, _ in ownership.owned]
