@@ -23,6 +23,7 @@ from bench import aims, floods, footprint, parts, report, sizes
 from bench.applications import applications, applications_line
 from bench.conditional import conditional
 from bench.counted import counted, counted_line
+from bench.distance import distance, distance_line
 from bench.dynamodb import dynamodb, dynamodb_sizes
 from bench.functions import functions
 from bench.indexes import indexes, views
@@ -183,6 +184,7 @@ def start_line(start: dict[str, Any]) -> str:
 PARTS = {
     "starts": Part(parts.starts, start_line),
     "peers": Part(peers, peers_line),
+    "distance": Part(distance, distance_line),
     "applications": Part(applications, applications_line),
     "counted": Part(counted, counted_line),
     "scaling": Part(scaling, scaling_line),

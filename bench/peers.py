@@ -8,7 +8,7 @@ import argparse
 import contextlib
 import shutil
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
 from statistics import median
@@ -42,29 +42,35 @@ def kvrocks(folder: Path) -> Iterator[Server | None]:
 
 
 @contextlib.contextmanager
-def etcd(folder: Path) -> Iterator[Server | None]:
-    """Run three members of etcd with their keys filled in; yields None unless it is on the PATH."""
+def etcd(
+    folder: Path, keys: int = KEYS, relay: Callable[[int], int] = int
+) -> Iterator[Server | None]:
+    """Run three members of etcd with their keys filled in; yields None unless it is on the PATH.
+
+    `relay` returns the port through which the other members reach a member's port.
+    """
     program, data = shutil.which("etcd"), folder / "etcd"
     if program is None:
         yield None
         return
     addresses = [("127.0.0.1", free_port()) for _ in range(3)]
-    members = {f"n{number}": f"http://127.0.0.1:{free_port()}" for number in range(3)}
+    ports = {f"n{number}": free_port() for number in range(3)}
+    members = {name: f"http://127.0.0.1:{relay(port)}" for name, port in ports.items()}
     cluster = ",".join(f"{name}={url}" for name, url in members.items())
     started, pids = time.perf_counter(), []
     with contextlib.ExitStack() as stack:
         for (name, url), (host, port) in zip(members.items(), addresses, strict=True):
             command = [program, "--name", name, "--data-dir", str(data / name)]
             command += ["--initial-cluster", cluster]
-            for flag in ("--listen-peer-urls", "--initial-advertise-peer-urls"):
-                command += [flag, url]
+            command += ["--listen-peer-urls", f"http://127.0.0.1:{ports[name]}"]
+            command += ["--initial-advertise-peer-urls", url]
             for flag in ("--listen-client-urls", "--advertise-client-urls"):
                 command += [flag, f"http://{host}:{port}"]
             pids.append(stack.enter_context(running(command, folder / f"{name}.log")).pid)
         for address in addresses:
             first_answer(address, _HEALTH, b"HTTP/1.1 200", started + START_WAIT_S)
         server = Server("etcd", addresses, pids, time.perf_counter() - started)
-        generate(Workload(addresses, "FILL", connections=256, keys=KEYS, protocol="etcd"))
+        generate(Workload(addresses, "FILL", connections=256, keys=keys, protocol="etcd"))
         yield server
     shutil.rmtree(data, ignore_errors=True)
 

@@ -128,6 +128,21 @@ def load_table(
     return table(head, rows)
 
 
+def distance_table(results: list[dict[str, Any]]) -> str:
+    """Write how long writes at the leader take, by the round trip between the nodes."""
+    rows = [
+        [
+            f"{each['round_trip_ms']} ms, {each['writers']} writing",
+            thousands(each["ops_per_s"]),
+            f"{each['p50_us'] / 1000:.1f}",
+            thousands(peer["ops_per_s"]) if (peer := each["peer"]) else "-",
+            f"{peer['p50_us'] / 1000:.1f}" if peer else "-",
+        ]
+        for each in results
+    ]
+    return table(["round trip, clients", "ops/s", "p50 ms", "etcd's ops/s", "its p50 ms"], rows)
+
+
 def conditional_table(results: list[dict[str, Any]]) -> str:
     """Write what conditional writes cost beside a write and a read of the same ring."""
     rows = [
@@ -461,6 +476,7 @@ TABLES: dict[str, tuple[str, Callable[[list[dict[str, Any]]], str]]] = {
         "CQL",
         lambda loads: load_table(loads, "Cassandra", CQL_WORDS),
     ),
+    "distance": ("Writes between distant nodes", distance_table),
     "conditional": ("Conditional writes", conditional_table),
     "agreement": ("Rounds and groups", agreed_table),
     "indexes": ("Indexes", index_table),
