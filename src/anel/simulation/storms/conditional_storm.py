@@ -21,6 +21,7 @@ from anel.doors.resp.protocol.reply import OK
 from anel.errors import StorageError
 from anel.node.node import Node
 from anel.paxos.proposers import Proposers
+from anel.raft.leading.lapses import Lapses
 from anel.ring.ring_view import RingView
 from anel.simulation.checkers import linearizability
 from anel.simulation.checkers.conditional_judging import simplified
@@ -59,6 +60,7 @@ from anel.simulation.world import MS
 STEPS_MAX = 10_000  # Per partition; takes two seconds. A few hundred steps are usual.
 ANSWER_MS_MAX = 10_000  # For each of the final requests, without faults.
 SETUP_TRIES = 5
+FORGIVING_MS = (100, 500, 1_000)  # After each probe of a stall.
 CLOCKS_MS = 3_000  # Long enough to catch up with a clock that was two seconds ahead.
 COMMITS_MS = 2_000  # The last commits have arrived by then.
 REPAIR_MS_MAX = 8_000  # By then, repair has reached replicas that refused a late accept.
@@ -163,6 +165,15 @@ class ScriptedConditional(Scripted):
             if machine.serves:
                 with suppress(StorageError):  # The door would close the connection.
                     self.asked.ask(machine, partition, action)
+        for delay_ms in FORGIVING_MS:
+            self._later(delay_ms, self._forgive)
+
+    def _forgive(self) -> None:
+        """Let a stalled leader lead again at once, as if its stalls were minutes apart."""
+        for machine in self.ring.living():
+            if machine.node is not None:
+                machine.node.groups.lapses = Lapses()
+                machine.node.requests.round_trips.by_peer.clear()
 
     def _home(self, partition: Partition, living: list[Machine]) -> Machine:
         return next((m for m in self.ring.replicas(partition.tag) if m in living), living[0])
