@@ -22,6 +22,7 @@ from tests.simulation.storms.backup_storm import backup_storm
 from tests.simulation.storms.disk_storm import BatchStorm, batch_storm, disk_storm
 from tests.simulation.storms.restore_storm import restore_storm
 from tests.simulation.storms.script_storm import script_storm
+from tests.simulation.storms.world_storm import world_storm
 from tools.soak_state import Counts
 
 # Mostly small rings: they cost less, and have more of their nodes in trouble.
@@ -271,6 +272,7 @@ COURSES = {
     "health": Course(SimOptions, count_health, health_storm),
     "scripts": Course(SimOptions, count_service, script_storm),
     "restores": Course(SimOptions, count_backups, restore_storm),
+    "world": Course(SimOptions, count_plain, world_storm),
     "rounds": Course(rounds, count_rounds),
     "changing-rounds": Course(changing_rounds, count_changing),
 }
