@@ -63,8 +63,10 @@ class Findings:
             bug = next((each for each in self._bugs if each.marks.intersection(marks)), None)
             if bug is None:
                 self._bugs.append(bug := _Bug(place, set(marks), [report.nodeid]))
-            shown.append(text if bug.tests[0] == report.nodeid else brief)
-            if report.nodeid not in bug.tests:
+            if bug.tests[0] == report.nodeid:
+                shown.append(text)
+            elif report.nodeid not in bug.tests:
+                shown.append(brief)
                 bug.tests.append(report.nodeid)
         if findings:
             whole = joined([text for _, text, _ in findings])

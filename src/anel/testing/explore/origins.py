@@ -200,7 +200,8 @@ class Sources:
             return "runtime"
         if package in self._packages:
             return "application"
-        if _INSTALLED.intersection(path.parts):
+        is_client = package in _DISTRIBUTIONS and not path.is_relative_to(self._root)
+        if is_client or _INSTALLED.intersection(path.parts):
             return "library"
         if not path.is_file():  # Generated code, or that of a compiled module.
             return "runtime"

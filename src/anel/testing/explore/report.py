@@ -98,10 +98,12 @@ def remarks(name: str, result: Exploration) -> Iterator[str]:
             f"{name} differs between runs without faults, in its {', '.join(result.varying)} "
             "requests, so some faults may have missed their request"
         )
-    for run in result.unconfirmed:
+    for run in result.unconfirmed[:1]:
+        others = len(result.unconfirmed) - 1
         yield (
             f"{sentence(name, run)}. That did not happen again with "
             f"{plan_text(run.trial.injected)}, so it may be a race or a flaky test"
+            + (f", like {plural(others, 'other failure')} of it" if others else "")
         )
 
 
