@@ -383,6 +383,7 @@ class NodeServer:
         teach_scripts(node, self._lua, scripts, config.resp)
         node.membership.when_outlived.append(partial(self._disk.outlived, identity))
         node.when_refused.append(lambda refusal: loop.call_soon(self._fatal, refusal))
+        node.health.refused_peers = self.transport.refused_peers
         node.ring.when_left.append(partial(leave, self, loop))
         self._upkeep = Upkeep(loop, store.work, self._look, now_ns=machine.now_ns)
         self._upkeep.start()

@@ -128,6 +128,7 @@ def test_a_member_that_slept_through_the_upgrade_stops_nobody_and_is_upgraded_la
     named = f"node {late.node_id[:8]} at "
     wait_until(lambda: all(named in log_of(machine) for machine in upgraded))
     wait_until(lambda: "release too old" in log_of(late))
+    wait_until(lambda: "release 0.4.0 is too old" in str(status(upgraded[0])["problems"]))
     upgraded[0].restart()
     for machine in upgraded:
         assert ask(machine, "GET", "key") == b"of 0.6"

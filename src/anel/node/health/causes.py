@@ -10,7 +10,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from anel.env import NodeId, address_text, short
-from anel.internode.handshake import ClockConflict
+from anel.internode.handshake import ClockConflict, Hello
+from anel.internode.releases import is_too_old
 from anel.limits import CLOCK_DRIFT_MS_MAX, CLOCK_LEAD_DAYS_MAX
 from anel.membership.endpoint import Endpoint, Standing
 from anel.metadata.change_draft import MACHINE
@@ -57,12 +58,14 @@ class Evidence(NamedTuple):
         members: All nodes, in order of their ids.
         ailing: The vitals of the live ones that have measured something wrong.
         clock_conflicts: The peers with which this node cannot connect because of clock skew.
+        refused: The hellos of the peers that this node has refused lately.
     """
 
     node: NodeParts
     members: Sequence[Endpoint]
     ailing: dict[NodeId, Vitals]
     clock_conflicts: Iterable[ClockConflict]
+    refused: Iterable[Hello]
 
 
 def wrong_clocks(evidence: Evidence) -> Iterator[Finding]:
@@ -82,6 +85,15 @@ def wrong_clocks(evidence: Evidence) -> Iterator[Finding]:
             )
             remedy = "synchronise the clocks (NTP); the nodes then reconnect by themselves"
         yield Finding(text, remedy, is_problem=True)
+
+
+def old_releases(evidence: Evidence) -> Iterator[Finding]:
+    node, own = evidence.node, evidence.node.settings.release
+    for hello in evidence.refused:
+        if hello.node_id in node.ring.members and is_too_old(hello.release, own):
+            name = _name(NodeId(hello.node_id))
+            text = f"{name} is refused, because its release {hello.release} is too old"
+            yield Finding(text, f"stop {name}, and start it with {own}", is_problem=True)
 
 
 def log_without_majority(evidence: Evidence) -> Iterator[Finding]:
@@ -317,6 +329,7 @@ def failed_requests(evidence: Evidence) -> Iterator[Finding]:
 
 CAUSES: list[Callable[[Evidence], Iterable[Finding]]] = [
     wrong_clocks,
+    old_releases,
     log_without_majority,
     lack_of_space,
     lack_of_inodes,

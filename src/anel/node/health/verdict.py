@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from anel.data.replication import Replication
 from anel.env import NodeId
-from anel.internode.handshake import ClockConflict
+from anel.internode.handshake import ClockConflict, Hello
 from anel.node.health.availability import Availability, Margin
 from anel.node.health.causes import CAUSES, Evidence, Finding, keys_text
 from anel.node.health.detour import Detour
@@ -68,6 +68,7 @@ class Health:
     Attributes:
         clock_conflicts: Lists the peers that cannot connect because of clock skew. Only a real
             transport knows of them.
+        refused_peers: Lists the hellos that a real transport has refused lately.
     """
 
     def __init__(self, node: NodeParts) -> None:
@@ -78,6 +79,7 @@ class Health:
         self.monitor = Monitor(node)
         self.detour = Detour(node, self.monitor)
         self.clock_conflicts: Callable[[], Iterable[ClockConflict]] = tuple
+        self.refused_peers: Callable[[], Iterable[Hello]] = tuple
 
     def beat(self) -> None:
         """Do the work of one second."""
@@ -100,7 +102,7 @@ class Health:
         if not node.ring.is_formed:
             return []
         members, ailing = node.membership.endpoints(), self.monitor.ailing()
-        evidence = Evidence(node, members, ailing, self.clock_conflicts())
+        evidence = Evidence(node, members, ailing, self.clock_conflicts(), self.refused_peers())
         return [finding for cause in CAUSES for finding in cause(evidence)]
 
     def verdict(self) -> Verdict:
