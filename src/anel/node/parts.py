@@ -274,8 +274,8 @@ class NodeParts:
         )
         self.groups.has_bundles = settings.bundles
         self._raft_engine = RaftEngine(services, self.groups)
-        single_copy = SingleCopy(
-            services, self.proposers.is_settled, self.groups.local_reads.read_row
+        self.single_copy = single_copy = SingleCopy(
+            services, self._is_settled, self.groups.local_reads.read_row
         )
         self.acceptor.is_single_copy = single_copy.is_only_here
         self.programs = ProgramRunner(services, evaluators, self._raft_engine, single_copy)
@@ -514,6 +514,11 @@ class NodeParts:
         }
 
     # ------------------------------------------------------------------ callbacks for the parts
+
+    def _is_settled(self, prefix: bytes) -> bool:
+        """Ask the engine about a single copy; Paxos has a say only while it has tables' states."""
+        engine = self.groups if self.loaded_rounds is None else self.proposers
+        return engine.is_settled(prefix)
 
     def _is_moving(self) -> bool:
         """Return whether rows may be moving between nodes, or wait here to be handed over."""

@@ -50,6 +50,7 @@ class SingleCopy:
         self._read_replica = read_replica
         self._tracer = services.replica.tracer
         self._is_settled = is_settled
+        self._fenced = services.replica.fences.standing
         self._alone = (services.self_id,)
         self._keyspace = services.schema.keyspace
         self._table_by_id = services.schema.table_by_id
@@ -79,7 +80,13 @@ class SingleCopy:
 
     def is_free(self, table: Table, prefix: bytes) -> bool:
         """Return whether a partition may be read and written without consensus right now."""
-        return self._is_alone(table, prefix) and self._is_settled(prefix)
+        return (
+            self._is_alone(table, prefix)
+            and self._table_by_id(table.id) is not None
+            and table.id not in self._fenced
+            and not self._replica.store.recovering
+            and self._is_settled(prefix)
+        )
 
     def serves(self, table: Table) -> bool:
         keyspace = self._keyspace(table.keyspace)
@@ -88,9 +95,7 @@ class SingleCopy:
         )
 
     def read(self, table: Table, prefix: bytes, suffix: bytes) -> bytes | None:
-        if prefix in self._locked or not (
-            self._is_alone(table, prefix) and self._is_settled(prefix)
-        ):
+        if prefix in self._locked or not self.is_free(table, prefix):
             return None
         raw = self._replica.read_now(prefix + suffix)
         self._begun["reads"] += raw is not None
@@ -109,7 +114,7 @@ class SingleCopy:
     ) -> bool:
         clock = self._clock
         if (
-            not (self._is_alone(table, prefix) and self._is_settled(prefix))
+            not self.is_free(table, prefix)
             or prefix in self.preparing.waiting
             or prefix in self._locked
             or self._replica.room.full
