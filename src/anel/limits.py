@@ -11,7 +11,6 @@ MIB = 1024 * KIB
 PARTITION_KEY_BYTES_MAX = 65_535  # As in Cassandra: a 16-bit length on the wire and on disk.
 CLUSTERING_BYTES_MAX = 65_535  # The values of a row's clustering key together, as in Cassandra.
 STORE_KEY_BYTES_MAX = 1 * MIB  # Both, encoded: zeros take two bytes each.
-SHORT_KEY_BYTES_MAX = 65_535  # The same in releases that tell no level (`node.own_states`).
 ROW_BYTES_MAX = 16 * MIB  # A row is read and written whole; more would stall the loop.
 WRITTEN_BYTES_MAX = 48 * MIB  # By one request, where IN writes a value to many rows: one frame.
 MUTATION_RECORDS_MAX = 65_535  # A 16-bit count; more belongs into several batches.

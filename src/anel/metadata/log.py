@@ -72,7 +72,7 @@ _NS = 1_000_000
 _SERIAL = ConsistencyLevel.SERIAL
 PAUSE_MS = 20  # The backoff before retrying a proposal; it doubles each time.
 PAUSE_DOUBLINGS_MAX = 4
-# Snapshots omit these states while they are empty: earlier releases do not know their kinds.
+# Release 0.5 leaves these states out of a snapshot while they are empty.
 _UNTOLD_WHILE_EMPTY: dict[int, bytes] = {EntryKind.ROLES: b"", EntryKind.GROUPS: b""}
 
 Make: TypeAlias = Callable[[Stamp], tuple[str, bytes] | None]
@@ -432,12 +432,7 @@ class RingLog:
             for kind, applier in sorted(self.appliers.items())
             if kind != without
         }
-        told = {
-            kind: state
-            for kind, state in states.items()
-            if state != _UNTOLD_WHILE_EMPTY.get(kind)
-        }
-        return Snapshot(self.position, told)
+        return Snapshot(self.position, states)
 
     def install(self, snapshot: Snapshot) -> bool:
         """Install a snapshot if it is ahead of this node, and return whether it was installed."""

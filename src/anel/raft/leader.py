@@ -581,7 +581,7 @@ class Leader:
             self.heartbeats.send_to_all()
         self.handover.on_ownership_changed()
 
-    def on_open_reply(self, sealed: int, target: int | None) -> None:
+    def on_open_reply(self, sealed: int, target: int) -> None:
         self.handover.on_open_reply(sealed, target)
 
     # ------------------------------------------------------------------ followers' replies

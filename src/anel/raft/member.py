@@ -77,8 +77,7 @@ class GroupHost(ABC):
         leader_datacenter: Where leaders should be, or "" for anywhere.
         lapses: The nodes from which this one has lately taken over as a leader.
         lag_ns: How late the timer fires on average, which shows how busy this node is.
-        has_bundles: All members of the ring understand cross-partition programs, so this node may
-            send them.
+        has_bundles: Whether this node sends cross-partition programs, as its settings say.
         stretch: The factor by which a busy machine lengthens timeouts.
         is_slow: All groups are quiet, and the timer runs at their pace.
     """
@@ -340,7 +339,7 @@ class LeaderPort(Protocol):
     def on_distance(self, peer: NodeId, distance_ns: int) -> None:
         """Handle DISTANCE_REPLY from a follower."""
 
-    def on_open_reply(self, sealed: int, target: int | None) -> None:
+    def on_open_reply(self, sealed: int, target: int) -> None:
         """Handle OPEN_REPLY from a handover's target group."""
 
     def on_ownership_changed(self) -> None:

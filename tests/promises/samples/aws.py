@@ -541,7 +541,7 @@ class OpenUpload(Sample):
 
     name = "s3-upload"
     place = MappingProxyType({"Bucket": "promised-upload", "Key": SECRET})
-    exempt = Objects.exempt
+    since = Objects.since
 
     def write(self, clients):
         s3 = client(clients, "s3")
@@ -572,7 +572,7 @@ class Notifications(Sample):
     name = "s3-notifications"
     bucket = "promised-notifications"
     queue = "bucket-events"  # `Queues` lists the names that start with "promised".
-    exempt = Objects.exempt
+    since = Objects.since
 
     def write(self, clients):
         s3 = client(clients, "s3")

@@ -186,7 +186,7 @@ class Handover:
             if sender.is_done:
                 self._advance(self._host.env.now_ns())
 
-    def on_open_reply(self, sealed: int, target: int | None) -> None:
+    def on_open_reply(self, sealed: int, target: int) -> None:
         """Propose `Drop` if the target has opened the ranges, or note that it is ready."""
         if sealed:
             self._propose(Drop(sealed))
