@@ -12,9 +12,10 @@ from unittest.mock import patch
 from uuid import UUID
 
 from anel.testing.explore.origins import Sources
-from anel.testing.races.values import plain
+from anel.testing.races.values import MACHINERY, plain
 
 _DEPTH_MAX = 12  # What lies deeper is shared.
+_ARGUMENT_DEPTH = 2  # Within (arguments, named).
 _ID = re.compile(r"[\w-]{6,}")
 _LOCKS = ("_thread", "threading", "asyncio.locks", "anyio.")
 _SCALARS = (str, bytes, int, float, type(None))
@@ -31,7 +32,8 @@ class Scene:
 class Copier:
     """Copies containers, open buffers, test clients, and the application's objects.
 
-    Other objects of libraries are shared, and so is an object that holds a lock.
+    An object of a library is copied only if it is an argument itself, and no client. An object
+    that holds a lock is shared.
 
     Args:
         sources: If None, only containers and buffers are copied.
@@ -74,7 +76,7 @@ class Copier:
         if self._sources is not None and _is_test_client(value):
             self.clients.append(value)
             return _own_client(value)
-        if not self._is_per_process(value):
+        if not self._is_per_process(value, is_argument=depth <= _ARGUMENT_DEPTH):
             return value
         try:
             twin = self._copies[id(value)] = object.__new__(kind)
@@ -92,7 +94,7 @@ class Copier:
             text = text.replace(old, new)
         return text.encode("latin-1") if isinstance(value, bytes) else type(value)(text)
 
-    def _is_per_process(self, value: object) -> bool:
+    def _is_per_process(self, value: object, *, is_argument: bool) -> bool:
         kind, attributes = type(value), getattr(value, "__dict__", None)
         path = getattr(sys.modules.get(kind.__module__), "__file__", None)
         if not (self._sources and path and attributes) or isinstance(value, Enum | type):
@@ -101,7 +103,11 @@ class Copier:
             type(each).__module__.startswith(_LOCKS)
             for each in (*attributes.values(), *vars(kind).values())
         )
-        return not is_shared and self._sources.role(path, kind.__module__) == "application"
+        role = self._sources.role(path, kind.__module__)
+        is_client = kind.__module__.partition(".")[0] in MACHINERY or callable(value)
+        # Such as a job of a queue, which each process would load for itself.
+        is_record = role == "library" and is_argument and not is_client
+        return not is_shared and (role == "application" or is_record)
 
 
 def _slots(kind: type) -> list[str]:

@@ -72,12 +72,11 @@ class Judge:
         entries = self._entries(order)
         extra, missing = own - entries, entries - own
         places = {each.place for each in extra + missing if each.call is not None}
-        return Difference(
-            order,
-            "result" in places,
-            self._facts_among(outcome, extra),
-            self._facts_among(order, missing),
-        )
+        found, wanted = self._facts_among(outcome, extra), self._facts_among(order, missing)
+        # The two runs may know one place by different ids.
+        names = {self._entry(fact).place: fact.place for fact in found}
+        wanted = [f._replace(place=names.get(self._entry(f).place, f.place)) for f in wanted]
+        return Difference(order, "result" in places, found, wanted)
 
     def is_correct(self, outcome: Outcome, alone: Callable[[int], Outcome | None]) -> bool:
         """Return whether correct code may give an outcome although no order does.

@@ -2,6 +2,8 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from functools import partial
+from itertools import compress
 
 from anel.testing.explore import RACE
 from anel.testing.explore.report import table, wrapped
@@ -141,7 +143,13 @@ def _results(race: Race, outcome: Outcome) -> str:
         return f"both {verb.removesuffix('s')} {rest}"
     if len(set(names := _names(race))) == 1:
         return f"one {one} and the other {two}"
-    return f"{names[0]} {one} and {names[1]} {two}"
+    # A result that is always the same has no part in the story.
+    runs = (race.outcome, *race.orders)
+    varies = [
+        len({_result(run.results[call]) for run in runs}) > 1 for call in (first, 1 - first)
+    ]
+    parts = [f"{names[0]} {one}", f"{names[1]} {two}"]
+    return " and ".join(list(compress(parts, varies)) or parts)
 
 
 def _result(result: Result) -> str:
@@ -168,10 +176,18 @@ def _at(place: str, difference: Difference) -> tuple[str, str]:
         )
     one, two = found[0].value, wanted[0].value
     if isinstance(one, dict) and isinstance(two, dict) and len(text_of(one)) > _VALUE_CHARS_MAX:
-        # Only the fields that differ.
-        found[0] = Fact(place, {name: v for name, v in one.items() if two.get(name, ...) != v})
-        wanted[0] = Fact(place, {name: v for name, v in two.items() if one.get(name, ...) != v})
+        found[0], wanted[0] = Fact(place, _changed(one, two)), Fact(place, _changed(two, one))
     return f"{place} {verb} {_listed(found)}", f"{place} {verb} {_listed(wanted)}"
+
+
+def _changed(record: dict[str, Plain], other: dict[str, Plain]) -> Plain:
+    """Return the fields of a record that the other one lacks, apart from their times."""
+    timeless = partial(text_of, is_stable=lambda _: True)
+    return {
+        name: value
+        for name, value in record.items()
+        if name not in other or timeless(value) != timeless(other[name])
+    }
 
 
 def _listed(facts: Sequence[Fact]) -> str:

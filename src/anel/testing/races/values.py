@@ -27,7 +27,7 @@ _TIME = re.compile(
 )
 _DYNAMODB_TYPES = {"S", "N", "B", "BOOL", "NULL", "M", "L", "SS", "NS", "BS"}
 # Their objects are clients, mocks and the like, whose attributes are no part of a result.
-_MACHINERY = {
+MACHINERY = {
     *("aiobotocore", "boto3", "botocore", "cassandra", "redis", "valkey"),
     *("_pytest", "anel", "asyncio", "logging", "threading", "unittest"),
     *("httpx", "starlette", "flask", "werkzeug"),
@@ -184,7 +184,7 @@ def _attributes(value: Any) -> Any:
         return list(value.current_rows)
     attributes = dict(getattr(value, "__dict__", {}))
     if isinstance(value, ModuleType) or (
-        attributes and (package in _MACHINERY or callable(value))
+        attributes and (package in MACHINERY or callable(value))
     ):
         return f"<{kind.__name__}>"
     public = {name: each for name, each in attributes.items() if not str(name).startswith("_")}

@@ -283,6 +283,12 @@ class Draft:
         return self.number
 
 
+def use_up(store, request):
+    request.META["tries"] -= 1
+    store.incr("used")
+    store.incr("used", request.META["tries"])
+
+
 def consume(store, event):
     store.incr("seen")
     store.incr("seen", event.pop("weight"))

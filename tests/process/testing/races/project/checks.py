@@ -158,5 +158,9 @@ def test_object_of_one_request(store):
     app.Draft(store).save()
 
 
+def test_changed_object_of_a_library(store):
+    app.use_up(store, django.test.RequestFactory().get("/", tries=5))
+
+
 def test_changed_argument(store):
     app.consume(store, {"weight": 2})
