@@ -111,7 +111,6 @@ def log_without_majority(evidence: Evidence) -> Iterator[Finding]:
     yield Finding(
         text,
         "run `anel ring --begin-log-anew`",
-        absent=outsiders,
         failure="the schema and the ring cannot change",
         is_problem=True,
         stops_service=node.settings.node in outsiders

@@ -4,6 +4,7 @@ Each gauge is read once a second, and remembers a few readings.
 """
 
 from collections import Counter, deque
+from contextlib import suppress
 
 from anel.coordinator.permits import Permits
 from anel.env import Env
@@ -27,6 +28,7 @@ _REQUEST_READINGS = 12  # A client that waits for each timeout fails twice withi
 _FAILING_READINGS = 3  # Failures must be this far apart: those of one failover are not.
 
 _MS = 1_000_000
+_READING_NS = 1_000 * _MS
 
 
 class DiskGauge:
@@ -36,10 +38,12 @@ class DiskGauge:
         is_stuck: At the last reading, the running fsync had outlasted a write's timeout.
     """
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, env: Env, store: Store) -> None:
+        self._env = env
         self._store = store
         self._readings_ns: deque[int] = deque([0], maxlen=_DISK_READINGS)
-        self._idle = 0
+        self._read_ns = env.now_ns()
+        self._late_ns = self._idle = 0
         self.is_stuck = False
 
     @property
@@ -48,34 +52,39 @@ class DiskGauge:
         return max(self._readings_ns)
 
     def read(self, timeout_ms: int) -> Disk:
+        timeout_ns, paused_ns = timeout_ms * _MS, self._paused_ns()
         ended_ns, running_ns = self._store.take_sync_times()
-        self.is_stuck = (running_ns or 0) >= timeout_ms * _MS
+        self.is_stuck = (running_ns or 0) - paused_ns >= timeout_ns
         if ended_ns is None and running_ns is None:
             self._idle += 1
-            # A disk that was slow must show that it is well again, also without clients.
-            if self._idle >= _IDLE_READINGS or self._is_slow(self.longest_ns, timeout_ms):
-                self._probe()
         else:
             self._idle = 0
-            self._readings_ns.append(max(ended_ns or 0, running_ns or 0))
-        if not self._is_slow(self.longest_ns, timeout_ms):
+            self._readings_ns.append(max(ended_ns or 0, running_ns or 0, paused_ns) - paused_ns)
+        slow_ns = timeout_ns // _SLOW_SHARE
+        was_slow = self.longest_ns >= slow_ns
+        # A disk that was slow must show that it is well again, also without clients.
+        if running_ns is None and (was_slow or self._idle >= _IDLE_READINGS):
+            self._probe()
+        if not was_slow:
             return Disk.QUICK
-        if self.longest_ns >= timeout_ms * _MS:
+        if self.longest_ns >= timeout_ns:
             return Disk.STALLED
-        slow = sum(self._is_slow(each, timeout_ms) for each in self._readings_ns)
+        slow = sum(each >= slow_ns for each in self._readings_ns)
         return Disk.SLOW if slow >= _SLOW_READINGS else Disk.QUICK
 
-    @staticmethod
-    def _is_slow(took_ns: int, timeout_ms: int) -> bool:
-        return took_ns * _SLOW_SHARE >= timeout_ms * _MS
+    def _paused_ns(self) -> int:
+        """Return how late this reading and the last one are: a paused process sees no fsync end."""
+        now_ns, before_ns = self._env.now_ns(), self._late_ns
+        self._read_ns, self._late_ns = now_ns, max(now_ns - self._read_ns - _READING_NS, 0)
+        return before_ns + self._late_ns
 
     def _probe(self) -> None:
         self._idle = 0
-        try:
+        if not self._store.has_room(len(_PROBE)):
+            return  # That the disk is full is measured elsewhere.
+        with suppress(DiskFailed):  # Likewise.
             self._store.put_meta(_PROBE, None)
-        except DiskFailed:
-            return  # The disk answers. That it is full is measured elsewhere.
-        self._store.when_durable(lambda: None, forced=True)
+            self._store.when_durable(lambda: None, forced=True)
 
 
 class LeaderGauge:

@@ -26,7 +26,7 @@ class Monitor:
         self._gossips = level_of(node.settings) >= Feature.RELEASE_0_6
         self._ailing: dict[NodeId, Vitals] = {}  # Dead nodes too.
         self._leaders = LeaderGauge(node.env, node.groups, node.membership)
-        self.disk = DiskGauge(node.store)
+        self.disk = DiskGauge(node.env, node.store)
         self.failures = FailureGauge(self._services.permits)
         self.free_inodes: int | None = None
         self.own = HEALTHY

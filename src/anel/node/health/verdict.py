@@ -21,9 +21,7 @@ from anel.node.health.monitor import Monitor
 from anel.node.health.vitals import STATE
 from anel.node.parts import NodeParts
 
-_JUDGE_BEATS = (
-    10  # For the log and for `since_s`, while nobody asks and nothing is known to ail.
-)
+_JUDGE_BEATS = 10  # For the log and for `since_s`, while nobody asks.
 _KEYSPACES_NAMED_MAX = 3
 
 _log = logging.getLogger("anel.node")
@@ -76,6 +74,7 @@ class Health:
         self._state = State.WELL
         self._since_ns = node.env.now_ns()
         self._beats = 0
+        self._signs = 0, False  # Cheap hints that the verdict may have changed.
         self.monitor = Monitor(node)
         self.detour = Detour(node, self.monitor)
         self.clock_conflicts: Callable[[], Iterable[ClockConflict]] = tuple
@@ -86,8 +85,9 @@ class Health:
         self.monitor.measure(is_detoured=bool(self.detour.reason))
         self.detour.review()
         self._beats += 1
-        seems_ill = self._node.membership.dead or self.monitor.has_ailing
-        if self._beats % _JUDGE_BEATS == 0 or bool(seems_ill) != bool(self._state):
+        signs = len(self._node.membership.dead), self.monitor.has_ailing
+        if self._beats % _JUDGE_BEATS == 0 or signs != self._signs:
+            self._signs = signs
             self.verdict()
 
     def is_detoured(self, node: NodeId) -> bool:

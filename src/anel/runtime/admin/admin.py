@@ -430,6 +430,9 @@ class NodeAdmin:
         ring = self._node.ring
         if not ring.is_formed:
             return {}
+        if is_agreed and self._node.groups.is_on:
+            # These cannot rejoin their Raft groups until the log records their new disks.
+            absent = [*absent, *self._node.log.voters.lost_for_good()]
         keys = Availability(ring.token_map, replication, self._node.settings.node)
         shares = {}
         for level in _LEVELS if len(ring.token_map.datacenters) == 1 else _ALL_LEVELS:

@@ -76,6 +76,13 @@ def test_a_slow_disk_is_a_risk_but_no_problem():
     assert ring.status(0).problems == []
 
 
+def test_a_pause_of_the_process_in_the_middle_of_an_fsync_is_not_blamed_on_the_disk():
+    ring = ObservedRing(1)
+    ring.node(0).store.when_durable(lambda: None, forced=True)
+    ring.ring.machines[0].env.stall(5 * 10**9)
+    assert not ring.world.run(15_000, lambda: bool(ring.node(0).health.monitor.own.disk))
+
+
 def test_a_node_that_cannot_finish_its_start_is_noticed():
     ring = ObservedRing()
     ring.ring.hang_disk(2)
