@@ -64,7 +64,7 @@ class GroupEvaluation(Evaluation):
         unapplied: The partitions that entries in flight change, which a write may not open.
     """
 
-    unapplied: Container[bytes] = ()
+    unapplied: Container[object] = ()
 
     def __init__(self, member: Member, own_since: int, pause: Callback = too_long) -> None:
         super().__init__(member.host, own_since, pause=pause)

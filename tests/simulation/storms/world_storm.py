@@ -7,6 +7,7 @@ service, plain writes, and a backup. Three rings in seven change meanwhile.
 from dataclasses import replace
 from random import Random
 
+from anel.env import NodeId
 from anel.limits import KIB
 from anel.node.own_states import PREVIOUS_LEVEL
 from anel.simulation.script import draw_script, with_changes
@@ -42,10 +43,10 @@ def _storm(seed: int, random: Random) -> Scripted:
     return any_scripted(with_changes(script) if changes else script)
 
 
-class _Sites(dict):
+class _Sites(dict[NodeId, int]):
     """Gives each node a site in turn, also those that join later."""
 
-    def get(self, node, _default=None):
+    def get(self, node: NodeId, _default: object = None, /) -> int:  # type: ignore[override]
         return self.setdefault(node, len(self) % SITES)
 
 
