@@ -210,7 +210,7 @@ def stand_in_machines(page: Page, ring: SampleRing) -> None:
         machine, process = divmod(node.pop("node"), 2)
         name = f"db{machine + 1}"
         node |= {"machine": name, "process": process, "host": f"{name}.example.org"}
-        node["state"] = "dead" if machine else "up"
+        node |= {"name": f"{name}/{process}", "state": "dead" if machine else "up"}
     status["backup"] = {
         "name": "",
         "target": "s3://backups/shop",
