@@ -1,15 +1,13 @@
 """A deadline for a request that waits only for this node's own disk, which may hang."""
 
 from collections.abc import Callable
-from typing import Generic, TypeVarTuple
+from typing import Any
 
 from anel.env import Callback, NodeId
 from anel.internode.requests import Requests
 
-Results = TypeVarTuple("Results")
 
-
-class DiskWait(Generic[*Results]):
+class DiskWait:
     """Stands in for a callback: passes the call on to `done`, or calls `late` at the deadline."""
 
     __slots__ = ("_done", "_late", "_request", "_requests")
@@ -18,14 +16,14 @@ class DiskWait(Generic[*Results]):
         self,
         requests: Requests,
         timeout_ms: int,
-        done: Callable[[*Results], None],
+        done: Callable[..., None],
         late: Callback,
     ) -> None:
         self._requests, self._late = requests, late
-        self._done: Callable[[*Results], None] | None = done
+        self._done: Callable[..., None] | None = done
         self._request = requests.start(self, timeout_ms)
 
-    def __call__(self, *results: *Results) -> None:
+    def __call__(self, *results: Any) -> None:
         if self._done is not None:
             self._requests.finish(self._request)
             self._done(*results)

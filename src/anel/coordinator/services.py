@@ -4,10 +4,10 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TypeAlias
+from typing import TypeAlias, TypeVarTuple
 
 from anel.coordinator.credit import Credit
-from anel.coordinator.disk_wait import DiskWait, Results
+from anel.coordinator.disk_wait import DiskWait
 from anel.coordinator.permits import Permits
 from anel.coordinator.ports import RingMap, RingPort, SchemaPort
 from anel.coordinator.quorums import Quorums
@@ -33,6 +33,7 @@ from anel.internode.requests import Requests
 from anel.membership.membership import Membership
 from anel.repair.hint_store import HintStore
 
+Results = TypeVarTuple("Results")
 Failure: TypeAlias = RequestRefused | RequestFailed
 """The error of a failed request, which is passed to its callback instead of being raised."""
 
@@ -186,8 +187,7 @@ class Services:
         tracer = self.replica.tracer
         recall = partial(tracer.local_step, "Wait for this node's disk", self.env.now_ns())
         answer = partial(tracer.answer, recall)
-        taken: Callable[[*Results], None] = partial(answer, take)
-        return DiskWait(self.requests, timeout_ms, taken, partial(answer, late))
+        return DiskWait(self.requests, timeout_ms, partial(answer, take), partial(answer, late))
 
     def await_own_write(
         self,
