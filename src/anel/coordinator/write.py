@@ -151,7 +151,9 @@ class WriteOperation:
         self._quorum: Quorum | Joint | None = None
         self._acked: list[NodeId] = []
         self._answered = False
-        self._answered_ns = 0  # Only set while this node is beyond its credit.
+        # When the client was answered, if more than WRITE_CREDIT requests were waiting for replicas
+        # then. Later acks are timed from it, to find the replicas that are behind.
+        self._answered_ns = 0
         self._is_paused = False
         self._acks = 0
         self._dominant = NO_DOMINANT

@@ -33,9 +33,9 @@ from anel.paxos.acceptor_state import AcceptorState, pack_state
 from anel.paxos.ballot import NO_BALLOT, Ballot, ballot_at, time_of
 from anel.paxos.messages import (
     Accept,
+    AcceptReply,
     Ask,
     Report,
-    Verdict,
     pack_report,
     pack_verdict,
     unpack_accept,
@@ -55,7 +55,7 @@ GUARD = b"paxos-guard"  # Raised on behalf of nodes that lost their promises.
 LOST = b"paxos-lost"  # Present while this node is recovering lost promises.
 EXCUSED = b"paxos-excused"
 
-Judged: TypeAlias = Callable[[Verdict], None]
+Judged: TypeAlias = Callable[[AcceptReply], None]
 Reported: TypeAlias = Callable[[Report], None]
 
 _REFUSED = {
@@ -65,7 +65,7 @@ _REFUSED = {
     Overloaded: Status.OVERLOADED,
 }
 _FAULTS = (InvalidRequest, CorruptData, DiskFailed, Overloaded)
-_OK = Verdict(Status.OK)
+_OK = AcceptReply(Status.OK)
 
 
 class SystemPartitions(Protocol):
@@ -161,7 +161,7 @@ class Acceptor:
         accept = unpack_accept(message)
         changes = checked_value(accept.value)
         if self.is_single_copy(accept.prefix):
-            verdict(Verdict(Status.RECOVERING))  # As in `on_prepare`.
+            verdict(AcceptReply(Status.RECOVERING))  # As in `on_prepare`.
         else:
             self.accept(accept, verdict, changes=changes)
 
@@ -179,7 +179,9 @@ class Acceptor:
         self._pull(peer, report.status)
         self._env.send(peer, pack_report(kind, request, report))
 
-    def _judge(self, peer: NodeId, kind: MessageType, request: int, verdict: Verdict) -> None:
+    def _judge(
+        self, peer: NodeId, kind: MessageType, request: int, verdict: AcceptReply
+    ) -> None:
         self._pull(peer, verdict.status)
         self._env.send(peer, pack_verdict(kind, request, verdict))
 
@@ -222,7 +224,7 @@ class Acceptor:
             return
         status = self.refusal(accept.epoch, prefix)
         if status is not Status.OK:
-            done(Verdict(status))
+            done(AcceptReply(status))
             return
         try:
             state = self.state(prefix)
@@ -232,14 +234,14 @@ class Acceptor:
             limit = self._limit(state)
             if not self._may_accept(ballot, state, limit):
                 self.outbid += 1
-                done(Verdict(Status.OUTBID, limit))
+                done(AcceptReply(Status.OUTBID, limit))
                 return
             records = self._learn_before(accept, state)
             state.accept(ballot, accept.value, changes)
             state.promised = accept.next_ballot
             self._keep(prefix, state, records, then=partial(done, _OK))
         except _FAULTS as error:
-            done(Verdict(_REFUSED[type(error)]))
+            done(AcceptReply(_REFUSED[type(error)]))
 
     def commit(self, ask: Ask, done: Judged | None) -> None:
         """Apply a chosen value to the rows, and call `done` once they are durable."""
@@ -260,9 +262,9 @@ class Acceptor:
         if done is None:
             return
         if status is Status.OK:
-            self._when_synced(partial(done, Verdict(status)))
+            self._when_synced(partial(done, AcceptReply(status)))
         else:
-            done(Verdict(status))
+            done(AcceptReply(status))
 
     def read(self, ask: Ask, done: Reported) -> None:
         """Report a partition's state and rows, waiting until what is reported is durable."""

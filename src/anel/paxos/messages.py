@@ -13,7 +13,7 @@
     suffixes       count(2) {size(2) bytes}
     value          size(4) bytes; the size _ABSENT stands for None
 
-The reply to PREPARE and READ is a `Report`, to ACCEPT and COMMIT a `Verdict`, and to RUN a status
+The reply to PREPARE and READ is a `Report`, to ACCEPT and COMMIT a `AcceptReply`, and to RUN a status
 followed by the result or the error.
 """
 
@@ -41,7 +41,7 @@ _NO_BALLOT = bytes(_BALLOT_SIZE)
 Records = Sequence[tuple[bytes, bytes]]
 
 
-class Verdict(NamedTuple):
+class AcceptReply(NamedTuple):
     """An acceptor's reply to ACCEPT or COMMIT.
 
     Attributes:
@@ -57,7 +57,7 @@ class Report(NamedTuple):
     """An acceptor's reply to PREPARE or READ: its state and the requested rows.
 
     Attributes:
-        status, limit: As in `Verdict`.
+        status, limit: As in `AcceptReply`.
         accepted, committed: The ballots of `accepted_value` and `committed_value`.
         ledger: The origin ballot of each proposer's latest committed change.
         records: (suffix, value) pairs, including the partition's tombstones.
@@ -190,13 +190,13 @@ def unpack_accept(data: bytes) -> Accept:
     return Accept(epoch, ballot, value or b"", before, before_value, next_ballot, prefix)
 
 
-def pack_verdict(kind: MessageType, request: int, verdict: Verdict) -> bytes:
+def pack_verdict(kind: MessageType, request: int, verdict: AcceptReply) -> bytes:
     return _VERDICT.pack(kind | REPLY, request, verdict.status, verdict.limit)
 
 
-def unpack_verdict(data: bytes) -> Verdict:
+def unpack_verdict(data: bytes) -> AcceptReply:
     _, _, status, limit = _VERDICT.unpack_from(data)
-    return Verdict(Status(status), limit)
+    return AcceptReply(Status(status), limit)
 
 
 def pack_report(kind: MessageType, request: int, report: Report) -> bytes:

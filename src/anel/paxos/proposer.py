@@ -46,9 +46,9 @@ from anel.paxos.batch import (
 from anel.paxos.context import PaxosContext
 from anel.paxos.messages import (
     Accept,
+    AcceptReply,
     Ask,
     Report,
-    Verdict,
     pack_accept,
     pack_ask,
     unpack_report,
@@ -69,7 +69,7 @@ from anel.programs.partition_rows import too_large
 from anel.programs.port import ProgramRequest
 
 _LOST_REPORT = Report(Status.FAILED)
-_LOST_VERDICT = Verdict(Status.FAILED)
+_LOST_VERDICT = AcceptReply(Status.FAILED)
 
 
 class Proposer:
@@ -475,7 +475,7 @@ class Proposer:
         accepted: list[NodeId] = []
         refused: list[NodeId] = []
 
-        def take(peer: NodeId, verdict: Verdict) -> None:
+        def take(peer: NodeId, verdict: AcceptReply) -> None:
             if verdict.status is Status.OK:
                 accepted.append(peer)
                 if scope.is_met_by(accepted):

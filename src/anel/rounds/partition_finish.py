@@ -24,9 +24,9 @@ from anel.internode.messages import MessageType, Status
 from anel.paxos.ballot import NO_BALLOT
 from anel.paxos.context import PaxosContext
 from anel.paxos.messages import (
+    AcceptReply,
     Ask,
     Report,
-    Verdict,
     pack_ask,
     pack_commit,
     unpack_report,
@@ -39,7 +39,7 @@ from anel.programs.program import ALL_ACCEPTORS, Language, Program
 TRIES = 3
 _PAUSE_MS = 8
 _LOST = Report(Status.FAILED)
-_LOST_VERDICT = Verdict(Status.FAILED)
+_LOST_VERDICT = AcceptReply(Status.FAILED)
 
 
 class PartitionFinish:
@@ -130,7 +130,7 @@ class PartitionFinish:
         acked: list[NodeId] = []
         left = list(scope.acceptors)
 
-        def take(peer: NodeId, verdict: Verdict) -> None:
+        def take(peer: NodeId, verdict: AcceptReply) -> None:
             left.remove(peer)
             if verdict.status is Status.OK:
                 acked.append(peer)

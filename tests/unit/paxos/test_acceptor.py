@@ -7,7 +7,7 @@ from anel.errors import CorruptData
 from anel.internode.messages import Status
 from anel.paxos.acceptor import Acceptor
 from anel.paxos.ballot import NO_BALLOT, ballot_at
-from anel.paxos.messages import Accept, Ask, Report, Verdict, pack_accept
+from anel.paxos.messages import Accept, AcceptReply, Ask, Report, pack_accept
 from anel.paxos.value import Change, pack_value
 from tests.unit.coordinator.cluster import SERIAL_TABLE, START_US, Cluster, Node, node_id
 from tests.unit.paxos.toy import SUFFIX, cluster, prefix
@@ -28,7 +28,7 @@ class Asking:
         self.made: Cluster = cluster()
         self.node: Node = self.made.nodes[0]
         self.prefix = prefix(self.made)
-        self.verdicts: list[Verdict] = []
+        self.verdicts: list[AcceptReply] = []
         self.reports: list[Report] = []
 
     def prepare(self, number: int) -> Report | None:

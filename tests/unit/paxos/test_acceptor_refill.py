@@ -13,7 +13,7 @@ from anel.paxos.acceptor import Acceptor
 from anel.paxos.acceptor_refill import FAR_US, AcceptorRefill, merged
 from anel.paxos.acceptor_state import AcceptorState
 from anel.paxos.ballot import NO_BALLOT, Ballot, ballot_at, time_of
-from anel.paxos.messages import Accept, Ask, Report, Verdict
+from anel.paxos.messages import Accept, AcceptReply, Ask, Report
 from anel.paxos.value import Change, pack_value
 from anel.programs.program import Language
 from anel.ring.next_members import removed
@@ -64,7 +64,7 @@ def accept(node: Node, partition: bytes, ballot: Ballot, number: int = 1) -> Sta
     """Have a node accept a value; tell how it answered."""
     record = row.encode([row.cell(b"value", b"%d" % number, time_of(ballot))])
     value = pack_value([Change(ballot, [(SUFFIX, record)])])
-    verdicts: list[Verdict] = []
+    verdicts: list[AcceptReply] = []
     message = Accept(1, ballot, value, NO_BALLOT, None, ballot, partition)
     node.acceptor.accept(message, verdicts.append)
     return verdicts[0].status

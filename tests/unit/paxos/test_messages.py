@@ -7,10 +7,10 @@ from anel.errors import CorruptData
 from anel.internode.messages import REPLY, MessageType, Status, request_of
 from anel.paxos.messages import (
     Accept,
+    AcceptReply,
     Ask,
     Report,
     Run,
-    Verdict,
     pack_accept,
     pack_ask,
     pack_commit,
@@ -59,9 +59,9 @@ def test_what_asks_to_accept(before: bytes | None) -> None:
 
 
 def test_a_verdict() -> None:
-    packed = pack_verdict(MessageType.PAXOS_ACCEPT, 7, Verdict(Status.OUTBID, HIGH))
+    packed = pack_verdict(MessageType.PAXOS_ACCEPT, 7, AcceptReply(Status.OUTBID, HIGH))
     assert packed[0] == MessageType.PAXOS_ACCEPT | REPLY
-    assert unpack_verdict(packed) == Verdict(Status.OUTBID, HIGH)
+    assert unpack_verdict(packed) == AcceptReply(Status.OUTBID, HIGH)
 
 
 @pytest.mark.parametrize(

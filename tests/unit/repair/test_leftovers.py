@@ -14,7 +14,7 @@ from anel.internode.messages import Status
 from anel.limits import LEAVES
 from anel.metadata.log import Decided, Make
 from anel.paxos.ballot import NO_BALLOT, ballot_at
-from anel.paxos.messages import Accept, Verdict
+from anel.paxos.messages import Accept, AcceptReply
 from anel.paxos.value import Change, pack_value
 from anel.repair.exchange import Exchange
 from anel.repair.leftovers import Leftovers
@@ -184,7 +184,7 @@ def accepts(town: WholeRing, index: int, key: bytes) -> Callable[[], bool]:
     prefix = town.ring.prefix(town.ring.plain_table(node), key)
     ballot = ballot_at(node.clock.now(), node.settings.node)
     value = pack_value([Change(ballot, [])])
-    verdicts: list[Verdict] = []
+    verdicts: list[AcceptReply] = []
     accept = Accept(node.ring.epoch, ballot, value, NO_BALLOT, None, ballot, prefix)
     node.acceptor.accept(accept, verdicts.append)
     assert town.world.run(1_000, lambda: bool(verdicts))

@@ -6,7 +6,7 @@ from anel.internode.messages import MessageType, Status
 from anel.paxos.acceptor import Acceptor
 from anel.paxos.acceptor_state import is_pruned, pack_state
 from anel.paxos.ballot import NO_BALLOT, ballot_at
-from anel.paxos.messages import Accept, Ask, Verdict
+from anel.paxos.messages import Accept, AcceptReply, Ask
 from anel.paxos.state_store import STATE
 from anel.paxos.unpruned import CALM_MS, LATER_MS
 from anel.paxos.value import Change, pack_value
@@ -197,7 +197,7 @@ def accepted_too_late() -> list[Status]:
     answers = run(made, 1, b"incr", key=b"key0")
     made.advance(TIME_ENOUGH_MS)
     assert (answers, unpruned(made)) == ([b"1"], 0)
-    verdicts: list[Verdict] = []
+    verdicts: list[AcceptReply] = []
     value = pack_value([Change(stalled, [])])
     accept = Accept(1, stalled, value, state.committed, None, stalled, partition)
     for node in made.nodes:

@@ -39,7 +39,7 @@ from anel.doors.cql.protocol.segment import SegmentDecoder, segments
 from anel.doors.cql.protocol.wire import EVENT, RESULT, VERSION_MAX, VERSION_MIN
 from anel.doors.cql.request import Request
 from anel.doors.cql.scans import Scans
-from anel.doors.kit.admission import ABANDONED, NOT_ADMITTED, Verdict
+from anel.doors.kit.admission import ABANDONED, NOT_ADMITTED, Ruling
 from anel.doors.kit.session import PacedSession
 from anel.errors import AnelError, Overloaded, RemoteProtocolError
 from anel.limits import (
@@ -256,14 +256,14 @@ class CqlSession(PacedSession):
     def _admitted(self, envelopes: list[Envelope]) -> list[Envelope]:
         """Return the requests that may start; the others are put back, refused or dropped."""
         cost = sum(_cost(opcode, body) for _, _, _, opcode, body in envelopes)
-        verdict = self._ask(self.door.admission, cost) if cost else Verdict.START
-        if verdict is Verdict.START:
+        verdict = self._ask(self.door.admission, cost) if cost else Ruling.START
+        if verdict is Ruling.START:
             if cost and self.sender.is_overdue and self._has_client_left():
                 self.door.admission.dropped += 1
                 self._end_with(ABANDONED, self.version, envelopes[0][2])
                 return []
             return envelopes
-        if verdict is Verdict.WAIT:
+        if verdict is Ruling.WAIT:
             self.decoder.give_back(envelopes)
             return []
         for version, _, stream, opcode, _ in envelopes:

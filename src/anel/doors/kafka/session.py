@@ -21,7 +21,7 @@ from anel.doors.kafka.broker import RESOURCE, Broker, Call, Client, Handler
 from anel.doors.kafka.codec import MalformedError, Message, skip_tags
 from anel.doors.kafka.errors import Code, kafka_error
 from anel.doors.kafka.topics.topic import NameOrId
-from anel.doors.kit.admission import NO_SEAT, Seat, Verdict
+from anel.doors.kit.admission import NO_SEAT, Ruling, Seat
 from anel.doors.kit.door import Connection
 from anel.doors.kit.session import PacedSession
 from anel.flow import Flow
@@ -140,7 +140,7 @@ class KafkaSession(PacedSession):
         admission = self._broker.admission
         if not admission.is_tight or not self._is_produce_next():
             return True
-        return self._ask(admission, _cost(size)) is Verdict.START
+        return self._ask(admission, _cost(size)) is Ruling.START
 
     def _is_abandoned(self, produce: Message) -> bool:
         """Return whether a producer has stopped waiting for the response to an overdue request."""

@@ -69,7 +69,7 @@ class Clock(Protocol):
     def set_timer(self, delay_ms: int, callback: Callback) -> Timer: ...
 
 
-class Verdict(Enum):
+class Ruling(Enum):
     """What a session must do with the requests that it asked for."""
 
     START = "start"
@@ -190,23 +190,23 @@ class Admission:
 
     # For sessions.
 
-    def ask(self, sender: Sender, cost: int, resume: Callback) -> Verdict:
+    def ask(self, sender: Sender, cost: int, resume: Callback) -> Ruling:
         """Decide whether a connection may start requests; after WAIT, `resume` must ask again."""
         now_ns = self._clock.now_ns()
         if sender is self._in_turn:
             self._in_turn, sender.active_ns = None, now_ns
             has_waited_long = now_ns - sender.since_ns >= ADMISSION_OVERDUE_MS * _NS
             sender.is_overdue = has_waited_long or self._is_standing(now_ns)
-            return Verdict.START
+            return Ruling.START
         sender.is_overdue = False
         is_quiet = _spend_credit(sender, cost, now_ns)
         load, window, waiting = self.load, self._window, self.waiting
         if (not waiting and load < window) or (is_quiet and load < window * 5 // 4):
-            return Verdict.START
+            return Ruling.START
         if not (self._refuses and sender.since_ns):
             sender.since_ns = now_ns
         if self._is_late(sender, now_ns):
-            return Verdict.REFUSE
+            return Ruling.REFUSE
         if not waiting:
             self._standing_ns = now_ns
             self._admitted.clear()
@@ -215,7 +215,7 @@ class Admission:
         else:
             turn = sender.finish = max(self._virtual_time, sender.finish) + cost
         heappush(self._queue, _Waiting(turn, next(self._arrivals), cost, sender, resume))
-        return Verdict.WAIT
+        return Ruling.WAIT
 
     def enter(self, cost: int) -> Seat:
         """Count a request that has started, until `leave`."""

@@ -14,7 +14,7 @@ from functools import lru_cache, partial
 import httptools
 
 from anel.coordinator.fault import log
-from anel.doors.kit.admission import ABANDONED, NO_SEAT, Admission, Seat, Verdict
+from anel.doors.kit.admission import ABANDONED, NO_SEAT, Admission, Ruling, Seat
 from anel.doors.kit.body import Incoming, Source
 from anel.doors.kit.door import Connection
 from anel.doors.kit.http import Request, Respond, Response, encode, query_of, split_target
@@ -395,15 +395,15 @@ class HttpSession(PacedSession):
     def _admit(self, request: Request) -> None:
         """Start the next request, refuse it, or leave it to wait for its turn."""
         admission, cost = self._door.admission_of(request) or (None, 0)
-        verdict, self.sender.is_overdue = Verdict.START, False
+        verdict, self.sender.is_overdue = Ruling.START, False
         if admission is not None and admission.is_tight:
             verdict = self._ask(admission, cost)
-        if verdict is Verdict.WAIT or (admission and self._drop_if_abandoned(admission)):
+        if verdict is Ruling.WAIT or (admission and self._drop_if_abandoned(admission)):
             return
         self._waiting.popleft()
         self._is_answering, self.sender.since_ns = True, 0
         if admission is not None:
-            if verdict is Verdict.REFUSE:
+            if verdict is Ruling.REFUSE:
                 admission.refused += 1
                 self._respond(request, self._door.overloaded(request))
                 return

@@ -12,7 +12,7 @@ A subclass parses bytes in `receive` and starts requests in `_advance`. It must 
 from collections.abc import Callable
 
 from anel.coordinator.fault import guarded
-from anel.doors.kit.admission import Admission, Sender, Verdict
+from anel.doors.kit.admission import Admission, Ruling, Sender
 from anel.env import Callback
 from anel.errors import AnelError
 
@@ -124,10 +124,10 @@ class PacedSession:
             self._is_posted = True
             self._post_callback(guarded(self._next_slice, self._lost))
 
-    def _ask(self, admission: Admission, cost: int) -> Verdict:
+    def _ask(self, admission: Admission, cost: int) -> Ruling:
         """Ask to start requests; after WAIT, `_advance` is called again and must ask again."""
         verdict = admission.ask(self.sender, cost, guarded(self._next_slice, self._lost))
-        if verdict is Verdict.WAIT:
+        if verdict is Ruling.WAIT:
             self._is_posted = True
         return verdict
 

@@ -22,7 +22,7 @@ from itertools import islice
 
 from anel.coordinator.fault import fault, guarded
 from anel.data.schema.schema import REDIS_TABLE_ID
-from anel.doors.kit.admission import ABANDONED, NO_SEAT, Seat, Verdict
+from anel.doors.kit.admission import ABANDONED, NO_SEAT, Ruling, Seat
 from anel.doors.kit.door import Connection
 from anel.doors.kit.session import PacedSession
 from anel.doors.resp.client import Client, Lane, Operation, RespDoor
@@ -310,7 +310,7 @@ class RespSession(PacedSession):
             if not command.needs_data:
                 return True
             burst = list(islice(self._waiting, RESP_IN_FLIGHT_MAX))
-            if self._ask(self._door.admission, sum(map(_cost, burst))) is Verdict.WAIT:
+            if self._ask(self._door.admission, sum(map(_cost, burst))) is Ruling.WAIT:
                 return False
             self._admitted = len(burst)
         self._admitted -= 1

@@ -4,7 +4,7 @@ from collections import Counter, deque
 
 import pytest
 
-from anel.doors.kit.admission import Admission, Sender, Verdict
+from anel.doors.kit.admission import Admission, Ruling, Sender
 from anel.limits import (
     ADMISSION_PATIENCE_MS,
     ADMISSION_STUCK_MS,
@@ -36,13 +36,11 @@ class Door:
         def ask_again():
             self.send(sender, cost, repeats=repeats, sent_ms=sent_ms)
 
-        verdict = (
-            admission.ask(sender, cost, ask_again) if admission.is_tight else Verdict.START
-        )
-        if verdict is Verdict.START:
+        verdict = admission.ask(sender, cost, ask_again) if admission.is_tight else Ruling.START
+        if verdict is Ruling.START:
             seat = admission.enter(cost)
             self.running.append((sender, seat, repeats, sent_ms, self.clock.now_ms))
-        self.refused += verdict is Verdict.REFUSE
+        self.refused += verdict is Ruling.REFUSE
 
     def flood(self, connections, cost=1, host="10.0.0.1"):
         for port in range(connections):
