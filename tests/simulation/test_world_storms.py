@@ -18,7 +18,7 @@ def quiet():
     logging.disable(logging.NOTSET)
 
 
-@pytest.mark.parametrize("seed", seeds(5))
+@pytest.mark.parametrize("seed", [*seeds(5), 131])  # That one retried a slow attempt too soon.
 def test_nothing_acknowledged_is_lost_across_the_world(seed):
     assert world_storm(seed).run().complaints == []
 

@@ -44,9 +44,8 @@ _DOUBLINGS_MAX = 3  # Each timeout doubles the next one, since the leader may ju
 _BUSY_DOUBLINGS = 2
 _ATTEMPTS_RECALLED = 8
 _WAIT_RECALLED_US = 1_000
-_ROUND_TRIPS = (
-    3  # To the leader, for an entry in flight on the partition, and for its own entry.
-)
+# To the leader, for an entry in flight and for its own; a plain table's read and write-back.
+_ROUND_TRIPS = 5
 _TURN_MS = 25  # In this time a near leader answers a node's GROUP_RUNNING_MAX programs.
 
 

@@ -630,6 +630,8 @@ class Leader:
         if self._long is not None or self.member.log.is_half_applied:
             self._report_busy()
         self._send_busy(self.convoys.requests)
+        if now_ns < self.succession.paused_until_ns:
+            self._send_busy(list(self._queue))
         for peer, request in self.lock_queue.expire(now_ns):
             self._host.fail(peer, request, Locked("a transaction holds the partition: retry"))
         if self.is_ready:
