@@ -159,6 +159,7 @@ CHAIN_TOKENS_MAX = (
 CHAIN_TRIALS_MAX = (
     20_000  # Places tried for a change's new tokens; beyond, a new order is quicker.
 )
+DATACENTER_NAME_CHARS_MAX = 64  # In `anel init`, and in `leader_datacenter`, which is gossiped.
 MACHINE_NAME_CHARS_MAX = 64  # A host name fits, and the ring's view holds it for each node.
 NODES_MAX = 512  # LEAVES / VNODES_PER_NODE, halved: each vnode spans at least two leaves.
 PROCESSES_MAX = 32  # Of one machine: 16 such fill a ring, and their usual ports do not overlap.

@@ -17,6 +17,7 @@ from pathlib import Path
 _RUN = f"anel-{os.getpid()}"  # Other runs on this machine have networks of their own.
 CLIENTS = f"{_RUN}-clients"
 CLIENTS_ADDRESS = "10.77.0.9"
+CLIENTS_HOST = -1  # Their number for `address_of` and `cut`.
 _SWITCH = f"{_RUN}-switch"
 _NEW_NETWORK = 0x40000000  # CLONE_NEWNET, setns(2).
 _CUT = (

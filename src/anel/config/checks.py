@@ -23,6 +23,7 @@ from anel.errors import ConfigurationError
 from anel.limits import (
     CAPACITY_MAX,
     CAPACITY_MIN,
+    DATACENTER_NAME_CHARS_MAX,
     DISK_QUOTA_BYTES_MIN,
     MACHINE_NAME_CHARS_MAX,
     NODES_MAX,
@@ -175,6 +176,12 @@ def _check_layout(config: NodeConfig) -> None:
     ):
         if not re.fullmatch(rf"[\w.-]{{0,{MACHINE_NAME_CHARS_MAX}}}", text, re.ASCII):
             raise ConfigurationError(f"{path} is {text!r}; accepted: {accepted}")
+    preferred = config.leader_datacenter
+    if len(preferred) > DATACENTER_NAME_CHARS_MAX or not preferred.isprintable():
+        raise ConfigurationError(
+            f"leader_datacenter is {preferred!r}; accepted: a datacenter's name of at most "
+            f"{DATACENTER_NAME_CHARS_MAX} characters"
+        )
     if config.token_layout == "chain" and config.initial_ring:
         raise ConfigurationError(
             'token_layout is "chain", but initial_ring lists the tokens: remove one of them, or '

@@ -196,6 +196,7 @@ class NodeConfig(Strict, frozen=True):
     seeds: list[str] = []
     datacenter: str = "datacenter1"
     rack: str = "rack1"
+    leader_datacenter: str = ""
     machine: str = ""
     tokens: list[int] = []
     token_layout: Literal["auto", "chain", "vnodes"] = "auto"

@@ -16,7 +16,7 @@ from anel.errors import InvalidRequest, NotReady
 from anel.membership.membership import Membership
 from anel.ring.layout import next_chain, shared_machine, with_vnodes
 from anel.ring.next_members import Members, Newcomer, find, joined, left, removed
-from anel.ring.placement import grown
+from anel.ring.placement import grown, spread_anew
 from anel.ring.ring_view import Change, Member, Placed, RingView, in_order
 
 MACHINE = "machine"  # Gossiped states. Between nodes: never change.
@@ -33,17 +33,28 @@ class Draft:
 
     It starts from the change in progress if there is one, and otherwise from the current ring.
 
+    Args:
+        follows_datacenters: As in `Ring`.
+
     Attributes:
         what: A description of each request that has altered the draft.
         rooms: How many bytes each node that asks to join can hold, if it has said so.
     """
 
-    def __init__(self, view: RingView, membership: Membership, keyspaces: Placements) -> None:
+    def __init__(
+        self,
+        view: RingView,
+        membership: Membership,
+        keyspaces: Placements,
+        *,
+        follows_datacenters: bool,
+    ) -> None:
         self._view = view
         self._membership = membership
         self._keyspaces = keyspaces
         present = view if view.change is None else view.change
         self._members = self._with_machines(present.members)
+        self._former = self._members if follows_datacenters else ()
         self._placed = self._placed_now(present.placed)
         self._is_chain = present.is_chain
         self._is_layout_asked = False
@@ -107,6 +118,20 @@ class Draft:
         self._placed = tuple(sorted([*others, placed], key=lambda each: each.keyspace))
         self.what.append(f"keyspace {name} is placed anew")
 
+    def spread(self, preferred: str) -> None:
+        """Spread the keyspaces that grow with the ring over its datacenters."""
+        if not (moves := self.moves_to_spread(preferred)):
+            return
+        if not self._former:
+            raise NotReady("some nodes run an earlier release: upgrade all of them first")
+        self._placed = tuple(moves.get(each.keyspace, each) for each in self._placed)
+        self.what.append("the built-in keyspaces spread over the datacenters")
+
+    def moves_to_spread(self, preferred: str) -> dict[str, Placed]:
+        """Return the new placement of each keyspace that `spread` would move, by name."""
+        anew = spread_anew(self._placed, self._members, preferred)
+        return {each.keyspace: each for each in anew if each not in self._placed}
+
     def lay_out(self, is_chain: bool) -> None:
         """Convert the ring to a chain or to vnodes.
 
@@ -140,7 +165,7 @@ class Draft:
         lost: tuple[NodeId, ...] = ()
         if view.change is not None:
             what, lost = [*view.change.what.split("; "), *what], view.change.lost
-        placed = grown(self._placed, members)
+        placed = grown(self._placed, members, self._former)
         if self._is_chain:
             replications = self._replications(placed).values()
             members = next_chain(view, members, replications, is_asked=self._is_layout_asked)

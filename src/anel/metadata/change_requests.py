@@ -30,7 +30,7 @@ from anel.ring.change_messages import Join, Joined, Verdict
 from anel.ring.layout import shared_machine_reason
 from anel.ring.next_members import Newcomer
 from anel.ring.ring import Ring
-from anel.ring.ring_view import Change, Location, RingView, encode
+from anel.ring.ring_view import Change, Location, Placed, RingView, encode
 
 GATHER_MS = 100  # Nodes started together join together.
 ASKERS_MAX = 8  # Callbacks kept for one request, since a joining node retries until admitted.
@@ -94,6 +94,14 @@ class RingChangeRequests:
         """Change a keyspace's replication, and move its data accordingly."""
         self._enqueue(f"place {name}", lambda draft: draft.place(name, replication), done)
 
+    def spread(self, preferred: str, done: Done) -> None:
+        """Spread the built-in keyspaces over the datacenters; see `placement.spread_anew`."""
+        self._enqueue("spread", lambda draft: draft.spread(preferred), done)
+
+    def moves_to_spread(self, preferred: str) -> dict[str, Placed]:
+        """Return the new placement of each keyspace that `spread` would move, by name."""
+        return self._draft().moves_to_spread(preferred)
+
     def lay_out(self, is_chain: bool, done: Done) -> None:
         """Convert the ring to a chain of tokens or to vnodes, and move its data accordingly."""
         self._enqueue(f"chain {is_chain}", lambda draft: draft.lay_out(is_chain), done)
@@ -121,8 +129,8 @@ class RingChangeRequests:
         return self._shortage(self._ring.view, change, draft.rooms)
 
     def _draft(self) -> Draft:
-        view = self._ring.view
-        return Draft(view, self._membership, self._keyspaces)
+        view, follows = self._ring.view, self._ring.follows_datacenters
+        return Draft(view, self._membership, self._keyspaces, follows_datacenters=follows)
 
     def _enqueue(self, name: str, apply: Apply, done: Done) -> None:
         if not self._ring.is_formed:

@@ -19,9 +19,11 @@ from collections.abc import Callable
 import msgspec
 
 from anel.data.log_entry import (
+    Configuration,
     EntryKind,
     Position,
     Snapshot,
+    Voter,
     beginning,
     configuration_body,
     decode_snapshot,
@@ -288,15 +290,14 @@ class LogGossip:
             return
         if sum(map(self._log.voters.can_vote, made.nodes)) < made.required:
             return  # Without a quorum a proposal would only waste work.
-        stores = self._log.voters.stores()
-        if next_voters(made, self._ring.view, stores) is None:
+        if self._next_voters(made) is None:
             return
         self._is_mending = True
 
         def make(_: Stamp) -> tuple[str, bytes] | None:
             now = self._log.position
             assert now is not None
-            voters = next_voters(now.configuration, self._ring.view, self._log.voters.stores())
+            voters = self._next_voters(now.configuration)
             if voters is None:
                 return None
             names = ", ".join(short(voter.node) for voter in voters)
@@ -307,6 +308,12 @@ class LogGossip:
             self.tell_all()
 
         self._log.propose(EntryKind.CONFIGURATION, make, done)
+
+    def _next_voters(self, made: Configuration) -> list[Voter] | None:
+        ring, stores = self._ring, self._log.voters.stores()
+        return next_voters(
+            made, ring.view, stores, follows_datacenters=ring.follows_datacenters
+        )
 
 
 def _readable(reply: bytes) -> LogReport:

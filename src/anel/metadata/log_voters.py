@@ -8,17 +8,23 @@
 The number is odd, since one more would enlarge the majority without tolerating another failure.
 Voters are on different machines, spread over datacenters and racks. Every member applies every
 entry, so the loss of voters blocks new changes but loses no decided ones.
+
+The log should survive the loss of the same datacenters as keyspace `redis` does. Where five voters
+cannot be placed like that, there are three (decision 0116).
 """
 
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
 
 from anel.data.log_entry import Configuration, Voter
 from anel.env import NodeId
 from anel.limits import LOG_VOTERS_MAX
 from anel.membership.membership import Membership
 from anel.metadata.log_store import LogStore
+from anel.ring.placement import main_datacenter, redis_placement
 from anel.ring.ring import Ring
-from anel.ring.ring_view import Member, RingView
+from anel.ring.ring_view import Member, RingView, machines_of
 
 
 def voters_wanted(machines: int) -> int:
@@ -36,16 +42,21 @@ def first_voters(view: RingView) -> list[Voter]:
 
 
 def next_voters(
-    made: Configuration, view: RingView, stores: Mapping[NodeId, bytes]
+    made: Configuration,
+    view: RingView,
+    stores: Mapping[NodeId, bytes],
+    *,
+    follows_datacenters: bool = True,
 ) -> list[Voter] | None:
     """Choose the voters of the next configuration.
 
-    Current voters stay, and live members fill the vacancies. A voter that lost its store is
-    named again with the new incarnation.
+    Current voters stay unless their datacenter has too many, and live members fill the vacancies.
+    A voter that lost its store is named again with the new incarnation.
 
     Args:
         made: The current configuration.
         stores: The store incarnation of each live member.
+        follows_datacenters: As in `Ring`.
 
     Returns:
         None if the voters need no change, or cannot be improved now.
@@ -57,11 +68,59 @@ def next_voters(
     apart = list({staying[voter.node].domain: voter for voter in kept}.values())
     wanted = _wanted_of(staying.values())
     living = [member for member in staying.values() if member.node in stores]
-    chosen = _filled(apart[:wanted], living, wanted, stores, everyone=view.members)
+    if follows_datacenters and (seats := _seats(view, wanted)):
+        wanted = seats.total
+        chosen = _seated(apart, living, seats, stores, staying)
+    else:
+        chosen = _filled(apart[:wanted], living, wanted, stores, everyone=view.members)
     if len(chosen) < wanted:
         chosen = kept  # Too few members are alive, and an even number would not help.
     chosen.sort()
     return None if tuple(chosen) == made.voters or not chosen else chosen
+
+
+class _Seats(NamedTuple):
+    """How many voters there are in all, and how many each datacenter may have at most."""
+
+    total: int
+    limits: dict[str, int]
+
+
+def _seats(view: RingView, wanted: int) -> _Seats | None:
+    """Limit the datacenters' voters, so that the log has its majority where `redis` has.
+
+    Of three or more datacenters, none has a majority. Of two, the same one has both. In all other
+    cases any voters will do, and the result is None.
+    """
+    machines = Counter(place.datacenter for place in machines_of(view.members).values())
+    main = main_datacenter(redis_placement(view.placed))
+    if len(machines) < 2 or bool(main) != (len(machines) == 2):
+        return None
+    for total in range(wanted, 2, -2):
+        limits = {name: total if name == main else total // 2 for name in machines}
+        if sum(min(count, limits[name]) for name, count in machines.items()) >= total:
+            return _Seats(total, limits)
+    return None
+
+
+def _seated(
+    present: Sequence[Voter],
+    living: Sequence[Member],
+    seats: _Seats,
+    stores: Mapping[NodeId, bytes],
+    members: Mapping[NodeId, Member],
+) -> list[Voter]:
+    """Choose voters within the datacenters' limits; return too few if that is not possible now."""
+    left, kept = dict(seats.limits), list[Voter]()
+    for voter in sorted(present, key=lambda each: each.node not in stores):
+        datacenter = members[voter.node].location.datacenter
+        if left[datacenter] and len(kept) < seats.total:
+            left[datacenter] -= 1
+            kept.append(voter)
+    if len(kept) < len(present) and any(voter.node not in stores for voter in kept):
+        return []  # To unseat a voter while another one is dead could cost the majority.
+    everyone = list(members.values())
+    return _filled(kept, living, seats.total, stores, everyone=everyone, limits=seats.limits)
 
 
 def anew_voters(view: RingView, stores: Mapping[NodeId, bytes]) -> list[Voter]:
@@ -78,6 +137,7 @@ def _filled(
     stores: Mapping[NodeId, bytes],
     *,
     everyone: Sequence[Member] = (),
+    limits: Mapping[str, int] | None = None,
 ) -> list[Voter]:
     """Add voters until there are `wanted`, each from the least represented datacenter and rack."""
     places = {member.node: member.location for member in (*everyone, *candidates)}
@@ -95,7 +155,12 @@ def _filled(
             ),
         )
         left = [member for member in left if member.domain != best.domain]
-        chosen.append(Voter(best.node, stores.get(best.node, b"")))
+        datacenter = best.location.datacenter
+        if (
+            not limits
+            or sum(each.datacenter == datacenter for each in taken) < limits[datacenter]
+        ):
+            chosen.append(Voter(best.node, stores.get(best.node, b"")))
     return chosen
 
 

@@ -45,9 +45,9 @@ from anel.limits import DROPPED_TABLES_REMEMBERED, SCHEMA_BYTES_MAX
 from anel.metadata.log import Decided, Make
 from anel.metadata.log_gossip import LogReport
 from anel.metadata.schema_changes import Change, Done, Place, SchemaChanges
-from anel.ring.placement import REDIS_COPIES, spread
+from anel.ring.placement import REDIS_COPIES
 from anel.ring.ring import Ring
-from anel.ring.ring_view import RingView, machines_of, places_of
+from anel.ring.ring_view import RingView, machines_of
 from anel.storage.store import Store
 
 _log = logging.getLogger("anel.schema")
@@ -203,7 +203,7 @@ class SchemaBook(SchemaChanges):
         view, chosen = self._ring.view, self._chosen_redis
         copies = chosen or min(REDIS_COPIES, len(machines_of(view.next_members)))
         rank = view.epoch if chosen is None else RANK_CHOSEN
-        copies_at = spread(copies, places_of(view.next_members, copies))
+        copies_at = self._like_redis(copies)
         self._take(with_own_tables(self.schema, keyspace, tables, copies_at, rank))
         self._spread(lambda _: None)
 

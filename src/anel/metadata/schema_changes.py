@@ -24,7 +24,7 @@ from anel.data.schema.schema_restore import conflict, with_missing
 from anel.errors import InvalidRequest, RequestFailed, RequestRefused
 from anel.metadata.schema_index import SchemaIndex
 from anel.ring.layout import shared_machine, shared_machine_reason
-from anel.ring.placement import REDIS_COPIES, kept, spread
+from anel.ring.placement import REDIS_COPIES, kept, redis_placement, spread
 from anel.ring.ring import Ring
 from anel.ring.ring_view import Placed, places_of
 
@@ -121,7 +121,12 @@ class SchemaChanges(SchemaIndex, ABC):
             else:
                 done(outcome)
 
-        if present is None or placement is None or placement == target_of(present.replication):
+        # A keyspace that grows with the ring stops doing so, even if its replication stays.
+        if (
+            present is None
+            or placement is None
+            or (placement == target_of(present.replication) and not self._grows(name))
+        ):
             self.change(f"alter keyspace {name}", change, done)
             return
         try:
@@ -191,11 +196,25 @@ class SchemaChanges(SchemaIndex, ABC):
             return replication
         if not self._ring.is_formed:
             return simple(replication)  # `change` refuses the request anyway.
-        places = places_of(self._ring.view.next_members, replication)
         before = None if present is None else target_of(present.replication)
         if before is None or before.strategy == "SimpleStrategy":
-            return spread(replication, places)
-        return kept(before, replication, places)
+            return self._like_redis(replication)
+        return kept(before, replication, places_of(self._ring.view.next_members, replication))
+
+    def _like_redis(self, copies: int) -> Replication:
+        """Spread so many copies over the ring, preferring the datacenters of keyspace `redis`."""
+        view = self._ring.view
+        redis = redis_placement((view.change or view).placed)
+        like = dict(redis.factors) if self._ring.follows_datacenters else None
+        return spread(copies, places_of(view.next_members, copies), like)
+
+    def _grows(self, name: str) -> bool:
+        """Return whether the ring still chooses a keyspace's replication."""
+        view = self._ring.view
+        recorded = (each for each in (view.change or view).placed if each.keyspace == name)
+        return all(each.grows for each in recorded) and any(
+            grows for each, _, grows in self.placed() if each.name == name
+        )
 
     def _too_many_copies(self, replication: Replication | int) -> RequestRefused | None:
         nodes = len(self._ring.members)

@@ -25,6 +25,7 @@ from anel.internode.messages import REPLY, request_of
 from anel.metadata.change_requests import Done
 from anel.node import door_calls
 from anel.node.health.verdict import Health
+from anel.node.health.vitals import leader_datacenter_of
 from anel.node.own_states import Feature, rows_in, states_of
 from anel.node.parts import NodeParts
 from anel.node.ring_history import UPGRADED
@@ -343,6 +344,7 @@ class Node(NodeParts):
             self.membership_check.beat()
         self._tell_self()
         self.health.beat()
+        self._follow_leader_datacenter()
         self.log_gossip.log_changed()
         self.log_gossip.beat()
         self.lost_ranges.on_timer()
@@ -357,9 +359,25 @@ class Node(NodeParts):
 
     def _follow_releases(self) -> None:
         self.history.update()
-        self.groups.has_release_0_6 = self.history.all_support(Feature.RELEASE_0_6)
+        has_release_0_6 = self.history.all_support(Feature.RELEASE_0_6)
+        self.groups.has_release_0_6 = self.ring.follows_datacenters = has_release_0_6
         if self.history.is_upgraded and UPGRADED not in self.membership.own.states:
             self.membership.update(**{UPGRADED: 1})
+
+    def _follow_leader_datacenter(self) -> None:
+        """Obey the setting only while all agree, or leaders would hand over to each other for ever."""
+        if wanted := self.settings.leader_datacenter:
+            self.groups.leader_datacenter = "" if self.dissenters() else wanted
+
+    def dissenters(self) -> list[NodeId]:
+        """List the live peers whose setting `leader_datacenter` differs from this node's."""
+        return [
+            each.node
+            for each in self.membership.endpoints()
+            if each.is_alive
+            and "release" in each.states  # It has finished its start.
+            and leader_datacenter_of(each) != self.settings.leader_datacenter
+        ]
 
     def _tell_figures(self) -> None:
         self.membership.update(rows=self.rows(), disk_bytes=self.store.disk_bytes())

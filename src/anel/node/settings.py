@@ -26,6 +26,7 @@ class NodeSettings:
         generation: Identifies this run; greater than that of any earlier run.
         address: The internode address at which peers reach it.
         location: Its datacenter and rack.
+        leader_datacenter: Where Raft groups should have their leaders, or empty for anywhere.
         initial_ring: The first ring view, if all members were known in advance. If None, the
             node founds a ring or joins one through `seeds`.
         seeds: Internode addresses of members of the ring to join.
@@ -61,6 +62,7 @@ class NodeSettings:
     generation: int
     address: Address
     location: Location = field(default_factory=Location)
+    leader_datacenter: str = ""
     initial_ring: RingView | None = None
     seeds: tuple[Address, ...] = ()
     tokens: tuple[int, ...] = ()

@@ -6,27 +6,34 @@
                            and the rest go to racks that have no replica
 
 The factor counts the replicas of all datacenters together, so QUORUM is a majority of it. An
-existing placement is kept if possible, because changing it moves rows: see `kept`.
+existing placement is kept if possible, because changing it moves rows: see `kept`. Only a new
+datacenter takes a replica away from the others: see `grown`.
 
-Source: decision 0014.
+Source: decisions 0014 and 0116.
 """
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 import msgspec
 
 from anel.data.replication import Replication, by_datacenter, simple
+from anel.data.schema.schema import REDIS
+from anel.limits import NODES_MAX
 from anel.ring.ring_view import Member, Placed, machines_of, places_of
 
 REDIS_COPIES = 3  # Unless a setting or an ALTER says how many.
 
 
-def spread(copies: int, places: Sequence[tuple[str, str]]) -> Replication:
+def spread(
+    copies: int, places: Sequence[tuple[str, str]], like: Mapping[str, int] | None = None
+) -> Replication:
     """Choose a placement for a total of `copies` replicas, at least 1.
 
     Args:
         places: The datacenter and rack of each node that holds rows.
+        like: Another placement's replicas by datacenter. Where there is a choice, the datacenter
+            that has more of those is preferred.
     """
     racks = Counter(datacenter for datacenter, _ in dict.fromkeys(places))
     if copies == 1 or racks.total() <= 1:
@@ -34,9 +41,10 @@ def spread(copies: int, places: Sequence[tuple[str, str]]) -> Replication:
     nodes = Counter(datacenter for datacenter, _ in places)
     given = dict.fromkeys(sorted(nodes), 0)
 
-    def reluctance(datacenter: str) -> tuple[bool, int, bool, int]:
-        had = given[datacenter]
-        return had >= nodes[datacenter], had, had >= racks[datacenter], -nodes[datacenter]
+    def reluctance(datacenter: str) -> tuple[bool, int, int, bool, int]:
+        had, size = given[datacenter], nodes[datacenter]
+        preference = like.get(datacenter, 0) if like else 0
+        return had >= size, had, -preference, had >= racks[datacenter], -size
 
     for _ in range(copies):
         given[min(given, key=reluctance)] += 1
@@ -55,20 +63,80 @@ def kept(present: Replication, copies: int, places: Sequence[tuple[str, str]]) -
     return present if present.total == copies and has_room else spread(copies, places)
 
 
-def grown(placed: Sequence[Placed], members: tuple[Member, ...]) -> tuple[Placed, ...]:
+def is_spread(replication: Replication, places: Sequence[tuple[str, str]]) -> bool:
+    """Return whether every row has its replicas in as many datacenters as it can."""
+    datacenters = dict.fromkeys(datacenter for datacenter, _ in places)
+    possible = min(replication.total, len(datacenters))
+    return (
+        possible == 1 or sum(name in datacenters for name, _ in replication.factors) == possible
+    )
+
+
+def main_datacenter(replication: Replication) -> str:
+    """Return the datacenter that has a majority of every row's replicas, or "" if none has."""
+    return next(
+        (name for name, count in replication.factors if 2 * count > replication.total), ""
+    )
+
+
+def redis_placement(placed: Sequence[Placed]) -> Replication:
+    """Return the placement of keyspace `redis`, which new keyspaces and the ring's log follow.
+
+    A view that does not record it gives a placement that names no datacenter.
+    """
+    recorded = (each.replication for each in placed if each.keyspace == REDIS)
+    return next(recorded, simple(REDIS_COPIES))
+
+
+def grown(
+    placed: Sequence[Placed], members: tuple[Member, ...], former: tuple[Member, ...] = ()
+) -> tuple[Placed, ...]:
     """Give keyspaces that grow with the ring a copy for each machine, up to three.
 
     While the number of copies grows, new ones go to other racks. After that the placement
-    stays, whichever node joins. A keyspace loses a copy only if there are too few nodes for it.
+    stays, unless a new datacenter can take a copy from one that has several. A keyspace loses a
+    copy only if there are too few nodes for it.
 
     Args:
         placed: All keyspaces that the ring places. Those that do not grow are left unchanged.
+        former: The members before the change. Only a placement that was spread over their
+            datacenters follows new ones, so one of an earlier release waits for `spread_anew`.
     """
     machines, nodes = len(machines_of(members)), len(places_of(members))
+    before = places_of(former)
 
     def grow(each: Placed) -> Placed:
-        copies = min(REDIS_COPIES, max(machines, min(nodes, each.replication.total)))
-        replication = kept(each.replication, copies, places_of(members, copies))
+        present = each.replication
+        copies = min(REDIS_COPIES, max(machines, min(nodes, present.total)))
+        places = places_of(members, copies)
+        replication = kept(present, copies, places)
+        stays = replication == present and is_spread(present, places)
+        if before and is_spread(present, before) and not stays:
+            like = {datacenter: present.copies_in(datacenter) for datacenter, _ in before}
+            replication = spread(copies, places, like)
         return msgspec.structs.replace(each, replication=replication)
 
     return tuple(grow(each) if each.grows else each for each in placed)
+
+
+def spread_anew(
+    placed: Sequence[Placed], members: tuple[Member, ...], preferred: str = ""
+) -> tuple[Placed, ...]:
+    """Spread the keyspaces that grow with the ring over its datacenters, moving few copies.
+
+    If there are two, all majorities go to the `preferred` one, or else to that of keyspace `redis`.
+    """
+    places = places_of(members, REDIS_COPIES)
+    datacenters = len({place.datacenter for place in places})
+    if datacenters == 1:
+        return tuple(placed)
+    wishes = dict(redis_placement(placed).factors) | {preferred: NODES_MAX}
+    main = main_datacenter(spread(REDIS_COPIES, places, wishes))
+
+    def respread(each: Placed) -> Placed:
+        present = each.replication
+        like = dict(present.factors) | ({main: present.total} if datacenters == 2 else {})
+        replication = spread(present.total, places_of(members, present.total), like)
+        return msgspec.structs.replace(each, replication=replication)
+
+    return tuple(respread(each) if each.grows else each for each in placed)

@@ -57,6 +57,8 @@ class Ring:
         token_map: The present view's token map; set only while `is_formed`.
         members: All members, and those that are about to be, in order of node id.
         is_confirmed: Some member has answered with its view since the node's start.
+        follows_datacenters: Copies and voters go to new datacenters by themselves. The node sets
+            this once every member runs release 0.6, since an earlier one would choose otherwise.
         has_left: A later view does not name this node.
         when_left: Called once, when `has_left` becomes true.
         listeners: Called with each new view, after it has taken effect.
@@ -72,7 +74,7 @@ class Ring:
         self._pulling: dict[NodeId, bool] = {}
         self._heard: dict[NodeId, int] = {}
         self.epoch = 0
-        self.is_confirmed = False
+        self.is_confirmed = self.follows_datacenters = False
         self.has_left = False
         self.when_left: list[Callable[[], None]] = []
         self.members: tuple[NodeId, ...] = ()

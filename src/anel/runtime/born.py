@@ -58,6 +58,7 @@ def settings_of(
         generation=identity.generation,
         address=address,
         location=Location(config.datacenter, config.rack),
+        leader_datacenter=config.leader_datacenter,
         initial_ring=initial_ring(config),
         # All nodes may share one seed list, which then includes this node's own name.
         seeds=tuple(seed for seed in config.seed_addresses if seed != config.advertised),

@@ -49,9 +49,9 @@ class Access(NamedTuple):
         tls = {"ssl": True, "ssl_ca_certs": self.authority, "ssl_check_hostname": True}
         return kind(host, self.port("resp"), socket_timeout=PATIENCE_S, **login, **tls)
 
-    def cql(self, host):
+    def cql(self, host, datacenter="datacenter1"):
         profile = ExecutionProfile(
-            DCAwareRoundRobinPolicy("datacenter1"),
+            DCAwareRoundRobinPolicy(datacenter),
             consistency_level=ConsistencyLevel.QUORUM,
             request_timeout=PATIENCE_S,
         )

@@ -81,3 +81,17 @@ def test_a_voter_that_lost_its_store_votes_with_the_new_one() -> None:
     stores = {**living(1, 2), node(3): b"new"}
     voters = next_voters(configuration(1, 2, 3), flat(3), stores)
     assert voters == [Voter(node(1)), Voter(node(2)), Voter(node(3), b"new")]
+
+
+def test_no_one_of_three_datacenters_keeps_a_majority_of_the_voters() -> None:
+    view, all_five = ring(*["a/r"] * 3, "b/r", "c/r"), configuration(1, 2, 3, 4, 5)
+    assert numbers(next_voters(all_five, view, living(1, 2, 3, 4, 5))) == [1, 4, 5]
+    assert numbers(next_voters(all_five, view, living(2, 3, 4, 5))) == [2, 4, 5]
+    assert next_voters(all_five, view, living(1, 2, 3, 4, 5), follows_datacenters=False) is None
+
+
+def test_a_datacenter_that_is_down_neither_gains_nor_loses_voters() -> None:
+    view = ring(*["a/r"] * 3, "b/r", "c/r")
+    assert next_voters(configuration(1, 2, 3, 4, 5), view, living(1, 2, 3)) is None
+    assert next_voters(configuration(1, 2, 3), view, living(1, 2, 3, 4)) is None
+    assert next_voters(configuration(1, 4, 5), view, living(1, 2, 3, 4)) is None

@@ -1,7 +1,9 @@
 """Under test: anel.ring.placement: the ring's own keyspace has three copies once it can."""
 
-from anel.data.replication import simple
-from anel.ring.placement import grown
+from itertools import permutations
+
+from anel.data.replication import by_datacenter, simple
+from anel.ring.placement import grown, spread_anew
 from anel.ring.ring_view import Location, Member, Placed
 from tests.kit.nodes import node_id
 
@@ -33,3 +35,41 @@ def test_a_copy_is_given_up_only_for_want_of_nodes() -> None:
 def test_what_somebody_chose_stays() -> None:
     placed = Placed("shop", 0, simple(2))
     assert grown([placed], nodes_on([""] * 5)) == (placed,)
+
+
+def nodes_in(datacenters):
+    return tuple(
+        Member(node_id(number), ("node", number), Location(datacenter), (number,))
+        for number, datacenter in enumerate(datacenters)
+    )
+
+
+def after_joins(order):
+    placed = (Placed("redis", 0, simple(1), grows=True),)
+    for count in range(1, len(order)):
+        placed = grown(placed, nodes_in(order[: count + 1]), nodes_in(order[:count]))
+    assert (
+        spread_anew(placed, nodes_in(order)) == placed
+    )  # So the status has nothing to warn of.
+    return placed[0].replication
+
+
+def test_three_datacenters_get_a_copy_each_in_whatever_order_nodes_join() -> None:
+    placements = {after_joins(order) for order in set(permutations("aaabbc"))}
+    assert placements == {by_datacenter({"a": 1, "b": 1, "c": 1})}
+
+
+def test_of_two_datacenters_the_first_with_two_nodes_keeps_the_majority() -> None:
+    for order in set(permutations("aaabbbb")):
+        assert after_joins(order).copies_in(sorted(order[:3])[1]) == 2
+
+
+def test_a_fourth_datacenter_moves_nothing() -> None:
+    assert after_joins("bcdaaa") == by_datacenter({"b": 1, "c": 1, "d": 1})
+
+
+def test_majorities_that_an_earlier_release_has_parted_are_brought_to_that_of_redis() -> None:
+    in_a, in_b = by_datacenter({"a": 2, "b": 1}), by_datacenter({"a": 1, "b": 2})
+    placed = (Placed("dynamodb", 0, in_b, grows=True), Placed("redis", 0, in_a, grows=True))
+    assert grown(placed, nodes_in("aabbb"), nodes_in("aabb")) == placed
+    assert {each.replication for each in spread_anew(placed, nodes_in("aabbb"))} == {in_a}

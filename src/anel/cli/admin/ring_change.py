@@ -163,6 +163,7 @@ ORDERS = {
     "give_up": "the ring change was cancelled: the ring is as it was before",
     "accept_loss": "the ring change continues without the rows that only dead nodes held",
     "use_groups": "the ring uses Raft groups for Redis keys from now on",
+    "spread": "the built-in keyspaces are being spread; `anel status` shows the progress",
     "groups_per_set": "the ring has one Raft group for each set of replicas from now on",
     "groups_per_primary": "the ring has one Raft group for each primary of a set from now on",
 }

@@ -34,6 +34,14 @@ nodes_argument = click.argument(
     ),
 )
 @click.option(
+    "--spread",
+    is_flag=True,
+    help=(
+        "Spread the copies of the built-in keyspaces over the ring's datacenters while it serves. "
+        "A replication that you have set stays."
+    ),
+)
+@click.option(
     "--group-layout",
     type=click.Choice(GROUP_LAYOUTS),
     help=(
@@ -72,6 +80,7 @@ def ring(
     give_up: bool,
     accept_loss: bool,
     use_groups: bool,
+    spread: bool,
     group_layout: str | None,
     token_layout: str | None,
     dry_run: bool,
@@ -86,14 +95,19 @@ def ring(
         raise click.UsageError("--without needs --begin-log-anew")
     if dry_run and not token_layout:
         raise click.UsageError("--dry-run needs --token-layout")
-    orders = {"give_up": give_up, "accept_loss": accept_loss, "use_groups": use_groups}
+    orders = {
+        "give_up": give_up,
+        "accept_loss": accept_loss,
+        "use_groups": use_groups,
+        "spread": spread,
+    }
     asked = [order for order, is_asked in orders.items() if is_asked]
     if group_layout is not None:
         asked.append(f"groups_{group_layout.replace('-', '_')}")
     if len(asked) + begin_log_anew + bool(token_layout) > 1:
         raise click.UsageError(
-            "--give-up, --accept-loss, --use-groups, --group-layout, --token-layout and "
-            "--begin-log-anew cannot be combined"
+            "--give-up, --accept-loss, --use-groups, --spread, --group-layout, --token-layout "
+            "and --begin-log-anew cannot be combined"
         )
     where = ring_at(data, contact)
     if begin_log_anew:

@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 
+from anel.cli.admin.sites import datacenters_text, leaders_text
 from anel.cli.admin.verdict import effect_lines, joined_verdict, measurements_text, trouble_in
 from anel.cli.contact import Contact, ask_all
 from anel.cli.failures import EXIT_FAILED, EXIT_WELL, CommandFailed
@@ -98,6 +99,10 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
     troubled = max((report, *owns.values()), key=trouble_in)
     report["health"] = joined_verdict(troubled, owns.values(), report["nodes"])
     report["measurements"] = {id_: own.get("measurements") for id_, own in owns.items() if id_}
+    report["leaders"] = {
+        id_: own["led_groups"] for id_, own in owns.items() if own.get("led_groups")
+    }
+    report["survives"] = [by_number(it, report["nodes"]) for it in troubled.get("survives", ())]
     report["next_step"] = by_number(troubled["next_step"], report["nodes"])
     report["machines"] = machines_of(report["nodes"])
     report["change"] = latest_change([report, *filter(None, answers.values())])
@@ -302,6 +307,12 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
         pairs.insert(0, ("problem", "\n".join(report["problems"])))
     if report.get("warnings"):
         pairs.append(("warning", "\n".join(report["warnings"])))
+    if report.get("survives"):
+        pairs.append(("survives", "\n".join(map(printable, report["survives"]))))
+    if len({node.get("datacenter") for node in nodes}) > 1:
+        pairs.append(("datacenters", datacenters_text(report, nodes)))
+    if report.get("leaders") and len(nodes) > 1:
+        pairs.append(("leaders", leaders_text(report, nodes)))
     if report.get("clock_lead_seconds", 0) > LEAD_SHOWN_S:
         pairs.append(("clock", lead_text(report["clock_lead_seconds"])))
     if any(node.get("free_bytes", UNKNOWN) >= 0 for node in nodes):

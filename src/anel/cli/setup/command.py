@@ -57,6 +57,7 @@ def init(
 
     MACHINES: each as NAME=ADDRESS, such as db1=10.0.0.1, where NAME is the host name that clients
     use. A name alone is looked up; an address alone serves as the name. Without any, it asks.
+    For a ring in several sites, add each machine's: db1=10.0.0.1@lisbon.
 
     It also writes a HAProxy configuration for the ring's clients. It changes nothing outside the
     folder, and prints the commands that start the machines.
@@ -120,7 +121,8 @@ def _ask() -> list[str]:
     if not _is_terminal():
         raise click.UsageError("name the machines: anel init db1=10.0.0.1 db2=10.0.0.2 ...")
     click.echo(
-        "Enter each machine as NAME=ADDRESS, and an empty line after the last.", err=True
+        "Enter each machine as NAME=ADDRESS or NAME=ADDRESS@SITE, and an empty line after the last.",
+        err=True,
     )
     words: list[str] = []
     while True:

@@ -43,6 +43,7 @@ def set_up(
     backup_files = {} if config is None else _take_backup_files(settings, config.parent)
     machines = [parse_machine(word) for word in words]
     plan = Plan(name, port_offset, machines, settings | _processes(processes))
+    _check_sites(machines)
     plan.check()
     folder.create(plan, backup_files)
     first, *others = plan.machines
@@ -77,6 +78,8 @@ def add(folder: SetupFolder, words: Sequence[str], *, processes: str | None) -> 
     plan = replace(
         former, machines=former.machines + new, settings=former.settings | _processes(processes)
     )
+    # A ring that was set up without sites may get machines in other sites.
+    _check_sites([*(each for each in former.machines if each.site), *new])
     plan.check()
     folder.add(plan, new)
     installs = [_install(folder, each) for each in new]
@@ -124,6 +127,16 @@ def renew(folder: SetupFolder, words: Sequence[str]) -> Outcome:
         machines,
         [("The nodes read them within seconds, without a restart:", installs)],
     )
+
+
+def _check_sites(machines: Sequence[Machine]) -> None:
+    """Refuse a machine whose site was forgotten, since it would form a datacenter of its own."""
+    lacking = [each for each in machines if not each.site]
+    if 0 < len(lacking) < len(machines):
+        host, address = lacking[0].host, lacking[0].address
+        raise CommandFailed(
+            f"{host} has no site, but other machines have one: give it as {host}={address}@SITE"
+        )
 
 
 def _named(folder: SetupFolder, plan: Plan, words: Sequence[str]) -> list[Machine]:

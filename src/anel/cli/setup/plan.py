@@ -12,7 +12,7 @@ from anel.cli.failures import CommandFailed
 from anel.config import check, read_settings
 from anel.env import address_text
 from anel.errors import ConfigurationError
-from anel.limits import NODES_MAX
+from anel.limits import DATACENTER_NAME_CHARS_MAX, NODES_MAX
 from anel.registry import INTERNODE, base_ports
 from anel.supervisors.toml_text import merged
 
@@ -20,6 +20,7 @@ DATA = "/var/lib/anel"  # The unit's StateDirectory.
 KEYS_FILE = "secrets.keys"
 _LABEL = r"\w([\w-]{0,61}\w)?"
 _HOST_NAME = re.compile(rf"(?=.{{1,253}}$)(?!.*\.\d+$){_LABEL}(\.{_LABEL})*", re.ASCII)
+_SITE = re.compile(rf"[\w.-]{{1,{DATACENTER_NAME_CHARS_MAX}}}", re.ASCII)
 # Settings that tell machines apart, or name the files that `anel init` writes.
 _OWN = (
     "advertise",
@@ -37,16 +38,18 @@ _OWN = (
 _TLS_FILES = {"certificate": "node.crt", "key": "node.key", "ca": "ca.crt"}
 
 
-class Machine(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class Machine(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """One machine.
 
     Attributes:
         host: The name that clients use: a host name, or the same as `address`.
         address: The IP address on which it listens.
+        site: Its setting `datacenter`; empty if the plan's settings or the default decide that.
     """
 
     host: str
     address: str
+    site: str = ""
 
     @property
     def name(self) -> str:
@@ -97,7 +100,8 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             "advertise": {door: at(machine.host, door) for door in ("resp", "kafka")},
             "tls": {**_TLS_FILES, "clients": "required"},
         }
-        return merged(own, self.settings)
+        site = {"datacenter": machine.site} if machine.site else {}
+        return merged(own, self.settings) | site
 
     def check(self) -> None:
         """Refuse a plan with which a node would not start.
@@ -123,14 +127,20 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def parse_machine(word: str) -> Machine:
-    """Read NAME=ADDRESS, ADDRESS, or NAME, which is looked up.
+    """Read NAME=ADDRESS, ADDRESS, or NAME, which is looked up; each may end with @SITE.
 
     Raises:
         CommandFailed: The argument has none of these forms, or the lookup failed.
     """
-    host, equals, given = word.partition("=")
-    if not equals and (address := _address(word)):
-        return Machine(address, address)
+    where, at, site = word.partition("@")
+    if at and not _SITE.fullmatch(site):
+        raise CommandFailed(
+            f"invalid machine {word!r}: a site has 1 to {DATACENTER_NAME_CHARS_MAX} letters, "
+            "digits, dots, hyphens and underscores"
+        )
+    host, equals, given = where.partition("=")
+    if not equals and (address := _address(where)):
+        return Machine(address, address, site)
     if not _HOST_NAME.fullmatch(host):
         raise CommandFailed(
             f"invalid machine {word!r}: use NAME=ADDRESS such as db1=10.0.0.1, a host name or "
@@ -141,7 +151,7 @@ def parse_machine(word: str) -> Machine:
         raise CommandFailed(
             f"invalid machine {word!r}: {given!r} is not a machine's IP address"
         )
-    return Machine(host, address)
+    return Machine(host, address, site)
 
 
 def _address(text: str) -> str | None:

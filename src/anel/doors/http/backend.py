@@ -225,6 +225,8 @@ class StatusReport(msgspec.Struct):
         behind: What is not fully replicated yet, one sentence each.
         problems: What does not work although the nodes are up, and why; one sentence each.
         warnings: What works but puts data at risk, with the remedy; one sentence each.
+        survives: Which further losses of a machine, a rack or a datacenter would leave a majority
+            to all keys and to the ring's log, and which would not; one phrase each.
         next_step: What the operator should do now, if anything.
         overloads: The nodes at which clients wait for their turn, and who sends most.
         loop_lag_ms: The longest event loop delay of the last few seconds.
@@ -237,6 +239,7 @@ class StatusReport(msgspec.Struct):
         functions: The state of each function on the answering node.
         backup: The state of backups to a target; null without a backup or a schedule.
         restores: The unfinished restores, if the answering node has a replica of their records.
+        led_groups: How many Raft groups the answering node leads.
     """
 
     cluster_name: str
@@ -258,10 +261,12 @@ class StatusReport(msgspec.Struct):
     faults_at: str = ""
     clock_lead_seconds: float = 0.0
     warnings: list[str] = []
+    survives: list[str] = []
     functions: dict[str, str] = {}
     backup: BackupReport | None = None
     overloads: list[str] = []
     restores: list[RestoreReport] = []
+    led_groups: int = 0
     health: HealthReport = msgspec.field(default_factory=HealthReport)
     measurements: MeasurementsReport = msgspec.field(default_factory=MeasurementsReport)
 
@@ -390,6 +395,7 @@ RingWish: TypeAlias = Literal[
     "groups_per_primary",
     "chain",
     "vnodes",
+    "spread",
 ]
 
 

@@ -1,7 +1,7 @@
 """For which share of the keys enough replicas are left, when some nodes do not count."""
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from anel.data.consistency import ConsistencyLevel, Quorum, quorum
@@ -59,6 +59,16 @@ class Availability:
                 at_stake[node] += 0 if works(sides, [*absent, node]) else count
         return Margin(lost / _TOKENS, max(at_stake.values(), default=0) / _TOKENS)
 
+    def vital(self, domain_of: Mapping[NodeId, str], absent: Collection[NodeId]) -> list[str]:
+        """List the failure domains, such as racks, without which some keys have no majority."""
+        found: dict[str, None] = {}
+        for sides in self._tokens:
+            for side, replication in zip(sides, self._replications, strict=False):
+                found |= dict.fromkeys(
+                    vital_domains(side, replication.total, domain_of, absent)
+                )
+        return list(found)
+
     def _judge(
         self, levels: Sequence[ConsistencyLevel]
     ) -> Callable[[Sequence[Sequence[NodeId]], Collection[NodeId]], bool]:
@@ -78,6 +88,19 @@ class Availability:
             )
 
         return works
+
+
+def vital_domains(
+    nodes: Sequence[NodeId],
+    total: int,
+    domain_of: Mapping[NodeId, str],
+    absent: Collection[NodeId],
+) -> list[str]:
+    """List the failure domains without which these nodes are no majority of `total`."""
+    counts = Counter(
+        domain_of[node] for node in nodes if node in domain_of and node not in absent
+    )
+    return [domain for domain, count in counts.items() if 2 * (counts.total() - count) <= total]
 
 
 def _nodes_of(sides: Sequence[Sequence[NodeId]]) -> Iterator[NodeId]:

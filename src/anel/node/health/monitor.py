@@ -53,7 +53,9 @@ class Monitor:
     def start(self) -> None:
         self.free_inodes = self._node.store.free_inodes()
         if self._gossips:
-            self._membership.update(**{STATE: self.own.encode()})
+            self._membership.update(
+                **{STATE: self.own.encode(self._node.settings.leader_datacenter)}
+            )
 
     def measure(self, *, is_detoured: bool) -> None:
         """Read all gauges, and gossip the vitals if they have changed."""
@@ -82,7 +84,9 @@ class Monitor:
     def _publish(self, vitals: Vitals) -> None:
         former, self.own = self.own, vitals
         if self._gossips:
-            self._membership.update(**{STATE: vitals.encode()})
+            self._membership.update(
+                **{STATE: vitals.encode(self._node.settings.leader_datacenter)}
+            )
             if HEALTHY in (former, vitals) or former.is_detoured != vitals.is_detoured:
                 self._membership.gossip_with_all()
 

@@ -1,6 +1,7 @@
 """What a node gossips about its own ability to serve.
 
 Vitals hold only what is wrong, so those of a healthy node never change and cost no gossip.
+Their state also carries the setting `leader_datacenter`, since peers accept few states.
 """
 
 from enum import IntEnum
@@ -46,11 +47,25 @@ class Vitals(msgspec.Struct, frozen=True, omit_defaults=True):
     failed_code: str = ""
     is_detoured: bool = False
 
-    def encode(self) -> str:
-        return msgspec.json.encode(self).decode()
+    def encode(self, leader_datacenter: str = "") -> str:
+        state = _State(**msgspec.structs.asdict(self), leader_datacenter=leader_datacenter)
+        return msgspec.json.encode(state).decode()
+
+
+class _State(Vitals, frozen=True):
+    leader_datacenter: str = ""
 
 
 HEALTHY = Vitals()
+
+
+def leader_datacenter_of(endpoint: Endpoint) -> str:
+    """Return a member's setting `leader_datacenter`; release 0.5 has none."""
+    try:
+        told = msgspec.json.decode(str(endpoint.states.get(STATE, "")), type=_State)
+    except msgspec.DecodeError:
+        return ""
+    return told.leader_datacenter
 
 
 def vitals_of(endpoint: Endpoint) -> Vitals | None:

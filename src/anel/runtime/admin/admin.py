@@ -67,6 +67,7 @@ from anel.runtime.admin.ring_orders import (
     plan_ring,
     way_of,
 )
+from anel.runtime.admin.sites import datacenter_warnings, survivals
 from anel.security.audit import Actor
 from anel.security.changes import assign_owner
 from anel.security.permissions import keyspace_path
@@ -176,7 +177,13 @@ class NodeAdmin:
             change=change_report(node),
             chord=node.chord.lookups_report() if node.settings.routing == "chord" else None,
             faults_at=self._faults_at,
-            warnings=shared_machine_warnings(node) + disk_warnings(node),
+            warnings=[
+                *shared_machine_warnings(node),
+                *datacenter_warnings(node),
+                *disk_warnings(node),
+            ],
+            survives=survivals(node, verdict.absent),
+            led_groups=node.groups.led,
             overloads=overload_texts(node.membership.endpoints()),
             functions=self._function_states(),
             backup=self.backups.report() if self.backups else None,
@@ -529,6 +536,7 @@ def _call_by_name(report: StatusReport) -> None:
     report.behind = [said(line) for line in report.behind]
     report.problems = [said(line) for line in report.problems]
     report.warnings = [said(line) for line in report.warnings]
+    report.survives = [said(line) for line in report.survives]
     report.next_step = said(report.next_step)
     report.health.effect = said(report.health.effect)
     report.health.causes = [said(line) for line in report.health.causes]

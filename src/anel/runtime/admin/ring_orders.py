@@ -47,6 +47,8 @@ def change_ring(node: Node, do: RingWish, whom: str, done: Answer) -> None:
     answer = _Once(done)
     if do in ("chain", "vnodes"):
         node.change_requests.lay_out(do == "chain", answer)
+    elif do == "spread":
+        node.change_requests.spread(node.groups.leader_datacenter, answer)
     elif do == "leave":
         node.change_requests.leave(_leaver(node, whom), answer)
     else:

@@ -135,6 +135,29 @@ def test_bad_input_is_refused_before_anything_is_written(ring, arguments, settin
     assert not ring.exists()
 
 
+def test_each_machine_gets_its_site_and_none_may_lack_one(ring):
+    for arguments, complaint in (
+        (("db1=10.0.0.1", "db2=10.0.0.2@paris"), "give it as db1=10.0.0.1@SITE"),
+        (("db1=10.0.0.1@",), "a site has 1 to 64 letters"),
+        (("db1=10.0.0.1@new york",), "a site has 1 to 64 letters"),
+    ):
+        with pytest.raises(AnelError, match=complaint):
+            init(*arguments)
+    init("db1=10.0.0.1@lisbon", "10.0.0.2@paris")
+    with pytest.raises(AnelError, match="db3 has no site"):
+        init("--add", "db3=10.0.0.3")
+    init("--add", "db3=10.0.0.3@oslo")
+    sites = [load(ring / name / "anel.toml").datacenter for name in ("db1", "10.0.0.2", "db3")]
+    assert sites == ["lisbon", "paris", "oslo"]
+
+
+def test_a_ring_without_sites_gets_a_machine_in_another_one(ring):
+    init(*THREE)
+    init("--add", "db4=10.0.0.4@paris")
+    sites = [load(ring / name / "anel.toml").datacenter for name in ("db1", "db4")]
+    assert sites == ["datacenter1", "paris"]
+
+
 def test_a_machine_is_added_with_the_rings_settings_and_nothing_is_overwritten(ring):
     (ring.parent / "more.toml").write_text('listen.aws = "off"\nkafka.partitions = 4')
     init("--name", "shop", "--port-offset", "100", "--config", "more.toml", *THREE)
