@@ -28,9 +28,17 @@ _PLAIN_STRING = row.encode([row.cell(TYPE, _STRING, 0), row.cell(VALUE, b"", 0)]
 ]
 
 
+def is_plain_string(head: bytes) -> bool:
+    """Return True, without decoding it, if a row is that of a string that never expires.
+
+    The result is False for such a row that also holds an earlier deletion.
+    """
+    return head.startswith(_PLAIN_STRING, row.SHAPE_AT)
+
+
 def life_of(head: bytes) -> bytes:
     """Return the id of a key's life from its head row; b"" for a string or a deleted key."""
-    if head.startswith(_PLAIN_STRING, row.SHAPE_AT):
+    if is_plain_string(head):
         return b""
     cells = row.live(row.decode(head), 0).cells
     type_, value = cells.get((TYPE, b"")), cells.get((VALUE, b""))

@@ -20,7 +20,7 @@ import msgspec
 
 from anel.data import row
 from anel.data.element_lives import head_suffix, with_life
-from anel.data.redis_rows import KEY_EXPIRY, head_with_life, life_of
+from anel.data.redis_rows import KEY_EXPIRY, head_with_life, is_plain_string, life_of
 from anel.errors import CorruptData
 from anel.programs.program import Moment, Outcome
 from anel.programs.restore import content, stamped
@@ -70,6 +70,7 @@ class RestoredKeys(msgspec.Struct, array_like=True):
 
 
 _decode = msgspec.msgpack.Decoder(Keys).decode
+_ONE_WRITTEN = msgspec.msgpack.encode(RestoredKeys(written=1))
 
 
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
@@ -84,6 +85,13 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
         given = _decode(payload)
     except msgspec.DecodeError as error:
         raise CorruptData(f"the keys to restore cannot be read: {error}") from error
+    if len(given.rows) == 1 and not (given.has_more or given.follows):
+        suffix, head = given.rows[0]
+        if not rows[suffix] and is_plain_string(
+            head
+        ):  # Most partitions, at a third of the cost.
+            written = ((suffix, row.restamp(head, moment.timestamp)),)
+            return Outcome(_ONE_WRITTEN, written, needs_room=True)
     life = (given.life + row.BIAS).to_bytes(8, "big")
     answer, now_ms = RestoredKeys(), moment.now_ms - moment.skew_ms
     records: list[Record] = []
@@ -116,8 +124,6 @@ def _hindered(obstacle: Obstacle) -> Outcome:
 
 
 def _by_key(rows: Sequence[Record]) -> Iterator[Sequence[Record]]:
-    if len(rows) == 1:
-        return iter([rows])
     return (list(key) for _, key in groupby(rows, key=lambda record: head_suffix(record[0])))
 
 

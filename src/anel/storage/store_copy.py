@@ -89,9 +89,12 @@ class StoreCopy:
 
     def records(self, start: bytes, end: bytes) -> Iterator[Record]:
         """Read records with start <= key < end, in order."""
-        for key, value in self._run(self.database, start, end):
-            changes = self._changes.get(key)
-            yield key, row.merged([value, *changes]) if changes else value
+        stored = self._run(self.database, start, end)
+        return map(self._with_changes, stored) if self._changes else stored
+
+    def _with_changes(self, record: Record) -> Record:
+        changes = self._changes.get(record[0])
+        return (record[0], row.merged([record[1], *changes])) if changes else record
 
     def close(self) -> None:
         """Close the copy's files."""

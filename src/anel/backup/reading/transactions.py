@@ -25,12 +25,13 @@ def finished(records: Iterable[Record], row_at: Callable[[bytes], bytes]) -> Ite
     """
     for prefix, partition in groupby(records, key=lambda record: prefix_of_key(record[0])):
         front: list[Record] = []  # Tombstones precede the lock, and writes may precede them.
+        lock_key = prefix + STATIC
         for record in partition:
             front.append(record)
-            if record[0] >= prefix + STATIC:
+            if record[0] >= lock_key:
                 break
         key, value = front[-1]
-        writes = _writes(prefix, value, row_at) if key == prefix + STATIC else []
+        writes = _writes(prefix, value, row_at) if key == lock_key else []
         stored = chain(front, partition)  # noqa: B031 - It goes on where the loop stopped.
         yield from merged(stored, writes) if writes else stored
 

@@ -152,7 +152,8 @@ class Restore:
             self._claim = str(self._plan.claim)
         elif any(table.keyspace not in OWNERS for table in self.tables):
             self._tell(
-                "warning: until all nodes run release 0.6, clients see tables that are restored in part"
+                "warning: until all nodes run release 0.6, clients can read a table before all "
+                "its rows are restored"
             )
         if self._plan.replace:
             self._empty_tables()
@@ -311,9 +312,8 @@ class Restore:
         self._claimed = {name: lives[name] for name in facts if facts[name].get("claim")}
         for name in run.tables:
             if name in run.lives and name not in self._claimed:
-                run.cursors[name] = (
-                    None  # It is whole, and clients may have deleted rows since.
-                )
+                # It was released, so it is whole, and clients may have deleted rows since.
+                run.cursors[name] = None
         run.lives, run.tables = lives, list(self._claimed)
         self._reader.is_exact = run.is_exact
         self._save()
@@ -325,9 +325,8 @@ class Restore:
             if each.get("claim", "") not in ("", self._claim):
                 is_alike = TableClaim.of(each["claim"]).origin == self._plan.claim.origin
                 steps["set" if is_alike else "empty"][name] = each["life"]
-        return self._claim_tables("set", steps["set"]) | self._claim_tables(
-            "empty", steps["empty"]
-        )
+        continued = self._claim_tables("set", steps["set"])
+        return continued | self._claim_tables("empty", steps["empty"])
 
     def _claim_tables(self, step: str, lives: dict[str, str]) -> dict[str, dict[str, Any]]:
         claim = str(self._plan.claim)

@@ -103,7 +103,8 @@ def fetched(
                 with suppress(OSError):  # Another run has kept its copy there meanwhile.
                     folder.rename(kept)
                     tell(
-                        f"the fetched files stay unencrypted in {kept} for the next run; delete them if there is none"
+                        f"the fetched files stay unencrypted in {kept}; run the same command "
+                        "again, or delete that folder"
                     )
             raise
 
@@ -113,6 +114,7 @@ class _Copy:
 
     def __init__(self, repository: Repository, entry: Entry, folder: Path) -> None:
         self._repository, self._entry, self._folder = repository, entry, folder
+        self._is_resumed = any(folder.iterdir())
 
     def fetch_all_but_tables(self) -> None:
         with self._writing():
@@ -136,7 +138,7 @@ class _Copy:
     def _fetch_piece(self, piece: Piece) -> int:
         with open(self._folder / piece.path, "r+b") as file:
             file.seek(piece.offset)
-            if not piece.chunk.matches(file.read(piece.chunk.size)):
+            if not (self._is_resumed and piece.chunk.matches(file.read(piece.chunk.size))):
                 try:
                     data = self._repository.read_chunk(piece.chunk)
                 except UnreadableError as error:

@@ -10,7 +10,7 @@ Source: CORRECTNESS 8, 14 and 15.
 
 import heapq
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import groupby
+from itertools import chain
 from typing import Protocol, TypeVar
 
 import msgspec
@@ -26,6 +26,7 @@ from anel.data.mutation import (
     merge_record,
     suffix_in,
 )
+from anel.data.redis_rows import is_plain_string
 from anel.data.row import Entry
 from anel.data.row_expiry import may_end
 from anel.data.schema.keyspace import Table
@@ -38,6 +39,7 @@ from anel.storage.store import Record
 T = TypeVar("T")
 
 _HEAD_SIZE = PREFIX_HEAD_SIZE - TABLE_SIZE  # The token, and the size of the partition key.
+_HEAD_END = b"\0\0\0\0"  # The ends of a Redis key's name, and of the empty element.
 _STAMP = 1  # A placeholder timestamp for all entries; the ring replaces it.
 _END_OF_TIME = row.BIAS
 _NOTE = b"\0restore"  # On disk: never change.
@@ -73,6 +75,8 @@ def key_of(prefix: bytes) -> bytes:
 
 def head_key(key: bytes) -> bytes:
     """Return the key of the head row of the Redis key that a record belongs to."""
+    if key.endswith(_HEAD_END):
+        return key
     prefix = partition_of(key)
     return prefix + head_suffix(key[len(prefix) :])
 
@@ -82,7 +86,7 @@ def name_of(table: Table) -> str:
 
 
 def size_of(records: Iterable[Record]) -> int:
-    return sum(len(key) + len(value) for key, value in records)
+    return sum(map(len, chain.from_iterable(records)))
 
 
 def batches(
@@ -141,25 +145,31 @@ def living(table: Table, records: Iterable[Record], now_ms: int) -> Iterator[Rec
     if not is_restored(table):
         return
     life_of = None if table.row_expiry is None else table.row_expiry.life_of
-    for prefix, partition in groupby(records, key=lambda record: partition_of(record[0])):
-        tombstones: list[Record] = []
-        covers: Covers | None = None
-        lives = None if life_of is None else ElementLives(_END_OF_TIME, life_of)
-        for key, value in partition:
-            suffix = key[len(prefix) :]
-            if suffix[0] < FIRST_ROW_KIND:
-                tombstones.append((suffix, value))  # They come before all rows.
+    has_keys, prefix = table.has_elements, b""
+    tombstones: list[Record] = []
+    covers: Covers | None = None
+    lives: ElementLives | None = None
+    for key, value in records:
+        if not (prefix and key.startswith(prefix)):
+            prefix, tombstones, covers, lives = partition_of(key), [], None, None
+        suffix = key[len(prefix) :]
+        if suffix[0] < FIRST_ROW_KIND:
+            tombstones.append((suffix, value))  # They come before all rows.
+            continue
+        if suffix == STATIC and (has_keys or lock_in(value) is not None):
+            continue
+        if value[1] == row.SIMPLE and not (tombstones or table.dropped or may_end(value)):
+            left = row.restamp(value, _STAMP)  # Nearly always, at a tenth of the cost.
+        else:
+            covers = covers or Covers(tombstones)
+            left = row.encode(_live(table, row.decode(value), now_ms, covers.over(suffix)))
+        # A string has no elements, and elements without a known head count as left over.
+        if life_of is not None and not (key.endswith(_HEAD_END) and is_plain_string(left)):
+            lives = lives or ElementLives(_END_OF_TIME, life_of)
+            if lives.is_left_over(suffix, value, left):
                 continue
-            if suffix == STATIC and (table.has_elements or lock_in(value) is not None):
-                continue
-            if value[1] == row.SIMPLE and not (tombstones or table.dropped or may_end(value)):
-                left = row.restamp(value, _STAMP)  # Nearly always, at a tenth of the cost.
-            else:
-                covers = covers or Covers(tombstones)
-                left = row.encode(_live(table, row.decode(value), now_ms, covers.over(suffix)))
-            is_left_over = lives is not None and lives.is_left_over(suffix, value, left)
-            if left and not is_left_over:
-                yield key, left
+        if left:
+            yield key, left
 
 
 def _live(
