@@ -20,8 +20,6 @@ from anel.programs.program import Program
 T = TypeVar("T")
 
 _SERIAL, _QUORUM = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
-# Nodes that have just started announce their release within a second.
-_RELEASE_CHECKS, _RELEASE_PAUSE_MS = 40, 50
 
 
 class Ring:
@@ -44,17 +42,6 @@ class Ring:
             )
         if not has_tables and backend.is_recovering:  # SDKs would not retry the other errors.
             raise NotReady("the node has lost its data and is being refilled; retry")
-
-    async def require_feature(self, service: str, feature: str) -> None:
-        """Refuse a request unless all nodes have a feature; `service` names it for the client."""
-        for _ in range(_RELEASE_CHECKS):
-            if self.backend.all_nodes_support(feature):
-                return
-            await self.sleep(_RELEASE_PAUSE_MS)
-        raise InvalidRequest(
-            f"{service} is not available until all nodes run a release that has it; "
-            "`anel status` shows each node's release"
-        )
 
     def own_table(self, keyspace: str, name: str, definition: TableDefinition) -> Table:
         """Return a table that belongs to the door, and create it at its first use."""
