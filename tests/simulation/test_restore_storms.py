@@ -44,18 +44,18 @@ def revive_every_column(table, wanted, present, now_ms):
 # Each with the first seed that is known to notice it, and what is replaced.
 BUGS = {
     "another backup resumes at the cursor": (
-        9,
+        42,
         Plan,
         "id",
         property(lambda plan: sha256(plan.what.encode()).hexdigest()),
     ),
-    "a swap ignores its claim": (15, swaps, "_is_unchanged", lambda *_: True),
-    "a merged topic keeps its id": (1, claims, "Attempt", keep_every_id),
-    "a table is not claimed": (4, Restoring, "_claims_tables", False),
-    "a backup keeps a claimed table": (4, copies, "claimed_tables", lambda _: []),
-    "a hidden row counts as written": (4, tables.PlainCopy, "_merge", count_what_is_sent),
-    "an undelete overwrites a live cell": (4, plain_rows, "revival", revive_every_column),
-    "a covered row is sent without its tombstone": (4, plain_rows, "uncovered", iter),
+    "a swap ignores its claim": (3, swaps, "_is_unchanged", lambda *_: True),
+    "a merged topic keeps its id": (3, claims, "Attempt", keep_every_id),
+    "a table is not claimed": (7, Restoring, "_claims_tables", False),
+    "a backup keeps a claimed table": (7, copies, "claimed_tables", lambda _: []),
+    "a hidden row counts as written": (6, tables.PlainCopy, "_merge", count_what_is_sent),
+    "an undelete overwrites a live cell": (6, plain_rows, "revival", revive_every_column),
+    "a covered row is sent without its tombstone": (6, plain_rows, "uncovered", iter),
 }
 
 

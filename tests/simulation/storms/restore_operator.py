@@ -85,6 +85,8 @@ class OperatorStorm(ServiceStorm):
         for _ in range(_RESTORES_MAX):
             if self.world.now_ns < self.began_ns + self.script.duration_ms * MS:
                 self.operate()
+        # The script's loop runs the world up to each step's time, which must not lie in the past.
+        self.began_ns = self.world.now_ns - int(step.at_ms * MS)
 
     def _play_in_storm(self, step: Step) -> None:
         if self._is_storm:
