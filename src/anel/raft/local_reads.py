@@ -217,16 +217,17 @@ class LocalReads:
         evaluation = Evaluation(host, 0, point.now_ms)
         for request in batch.requests:
             if isinstance(request, _RowRead):
-                if (answer := self._row(member, request, point)) is not None:
+                if (answer := self._row(member, request, point)) is None:
+                    self._decline(request)
+                else:
                     host.counters.reads += 1
                     begun["reads"] += 1
                     request.done(answer, point.now_ms)
-                    continue
-            elif (answer := self._answer(member, request, point, evaluation)) is not None:
+            elif (answer := self._answer(member, request, point, evaluation)) is None:
+                self._decline(request)
+            else:
                 host.counters.reads += 1
                 request.done(answer)
-                continue
-            self._decline(request)
 
     def _decline(self, request: _Read) -> None:
         if isinstance(request, _RowRead):
