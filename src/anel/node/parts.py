@@ -76,7 +76,7 @@ from anel.repair.purging import Purging
 from anel.repair.range_transfer import RangeTransfer
 from anel.repair.refill import Refill
 from anel.repair.services import RepairServices
-from anel.ring.admission import Admission
+from anel.ring.admission import Joining
 from anel.ring.next_members import Newcomer
 from anel.ring.ring import Ring
 from anel.storage.store import Store
@@ -367,7 +367,7 @@ class NodeParts:
             machine=settings.machine,
             replaces_machine=settings.replaces_machine,
         )
-        self.admission = Admission(
+        self.admission = Joining(
             env,
             store,
             self.requests,

@@ -48,7 +48,7 @@ Outcome: TypeAlias = ConfigurationError | str | None
 """The outcome of one attempt: a final refusal, a reason to retry, or None once joined."""
 
 
-class Admission:
+class Joining:
     """Founds or joins a ring on behalf of this node.
 
     Args:

@@ -166,7 +166,7 @@ class Ring:
     def pull(self, peer: NodeId) -> None:
         """Pull a peer's view and send our epoch, so that whichever is behind catches up."""
         if self._pulling.get(peer) or not self.is_formed:
-            return  # `Admission` fetches a joining node's first view.
+            return  # `Joining` fetches a joining node's first view.
         self._pulling[peer] = True
 
         def done(replies: Replies[RingView | None]) -> None:
