@@ -9,6 +9,10 @@ from tests.simulation.seeds import seeds
 from tests.simulation.storms.world_storm import world_storm
 
 pytestmark = pytest.mark.sim
+REGRESSIONS = {
+    116: "a page was resent faster than a thin link carried its reply",
+    131: "a slow attempt was retried too soon",
+}
 
 
 @pytest.fixture(autouse=True)
@@ -18,7 +22,7 @@ def quiet():
     logging.disable(logging.NOTSET)
 
 
-@pytest.mark.parametrize("seed", [*seeds(5), 131])  # That one retried a slow attempt too soon.
+@pytest.mark.parametrize("seed", [*seeds(5), *REGRESSIONS])
 def test_nothing_acknowledged_is_lost_across_the_world(seed):
     assert world_storm(seed).run().complaints == []
 

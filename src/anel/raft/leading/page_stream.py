@@ -18,6 +18,7 @@ from anel.raft.messages import SNAPSHOT
 
 AHEAD = 0x80  # Added to a page's kind.
 RESEND_MS = 500  # Beyond the round trip.
+_DOUBLINGS_MAX = 3  # A reply may just be slow, and each copy of its page would bring another.
 _MS = 1_000_000
 
 
@@ -44,7 +45,7 @@ class PageStream:
         self._node = node
         self._window = Window(GROUP_PAGE_BYTES)
         self._pages: dict[int, _Page] = {}
-        self._progress_ns = 0
+        self._progress_ns = self._doublings = 0
         self.id = self._env.random.getrandbits(64)
         self.number = 0
 
@@ -81,7 +82,7 @@ class PageStream:
         if page is None:
             return None
         self._progress_ns = now_ns = self._env.now_ns()
-        took_ns = 0
+        took_ns = self._doublings = 0
         if page.sent_ns is not None:
             took_ns = now_ns - page.sent_ns
             self._window.answered(took_ns, len(page.body))
@@ -90,9 +91,10 @@ class PageStream:
 
     def on_timer(self, now_ns: int) -> None:
         """Go back to the oldest page if nothing has been acknowledged for too long."""
-        timeout_ns = RESEND_MS * _MS + self._window.round_trip_ns
+        timeout_ns = (RESEND_MS << self._doublings) * _MS + self._window.round_trip_ns
         if self._pages and now_ns - self._progress_ns > timeout_ns:
             self._progress_ns = now_ns
+            self._doublings = min(self._doublings + 1, _DOUBLINGS_MAX)
             self._window.lost()
             for page in self._pages.values():
                 page.sent_ns = None
