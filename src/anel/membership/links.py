@@ -11,6 +11,9 @@ PROBES_KEPT = 8
 CUT_AFTER_PROBES = 3  # One or two are lost whenever a peer pauses.
 # In a large ring a peer's turn comes once a minute, so one that has lost probes gets more.
 _AGAIN_NS = 3_000_000_000
+_FLAPPING_NS = (
+    20_000_000_000  # A peer flaps if it has refuted its death twice within this time.
+)
 
 
 class Link:
@@ -33,6 +36,7 @@ class Links:
 
     def __init__(self) -> None:
         self.lossy: dict[NodeId, Link] = {}
+        self._revivals: dict[NodeId, tuple[int, int]] = {}  # The last two of each peer.
 
     def answered(self, peer: NodeId, now_ns: int) -> None:
         """Record a probe that the peer itself has answered."""
@@ -53,6 +57,17 @@ class Links:
     def forget(self, peer: NodeId) -> None:
         """Drop the probes of a peer that has died, restarted or left."""
         self.lossy.pop(peer, None)
+
+    def revived(self, peer: NodeId, now_ns: int) -> None:
+        """Record that a peer which counted as dead has only been out of reach."""
+        since_ns = now_ns - _FLAPPING_NS
+        recent = {node: last for node, last in self._revivals.items() if last[1] > since_ns}
+        self._revivals = recent | {peer: (recent.get(peer, (0, since_ns))[1], now_ns)}
+
+    def flapping(self, now_ns: int) -> list[NodeId]:
+        """List the peers that keep dying and returning, as one does whose links are cut one way."""
+        since_ns = now_ns - _FLAPPING_NS
+        return [peer for peer, (before, _) in self._revivals.items() if before > since_ns]
 
     def loss(self, peer: NodeId) -> float:
         """Return the share of a peer's latest probes that were lost."""

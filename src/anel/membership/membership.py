@@ -409,6 +409,8 @@ class Membership:
             self._count()
         if restarted or Standing.DEAD in (was, news.standing):
             self.detector.links.forget(endpoint.node)
+        if was is Standing.DEAD and endpoint.standing is not Standing.DEAD and not restarted:
+            self.detector.links.revived(endpoint.node, self._env.now_ns())
         self._rumours.spread(news)
         self._drop_suspicion(endpoint.node)
         if news.standing is Standing.SUSPECT:

@@ -274,6 +274,17 @@ def silent_nodes(evidence: Evidence) -> Iterator[Finding]:
         )
 
 
+def flapping_nodes(evidence: Evidence) -> Iterator[Finding]:
+    """Its own vitals may never arrive, since it can be heard only in the moments between."""
+    node = evidence.node
+    for peer in node.membership.detector.links.flapping(node.env.now_ns()):
+        if node.membership.is_alive(peer):
+            yield Finding(
+                f"{_name(peer)} runs, but keeps falling out of reach",
+                f"check the network of {_name(peer)} in both directions, and its load",
+            )
+
+
 def unfinished_starts(evidence: Evidence) -> Iterator[Finding]:
     """A node answers probes from its start, but gossips its release only once it serves."""
     for each in [it for it in evidence.members if "release" not in it.states]:
@@ -338,6 +349,7 @@ CAUSES: list[Callable[[Evidence], Iterable[Finding]]] = [
     cut_links,
     missing_leaders,
     silent_nodes,
+    flapping_nodes,
     unfinished_starts,
     lossy_links,
     slow_disks,
