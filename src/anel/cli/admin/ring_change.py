@@ -349,12 +349,15 @@ class Looker:
             found = [each for each in latest["nodes"] if each["id"] == node]
             is_stable = latest["change"] is None
             is_empty = bool(found and is_stable and not found[0]["tokens"])
+            name = numbered(self._folder, found)[0].get("node", node[:8]) if is_empty else ""
             if has_died(is_empty and found[0]["state"] == "dead"):
-                name = numbered(self._folder, found)[0].get("node", node[:8])
                 self.say(
                     f"node {name} died before it had left the ring: continue with `anel "
                     f"start {name}`"
                 )
+            elif is_empty and found[0]["state"] != "dead" and found[0]["rows"] > 0:
+                rows = found[0]["rows"]
+                self.say(f"node {name} checks that others have its rows: {rows:,} are left")
             if is_given_up(bool(found and is_stable and found[0]["tokens"])):
                 raise NodeFailed(
                     "the ring change was cancelled and the node is still in the ring; see "
