@@ -31,8 +31,9 @@ def test_each_format_has_a_store() -> None:
 def test_the_folders_are_of_kilobytes_and_name_no_machine(tmp_path: Path) -> None:
     files = [file for file in HERE.glob("*-*/**/*") if file.is_file()]
     assert sum(file.stat().st_size for file in files) < 256 * 1024
-    for name in RELEASES:
-        assert archive_of(name).stat().st_size < 192 * 1024
+    for name, release in RELEASES.items():
+        kib_max = 1024 if release.has_target else 192  # Ciphertext does not compress.
+        assert archive_of(name).stat().st_size < kib_max * 1024
         unpack(name, tmp_path / name)
     files += [file for file in tmp_path.rglob("*") if file.is_file()]
     for file in files:

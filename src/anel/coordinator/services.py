@@ -182,7 +182,7 @@ class Services:
 
     def await_own_disk(
         self, timeout_ms: int, take: Callable[[*Results], None], late: Callback
-    ) -> Callable[[*Results], None]:
+    ) -> Callable[..., None]:
         """Return a callback for the end of an fsync; if that takes too long, call `late` instead."""
         tracer = self.replica.tracer
         recall = partial(tracer.local_step, "Wait for this node's disk", self.env.now_ns())

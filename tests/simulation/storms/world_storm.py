@@ -46,7 +46,7 @@ def _storm(seed: int, random: Random) -> Scripted:
 class _Sites(dict[NodeId, int]):
     """Gives each node a site in turn, also those that join later."""
 
-    def get(self, node: NodeId, _default: object = None, /) -> int:  # type: ignore[override]
+    def get(self, node: NodeId, _default: object = None, /) -> int:
         return self.setdefault(node, len(self) % SITES)
 
 

@@ -63,7 +63,7 @@ class MemoryPort:
         known = sorted(each for each in records.items() if each[0].startswith(program.prefix))
         found = dict(overlaid_rows(known))
         rows = {suffix: found.get(program.prefix + suffix, b"") for suffix in program.suffixes}
-        answer, written = self._languages[program.language](
+        answer, written, *_ = self._languages[program.language](
             program.payload, rows, self._moment(rows)
         )
         assert program.writes or not written
