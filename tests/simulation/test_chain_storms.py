@@ -128,7 +128,7 @@ def test_voters_that_share_a_machine_are_caught(monkeypatch):
     assert checker.judge_voters() == []
     voters = [log_voters.Voter(node, b"") for node in town.ids[:3]]
     monkeypatch.setattr("anel.metadata.log_gossip.first_voters", lambda _: voters)
-    monkeypatch.setattr("anel.metadata.log_gossip.next_voters", lambda *_: None)
+    monkeypatch.setattr("anel.metadata.log_gossip.next_voters", lambda *_, **__: None)
     assert LayoutChecker(town_of("aabb").ring).judge_voters()
 
 
