@@ -10,13 +10,16 @@ the lanes are changed only when the peer has confirmed all that was sent on the 
 A fence is a call to no door, which every release answers.
 """
 
+from functools import partial
+
 from anel.env import Env, NodeId
 from anel.internode.lanes import Bulk
-from anel.internode.messages import MessageType, pack_control
+from anel.internode.messages import MessageType, pack_control, request_of
 from anel.internode.requests import Requests
 from anel.limits import FRAME_TARGET_BYTES, PEER_QUEUE_BYTES_MAX
 
 FENCE_TIMEOUT_MS = 30_000  # A full bulk lane drains within this time at 20 Mbit/s.
+REPEAT_MS = 1_000  # The answer travels on the peer's connection, which may break unnoticed.
 
 
 class DoorOrder:
@@ -61,10 +64,20 @@ class _Detour:
         order = self._order
         self._request = order.requests.start(self, FENCE_TIMEOUT_MS)
         call = pack_control(MessageType.DOOR, self._request, ("", b""))
-        is_sent = order.env.send(self._peer, lane(call))
+        is_sent = self._send_fence(lane(call))
         if not is_sent:
             self._end()
         return is_sent
+
+    def _send_fence(self, call: bytes) -> bool:
+        """Send the current fence now, and again until it is answered."""
+        env = self._order.env
+        env.set_timer(REPEAT_MS, partial(self._repeat_fence, call))
+        return env.send(self._peer, call)
+
+    def _repeat_fence(self, call: bytes) -> None:
+        if request_of(call) == self._request:
+            self._send_fence(call)
 
     def on_reply(self, peer: NodeId, message: bytes) -> None:
         del peer, message
@@ -92,4 +105,5 @@ class _Detour:
 
     def _end(self) -> None:
         self._order.requests.finish(self._request)
+        self._request = 0
         del self._order.detours[self._peer]

@@ -49,6 +49,11 @@ class Progress:
     burst_ns: int = 0
     burst_bytes: int = 0
 
+    @property
+    def has_bulk_in_flight(self) -> bool:
+        """Whether entries in the bulk lane have been neither acknowledged nor rejected."""
+        return self.match_index < self.bulk_index < self.next_index
+
 
 class ProgressTracker:
     """The `Progress` of every follower, and the leader's own, which counts towards a quorum."""

@@ -22,6 +22,7 @@ from typing import NamedTuple
 
 from anel.coordinator.fault import fault
 from anel.env import NodeId
+from anel.internode.lanes import Bulk
 from anel.limits import GROUP_QUEUE_MAX
 from anel.programs.partitions import HeldError
 from anel.programs.program import CROSS_PARTITION, Language, Program, UnsureError
@@ -213,8 +214,9 @@ class ReadIndex:
         if not self._barriers:
             return
         applied = self._member.log.applied
-        for node in self._member.others:
-            self._replicator.send_append(node, applied)
+        for node, progress in self._tracker.followers.items():
+            lane = Bulk if progress.has_bulk_in_flight else bytes  # Behind the entries.
+            self._replicator.send_append(node, applied, lane=lane)
         self._host.batch.when_synced(partial(self.on_durable, self._tracker.own, applied))
 
     def on_durable(self, progress: Progress, applied: int) -> None:

@@ -187,7 +187,7 @@ class Replicator:
         is_stalled = matched and not applied and progress.applied_index
         if sequence <= progress.resent_sequence or is_stalled:
             return
-        if progress.bulk_index > max(progress.match_index, log.compacted - 1):
+        if progress.has_bulk_in_flight and progress.bulk_index >= log.compacted:
             progress.resent_sequence = self._heartbeats.sequence
             self.send_append(peer, progress.bulk_index, lane=Bulk)
             return

@@ -37,3 +37,13 @@ def test_what_is_held_for_a_peer_is_dropped_when_it_dies():
     assert not order.detours
     assert not order.send(peer, large)
     assert not order.detours
+
+
+def test_a_fence_whose_answer_is_lost_is_sent_again():
+    choir = on_thin_links()
+    sender, peer = (choir.nodes[at].settings.node for at in (0, 1))
+    choir.town.world.cut(peer, sender)
+    choir.nodes[0].door_calls.tell("echo", bytes(MIB), [peer])
+    choir.town.world.run(100)
+    choir.town.world.heal()
+    assert choir.town.world.run(3_000, lambda: bool(choir.heard))

@@ -130,7 +130,7 @@ class Dialled(asyncio.Protocol):
 
     def can_write(self) -> bool:
         """Return whether the socket takes more bytes now."""
-        return self._is_writable
+        return self._is_writable and not self._is_over
 
     def abort(self) -> None:
         """Close at once; `lost` follows."""

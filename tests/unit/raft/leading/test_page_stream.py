@@ -4,6 +4,7 @@ from random import Random
 
 import pytest
 
+from anel.coordinator.room import Room
 from anel.internode.messages import MessageType
 from anel.limits import GROUP_LOG_MS, KIB, MIB
 from anel.raft.leading.page_stream import AHEAD
@@ -101,3 +102,14 @@ def test_a_member_of_the_previous_release_gets_one_page_at_a_time():
     pages = [each for each in messages if each[0] == MessageType.GROUP_SNAPSHOT]
     assert pages
     assert not any(SNAPSHOT.unpack_from(page)[-1] & AHEAD for page in pages)
+
+
+def test_a_follower_that_had_no_room_for_a_large_entry_gets_it_later(monkeypatch):
+    town = FarRing(30)
+    with monkeypatch.context() as patch:
+        patch.setattr(Room, "stands_aside", lambda _, node, __: node == town.ids[2])
+        assert town.finish(town.call(0, b"set", b"k", bytes(MIB))) == [b"+OK\r\n"]
+        town.world.run(1_000)
+        assert town.member(2).log.last < town.member(0).log.last
+    town.stop(1)
+    assert town.finish(town.call(0, b"set", b"k", b"v")) == [b"+OK\r\n"]

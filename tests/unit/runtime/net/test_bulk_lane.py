@@ -88,3 +88,19 @@ def test_bulk_data_takes_the_main_connection_if_the_lane_cannot_be_opened(
         assert one.down == []
 
     loop.run_until_complete(story())
+
+
+def test_nothing_is_written_to_a_lane_that_has_just_closed(loop, make_peer):
+    async def story():
+        one, two = await linked(make_peer)
+        one.env.send(two.id, LARGE)
+        await until(lambda: two.received)
+        lane = list(one.transport.dialled)[-1]
+        one.env.send(two.id, LARGE)
+        lane.abandon()
+        sent_bytes = one.transport.bytes_sent
+        one.env.flush()
+        assert one.transport.bytes_sent == sent_bytes
+        await until(lambda: one.down)
+
+    loop.run_until_complete(story())
