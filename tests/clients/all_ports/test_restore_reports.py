@@ -257,3 +257,32 @@ def test_single_objects_and_keys_come_back_alone(shop):
 def test_options_that_do_not_fit_are_refused(tmp_path, words):
     with pytest.raises(UsageError):
         restore_command.main([str(tmp_path), *words.split()], standalone_mode=False)
+
+
+def test_one_partition_is_not_restored_into_a_table_that_another_restore_holds(shop):
+    shop.cql.execute("DROP MATERIALIZED VIEW shop.by_n")
+    shop.cql.execute("DROP TABLE shop.orders")
+    shop.interrupt("--table", "shop.orders")
+    with pytest.raises(CommandFailed, match="held by an unfinished restore"):
+        shop.bring("--table", "shop.orders", "--key", 1)
+    shop.bring("--table", "shop.orders")
+    assert len(shop.orders()) == 30
+
+
+def test_a_late_takeover_leaves_a_table_alone_that_has_been_released(shop, monkeypatch):
+    second = shop.send()["name"]
+    shop.db.delete_table(TableName="orders")
+    shop.interrupt("--table", "orders", "--backup", shop.first)
+    change_claims = Link.change_claims
+
+    def after_the_first_has_finished(link, step, lives, claim=""):
+        if step == "take" and lives:
+            monkeypatch.undo()
+            shop.bring("--table", "orders", "--backup", shop.first)
+            shop.db.put_item(TableName="orders", Item={"p": {"S": "new"}})
+        return change_claims(link, step, lives, claim)
+
+    monkeypatch.setattr(Link, "change_claims", after_the_first_has_finished)
+    with pytest.raises(CommandFailed):
+        shop.bring("--table", "orders", "--backup", second)
+    assert shop.db.scan(TableName="orders")["Count"] == 4

@@ -155,7 +155,8 @@ class Restoring:
                 table = schema.table(keyspace, own_name)
                 if table is None or life_of(table) != life:
                     continue
-                if order.step == "empty":
+                # A table that has been released meanwhile may have the writes of clients.
+                if order.step == "empty" or (table.claim and order.step == "take"):
                     schema = table_claims.emptied(schema, table, order.claim, stamp)
                 elif table.claim and order.step == "drop":
                     schema = table_claims.without(schema, table)

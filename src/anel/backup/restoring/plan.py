@@ -41,7 +41,7 @@ class Plan(NamedTuple):
 
     @property
     def claim(self) -> TableClaim:
-        is_verbatim = not (self._new_name or self._is_part)
+        is_verbatim = not (self._new_name or self.is_part)
         return TableClaim(self.id, _digest(self.backup_id) if is_verbatim else self.id)
 
     @property
@@ -58,10 +58,10 @@ class Plan(NamedTuple):
     @property
     def is_merge(self) -> bool:
         """Whether the ring's data stays, which the choice of single keys implies."""
-        return self.merge or self.undelete or self._is_part
+        return self.merge or self.undelete or self.is_part
 
     @property
-    def _is_part(self) -> bool:
+    def is_part(self) -> bool:
         chosen = self.selection
         return isinstance(chosen, Keys) or (isinstance(chosen, Wanted) and chosen.is_part)
 

@@ -320,13 +320,18 @@ class Restore:
 
     def _take_over(self, facts: dict[str, dict[str, Any]]) -> dict[str, dict[str, Any]]:
         """Claim the tables that other restores hold, and empty those that they fill differently."""
-        steps: dict[str, dict[str, str]] = {"set": {}, "empty": {}}
+        steps: dict[str, dict[str, str]] = {"set": {}, "take": {}}
         for name, each in facts.items():
             if each.get("claim", "") not in ("", self._claim):
+                if self._plan.is_part:
+                    raise CommandFailed(
+                        f"table {name} is held by an unfinished restore: finish that one, or "
+                        "give it up with `anel restore --discard`, before you restore a part"
+                    )
                 is_alike = TableClaim.of(each["claim"]).origin == self._plan.claim.origin
-                steps["set" if is_alike else "empty"][name] = each["life"]
+                steps["set" if is_alike else "take"][name] = each["life"]
         continued = self._claim_tables("set", steps["set"])
-        return continued | self._claim_tables("empty", steps["empty"])
+        return continued | self._claim_tables("take", steps["take"])
 
     def _claim_tables(self, step: str, lives: dict[str, str]) -> dict[str, dict[str, Any]]:
         claim = str(self._plan.claim)

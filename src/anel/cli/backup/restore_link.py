@@ -64,7 +64,8 @@ class RestoreLink(Link):
                 if time.monotonic() > until_s:
                     raise NoAnswer(
                         f"no node accepts rows any more ({why(error)}); check `anel status`, "
-                        "then run the same command again: it resumes from here"
+                        "then run the same command again: it resumes from here. Leave out "
+                        "--replace, which would empty the tables once more"
                     ) from error
             time.sleep(pause_s)
             pause_s = min(_PAUSE_S_MAX, 2 * pause_s)

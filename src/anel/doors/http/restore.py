@@ -50,10 +50,11 @@ class ChangeClaims(msgspec.Struct, forbid_unknown_fields=True, tag_field="do", t
     """Changes those tables that still have the given `TableFacts.life`.
 
     The step `empty` claims a table, and deletes its rows. The others apply only to a table that is
-    claimed: `set` replaces its claim, or releases it with "", and `drop` drops it.
+    claimed: `set` replaces its claim, or releases it with "", `take` is `empty` for such a table,
+    and `drop` drops it.
     """
 
-    step: Literal["empty", "set", "drop"]
+    step: Literal["empty", "take", "set", "drop"]
     lives: dict[str, str]
     claim: _Claim = ""
 
