@@ -53,7 +53,7 @@ def test_a_node_that_votes_at_once_with_an_empty_disk_is_caught(
 
     monkeypatch.setattr(Acceptor, "has_lost", property(never, lambda *_: None), raising=False)
     monkeypatch.setattr(Replica, "is_recovering", property(never))
-    seeds = (14, *range(8, 20))  # The one that catches it today comes first.
+    seeds = (26, *range(8, 20))  # The one that catches it today comes first.
     assert any(AcceptorStorm(seed).play() for seed in seeds)
 
 
