@@ -77,10 +77,10 @@ def test_cql(ring: LocalRing, monkeypatch: pytest.MonkeyPatch, place: str, text:
 @pytest.mark.parametrize(
     ("place", "words"),
     [
-        ("resp.programs.evaluator.read", (b"INCR", b"a")),
-        ("resp.programs.evaluator.read", (b"MGET", b"a", b"b")),
-        ("resp.running.one_command", (b"DEL", b"a")),
-        ("resp.batching.one_command", (b"INCR", b"a")),
+        ("resp.scripts.rehearsal.read", (b"INCR", b"a")),
+        ("resp.scripts.rehearsal.read", (b"MGET", b"a", b"b")),
+        ("resp.execution.running.one_command", (b"DEL", b"a")),
+        ("resp.execution.batching.one_command", (b"INCR", b"a")),
         ("resp.server.scan.head_of", (b"KEYS", b"*")),
     ],
 )
