@@ -30,7 +30,7 @@ def test_verdicts_follow_what_clients_meet(seed):
 def has_nothing_to_do(node):
     """The status of release 0.5: all nodes are up, and none of its known causes applies."""
     members = node.membership.endpoints()
-    evidence = causes.Evidence(node, members, {}, ())
+    evidence = causes.Evidence(node, members, {}, (), ())
     are_up = all(
         it.standing is Standing.ALIVE and not it.states.get("recovering") for it in members
     )
