@@ -4,7 +4,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TypeAlias, TypeVarTuple
+from typing import TypeAlias, TypeVarTuple, cast
 
 from anel.coordinator.credit import Credit
 from anel.coordinator.disk_wait import DiskWait
@@ -182,12 +182,13 @@ class Services:
 
     def await_own_disk(
         self, timeout_ms: int, take: Callable[[*Results], None], late: Callback
-    ) -> Callable[..., None]:
+    ) -> Callable[[*Results], None]:
         """Return a callback for the end of an fsync; if that takes too long, call `late` instead."""
         tracer = self.replica.tracer
         recall = partial(tracer.local_step, "Wait for this node's disk", self.env.now_ns())
         answer = partial(tracer.answer, recall)
-        return DiskWait(self.requests, timeout_ms, partial(answer, take), partial(answer, late))
+        wait = DiskWait(self.requests, timeout_ms, partial(answer, take), partial(answer, late))
+        return cast("Callable[[*Results], None]", wait)  # It passes any arguments on to `take`.
 
     def await_own_write(
         self,
