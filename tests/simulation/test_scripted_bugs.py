@@ -44,7 +44,7 @@ HUNTS: dict[Plant, Hunt] = {
     planted.hint_dropped: Hunt(3, faults=(NETWORK,)),
     planted.short_read: Hunt(10),
     planted.range_tombstone_depends_on_order: Hunt(7, faults=(NETWORK, CRASHES)),
-    planted.expiry_by_the_replicas_clock: Hunt(30, cql=True, faults=(CLOCKS,)),
+    planted.expiry_by_the_replicas_clock: Hunt(6, faults=(NETWORK, CLOCKS)),
     planted.ties_keep_what_came_first: Hunt(1),
     planted.read_repair_lost: Hunt(3),
     planted.clock_reset_on_restart: Hunt(9, faults=(CRASHES, CLOCKS)),
