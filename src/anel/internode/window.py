@@ -61,6 +61,6 @@ class Window:
             self.size_bytes = min(self.size_bytes + size_bytes, WINDOW_BYTES_MAX)
 
     def lost(self) -> None:
-        """Give up all that is in flight, and start again with one page."""
+        """Treat all bytes in flight as lost, and shrink the window to one page."""
         self._in_flight_bytes = 0
         self.size_bytes = self._page_bytes

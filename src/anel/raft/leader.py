@@ -340,7 +340,7 @@ class Leader:
         return True
 
     def _drain_for(self, peer: NodeId, request: ClientRequest) -> None:
-        """Let a request go first once all entries so far are applied.
+        """Requeue a request at the front, to run once the current log is applied.
 
         It needs several partitions or the whole group, which later entries could hold for ever.
         """

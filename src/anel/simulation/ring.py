@@ -333,7 +333,7 @@ class SimulatedRing:
         self.start(index)
 
     def hang_disk(self, index: int) -> None:
-        """Let no fsync of a machine end until `mend_disk`, also after a restart."""
+        """Block a machine's fsyncs until `mend_disk`, even across restarts."""
         machine = self.machines[index]
         machine.hung_syncs = machine.hung_syncs or []
 

@@ -14,7 +14,7 @@ def call_in_forked_children(function: Callable[[], None]) -> None:
 
 
 def drop_sockets(addresses: Container[tuple[str, int]]) -> None:
-    """Let a child give up its TCP sockets with these local addresses, whether they listen or not.
+    """In a child, release the TCP sockets with these local addresses, listening or not.
 
     Each descriptor is pointed at the null device instead of being closed, because its owner may
     yet close it, when its number would be that of another file.

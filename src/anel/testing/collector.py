@@ -53,7 +53,7 @@ class _Collector:
             thread.join(_STOP_S)
 
     def _give_up(self) -> None:
-        """Let a forked child collect by itself, since it has none of its parent's threads."""
+        """Restore normal collection in a forked child, which lacks its parent's threads."""
         self._hand_back()
         self._reset()
 

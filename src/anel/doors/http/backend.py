@@ -85,7 +85,7 @@ class NodeReport(msgspec.Struct):
 
 
 def name_nodes(nodes: Sequence[NodeReport]) -> None:
-    """Give each of a ring's nodes its one `name`."""
+    """Set the display `name` of each node of a ring."""
     places = [node.machine or node.host.partition(".")[0] for node in nodes]
     counts = Counter(places)
     for node, place in zip(nodes, places, strict=True):

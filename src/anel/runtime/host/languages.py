@@ -66,7 +66,7 @@ def teach(
 def teach_scripts(
     node: Node, interpreters: Interpreters, loaded: ScriptTexts, settings: Resp
 ) -> None:
-    """Let a node run the Redis door's Lua scripts; call this after `teach`."""
+    """Install the Redis door's Lua script runner on a node; call this after `teach`."""
     clock = ScriptClock(node.env.wall_us, node.clock.now)
     runner = ScriptRunner(interpreters, BY_NAME, node.env.now_ns, clock, loaded)
     sender = MessageSender(

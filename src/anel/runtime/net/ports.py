@@ -64,7 +64,7 @@ class Ports:
             self.addresses[door] = address_of(self.bound[door])
 
     def queue_clients(self) -> None:
-        """Let the clients of all doors but the first wait in the backlog.
+        """Listen on every door but the first, so that early clients wait in the backlog.
 
         A node counts as ready once its first door answers, so they must not be refused.
         """

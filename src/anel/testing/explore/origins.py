@@ -173,7 +173,7 @@ class Sources:
         return next((role for role in roles if role != "runtime"), None) == "test"
 
     def forget(self) -> None:
-        """Let go of the last run's objects."""
+        """Drop the references to the last run's objects."""
         self._callee = None
 
     def _sorted(self, innermost: FrameType | None) -> _Stack:

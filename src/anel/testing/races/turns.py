@@ -156,7 +156,7 @@ class Turns:
 
 @contextmanager
 def locks_across_loops() -> Iterator[None]:
-    """Let the locks of asyncio work between two event loops, and bind none of them to a loop."""
+    """Patch asyncio's locks to work across two event loops without binding to either."""
     call_soon = asyncio.BaseEventLoop.call_soon
 
     def call_soon_anywhere(loop: Any, *arguments: Any, **named: Any) -> Any:

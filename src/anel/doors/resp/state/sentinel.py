@@ -87,7 +87,7 @@ class Sentinel:
             self._calls.ask(lambda _: None, "sentinel_host", host)
 
     def announce_replicas(self, host: str) -> None:
-        """Tell all nodes that a host has been given the list of replicas."""
+        """Notify all nodes that a host has received the list of replicas."""
         if self._backend.all_nodes_support("RELEASE_0_6"):
             self._calls.ask(lambda _: None, "sentinel_replicas", host)
 
