@@ -1,4 +1,4 @@
-"""Under test: docs/lab: pages of experiments that are there, with the prose they have now."""
+"""Under test: docs/course/lab: pages of experiments that are there, with the prose they have now."""
 
 import re
 from pathlib import Path
@@ -8,14 +8,14 @@ import pytest
 from anel.cli.lab.lab_page import INDEX_BEGIN, INDEX_END, prose
 from anel.lab import catalogue
 
-LAB = Path(__file__).resolve().parents[2] / "docs/lab"
+LAB = Path(__file__).resolve().parents[2] / "docs/course/lab"
 PAGES = sorted(page.stem for page in LAB.glob("*.md") if page.stem != "README")
 
 
 @pytest.mark.parametrize("name", PAGES)
 def test_a_page_is_of_an_experiment_and_says_what_it_says(name: str) -> None:
     text = (LAB / f"{name}.md").read_text()
-    again = f"make it again: anel lab {name} --docs docs/lab"
+    again = f"make it again: anel lab {name} --docs docs/course/lab"
     for part in prose(catalogue.load(name)):
         assert part in text, again
 

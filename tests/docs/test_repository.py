@@ -103,16 +103,16 @@ def test_python_has_no_upper_bound() -> None:
 
 
 def test_every_decision_has_all_its_parts() -> None:
-    template = (ROOT / "docs/decisions/0000-template.md").read_text()
+    template = (ROOT / "docs/design/decisions/0000-template.md").read_text()
     parts = re.findall(r"^## .+$", template, re.MULTILINE)
-    for record in sorted((ROOT / "docs/decisions").glob("*.md")):
+    for record in sorted((ROOT / "docs/design/decisions").glob("*.md")):
         found = re.findall(r"^## .+$", record.read_text(), re.MULTILINE)
         assert [part for part in found if part in parts] == parts, record.name
 
 
 def test_decisions_are_numbered_without_gap() -> None:
     numbers = []
-    for record in (ROOT / "docs/decisions").glob("*.md"):
+    for record in (ROOT / "docs/design/decisions").glob("*.md"):
         merged = record.read_text().splitlines()[1].partition("; includes ")[2].split(";")[0]
         numbers += map(int, [record.name[:4], *re.findall(r"\d{4}", merged)])
     assert sorted(numbers) == list(range(len(numbers)))

@@ -1,10 +1,10 @@
-"""Under test: every rule that a comment names by number is explained in docs/correctness.md."""
+"""Under test: every rule that a comment names by number is explained in docs/design/correctness.md."""
 
 import re
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGE = ROOT / "docs" / "correctness.md"
+PAGE = ROOT / "docs" / "design" / "correctness.md"
 NAMED = re.compile(r"CORRECTNESS (\d+(?:(?:, | and )\d+)*)")
 EXPLAINED = re.compile(r"\*\*(\d+)(?: to (\d+))?[.*]")
 

@@ -1,7 +1,7 @@
 """Each planted bug of CORRECTNESS 26 that applies so far is caught within its number of seeds.
 
 `BUGS` is the table: the bug, and how it is looked for. Bugs that ordinary storms rarely meet
-are looked for in storms of their own kind; `docs/correctness.md` names the tests.
+are looked for in storms of their own kind; `docs/design/correctness.md` names the tests.
 """
 
 import logging

@@ -7,7 +7,7 @@
 If a column of that name is declared later, it gets such a value only if the types are the same
 (CORRECTNESS 3).
 
-Source: CORRECTNESS 3; docs/decisions, "undeclared columns".
+Source: CORRECTNESS 3; docs/design/decisions, "undeclared columns".
 """
 
 from struct import Struct

@@ -19,7 +19,10 @@ from tests.process.kit.waiting import HANG_SECONDS
 from tools.source import ROOT
 from tools.try_readmes import BLOCK_OR_SPAN, stop
 
-PAGES = {path.stem: path.read_text("utf-8") for path in sorted(ROOT.glob("docs/howto/*.md"))}
+PAGES = {
+    path.stem: path.read_text("utf-8")
+    for path in [*sorted(ROOT.glob("docs/howto/*.md")), ROOT / "docs/design/add-a-door.md"]
+}
 NODES_MAX = 8  # That a page's ring reaches.
 
 INDENTED = r"(?<=\n\n)((?: {4}[^\n]*\n)+)"

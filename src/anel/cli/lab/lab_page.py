@@ -1,4 +1,4 @@
-"""Generates an experiment's page for docs/lab: question, setup, tables, plots and answer.
+"""Generates an experiment's page for docs/course/lab: question, setup, tables, plots and answer.
 
 The prose comes from the experiment's docstring and `Experiment.answer`; everything else comes
 from a run. `prose` returns the parts that need no run, so that a test can detect a stale page.

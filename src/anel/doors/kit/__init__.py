@@ -1,1 +1,1 @@
-"""The kit: the parts from which every door is built (`docs/howto/add-a-door.md`)."""
+"""The kit: the parts from which every door is built (`docs/design/add-a-door.md`)."""

@@ -6,11 +6,11 @@ whether the key is yours, let comparisons wrap around (31 < 0), and never go str
 entry found. Here every node of the chapter's figure (m = 5, nodes 1 4 9 11 14 18 20 21 28)
 looks up every key, 288 pairs, by both rules; then once more with each of these left out.
 And node 7 joins that ring
-[in the chapter's five steps](../course/chord.md#joining-in-five-steps).
+[in the chapter's five steps](../chord.md#joining-in-five-steps).
 
 `--real` makes the figure's ring of nine machines over TCP, which join one after the other, and
 has them look all 288 up by messages. Nine real nodes of Anel
-[can be that ring](../course/walk.md#case-study-chord), too.
+[can be that ring](../walk.md#case-study-chord), too.
 
 Source: the chapter, "Roteamento", with the rings that it draws; Stoica et al. (ToN 2003),
 section IV.D.

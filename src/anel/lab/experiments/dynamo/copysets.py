@@ -146,6 +146,6 @@ Vnodes have the greater scatter width, so more nodes share the work when one has
 moves only the rows that the newcomer takes. In a chain its neighbours must make room too.
 
 Rings of `anel node` are chains, and those of `anel up` have vnodes
-([how to choose](../howto/grow-a-ring.md#token-layouts)).
+([how to choose](../../howto/grow-a-ring.md#token-layouts)).
 """,
 )

@@ -1,4 +1,4 @@
-"""A complete door: counting semaphores over a line protocol. `docs/howto/add-a-door.md` explains it.
+"""A complete door: counting semaphores over a line protocol. `docs/design/add-a-door.md` explains it.
 
 ::
 
