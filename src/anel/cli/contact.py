@@ -245,7 +245,12 @@ def connection_to(address: str, seconds: float) -> HTTPConnection:
 def tls_context() -> "SSLContext | None":
     """Return the TLS context from the ANEL_TLS_* variables, which nodes also use."""
     files = [os.environ.get(f"ANEL_TLS_{name}", "") for name in ("CA", "CERTIFICATE", "KEY")]
-    return context_of(files[0] or None, *files[1:])
+    verifier = context_of(files[0] or None, *files[1:])
+    if verifier is None:
+        return None
+    from anel.cli.node_tls import accepting_nodes
+
+    return accepting_nodes(verifier)
 
 
 def ask_all(addresses: Iterable[str], path: str) -> dict[str, Any]:

@@ -63,7 +63,8 @@ def check_readable(folder: Path) -> None:
 def enter(folder: Path) -> tuple[Login, str] | None:
     """Get a login from the operator socket in a running node's folder.
 
-    The node's CA is trusted from then on, unless ANEL_TLS_CA is already set.
+    From then on the command uses the TLS files that the node names, unless the variables
+    ANEL_TLS_* name others.
 
     Returns:
         The login and the node's HTTP address, or None if no node answers there.
@@ -80,6 +81,10 @@ def enter(folder: Path) -> tuple[Login, str] | None:
         return None
     if "ca" in answer:
         os.environ.setdefault("ANEL_TLS_CA", answer["ca"])
+    if "certificate" in answer and "ANEL_TLS_CERTIFICATE" not in os.environ:
+        os.environ.update(
+            ANEL_TLS_CERTIFICATE=answer["certificate"], ANEL_TLS_KEY=answer["key"]
+        )
     return entered
 
 

@@ -1,5 +1,6 @@
 """Options that many commands share: which ring to use, and the output format."""
 
+import os
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -15,7 +16,7 @@ if TYPE_CHECKING:
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-DATA_HELP = "Data folder of the ring."
+DATA_HELP = "Data folder of the ring, or of one node."
 
 
 def _complete_folder(_: click.Context, __: click.Parameter, typed: str) -> list[CompletionItem]:
@@ -33,12 +34,21 @@ def complete_node(context: click.Context, _: click.Parameter, typed: str) -> lis
     return [number for node in ring["nodes"] if (number := str(node["node"])).startswith(typed)]
 
 
+def _or_variable(context: click.Context, _: click.Parameter, folder: str) -> str:
+    """Return the folder in ANEL_DATA, as a container has it, if the default one does not exist."""
+    is_default = context.get_parameter_source("data") is click.core.ParameterSource.DEFAULT
+    if is_default and not os.path.exists(folder):
+        return os.environ.get("ANEL_DATA") or folder
+    return folder
+
+
 def data_option(function: F) -> F:
     return click.option(
         "--data",
         default=DATA_DEFAULT,
         show_default=True,
         help=DATA_HELP,
+        callback=_or_variable,
         shell_complete=_complete_folder,
     )(function)
 

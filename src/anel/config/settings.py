@@ -215,6 +215,7 @@ class NodeConfig(Strict, frozen=True):
     redis_database_0: RedisDatabase0 = "spread"
     faults: bool = False
     log_format: Literal["text", "json"] = "text"
+    log_to: Literal["file", "stderr", "both"] = "file"
     purge_interval_s: int = PURGE_INTERVAL_S
     disk_quota_bytes: int = 0
     listen: dict[str, str] = msgspec.field(default_factory=default_listen)

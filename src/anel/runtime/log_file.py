@@ -1,4 +1,4 @@
-"""Sends a process's log to a file in the data folder, and a few messages to stderr."""
+"""Sends a process's log to a file in the data folder or to stderr, where a few messages always go."""
 
 import contextlib
 import logging
@@ -6,6 +6,7 @@ import sys
 import time
 from pathlib import Path
 
+from anel.config import NodeConfig
 from anel.runtime.log_lines import FewTraces, JsonFormatter, LineFormatter
 
 
@@ -22,25 +23,31 @@ class LogFile(logging.FileHandler):
             tell(f"cannot write to the log: {sys.exception()}")
 
 
-def log_to(path: Path, *, as_json: bool = False, process: int | None = None) -> None:
-    """Send the log of this process to a file, one line for each event.
+def start_log(machine: NodeConfig, process: int | None = None) -> None:
+    """Send the log of this process where a machine's settings say, one line for each event.
 
     The processes of a machine append to the same file, and each line names its `process`.
     """
-    path.parent.mkdir(parents=True, exist_ok=True)
-    handler = LogFile(path, mode="a", encoding="utf-8")
+    data = Path(machine.data)
+    data.mkdir(parents=True, exist_ok=True)
+    handlers: list[logging.Handler] = []
+    if machine.log_to != "stderr":
+        handlers.append(LogFile(data / "anel.log", mode="a", encoding="utf-8"))
+    if machine.log_to != "file":
+        handlers.append(logging.StreamHandler(sys.stderr))
     writer = "" if process is None else f"process={process} "
     form = LineFormatter(
         f"%(asctime)s.%(msecs)03dZ level=%(levelname)s {writer}part=%(name)s %(message)s",
         "%Y-%m-%dT%H:%M:%S",
     )
     form.converter = time.gmtime
-    handler.setFormatter(JsonFormatter(process) if as_json else form)
-    handler.addFilter(FewTraces())
     root = logging.getLogger("anel")
     root.setLevel(logging.INFO)
     root.propagate = False
-    root.addHandler(handler)
+    for handler in handlers:
+        handler.setFormatter(JsonFormatter(process) if machine.log_format == "json" else form)
+        handler.addFilter(FewTraces())
+        root.addHandler(handler)
 
 
 def tell(text: str) -> None:

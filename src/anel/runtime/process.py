@@ -33,7 +33,7 @@ from anel.errors import (
 )
 from anel.registry import DOORS
 from anel.runtime.leaving import Departure
-from anel.runtime.log_file import log_to, tell
+from anel.runtime.log_file import start_log, tell
 from anel.runtime.loop import new_event_loop
 from anel.runtime.machine import THIS_MACHINE, RealMachine
 from anel.runtime.net.listener import Connection
@@ -236,8 +236,7 @@ def main(argv: Sequence[str]) -> int:
     gc.disable()  # Until startup is over, since it creates little garbage.
     index = int(options["--process"]) if "--process" in options else None
     try:
-        config = load(Path(path), os.environ)
-        data = Path(config.data)
+        config = machine = load(Path(path), os.environ)
         if index is not None:
             config = settings_of_process(config, index)
         elif config.processes != 1:
@@ -247,11 +246,11 @@ def main(argv: Sequence[str]) -> int:
         if "--watch-fd" not in options and not may_start_with_functions(config):
             return EXIT_USAGE  # A supervisor passes that option, and checks the handlers.
         raise_limit()
-        log_to(data / "anel.log", as_json=config.log_format == "json", process=index)
+        start_log(machine, index)
     except (AnelError, OSError) as error:
         tell(str(error))
         return EXIT_USAGE
-    loop = new_event_loop()
+    loop, data = new_event_loop(), Path(machine.data)
     siblings = None if index is None else Siblings(loop, data, index, int(config.processes))
     process = NodeProcess(config, loop, Path(path), siblings)
     if "--watch-fd" in options:

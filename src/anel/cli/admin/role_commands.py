@@ -5,21 +5,11 @@ from typing import Any, TypeVar
 
 import click
 
-from anel.cli.options import json_option
+from anel.cli.options import data_option, json_option
 from anel.errors import RequestRefused
 from anel.printable import first_line
-from anel.supervisors.up_options import DATA_DEFAULT
 
 F = TypeVar("F", bound=Callable[..., Any])
-
-
-def _folder_option(function: F) -> F:
-    return click.option(
-        "--data",
-        default=DATA_DEFAULT,
-        show_default=True,
-        help="Data folder of `anel up` or of one node.",
-    )(function)
 
 
 def _password_option(function: F) -> F:
@@ -56,7 +46,7 @@ def role() -> None:
 
 
 @role.command(name="list")
-@_folder_option
+@data_option
 @json_option
 def list_roles(*, data: str, as_json: bool) -> None:
     """List the roles with their permissions."""
@@ -70,7 +60,7 @@ def list_roles(*, data: str, as_json: bool) -> None:
 @_superuser_option
 @_login_option
 @_password_option
-@_folder_option
+@data_option
 @json_option
 def add(*, name: str, login: bool | None, **given: Any) -> None:
     """Create role NAME, which may log in unless --no-login is given."""
@@ -81,7 +71,7 @@ def add(*, name: str, login: bool | None, **given: Any) -> None:
 @click.argument("name")
 @_superuser_option
 @_login_option
-@_folder_option
+@data_option
 @json_option
 def alter(*, name: str, **given: Any) -> None:
     """Alter role NAME."""
@@ -95,7 +85,7 @@ def alter(*, name: str, **given: Any) -> None:
 @role.command()
 @click.argument("name")
 @_password_option
-@_folder_option
+@data_option
 @json_option
 def password(*, name: str, **given: Any) -> None:
     """Change the password of role NAME."""
@@ -105,7 +95,7 @@ def password(*, name: str, **given: Any) -> None:
 @role.command()
 @click.argument("name")
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
-@_folder_option
+@data_option
 @json_option
 def drop(*, name: str, yes: bool, **given: Any) -> None:
     """Drop role NAME, after confirmation."""
@@ -116,7 +106,7 @@ def drop(*, name: str, yes: bool, **given: Any) -> None:
 
 @role.command(name="add-key")
 @click.argument("name")
-@_folder_option
+@data_option
 @json_option
 def add_key(*, name: str, **given: Any) -> None:
     """Create an access key for role NAME, to sign HTTP requests with.
@@ -129,7 +119,7 @@ def add_key(*, name: str, **given: Any) -> None:
 @role.command(name="drop-key")
 @click.argument("name")
 @click.argument("key")
-@_folder_option
+@data_option
 @json_option
 def drop_key(*, name: str, key: str, **given: Any) -> None:
     """Drop the access key with the id KEY of role NAME."""
@@ -137,7 +127,7 @@ def drop_key(*, name: str, key: str, **given: Any) -> None:
 
 
 @role.command(name="encrypt-keys")
-@_folder_option
+@data_option
 @json_option
 def encrypt_keys(**given: Any) -> None:
     """Encrypt the secrets of all access keys with the newest encryption key."""
@@ -157,7 +147,7 @@ def _right(name: str, text: str) -> None:
             "NAME* is a prefix."
         ),
     )
-    @_folder_option
+    @data_option
     @json_option
     def right(*, name: str, what: str, resource: str | None, **given: Any) -> None:
         if resource is None:

@@ -10,7 +10,7 @@ from anel.cli.failures import EXIT_FAILED, EXIT_USAGE
 from anel.cli.machine.plan import count_processes, listened
 from anel.config import NodeConfig, load, variable_of
 from anel.errors import AnelError, ConfigurationError
-from anel.runtime.log_file import log_to, tell
+from anel.runtime.log_file import start_log, tell
 from anel.runtime.net.sockets import bind
 from anel.storage.folder import write_durably
 
@@ -57,7 +57,7 @@ def _supervise(path: Path, config: NodeConfig) -> int:
         tell(str(error))
         return EXIT_FAILED  # The port may be free at the next attempt.
     try:
-        log_to(Path(config.data) / "anel.log", as_json=config.log_format == "json")
+        start_log(config)
         os.environ[variable_of("machine")] = config.machine or _kept_name(Path(config.data))
     except OSError as error:
         tell(str(error))

@@ -4,7 +4,8 @@
     {"do": "add-key", "name": "ana"}   ->   {"access_key_id": "...", "secret_access_key": "..."}
     {"do": "enter"}   ->   {"password": "...", "http": "127.0.0.1:8500"}   for other commands
 
-If clients must use TLS, the last reply also has the path of the CA file, as "ca".
+If clients must use TLS, the last reply also has the path of the CA file, as "ca". If they
+need certificates, it has the paths of the node's own, as "certificate" and "key".
 
 Anyone who can connect has full control over roles. The socket is how an operator creates the
 first superuser, or regains access to a ring whose passwords are lost.
@@ -142,6 +143,9 @@ class RoleOrders:
                 tls = self._certificates.tls if self._certificates else Tls()
                 if tls.for_clients == "required" and tls.ca:
                     entered["ca"] = os.path.abspath(tls.ca)
+                if tls.client_certificates == "required":
+                    entered["certificate"] = os.path.abspath(tls.certificate)
+                    entered["key"] = os.path.abspath(tls.key)
                 answer(msgspec.json.encode(entered))
             elif order.do == "add-key":
                 self._add_key(order.name, answer)

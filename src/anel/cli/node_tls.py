@@ -1,0 +1,57 @@
+"""The TLS context of commands, which recognises a node at an address that its certificate lacks.
+
+A certificate cannot list the address of a pod, a forwarded port or a tunnel. So a command also
+accepts the name that only nodes' certificates have, as the nodes do among themselves.
+
+Source: decision 0121.
+"""
+
+import socket
+import ssl
+from ipaddress import ip_address
+from typing import Any
+
+from anel.runtime.net.certificates import NODE_NAME
+
+_MISMATCHES = (62, 64)  # OpenSSL's X509_V_ERR_HOSTNAME_MISMATCH and IP_ADDRESS_MISMATCH.
+
+
+class NodeContext(ssl.SSLContext):
+    """Accepts a certificate that names either the dialled host or a node.
+
+    Attributes:
+        verifier: The context that makes the connections, and verifies one name for each.
+    """
+
+    verifier: ssl.SSLContext
+
+    def wrap_socket(  # type: ignore[override]
+        self, sock: socket.socket, *, server_hostname: str, **options: Any
+    ) -> ssl.SSLSocket:
+        """Shake hands under the likelier name; if that is not listed, reconnect with the other."""
+        likelier, other = _names(server_hostname)
+        peer, timeout_s = sock.getpeername()[:2], sock.gettimeout()
+        try:
+            return self.verifier.wrap_socket(sock, server_hostname=likelier, **options)
+        except ssl.SSLCertVerificationError as error:
+            if error.verify_code not in _MISMATCHES:
+                raise
+        again = socket.create_connection(peer, timeout_s)
+        again.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        return self.verifier.wrap_socket(again, server_hostname=other, **options)
+
+
+def accepting_nodes(verifier: ssl.SSLContext) -> NodeContext:
+    """Return a context that also accepts any node of the authority that `verifier` trusts."""
+    context = NodeContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.verifier = verifier
+    return context
+
+
+def _names(host: str) -> tuple[str, str]:
+    """Return the two acceptable names. A host name goes first, since a proxy may route by it."""
+    try:
+        ip_address(host)
+    except ValueError:
+        return (NODE_NAME, host) if host == "localhost" else (host, NODE_NAME)
+    return NODE_NAME, host
