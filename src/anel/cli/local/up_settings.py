@@ -32,7 +32,6 @@ _CHOSEN = {
     "data": "use --data",
     "datacenter": "use --datacenters",
     "listen": "use --port-offset and --protocols, or run `anel node`",
-    "log_to": "remove it, or run `anel node`",
     "processes": "use --nodes",
     "rack": "use --racks",
     "replaces": "use `anel replace`",
