@@ -1,4 +1,4 @@
-"""Run the commands of the README and of the examples' READMEs, each page in a fresh clone.
+"""Run the commands of the READMEs and of the quick start, each page in a fresh clone.
 
 The commands are read from the pages: the lines of `sh` blocks, whole `python` blocks, and code
 in the text that begins with a program's name. Each must exit with 0 unless a rule below says
@@ -28,6 +28,7 @@ STOP_S = 30
 POLL_S = 0.2
 LINES_SHOWN = 30
 ACTIVATE = ". .venv/bin/activate"
+QUICK_START = "docs/quick-start.md"
 
 BLOCK_OR_SPAN = re.compile(r"^```(\w*)\n(.*?)^```|`([^`\n]+)`", re.MULTILINE | re.DOTALL)
 COMMAND = re.compile(
@@ -84,15 +85,14 @@ RULES = {
     "curl .*": Rule(r"\g<0> --fail-with-body"),
     "FORGETS_NUMBERS=1 .*": Rule(exit_code=1),
     # A name in the text, and no whole command.
-    "anel (explore|init|node)": Rule(r".venv/bin/\g<0> --help"),
     "anel chaos( --exec)?": Rule(".venv/bin/anel chaos --help"),
 }
 
 
 def pages() -> list[str]:
-    """List the pages, the README last."""
+    """List the pages, the README and the quick start last."""
     found = sorted(ROOT.glob("examples/*/README.md"))
-    return [*(str(page.relative_to(ROOT)) for page in found), "README.md"]
+    return [*(str(page.relative_to(ROOT)) for page in found), "README.md", QUICK_START]
 
 
 def commands(text: str, elsewhere: set[str]) -> list[str]:

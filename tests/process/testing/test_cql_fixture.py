@@ -13,8 +13,8 @@ from tests.process.kit.waiting import HANG_SECONDS
 
 pytest_plugins = ["pytester"]
 
-README = Path(__file__).parents[3] / "README.md"
-HOWTO = README.parent / "docs" / "howto" / "test-with-pytest.md"
+QUICK_START = Path(__file__).parents[3] / "docs" / "quick-start.md"
+HOWTO = QUICK_START.parent / "howto" / "test-with-pytest.md"
 
 TESTS = """
 from pathlib import Path
@@ -96,8 +96,8 @@ def test_a_ring_of_one_s_own_has_sessions_too() -> None:
         assert session.execute("SELECT * FROM data").all() == []
 
 
-def test_the_test_in_the_readme_passes(pytester: pytest.Pytester) -> None:
-    blocks = re.findall(r"```python\n(.*?)```", README.read_text("utf-8"), re.DOTALL)
+def test_the_test_in_the_quick_start_passes(pytester: pytest.Pytester) -> None:
+    blocks = re.findall(r"```python\n(.*?)```", QUICK_START.read_text("utf-8"), re.DOTALL)
     (test,) = (block for block in blocks if "def test_" in block)
     pytester.makepyfile(test)
     run(pytester).assert_outcomes(passed=1)
