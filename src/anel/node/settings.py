@@ -7,6 +7,7 @@ from anel.env import Address, NodeId
 from anel.limits import (
     ANTI_ENTROPY_BYTES_PER_S,
     DISK_HEADROOM_BYTES,
+    HEAL_AFTER_S,
     HINTS_BYTES_MAX_PER_NODE,
     PURGE_INTERVAL_S,
     READ_TIMEOUT_MS,
@@ -53,6 +54,10 @@ class NodeSettings:
             primary of a set.
         bundles: Whether its transactions use cross-partition programs where they can.
         feature_level: Lowers the node's `Feature`s, so that it can simulate an earlier release.
+        heal_after_s: For how long a member must be dead before its rows are copied to the others;
+            0 for never.
+        forget_after_s: For how long a member without tokens must be dead before it is removed; 0 for
+            never.
         timing: The intervals of the failure detector.
         disk_quota_bytes: The most that its store may take; 0 for as much as the disk has.
         disk_headroom_bytes: What must stay free beside an empty store.
@@ -84,6 +89,8 @@ class NodeSettings:
     group_layout: GroupLayout = "per-set"
     bundles: bool = True
     feature_level: int | None = None
+    heal_after_s: int = HEAL_AFTER_S
+    forget_after_s: int = 0
     timing: Timing = field(default_factory=Timing)
     requests_in_flight_max: int = REQUESTS_IN_FLIGHT_MAX
     write_timeout_ms: int = WRITE_TIMEOUT_MS

@@ -28,7 +28,15 @@ FORMAT = 1  # On disk and between nodes since format 1: never renumber.
 CHANGING_FORMAT = 2  # Of views that an earlier release would not understand.
 GROUPS_FORMAT = 3  # Of rings that agree by groups: a release without groups must not start.
 LAYOUT_FORMAT = 4  # Of rings with a group for each set of replicas, a chain or named machines.
-_FORMATS = (FORMAT, CHANGING_FORMAT, GROUPS_FORMAT, LAYOUT_FORMAT)
+HEALING_FORMAT = 5  # Of rings with nodes that are out, named places or suspended healing.
+_FORMATS = (FORMAT, CHANGING_FORMAT, GROUPS_FORMAT, LAYOUT_FORMAT, HEALING_FORMAT)
+# How many fields a view, a member and a change have in the earlier formats.
+_FIELDS = {
+    FORMAT: (3, 4, 0),
+    CHANGING_FORMAT: (5, 5, 4),
+    GROUPS_FORMAT: (9, 5, 4),
+    LAYOUT_FORMAT: (11, 7, 5),
+}
 RING_ID_SIZE = 16
 
 
@@ -44,12 +52,13 @@ class Member(msgspec.Struct, frozen=True, array_like=True):
 
     Attributes:
         address: Where it listened when it joined; gossip knows where it listens now.
-        tokens: The tokens at which its vnodes end, in order. Empty for a node that has handed
-            over its data, and only coordinates.
+        tokens: The tokens at which its vnodes end, in order. Empty for a node that is leaving
+            or out, and only coordinates.
         capacity: The node's relative size. Its share of the keys is proportional to this.
         machine: The name of the machine that it shares with other nodes; empty if it has a machine
             to itself.
         is_pinned: Its settings have chosen its tokens, so a chain does not move them.
+        place: Its setting `place`, by which a successor with an empty disk finds it; or empty.
     """
 
     node: NodeId
@@ -59,6 +68,7 @@ class Member(msgspec.Struct, frozen=True, array_like=True):
     capacity: Annotated[float, msgspec.Meta(gt=0)] = 1.0
     machine: str = ""
     is_pinned: bool = False
+    place: str = ""
 
     @property
     def domain(self) -> str:
@@ -91,6 +101,7 @@ class Change(msgspec.Struct, frozen=True, array_like=True):
         lost: Dead nodes that the change does not wait for. An operator has accepted the loss of the
             rows that only they held.
         is_chain: Whether the ring's tokens will be laid out as a chain rather than as vnodes.
+        out: The members that will be out.
     """
 
     what: str
@@ -98,6 +109,7 @@ class Change(msgspec.Struct, frozen=True, array_like=True):
     placed: tuple[Placed, ...] = ()
     lost: tuple[NodeId, ...] = ()
     is_chain: bool = False
+    out: tuple[NodeId, ...] = ()
 
 
 class RingView(msgspec.Struct, frozen=True, array_like=True):
@@ -118,6 +130,9 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
             (`anel.rounds.migration`). The ring cannot change until they have.
         has_group_per_set: Ranges with the same replicas share a group, whichever is their primary.
         is_chain: Tokens are laid out as a chain (`anel.ring.chain`) rather than as vnodes.
+        out: The members that lost their tokens while they were dead (`anel.node.healing`). They
+            may hold writes that no other node has, so they stay until an operator removes them.
+        heals_from_ms: The wall time until which healing is suspended.
     """
 
     ring_id: bytes
@@ -131,6 +146,8 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
     is_switching: bool = False
     has_group_per_set: bool = False
     is_chain: bool = False
+    out: tuple[NodeId, ...] = ()
+    heals_from_ms: int = 0
 
     @property
     def uses_raft(self) -> bool:
@@ -185,14 +202,25 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
         return msgspec.structs.replace(self, epoch=self.epoch + 1, change=change)
 
     def ended(self) -> "RingView":
-        """Return the next epoch's view, in which the change is done."""
+        """Return the next epoch's view, in which the change is done.
+
+        No group with a node that is out owns a range any more. Such a node gets a new incarnation,
+        so that those groups do not wait for it, and it drops its stale state in them when it returns.
+        """
         assert self.change is not None
+        incarnations = self.incarnations
+        if out := self.change.out:
+            known = dict(incarnations or ())
+            known |= {node: known.get(node, 0) + 1 for node in out}
+            incarnations = tuple(sorted(known.items()))
         return msgspec.structs.replace(
             self,
             epoch=self.epoch + 1,
             members=self.change.members,
             placed=self.change.placed,
             is_chain=self.change.is_chain,
+            out=out,
+            incarnations=incarnations,
             change=None,
         )
 
@@ -277,6 +305,10 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
             self, epoch=self.epoch + 1, has_group_per_set=not self.has_group_per_set
         )
 
+    def healing_from(self, wall_ms: int) -> "RingView":
+        """Return the next epoch's view, in which healing is suspended until a wall time."""
+        return msgspec.structs.replace(self, epoch=self.epoch + 1, heals_from_ms=wall_ms)
+
     def digest(self) -> bytes:
         """Return 16 bytes that are equal exactly when two views are."""
         return blake2b(encode(self), digest_size=16).digest()
@@ -350,34 +382,36 @@ _decoder = msgspec.msgpack.Decoder(RingView)
 def encode(view: RingView) -> bytes:
     """Write a view as canonical bytes, the format number first.
 
-    A stable view keeps its original format, so that a node of an earlier release can read it.
+    A view has the earliest format that can hold it, so that a node of an earlier release can read it.
     """
+    number = _format_of(view)
+    fields = view if number == HEALING_FORMAT else fields_in(number, view)
+    return bytes((number,)) + _encoder.encode(fields)
+
+
+def _format_of(view: RingView) -> int:
+    sides = view, view.change or view
+    members = [member for side in sides for member in side.members]
+    if view.heals_from_ms or any(side.out for side in sides) or any(m.place for m in members):
+        return HEALING_FORMAT
     if view.has_group_per_set or view.has_layout:
-        return bytes((LAYOUT_FORMAT,)) + _encoder.encode(view)
+        return LAYOUT_FORMAT
     if view.uses_raft:
-        groups = (
-            view.incarnations,
-            view.is_database_0_single,
-            view.accepted_losses,
-            view.is_switching,
-        )
-        return bytes((GROUPS_FORMAT,)) + _encoder.encode((*format_2_fields(view), *groups))
-    is_plain = all(each.tokens and each.capacity == 1 for each in view.members)
-    if view.change is None and not view.placed and is_plain:
-        members = [(m.node, m.address, m.location, m.tokens) for m in view.members]
-        return bytes((FORMAT,)) + _encoder.encode((view.ring_id, view.epoch, members))
-    return bytes((CHANGING_FORMAT,)) + _encoder.encode(format_2_fields(view))
+        return GROUPS_FORMAT
+    is_plain = all(each.tokens and each.capacity == 1 for each in members)
+    return FORMAT if view.change is None and not view.placed and is_plain else CHANGING_FORMAT
 
 
-def format_2_fields(view: RingView) -> tuple[object, ...]:
-    """Return the fields of a view that format 2 has, which are the same in every release."""
+def fields_in(number: int, view: RingView) -> tuple[object, ...]:
+    """Return the fields of a view that an earlier format has, which are the same in every release."""
+    of_view, of_member, of_change = _FIELDS[number]
 
-    def fields(members: tuple[Member, ...]) -> list[tuple[object, ...]]:
-        return [(m.node, m.address, m.location, m.tokens, m.capacity) for m in members]
+    def fields(side: RingView | Change, count: int, **more: object) -> tuple[object, ...]:
+        members = [msgspec.structs.astuple(each)[:of_member] for each in side.members]
+        named = msgspec.structs.asdict(side) | {"members": members} | more
+        return tuple(named.values())[:count]
 
-    change = view.change
-    told = change and (change.what, fields(change.members), change.placed, change.lost)
-    return view.ring_id, view.epoch, fields(view.members), view.placed, told
+    return fields(view, of_view, change=view.change and fields(view.change, of_change))
 
 
 def decode(data: bytes) -> RingView:

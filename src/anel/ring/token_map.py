@@ -45,6 +45,7 @@ class TokenMap:
         is_moving: A ring change is in progress, so callers must check `sides`.
         lost: Members that the current ring change does not wait for while they are dead. An
             operator has accepted the loss of the rows that only they held.
+        out: Members that are out, and stay so in the current ring change.
     """
 
     def __init__(self, view: RingView) -> None:
@@ -64,6 +65,7 @@ class TokenMap:
         self._ends = self.tokens
         self.is_moving = view.change is not None
         self.lost: tuple[NodeId, ...] = () if view.change is None else view.change.lost
+        self.out = tuple(node for node in view.out if node in (view.change or view).out)
         if view.change is not None:
             self._new = _Vnodes(view.change.members, self.place_of)
             self._ends = tuple(
