@@ -90,7 +90,6 @@ NOT_RUN = [
     ),
     ("run-task-queues", "celery ", "tests/clients/redis/test_libraries.py runs such workers"),
     ("share-files", "aria2c |anel files fetch ", "it needs BitTorrent clients: tests/swarm"),
-    ("size-a-ring", "python -m bench", "it measures for forty minutes"),
     ("survive-a-node", "make failover", "it runs tests/clients/failover"),
     ("survive-a-node", "import os", "it needs machines with TLS: tests/clients/failover"),
     ("survive-a-node", "anel init --add", "the sentence names the option without a value"),
