@@ -15,7 +15,7 @@ from anel.env import NodeId, short
 from anel.errors import InvalidRequest, NotReady
 from anel.membership.membership import Membership
 from anel.ring.layout import next_chain, shared_machine, with_vnodes
-from anel.ring.next_members import Members, Newcomer, find, joined, left, removed
+from anel.ring.next_members import Members, Newcomer, find, joined, left, removed, returned
 from anel.ring.placement import grown, spread_anew
 from anel.ring.ring_view import Change, Member, Placed, RingView, in_order
 
@@ -57,6 +57,7 @@ class Draft:
         self._former = self._members if follows_datacenters else ()
         self._placed = self._placed_now(present.placed)
         self._is_chain = present.is_chain
+        self._out = list(present.out)
         self._is_layout_asked = False
         self.what: list[str] = []
         self.rooms: dict[NodeId, int] = {}
@@ -87,11 +88,28 @@ class Draft:
 
     def leave(self, node: bytes) -> None:
         """Take a live node's tokens away, so that it hands over its rows and can leave."""
-        if not find(self._members, node).tokens:
+        if node in self._out:
+            self._out.remove(NodeId(node))
+        elif find(self._members, node).tokens:
+            self._let_copies_be_made()
+            self._members = left(self._members, node, is_chain=self._is_chain)
+        else:
             return  # It is already leaving.
-        self._let_copies_be_made()
-        self._members = left(self._members, node, is_chain=self._is_chain)
         self.what.append(f"node {short(NodeId(node))} leaves")
+
+    def take_out(self, node: NodeId) -> None:
+        """Take a dead node's tokens away. It stays a member, because it may return."""
+        if self._membership.is_alive(node):
+            raise NotReady(f"node {short(node)} is alive again")
+        self._members = left(self._members, node, is_chain=self._is_chain)
+        self._out.append(node)
+        self.what.append(f"node {short(node)} goes out")
+
+    def bring_back(self, newcomer: Newcomer) -> None:
+        """Assign tokens to a node that is out."""
+        self._members = returned(self._members, newcomer, is_chain=self._is_chain)
+        self._out.remove(newcomer.node)
+        self.what.append(f"node {short(newcomer.node)} comes back in")
 
     def remove(self, node: bytes) -> None:
         """Remove a dead node from the ring."""
@@ -142,7 +160,8 @@ class Draft:
             return
         if view.change is not None:
             raise NotReady(f"the ring is changing ({view.change.what}): retry when it is done")
-        if dead := [m.node for m in view.members if self._states_of(m.node) is None]:
+        holders = [member.node for member in view.members if member.node not in view.out]
+        if dead := [node for node in holders if self._states_of(node) is None]:
             raise NotReady(
                 f"nodes {', '.join(map(short, dead))} are down or still starting, and "
                 "this change moves rows to every node: retry when all are up"
@@ -170,7 +189,9 @@ class Draft:
             replications = self._replications(placed).values()
             members = next_chain(view, members, replications, is_asked=self._is_layout_asked)
         text = "; ".join(dict.fromkeys(what))
-        return Change(text, in_order(members), placed, lost, self._is_chain)
+        members = in_order(members)
+        out = tuple(member.node for member in members if member.node in self._out)
+        return Change(text, members, placed, lost, self._is_chain, out)
 
     def newly_exposed(self, change: Change) -> tuple[str, str] | None:
         """Return a keyspace and a machine that would newly hold two copies of one of its rows.
@@ -192,12 +213,12 @@ class Draft:
     # ------------------------------------------------------------------ checks
 
     def _let_copies_be_made(self) -> None:
-        """Raise `NotReady` while the change in progress removes or replaces a dead member."""
+        """Raise `NotReady` while the change in progress restores the copies of a dead member."""
         view = self._view
         if view.change is None:
             return
-        staying = [member.node for member in view.change.members]
-        if any(member.node not in staying for member in view.members):
+        staying = [m.node for m in view.change.members if m.node not in view.change.out]
+        if any(member.node not in (*staying, *view.out) for member in view.members):
             raise NotReady(f"a dead node's rows must be copied first ({view.change.what})")
 
     def _replaced_by(self, newcomer: Newcomer) -> bytes:

@@ -7,7 +7,8 @@
     drive     the first live member polls all nodes for their progress
                 old epoch fenced, new replicas up to date    complete the change
                 a joining node stays dead                    continue without it
-                another receiving node stays dead            roll the change back
+                another receiving node stays dead            wait if healing will take it out
+                                                             (`anel.node.healing`); else roll back
     end       former replicas hand over what is left and delete it (`anel.repair.leftovers`)
 
 There is one change at a time, and later requests are added to it. The driver keeps no state of its
@@ -34,6 +35,7 @@ from anel.membership.membership import Membership
 from anel.metadata.change_draft import Placements
 from anel.metadata.change_requests import Done
 from anel.metadata.log import RingLog
+from anel.metadata.schema_changes import BUILT_IN
 from anel.repair.range_transfer import RangeTransfer
 from anel.ring.change_messages import AskProgress, Progress
 from anel.ring.next_members import given_up_for
@@ -71,6 +73,7 @@ class RingChanges:
 
     Args:
         transfer: Fetches the rows of the ranges that this node gains.
+        will_go_out: Returns whether healing will add to the change that a dead node goes out.
 
     Attributes:
         begun, ended, given_up: How many changes this node has seen start, complete and roll back.
@@ -90,6 +93,7 @@ class RingChanges:
         transfer: RangeTransfer,
         keyspaces: Placements,
         groups: GroupsPort,
+        will_go_out: Callable[[NodeId], bool],
     ) -> None:
         self._env = env
         self._store = store
@@ -100,6 +104,7 @@ class RingChanges:
         self._transfer = transfer
         self._keyspaces = keyspaces
         self._groups = groups
+        self._will_go_out = will_go_out
         self._flow: Flow | None = None
         self._before: RingView | None = None
         self._dead_since: dict[NodeId, int] = {}
@@ -293,22 +298,23 @@ class RingChanges:
         change = self._ring.view.change
         lost = [node for node in change.lost if node not in self.progress] if change else []
         acked = [node for node, told in self.progress.items() if told.epoch >= epoch] + lost
-        replications = dict.fromkeys(each.replication for each, _, _ in self._keyspaces())
-        for replication in replications:
+        kinds = ((each.replication, each.name in BUILT_IN) for each, _, _ in self._keyspaces())
+        for replication, is_built_in in dict.fromkeys(kinds):
             moving = dict.fromkeys(part.sides for part in token_map.ranges(replication))
             for sides in moving:
                 if sides is None:
                     continue
                 move = move_of(sides, replication, datacenter_of)
-                if not is_fenced(move, acked):
-                    is_local = is_fenced(move._replace(electorates=(sides,)), acked)
+                required = move.overall if is_built_in else move
+                if not is_fenced(required, acked):
+                    is_local = is_fenced(move.overall, acked)
                     return self._who_is_silent(sides.old, acked, is_local=is_local)
                 merged = {}
                 for node in sides.new:
                     told = self.progress.get(node)
                     if told is not None and told.epoch == epoch and told.is_done:
                         merged[node] = sources_of(node, move, is_able=partial(_was_heard, told))
-                if not is_covered(move, merged, lost):
+                if not is_covered(required, merged, lost):
                     wanted = tuple(node for node in sides.new if node not in lost)
                     return self._who_lacks(wanted, epoch)
         return ""
@@ -343,7 +349,7 @@ class RingChanges:
         """Return the receiving nodes that have been dead for longer than PATIENCE_NS.
 
         For a node that is already a member, the wait restarts whenever the change makes progress,
-        since the change may complete without that node.
+        since the change may complete without that node. Nodes that will go out are waited for.
         """
         now_ns = self._env.now_ns()
         dead = [node for node in self._lacking if not self._membership.is_alive(node)]
@@ -354,7 +360,9 @@ class RingChanges:
                 self._dead_since.pop(member.node, None)
         self._dead_since = {node: self._dead_since.get(node, now_ns) for node in dead}
         return tuple(
-            node for node, since in self._dead_since.items() if now_ns - since > PATIENCE_NS
+            node
+            for node, since in self._dead_since.items()
+            if now_ns - since > PATIENCE_NS and not self._will_go_out(node)
         )
 
     async def _end(
@@ -390,7 +398,9 @@ class RingChanges:
         """
         view = self._ring.view
         own = view.member(self._ring.self_id)
-        if own is None or own.tokens or view.change is not None or not holds_nothing():
+        if own is None or own.tokens or own.node in view.out:
+            return
+        if view.change is not None or not holds_nothing():
             return
         position = self._log.position
         if position is None or position.configuration.store_of(own.node) is not None:

@@ -28,6 +28,8 @@ from anel.ring.placement import REDIS_COPIES, kept, redis_placement, spread
 from anel.ring.ring import Ring
 from anel.ring.ring_view import Placed, places_of
 
+BUILT_IN = (*OWNERS, DYNAMODB)  # The keyspaces of the doors.
+
 Done: TypeAlias = Callable[[RequestRefused | RequestFailed | None], None]
 """Receives None once every live node has the change on disk, or an error."""
 Change: TypeAlias = Callable[[Schema, Stamp], Schema]
@@ -186,7 +188,7 @@ class SchemaChanges(SchemaIndex, ABC):
             state = self.schema.states[keyspace.name]
             ranked = state.replication
             grows = ranked is not None and ranked[0].at < RANK_CHOSEN
-            yield keyspace, state.drops, grows and keyspace.name in (*OWNERS, DYNAMODB)
+            yield keyspace, state.drops, grows and keyspace.name in BUILT_IN
 
     def _placement(
         self, replication: Replication | int, present: Keyspace | None = None
@@ -217,7 +219,7 @@ class SchemaChanges(SchemaIndex, ABC):
         )
 
     def _too_many_copies(self, replication: Replication | int) -> RequestRefused | None:
-        nodes = len(self._ring.members)
+        nodes = len(self._ring.members) - len(self._ring.token_map.out)
         if isinstance(replication, Replication) or replication <= nodes:
             return None
         copies = replication

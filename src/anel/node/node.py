@@ -350,6 +350,7 @@ class Node(NodeParts):
         self.lost_ranges.on_timer()
         if self.loaded_rounds is not None:
             self.loaded_rounds.switch.beat()
+        self.healing.beat()
         self.ring_changes.retire_if(self._holds_nothing, self.hints.close)
 
     def _holds_nothing(self) -> bool:

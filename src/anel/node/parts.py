@@ -43,6 +43,7 @@ from anel.node.checkpoints import Checkpoints
 from anel.node.disk_space import RECLAIM, DiskSpace
 from anel.node.door_calls import DoorCalls, SharedTraces
 from anel.node.fitting import shortage
+from anel.node.healing import Healing
 from anel.node.membership_check import MembershipCheck
 from anel.node.own_states import level_of
 from anel.node.purge_barrier import PurgeBarrier
@@ -141,6 +142,7 @@ class NodeParts:
         admission: Founds or joins a ring.
         membership_check: Detects that this node has been removed from its ring.
         change_requests, ring_changes: Propose ring changes, and drive them to completion.
+        healing: Takes dead nodes out, and brings this node back in.
         transfer: Fetches the rows of ranges that this node gains.
         leftovers: Hands over and deletes the rows of ranges that it has lost.
         checkpoints: Takes the checkpoints of one instant that a backup consists of.
@@ -357,7 +359,7 @@ class NodeParts:
 
     def _follow_changes(self) -> None:
         env, store, settings = self.env, self.store, self.settings
-        newcomer = Newcomer(
+        self.newcomer = newcomer = Newcomer(
             settings.node,
             settings.address,
             settings.location,
@@ -430,7 +432,9 @@ class NodeParts:
             transfer=self.transfer,
             keyspaces=self.schema.placed,
             groups=self.groups,
+            will_go_out=lambda node: self.healing.will_take_out(node),
         )
+        self.healing = Healing(self)
 
     def _introduce(self) -> None:
         """Subscribe parts to those built after them, and register the appliers of the log."""

@@ -89,7 +89,8 @@ class RingHistory:
         if not self._ring.is_formed:
             return
         for member in self._ring.view.everyone:
-            if member.node == membership.own.node or not member.tokens:
+            is_leaving = not member.tokens and member.node not in self._ring.view.out
+            if member.node == membership.own.node or is_leaving:
                 continue
             states = self._states_of(member.node)
             if states is None:

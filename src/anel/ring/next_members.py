@@ -4,6 +4,7 @@
     left        each of its vnodes goes to the node that then holds least; it stays a member
                 without tokens until it has handed everything over
     removed     the same for a dead node, which is gone at once
+    returned    a member without tokens gets some again, as if it joined
     replaced    the new node takes the dead node's tokens and capacity
     undone      a joining node has died, so its ranges return to their former owners
 
@@ -77,14 +78,19 @@ def joined(members: Members, newcomer: Newcomer, *, is_chain: bool = False) -> M
     for member in members:
         if member.machine and member.machine == newcomer.machine:
             _check_location(member, newcomer)
-    vnodes = 1 if is_chain else newcomer.vnodes
+    tokens = _tokens_of(newcomer, members, is_chain)
+    return (*members, newcomer.member(tokens, is_chain=is_chain))
+
+
+def _tokens_of(newcomer: Newcomer, members: Members, is_chain: bool) -> tuple[int, ...]:
+    """Return a node's configured tokens, or else allocate some."""
+    vnodes, capacity = 1 if is_chain else newcomer.vnodes, newcomer.capacity
     try:
-        tokens = newcomer.tokens or tokens_for_joiner(
-            members, vnodes, newcomer.capacity, newcomer.location
+        return tuple(
+            newcomer.tokens or tokens_for_joiner(members, vnodes, capacity, newcomer.location)
         )
     except ConfigurationError as error:
         raise InvalidRequest(str(error)) from error
-    return (*members, newcomer.member(tokens, is_chain=is_chain))
 
 
 def _replaced(members: Members, newcomer: Newcomer, is_chain: bool) -> Members:
@@ -106,6 +112,30 @@ def left(members: Members, node: bytes, *, is_chain: bool = False) -> Members:
     leaver = find(members, node)
     rest = _without(members, leaver, is_chain)
     return (*rest, msgspec.structs.replace(leaver, tokens=()))
+
+
+def returned(members: Members, newcomer: Newcomer, *, is_chain: bool = False) -> Members:
+    """Return the members after one that has no tokens has got a share again.
+
+    It takes its configured tokens back from their heirs, unless one would be left with none.
+
+    Raises:
+        InvalidRequest: It is not a member, or its capacity is out of bounds.
+    """
+    former = find(members, newcomer.node)
+    rest = tuple(member for member in members if member is not former)
+    if any(each.tokens and {*each.tokens} <= {*newcomer.tokens} for each in rest):
+        newcomer = newcomer._replace(tokens=())
+    rest = tuple(
+        msgspec.structs.replace(
+            each, tokens=tuple(token for token in each.tokens if token not in newcomer.tokens)
+        )
+        for each in rest
+    )
+    newcomer = newcomer._replace(location=former.location, capacity=former.capacity)
+    tokens = _tokens_of(newcomer, rest, is_chain)
+    is_pinned = is_chain and bool(newcomer.tokens)
+    return (*rest, msgspec.structs.replace(former, tokens=tokens, is_pinned=is_pinned))
 
 
 def removed(members: Members, node: bytes, *, is_chain: bool = False) -> Members:

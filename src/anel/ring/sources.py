@@ -12,7 +12,8 @@ a write.
 With a factor for each datacenter, LOCAL_QUORUM counts one datacenter's replicas, so the rule
 must hold in each datacenter as well as overall. SimpleStrategy promises nothing per datacenter:
 its local quorum is one of all replicas. Otherwise a dead node that was alone in its datacenter
-could not be replaced, although two other nodes have all of its data.
+could not be replaced, although two other nodes have all of its data. For the same reason a change
+waits only for the overall rule in the built-in keyspaces, to which no door writes at LOCAL_QUORUM.
 
 Source: CORRECTNESS 21, where the rule was simulated; scylladb#4208 and #15155 are what happens
 without it.
@@ -44,6 +45,11 @@ class Move(NamedTuple):
 
     electorates: tuple[Sides, ...]
     origins: Mapping[NodeId, NodeId]
+
+    @property
+    def overall(self) -> "Move":
+        """The requirements without those of single datacenters."""
+        return self._replace(electorates=self.electorates[:1])
 
 
 def move_of(sides: Sides, replication: Placement, datacenter_of: Placed) -> Move:

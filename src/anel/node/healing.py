@@ -1,0 +1,319 @@
+"""Copies a dead node's rows to the others, and gives the node its share back when it returns.
+
+::
+
+    in  --dead for `heal_after_s`-->  out  --up for a while-->  in
+                                       `--`anel remove`, or dead for `forget_after_s`--> gone
+
+Each step is an ordinary ring change. A node that is out is a member without tokens, so purges and
+truncations wait for it, and it hands over what it alone has (`anel.repair.leftovers`).
+
+Every node counts the seconds by itself, and any node may propose the change. The count restarts
+during an outage, so a node that was cut off blames nobody. No change starts that could do harm
+(`anel.ring.harm`).
+
+Source: CORRECTNESS 32; decision 0117.
+"""
+
+import logging
+from collections.abc import Sequence
+from functools import partial
+from struct import Struct
+from typing import NamedTuple, Protocol
+
+from anel.data.log_entry import EntryKind
+from anel.data.replication import MovingReplication
+from anel.data.schema.schema_state import Stamp
+from anel.env import Env, NodeId, short
+from anel.errors import InvalidRequest, NotReady, RequestFailed, RequestRefused
+from anel.limits import HEAL_AFTER_S
+from anel.membership.membership import Membership
+from anel.metadata.change_draft import Draft
+from anel.metadata.change_requests import Apply, Done, RingChangeRequests
+from anel.metadata.log import RingLog
+from anel.metadata.schema import SchemaBook
+from anel.metadata.schema_changes import BUILT_IN, replication_in
+from anel.node.own_states import Feature
+from anel.node.ring_history import RingHistory
+from anel.node.settings import NodeSettings
+from anel.raft.groups import Groups
+from anel.ring.harm import Moved, harm, outage
+from anel.ring.next_members import Newcomer
+from anel.ring.ring import Ring
+from anel.ring.ring_view import RingView, encode
+from anel.storage.store import Store
+
+TURN_S = 2  # Each live member waits so much longer than the one before it, so that few compete.
+JUDGE_AGAIN_NS = 10_000_000_000  # A judgement costs milliseconds, and disks fill slowly.
+PROBATION_SHARE = 10  # A returned node waits for this fraction of `heal_after_s`,
+PROBATION_GROWTH = 4  # and so many times longer after each recent return,
+RETURNS_MAX = 5  # up to 17 hours by default.
+RECENT = 288  # A return is recent for so many times `heal_after_s`: two days by default.
+
+_META = b"healing-returns"  # On disk: never change.
+_RETURNS = Struct(">BQ")  # How often this node has returned lately, and the last wall second.
+_OLD_RELEASE = "some nodes run an earlier release: upgrade all of them"
+
+_log = logging.getLogger("anel.ring")
+
+
+class Host(Protocol):
+    """The parts of a node that healing needs (`anel.node.parts`)."""
+
+    env: Env
+    store: Store
+    settings: NodeSettings
+    newcomer: Newcomer
+    ring: Ring
+    membership: Membership
+    history: RingHistory
+    schema: SchemaBook
+    groups: Groups
+    log: RingLog
+    change_requests: RingChangeRequests
+
+
+class Outlook(NamedTuple):
+    """What healing will do about the dead members that have tokens.
+
+    Attributes:
+        in_s: The seconds until they go out; 0 if that is overdue.
+        obstacle: Why they will not, or "".
+    """
+
+    nodes: Sequence[NodeId]
+    in_s: int
+    obstacle: str
+
+
+class _Plan(NamedTuple):
+    """The nodes that go out, and whether this node comes back in."""
+
+    going: tuple[NodeId, ...]
+    is_returning: bool = False
+
+
+class Healing:
+    """Proposes the ring changes that take dead nodes out, and that bring this node back in.
+
+    Attributes:
+        obstacle: Why healing or this node's return does not start although it is due, or "".
+    """
+
+    def __init__(self, node: Host) -> None:
+        self._node = node
+        self._dead_s: dict[NodeId, int] = {}
+        self._up_s = 0  # For how long this node has been out, and in touch with its ring.
+        self._is_proposing = False
+        self._basis: object = None
+        self._judged: dict[_Plan, str] = {}
+        self.obstacle = ""
+
+    # ------------------------------------------------------------------ for operators
+
+    def suspend(self, until_ms: int, done: Done) -> None:
+        """Take no node out and forget none until a wall time; 0 resumes."""
+        node = self._node
+
+        def make(_: Stamp) -> tuple[str, bytes] | None:
+            view = node.ring.view
+            if view.heals_from_ms == until_ms:
+                return None
+            if not node.history.all_support(Feature.RELEASE_0_6):
+                raise InvalidRequest(f"the ring does not heal yet, because {_OLD_RELEASE}")
+            what = "healing is suspended" if until_ms else "healing is resumed"
+            return what, encode(view.healing_from(until_ms))
+
+        node.log.propose(EntryKind.RING, make, done)
+
+    def outlook(self) -> Outlook:
+        """Say what will happen to the members that are dead now, if they stay so."""
+        nodes = self._dead_holders()
+        if not nodes:
+            return Outlook((), 0, "")
+        waited_s = min(self._dead_s.get(node, 0) for node in nodes)
+        in_s = max(0, self._node.settings.heal_after_s - waited_s)
+        return Outlook(nodes, in_s, self._judge(_Plan(nodes)))
+
+    def will_take_out(self, node: NodeId) -> bool:
+        """Return whether a dead node will go out, so that a ring change may wait for that."""
+        outlook = self.outlook()
+        return node in outlook.nodes and not outlook.obstacle
+
+    @property
+    def returns_in_s(self) -> int | None:
+        """The seconds until this node asks for its share again; None unless it is out."""
+        node = self._node
+        if not node.ring.is_formed or node.settings.node not in node.ring.token_map.out:
+            return None
+        probation_s = self._period_s * PROBATION_GROWTH ** self._returns() // PROBATION_SHARE
+        return max(0, int(probation_s) - self._up_s)
+
+    # ------------------------------------------------------------------ once a second
+
+    def beat(self) -> None:
+        """Count a second, and propose the change that is due, if any."""
+        node = self._node
+        dead, is_out = node.membership.dead, self.returns_in_s is not None
+        self._up_s = self._up_s + 1 if is_out else 0
+        self._dead_s = {each: self._dead_s.get(each, 0) + 1 for each in dead}
+        if not dead and not is_out:
+            self.obstacle = ""
+        elif reason := outage(node.ring.view, dead):
+            self._dead_s, self._up_s = {}, 0
+            self._note(reason)
+        elif not self._is_proposing and not node.ring.has_left:
+            self._heal()
+            self._forget()
+
+    def _heal(self) -> None:
+        going = self._overdue(self._dead_holders(), self._node.settings.heal_after_s)
+        plans = [_Plan(going)] if going else []
+        if self._may_return():
+            # The return of this node may be what makes room for the dead ones to go.
+            plans = [_Plan(going, is_returning=True), *plans, _Plan((), is_returning=True)]
+        plan = next((each for each in plans if not self._judge(each)), None)
+        self._note(self._judge(plans[0]) if plans and plan is None else "")
+        if plan is not None:
+            self._propose(plan)
+
+    def _forget(self) -> None:
+        node, view = self._node, self._node.ring.view
+        if view.change is not None or self._is_proposing or self._is_suspended():
+            return
+        idle = [member.node for member in view.members if not member.tokens]
+        for dead in self._overdue(idle, node.settings.forget_after_s)[:1]:
+            _log.warning("node %s is removed, with any writes that only it had", short(dead))
+            self._is_proposing = True
+            node.change_requests.remove(dead, self._proposed)
+
+    def _note(self, obstacle: str) -> None:
+        if obstacle and obstacle != self.obstacle:
+            _log.warning("the ring does not heal: %s", obstacle)
+        self.obstacle = obstacle
+
+    def _dead_holders(self) -> tuple[NodeId, ...]:
+        """List the dead members that have tokens, and keep them in any change in progress."""
+        view, dead = self._node.ring.view, self._node.membership.dead
+        holders = [member.node for member in view.members if member.tokens]
+        staying = (member.node for member in view.next_members if member.tokens)
+        return tuple(node for node in staying if node in dead and node in holders)
+
+    def _overdue(self, nodes: Sequence[NodeId], after_s: int) -> tuple[NodeId, ...]:
+        """List the nodes that have been dead for `after_s`, and until this node's turn."""
+        own = self._node.settings.node
+        turn_s = TURN_S * sum(peer < own for peer in self._node.membership.live_peers())
+        due_s = after_s + turn_s
+        return tuple(node for node in nodes if after_s and self._dead_s.get(node, 0) >= due_s)
+
+    def _is_suspended(self) -> bool:
+        return self._node.env.wall_us() // 1000 < self._node.ring.view.heals_from_ms
+
+    # ------------------------------------------------------------------ this node's return
+
+    def _may_return(self) -> bool:
+        """Return whether the probation is over, and Raft groups can have this node again."""
+        node, view = self._node, self._node.ring.view
+        recorded = dict(view.incarnations or ()).get(node.settings.node)
+        return (
+            self.returns_in_s == 0
+            and view.change is None
+            and recorded == node.groups.incarnation
+            and not node.store.recovering
+        )
+
+    @property
+    def _period_s(self) -> int:
+        return self._node.settings.heal_after_s or HEAL_AFTER_S
+
+    def _returns(self) -> int:
+        """Return how often this node has come back in lately."""
+        stored = self._node.store.get_meta(_META)
+        count, at_s = (0, 0) if stored is None else _RETURNS.unpack(stored)
+        is_recent = self._node.env.wall_us() // 1_000_000 - at_s < RECENT * self._period_s
+        return count if is_recent else 0
+
+    def _count_return(self) -> None:
+        count, now_s = min(self._returns() + 1, RETURNS_MAX), self._node.env.wall_us() // 10**6
+        self._node.store.put_meta(_META, _RETURNS.pack(count, now_s))
+
+    # ------------------------------------------------------------------ judging and proposing
+
+    def _judge(self, plan: _Plan) -> str:
+        """Return why a plan must not start, or ""; the answer is kept while little changes."""
+        node = self._node
+        period = node.env.now_ns() // JUDGE_AGAIN_NS
+        basis = node.ring.epoch, node.membership.dead, node.schema.digest, period
+        if basis != self._basis:
+            self._basis, self._judged = basis, {}
+        if plan not in self._judged:
+            try:
+                self._begun(plan)
+            except (RequestRefused, NotReady) as refusal:
+                self._judged[plan] = str(refusal)
+            else:
+                self._judged[plan] = ""
+        return self._judged[plan]
+
+    def _begun(self, plan: _Plan) -> RingView:
+        """Return the view in which a plan's change has begun.
+
+        Raises:
+            RequestRefused, NotReady: It must not begin.
+        """
+        node = self._node
+        view, dead = node.ring.view, node.membership.dead
+        if reason := (plan.going and self._reason_to_wait()) or outage(view, dead):
+            raise NotReady(reason)
+        requests: list[Apply] = [partial(Draft.take_out, node=each) for each in plan.going]
+        if plan.is_returning:
+            requests.insert(0, partial(Draft.bring_back, newcomer=node.newcomer))
+        view = node.change_requests.preview(requests)
+        recovering = [*filter(node.membership.is_recovering, node.ring.members)]
+        if reason := harm(view, self._keyspaces(view), dead=dead, recovering=recovering):
+            raise NotReady(reason)
+        return view
+
+    def _reason_to_wait(self) -> str:
+        node, view = self._node, self._node.ring.view
+        if not node.settings.heal_after_s:
+            return "healing is turned off"
+        if self._is_suspended():
+            return "healing is suspended"
+        if not view.uses_raft or view.is_switching:
+            return "the ring agrees by Paxos rounds: run `anel ring --use-groups`"
+        return "" if node.history.all_support(Feature.RELEASE_0_6) else _OLD_RELEASE
+
+    def _keyspaces(self, view: RingView) -> list[tuple[str, Moved]]:
+        node, placed = self._node, (view.change or view).placed
+        found = []
+        for keyspace, drops, _ in node.schema.placed():
+            present, name = keyspace.replication, keyspace.name
+            target = replication_in(placed, keyspace, drops)
+            replication = MovingReplication(present.factors, present.strategy, target)
+            has_groups = node.groups.number_of(name) is not None
+            found.append((name, Moved(replication, has_groups, name not in BUILT_IN)))
+        return found
+
+    def _propose(self, plan: _Plan) -> None:
+        node, epoch = self._node, self._node.ring.epoch
+
+        def make(_: Stamp) -> tuple[str, bytes] | None:
+            if node.ring.epoch != epoch:
+                return None  # The next beat plans for the new view.
+            view = self._begun(plan)
+            assert view.change is not None
+            return view.change.what, encode(view)
+
+        def done(outcome: RequestRefused | RequestFailed | None) -> None:
+            if plan.is_returning and self.returns_in_s is None:
+                self._count_return()
+            self._proposed(outcome)
+
+        self._is_proposing = True
+        node.log.propose(EntryKind.RING, make, done)
+
+    def _proposed(self, outcome: RequestRefused | RequestFailed | None) -> None:
+        self._is_proposing = False
+        if outcome is not None:
+            self._note(str(outcome))
