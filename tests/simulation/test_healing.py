@@ -301,3 +301,23 @@ def test_one_copy_in_each_site_heals_only_without_local_writes():
     town.has_out(5)
     town.ring.crash(3)
     town.stays(f"may have some writes at LOCAL_QUORUM to keyspace {plain}")
+
+
+def test_a_leaver_that_has_died_holds_up_no_refill_and_no_other_leaver(monkeypatch):
+    town = HealingRing(6, settings={"heal_after_s": 3_600})
+    hold_up_changes(monkeypatch)
+    town.leave(5)
+    assert town.world.run(WAIT_MS, lambda: town.first.ring.view.change is not None)
+    town.ring.crash(5)
+    for key in town.keys:
+        town.write(key, through=4)
+    assert town.world.run(WAIT_MS, lambda: town.node(4).hints.count > 0)
+    monkeypatch.undo()
+    town.has_out()
+    town.ring.lose_disk(1)
+    assert town.world.run(WAIT_MS, lambda: not town.ring.machines[1].store.recovering)
+    town.leave(4)
+    town.becomes(0, 1, 2, 3, 5)
+    town.is_whole()
+    town.ring.start(5)
+    town.becomes(0, 1, 2, 3)

@@ -161,7 +161,7 @@ class Healing:
             self.obstacle = ""
         elif reason := outage(node.ring.view, dead):
             self._dead_s, self._up_s = {}, 0
-            self._note(reason)
+            self._note(reason if self._is_any_long_dead() else "")
         elif not self._is_proposing and not node.ring.has_left:
             self._heal()
             self._forget()
@@ -191,6 +191,10 @@ class Healing:
         if obstacle and obstacle != self.obstacle:
             _log.warning("the ring does not heal: %s", obstacle)
         self.obstacle = obstacle
+
+    def _is_any_long_dead(self) -> bool:
+        membership, after_s = self._node.membership, self._node.settings.heal_after_s
+        return 0 < 1000 * after_s <= max(map(membership.down_ms, membership.endpoints()))
 
     def _dead_holders(self) -> tuple[NodeId, ...]:
         """List the dead members that have tokens, and keep them in any change in progress."""
@@ -267,7 +271,10 @@ class Healing:
             raise NotReady(reason)
         requests: list[Apply] = [partial(Draft.take_out, node=each) for each in plan.going]
         if plan.is_returning:
-            requests.insert(0, partial(Draft.bring_back, newcomer=node.newcomer))
+            # `anel up` repeats the tokens of the initial ring in the settings; nobody chose those.
+            tokens = node.settings.tokens if node.settings.initial_ring is None else ()
+            newcomer = node.newcomer._replace(tokens=tokens)
+            requests.insert(0, partial(Draft.bring_back, newcomer=newcomer))
         view = node.change_requests.preview(requests)
         recovering = [*filter(node.membership.is_recovering, node.ring.members)]
         if reason := harm(view, self._keyspaces(view), dead=dead, recovering=recovering):

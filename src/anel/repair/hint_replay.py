@@ -8,7 +8,7 @@
         UNKNOWN_TABLE   the schema has not arrived there yet: keep it, go on with the next
         no room there   delete it if a majority acknowledges it instead; go on with the next
         anything else, no answer, no link: keep it, stop here, begin again after a pause
-    for a node that is no longer a replica, is out, or has left the ring:
+    for a node that is no longer a replica, or has left the ring:
         a hint becomes one for each current replica
 
 Source: Dynamo (SOSP 2007), section 4.6; CORRECTNESS 5, 12 and 31.
@@ -84,7 +84,6 @@ class HintReplay:
 
     def _look(self) -> None:
         self._timer = self._env.set_timer(PAUSE_MS, self._look)
-        token_map = self._services.ring.token_map
         if self._must_sift and self._hints.is_loaded:
             self._must_sift, self._unsifted = False, set(self._hints.targets())
         for node in self._hints.targets():
@@ -93,12 +92,17 @@ class HintReplay:
                 self._flows[node] = Flow(
                     self._env, partial(self._sift, node), partial(self._end, node)
                 )
-            elif node in token_map.nodes and node not in token_map.out:
+            elif self._is_awaited(node):
                 self._begin(node)
             elif self._hints.kept_for(node) and node not in self._flows:
                 self._flows[node] = Flow(
                     self._env, partial(self._hand_on, node), partial(self._end, node)
                 )
+
+    def _is_awaited(self, node: NodeId) -> bool:
+        """Return whether hints wait for a node: it is a member, and not a dead one without tokens."""
+        token_map, is_alive = self._services.ring.token_map, self._services.membership.is_alive
+        return node in token_map.nodes and (node not in token_map.idle or is_alive(node))
 
     def _is_idle(self, node: NodeId) -> bool:
         """Return whether a node has hints, and nothing is working on them."""
@@ -200,7 +204,7 @@ class HintReplay:
         return needed, [self._send(each, hint) for each in others]
 
     async def _hand_on(self, node: NodeId) -> None:
-        """Redirect the hints of a node that has left or is out to the current replicas."""
+        """Redirect the hints of a node that is not awaited to the current replicas."""
         slices = Slices(self._env)
         after = b""
         while hints := self._read(node, after):

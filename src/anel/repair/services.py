@@ -185,9 +185,9 @@ class RepairServices:
         )
 
     def others(self) -> list[NodeId]:
-        """List the other members, except those that are out or that an operator has given up."""
+        """List the other members, except those without tokens and those that were given up."""
         token_map, membership = self.ring.token_map, self.membership
-        others = [node for node in token_map.nodes if node not in (self.node, *token_map.out)]
+        others = [node for node in token_map.nodes if node not in (self.node, *token_map.idle)]
         if self.has_accepted_loss:
             return [
                 node

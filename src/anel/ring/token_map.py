@@ -46,6 +46,7 @@ class TokenMap:
         lost: Members that the current ring change does not wait for while they are dead. An
             operator has accepted the loss of the rows that only they held.
         out: Members that are out, and stay so in the current ring change.
+        idle: Members of a ring with Raft groups that have no tokens, and get none in that change.
     """
 
     def __init__(self, view: RingView) -> None:
@@ -66,6 +67,8 @@ class TokenMap:
         self.is_moving = view.change is not None
         self.lost: tuple[NodeId, ...] = () if view.change is None else view.change.lost
         self.out = tuple(node for node in view.out if node in (view.change or view).out)
+        holders = [each.node for each in (*view.members, *view.next_members) if each.tokens]
+        self.idle = tuple(node for node in self.nodes if node not in holders and view.uses_raft)
         if view.change is not None:
             self._new = _Vnodes(view.change.members, self.place_of)
             self._ends = tuple(
