@@ -486,6 +486,9 @@ class Groups(GroupHost):
         incarnations = dict(self._ring.view.incarnations or ())
         return incarnation < incarnations.get(node, 0) or node not in self._ring.members
 
+    def is_idle_and_dead(self, node: NodeId) -> bool:
+        return node in self._ring.token_map.idle and not self._services.liveness.is_alive(node)
+
     def stranded(self) -> list[Member]:
         """List the members that hold ranges or entries in groups that can never have a quorum."""
         if self._ring.view.change is not None:

@@ -675,13 +675,15 @@ class Leader:
     def _can_go_idle(self) -> bool:
         """Return whether the group needs no leader any more, so that this one may step down.
 
-        Every follower must have applied the whole log, except those that are gone for good.
+        Every follower must have applied the whole log, except those that are gone for good, and dead
+        ones without tokens, for which this node could otherwise never leave its ring.
         """
         group, last, followers = self.member.group, self.member.log.last, self.tracker.followers
         return not self.member.is_needed and all(
             node not in followers
             or followers[node].applied_index == last
             or self._host.is_gone(node, incarnation)
+            or self._host.is_idle_and_dead(node)
             for node, incarnation in zip(group.members, group.incarnations, strict=True)
         )
 

@@ -243,6 +243,10 @@ class GroupHost(ABC):
         """Return whether `node` has left the ring or moved on to a later incarnation."""
 
     @abstractmethod
+    def is_idle_and_dead(self, node: NodeId) -> bool:
+        """Return whether a member of the ring has no tokens and is dead."""
+
+    @abstractmethod
     def send(self, node: NodeId, message: bytes) -> None:
         """Send OPEN or OPEN_REPLY to a node, which may be this one."""
 
