@@ -284,11 +284,17 @@ _order("resume", "Resume paused node NODE.")
     help="Run N processes, each a member of the ring on a core of its own; auto = as many as "
     "cores and memory allow. Default: the setting processes, else 1.",
 )
-def node(path: Path, processes: str | None) -> int:
+@click.option(
+    "--reset-if-left",
+    is_flag=True,
+    help="Run no node, but empty its folder if the seeds confirm that it has left or was removed, "
+    "so that it can join anew. A member's folder stays as it is.",
+)
+def node(*, path: Path, processes: str | None, reset_if_left: bool) -> int:
     """Run this machine's node in the foreground until Ctrl-C."""
-    from anel.cli.machine.start import run_machine
+    from anel.cli.machine.start import reset_machine, run_machine
 
-    return run_machine(path, processes)
+    return reset_machine(path) if reset_if_left else run_machine(path, processes)
 
 
 @cli.command()

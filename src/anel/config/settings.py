@@ -42,6 +42,7 @@ OPERATOR_SOCKET = "operator.sock"  # In a node's folder: takes orders of who can
 ANYWHERE = ("0.0.0.0", "::")  # Listened on, never reached at.
 REPLICATION_DEFAULT_MAX = 3  # Dynamo's and Cassandra's usual N: survives the loss of one node.
 NUMBER_MAX = 999_999  # Of a node: people say it, and it stands in tables.
+_ADVICE_CHARS_MAX = 500  # A few lines of `anel status`.
 NODE_ID = r"[0-9a-f]{32}"
 
 
@@ -201,6 +202,8 @@ class NodeConfig(Strict, frozen=True):
     tokens: list[int] = []
     token_layout: Literal["auto", "chain", "vnodes"] = "auto"
     replaces: str = ""
+    after_leaving: Literal["exit", "wait"] = "exit"
+    advice_when_down: Annotated[str, msgspec.Meta(max_length=_ADVICE_CHARS_MAX)] = ""
     capacity: float = 1.0
     advertise: dict[str, str] = {}
     host_names: list[str] = []

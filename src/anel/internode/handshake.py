@@ -54,6 +54,8 @@ class Hello(msgspec.Struct, frozen=True):
         clock_us: Its hybrid clock.
         release: Anel's version (`anel.internode.releases`).
         wall_us: Its wall clock; 0 from releases that do not send it.
+        epoch_without_asker: In the answer to a `QUESTION`, the epoch of its ring view if that lacks
+            the asking node, and otherwise 0.
     """
 
     cluster_name: str
@@ -67,6 +69,7 @@ class Hello(msgspec.Struct, frozen=True):
     release: str
     wall_us: int = 0
     lane: Lane = Lane.ONLY
+    epoch_without_asker: int = 0
 
     @property
     def address(self) -> Address:
@@ -87,7 +90,8 @@ class Hello(msgspec.Struct, frozen=True):
 
 QUESTION = Hello("", b"", bytes(16), 0, b"", "", 1, 0, "")
 """Asks for a node's identity. The node replies with its hello, and closes the connection.
-Releases that do not know it refuse it, as that of another cluster."""
+The asker may fill in its own `node_id`. Releases that do not know the question refuse it, as the
+hello of another cluster."""
 
 
 class ClockConflict(msgspec.Struct, frozen=True):

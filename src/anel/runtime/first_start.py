@@ -30,7 +30,7 @@ async def meet_ring(config: NodeConfig) -> list[Hello]:
         ConfigurationError: One of them is below the floor, and none runs this release. If one does,
             the ring has been upgraded, and the old node is only a member that has returned late.
     """
-    view = _stored_view(Path(config.data))
+    view = stored_view(Path(config.data))
     addresses = [
         *(member.address for member in (view.everyone if view else ())),
         *(member.endpoint for member in config.initial_ring),
@@ -67,7 +67,7 @@ async def _hello_at(config: NodeConfig, address: Address) -> Hello | None:
         return None  # If it is old and returns, its handshakes are refused.
 
 
-def _stored_view(data: Path) -> RingView | None:
+def stored_view(data: Path) -> RingView | None:
     """Read the ring's view from a folder without writing to it."""
     database = data / STORE / "live" / "db"
     if not database.exists():

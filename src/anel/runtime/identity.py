@@ -17,6 +17,7 @@ from anel.errors import ConfigurationError, DiskFailed, UnknownFormat
 from anel.internode.releases import release_of
 from anel.runtime.process_settings import process_folders
 from anel.storage.folder import write_durably
+from anel.system.files import sync_folder
 
 FORMAT = 1  # The format of node.json and of the data folder.
 NODE_ID_SIZE = 16
@@ -138,6 +139,18 @@ def has_left(data: Path) -> bool:
     """Return whether the folder's node has left its ring permanently."""
     identity = _read(data)
     return identity is not None and identity.has_left
+
+
+def forget_node(data: Path) -> None:
+    """Delete the identity of a node whose store is gone, so that a new node can start here."""
+    sync_folder(data)  # An identity must outlive its store.
+    (data / _NAME).unlink()
+
+
+def have_all_left(data: Path) -> bool:
+    """Return whether nodes have run in a machine's folder, and all of them have left."""
+    folders = process_folders(data)
+    return bool(folders) and not any(map(_may_serve, folders))
 
 
 def is_first_start(data: Path) -> bool:

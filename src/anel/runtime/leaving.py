@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from anel.config import NodeConfig
-from anel.env import short
+from anel.env import NodeId, short
 from anel.errors import DiskFailed, StorageError
 from anel.node.node import Node
 from anel.runtime.identity import note_left, shared_folder_remedy
@@ -76,6 +76,12 @@ def leave(server: Leaver, loop: asyncio.AbstractEventLoop) -> None:
             callback(departure)
 
     server.leaving = loop.create_task(go())
+
+
+def epoch_without(node: Node, other: NodeId) -> int:
+    """Return the epoch of a node's ring view if `other` is not in it, and otherwise 0."""
+    ring = node.ring
+    return ring.epoch if ring.is_formed and not ring.view.concerns(other) else 0
 
 
 def departure_of(node: Node, data: str) -> Departure:

@@ -15,7 +15,7 @@ import logging
 import os
 import signal
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -71,6 +71,7 @@ class NodeProcess:
         self._fault_listener: asyncio.Server | None = None
         self._manager = ServiceManager(os.environ)
         self.stopping = asyncio.Event()
+        self.was_told_to_stop = False
         self._is_hurried = False
         self._exit = EXIT_WELL
 
@@ -124,6 +125,7 @@ class NodeProcess:
 
     def stop(self, why: str) -> None:
         """Drain and stop; when called again, stop at once."""
+        self.was_told_to_stop = True
         if self.stopping.is_set():
             log.warning("stopping immediately because=%s", why)
             self._is_hurried = True
@@ -220,8 +222,13 @@ class NodeProcess:
         self._cannot_go_on(error)
 
 
-def main(argv: Sequence[str]) -> int:
-    """Run one node and return the exit code. `argv` excludes the program's name."""
+def main(argv: Sequence[str], after_leaving: Callable[[], int] | None = None) -> int:
+    """Run one node and return the exit code.
+
+    Args:
+        argv: The arguments, without the program's name.
+        after_leaving: Runs once the node has left its ring, and returns the exit code instead.
+    """
     if not __debug__:
         tell("python -O removes the checks that keep data safe: run without it")
         return EXIT_USAGE
@@ -258,13 +265,15 @@ def main(argv: Sequence[str]) -> int:
     if "--parent" in options:
         process.watch_parent(int(options["--parent"]))
     try:
-        return loop.run_until_complete(process.run())
+        code = loop.run_until_complete(process.run())
     except Exception:  # Log the cause; the exit code only shows the failure.
         log.critical("internal error", exc_info=True)
         raise
     finally:
         loop.close()
         logging.shutdown()
+    has_left = process.server.departure is not None and not process.was_told_to_stop
+    return after_leaving() if after_leaving and has_left else code
 
 
 def may_start_with_functions(config: NodeConfig) -> bool:

@@ -50,7 +50,7 @@ from anel.runtime.host.door_backend import DoorBackend, sweep_when_ready
 from anel.runtime.host.door_host import DoorHost
 from anel.runtime.host.languages import teach, teach_scripts
 from anel.runtime.identity import STORE, Identity, begin_life, is_first_start, next_life
-from anel.runtime.leaving import Departure, leave
+from anel.runtime.leaving import Departure, epoch_without, leave
 from anel.runtime.lua.processes import LuaProcesses
 from anel.runtime.machine import THIS_MACHINE, Machine
 from anel.runtime.net.certificates import Certificates, Guard, NodeGuard
@@ -384,6 +384,7 @@ class NodeServer:
         node.membership.when_outlived.append(partial(self._disk.outlived, identity))
         node.when_refused.append(lambda refusal: loop.call_soon(self._fatal, refusal))
         node.health.refused_peers = self.transport.refused_peers
+        self.transport.epoch_without = partial(epoch_without, node)
         node.ring.when_left.append(partial(leave, self, loop))
         self._upkeep = Upkeep(loop, store.work, self._look, now_ns=machine.now_ns)
         self._upkeep.start()
@@ -488,6 +489,7 @@ class NodeServer:
             clock_conflicts=self.transport.clock_conflicts,
             faults_at=self._faults_at,
             backups=self._backups,
+            advice_when_down=self.config.advice_when_down,
             function_states=lambda: self.functions.states() if self.functions else {},
         )
         return partial(

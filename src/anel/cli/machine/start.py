@@ -2,14 +2,17 @@
 
 import os
 import socket
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import msgspec
 
-from anel.cli.failures import EXIT_FAILED, EXIT_USAGE
+from anel.cli.failures import EXIT_FAILED, EXIT_USAGE, EXIT_WELL
 from anel.cli.machine.plan import count_processes, listened
 from anel.config import NodeConfig, load, variable_of
 from anel.errors import AnelError, ConfigurationError
+from anel.runtime.identity import have_all_left
 from anel.runtime.log_file import start_log, tell
 from anel.runtime.net.sockets import bind
 from anel.storage.folder import write_durably
@@ -34,14 +37,40 @@ def run_machine(path: Path, processes: str | None) -> int:
         tell(str(error))
         return EXIT_USAGE
     os.environ[_PROCESSES] = str(count)  # Every process reads the settings for itself.
+    wait = partial(_stand_by, path, config) if config.after_leaving == "wait" else None
+    if wait and have_all_left(Path(config.data)):
+        return wait()
     if count > 1:
-        return _supervise(path, msgspec.structs.replace(config, processes=count))
+        return _supervise(path, msgspec.structs.replace(config, processes=count), wait)
     from anel.runtime.process import main as run_node
 
-    return run_node(["--config", str(path)])
+    return run_node(["--config", str(path)], wait)
 
 
-def _supervise(path: Path, config: NodeConfig) -> int:
+def reset_machine(path: Path) -> int:
+    """Empty the folders of a machine's nodes that have left their ring; return the exit code."""
+    import asyncio
+    import signal
+
+    from anel.runtime.folder_reset import reset_if_left
+
+    # The first process of a container ignores a signal that has no handler.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        asyncio.run(reset_if_left(load(path, os.environ)))
+    except (AnelError, OSError) as error:
+        tell(str(error))
+        return EXIT_FAILED
+    return EXIT_WELL
+
+
+def _stand_by(path: Path, config: NodeConfig) -> int:
+    from anel.runtime.standby import stand_by
+
+    return stand_by(config, path)
+
+
+def _supervise(path: Path, config: NodeConfig, after_leaving: Callable[[], int] | None) -> int:
     from anel.supervisors.machine import MachineSupervisor
 
     if config.functions:
@@ -62,7 +91,9 @@ def _supervise(path: Path, config: NodeConfig) -> int:
     except OSError as error:
         tell(str(error))
         return EXIT_USAGE
-    return MachineSupervisor(path.absolute(), config).run()
+    supervisor = MachineSupervisor(path.absolute(), config)
+    code = supervisor.run()
+    return after_leaving() if after_leaving and not supervisor.members else code
 
 
 def _kept_name(data: Path) -> str:

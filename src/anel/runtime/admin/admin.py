@@ -97,6 +97,7 @@ class NodeAdmin:
         clock_conflicts: Lists the peers that cannot connect because of clock skew.
         function_states: Returns the state of each of the node's functions.
         backups: The node's backup service, or None if the node has no data folder.
+        advice_when_down: The setting of that name.
     """
 
     def __init__(
@@ -113,7 +114,9 @@ class NodeAdmin:
         faults_at: str = "",
         function_states: Callable[[], dict[str, str]] = dict,
         backups: BackupPort | None = None,
+        advice_when_down: str = "",
     ) -> None:
+        self._advice_when_down = advice_when_down
         self._node = node
         self._cluster_name = cluster_name
         self._is_ready = is_ready
@@ -195,6 +198,10 @@ class NodeAdmin:
         )
         report.behind = list(self._behind(report))
         report.next_step = verdict.findings[0].remedy if verdict.findings else _routine(report)
+        if self._advice_when_down and any(each.state == "dead" for each in report.nodes):
+            machines = {each.machine or each.id for each in report.nodes}
+            advice = self._advice_when_down.replace("{nodes}", str(len(machines)))
+            report.next_step = ". ".join(filter(None, (report.next_step, advice)))
         _call_by_name(report)
         return report
 

@@ -3,8 +3,10 @@
 import asyncio
 import ssl
 
+from msgspec.structs import replace
+
 from anel.config import NodeConfig
-from anel.env import Address
+from anel.env import Address, NodeId
 from anel.errors import PeerRefused
 from anel.internode.handshake import (
     GREETING_BYTES_MAX,
@@ -19,16 +21,19 @@ from anel.runtime.net.certificates import NODE_NAME, read_credentials
 PATIENCE_S = 3.0
 
 
-async def ask_hello(config: NodeConfig, address: Address) -> Hello:
+async def ask_hello(config: NodeConfig, address: Address, asker: NodeId | None = None) -> Hello:
     """Ask a node who it is, with the certificate that `config` names, if any.
+
+    With `asker`, the hello also says whether the node's ring lacks that node.
 
     Raises:
         OSError: The address cannot be reached, or does not answer in time.
         PeerRefused: The node refused the question, as release 0.1 does.
         RemoteProtocolError: The peer is not an Anel node.
     """
+    question = QUESTION if asker is None else replace(QUESTION, node_id=asker)
     try:
-        greeting = await asyncio.wait_for(_greeting_at(config, address), PATIENCE_S)
+        greeting = await asyncio.wait_for(_greeting_at(config, address, question), PATIENCE_S)
     except TimeoutError:
         raise TimeoutError("timed out") from None
     if isinstance(greeting, Refusal):
@@ -36,11 +41,13 @@ async def ask_hello(config: NodeConfig, address: Address) -> Hello:
     return greeting
 
 
-async def _greeting_at(config: NodeConfig, address: Address) -> Hello | Refusal:
+async def _greeting_at(
+    config: NodeConfig, address: Address, question: Hello
+) -> Hello | Refusal:
     decoder = GreetingDecoder()
     reader, writer = await _connect(config, address)
     try:
-        writer.write(encode_hello(QUESTION))
+        writer.write(encode_hello(question))
         while data := await reader.read(GREETING_BYTES_MAX):
             if found := decoder.receive(data):
                 return found[0]

@@ -165,6 +165,9 @@ class AcceptOwner(Protocol):
     def own_hello(self) -> Hello:
         """Return this node's current hello."""
 
+    def answer(self, question: Hello) -> Hello:
+        """Return this node's hello for somebody who wants no link."""
+
     def opened(self, connection: "Accepted") -> bool:
         """Return whether there is room for one more connection."""
 
@@ -270,7 +273,7 @@ class Accepted(asyncio.Protocol):
         if isinstance(greeting, Refusal):
             raise RemoteProtocolError("expected a hello, but received a refusal")
         if greeting.only_asks:
-            self.transport.write(encode_hello(self._owner.own_hello()))
+            self.transport.write(encode_hello(self._owner.answer(greeting)))
             self.transport.close()
             return b""
         refusal = self._owner.greeted(self, greeting)

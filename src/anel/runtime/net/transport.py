@@ -169,6 +169,8 @@ class Transport:
         self._hello = hello
         # While requests are traced, this takes the incoming messages in place of the node.
         self.intercept: Callable[[NodeId, bytes], None] | None = None
+        # Returns the epoch of the node's ring view if that lacks a given node, and otherwise 0.
+        self.epoch_without: Callable[[NodeId], int] = lambda _: 0
         self.frames_sent = 0
         self.messages_sent = 0
         self.bytes_sent = 0
@@ -239,6 +241,10 @@ class Transport:
 
     def own_hello(self) -> Hello:
         return replace(self._hello(), lane=Lane.MAIN)
+
+    def answer(self, question: Hello) -> Hello:
+        epoch = self.epoch_without(NodeId(question.node_id))
+        return replace(self.own_hello(), epoch_without_asker=epoch)
 
     def is_up(self, peer: NodeId) -> bool:
         known = self._peers.get(peer)

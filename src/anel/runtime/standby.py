@@ -1,0 +1,78 @@
+"""Keeps the process of a node that has left its ring alive, and tells health checks so.
+
+Kubernetes restarts every container that exits, so the node would otherwise fail in a loop until its
+pod is deleted. Only the HTTP port is open, and the store stays closed.
+
+Source: decision 0121.
+"""
+
+import asyncio
+import signal
+from contextlib import ExitStack, closing
+from functools import partial
+from pathlib import Path
+
+from anel.config import NodeConfig
+from anel.doors.http.failure import failure
+from anel.doors.kit.door import OpenDoor
+from anel.doors.kit.http import Request, Respond, Response
+from anel.doors.kit.http_session import HttpDoor, HttpSession
+from anel.errors import EXIT_FAILED, EXIT_WELL, AnelError, NotReady, RemoteProtocolError
+from anel.limits import HTTP_CONNECTIONS_MAX, HTTP_IDLE_S_MAX
+from anel.runtime.log_file import tell
+from anel.runtime.loop import new_event_loop
+from anel.runtime.machine import THIS_MACHINE
+from anel.runtime.net.certificates import Certificates, Guard
+from anel.runtime.net.listener import Listener
+
+HAS_LEFT = "this node has left its ring; use another node"
+
+
+class _StandbyDoor(HttpDoor):
+    """Passes the liveness check, and refuses every other request."""
+
+    def answer(self, request: Request, respond: Respond) -> None:
+        is_probe = request.path == "/livez"
+        respond(Response(b'{"live":true}') if is_probe else failure(NotReady(HAS_LEFT)))
+
+    def refusal(self, status: int, reason: str) -> Response:
+        return failure(RemoteProtocolError(reason), status)
+
+
+def stand_by(config: NodeConfig, settings: Path) -> int:
+    """Answer health checks until a signal stops the process; return the exit code."""
+    with asyncio.Runner(loop_factory=new_event_loop) as runner:
+        try:
+            runner.run(_answer_until_stopped(config, settings))
+        except (AnelError, OSError) as error:
+            tell(str(error))
+            return EXIT_FAILED
+    return EXIT_WELL
+
+
+async def _answer_until_stopped(config: NodeConfig, settings: Path) -> None:
+    loop, stopping = asyncio.get_running_loop(), asyncio.Event()
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        loop.add_signal_handler(number, stopping.set)
+    with ExitStack() as opened:
+        if (address := config.address("http")) is not None:
+            guard = None
+            if config.tls.for_clients != "off":
+                certificates = Certificates(config.tls, loop, settings)
+                guard = Guard(opened.enter_context(closing(certificates)), "http")
+            session = partial(
+                HttpSession, _StandbyDoor(lambda: THIS_MACHINE.wall_ns() // 1_000)
+            )
+            door = OpenDoor(
+                session=session,
+                connections_max=HTTP_CONNECTIONS_MAX,
+                idle_s_max=HTTP_IDLE_S_MAX,
+            )
+            listener = Listener(loop, "http", door)
+            opened.callback(listener.abort)
+            await listener.start(THIS_MACHINE.bind("listen.http", address), guard)
+        tell(
+            "this node has left its ring, and waits to be stopped; after `anel node "
+            "--reset-if-left` it would join as a new node"
+        )
+        await stopping.wait()
