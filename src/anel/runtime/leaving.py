@@ -92,7 +92,7 @@ def departure_of(node: Node, data: str) -> Departure:
     again = f". {remedy}" if remedy else f": delete {data} to let it join again"
     if own is None:
         return Departure(f"the join of node {name} was cancelled{again}", False)
-    if own.tokens:
+    if own.tokens or own.node in node.ring.view.out:
         return Departure(
             f"node {name} was removed from its ring, or replaced by another node{again}", False
         )

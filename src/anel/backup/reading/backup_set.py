@@ -22,7 +22,7 @@ class BackupSet(Copies):
         taken_at: When the earliest copy was started.
         is_instant: Whether all copies are of one instant, so that no transaction is torn.
         stored_bytes: About how much disk all the nodes of its ring took.
-        member_count: How many nodes that ring had.
+        member_count: How many nodes that ring had, without those that were out.
 
     Args:
         folder: The backup, one node's copy, or a folder with the backups of several machines.
@@ -44,7 +44,8 @@ class BackupSet(Copies):
         self.taken_at: str = min(manifest["taken_at"] for manifest in manifests)
         self.is_instant = is_instant(manifests)
         self.name: str = manifests[0].get("instant", {}).get("id", "")
-        self.member_count = len(manifests[0].get("members") or manifests)
+        latest = max((copy.view for copy in self.copies), key=lambda view: view.epoch)
+        self.member_count = len(latest.members) - len(latest.out)
         node_bytes = sum(sum(each["files"].values()) for each in manifests) // len(manifests)
         self.stored_bytes: int = node_bytes * self.member_count
         texts = sorted(json.dumps(manifest, sort_keys=True) for manifest in manifests)

@@ -8,6 +8,7 @@ can.
 A broker that dies leads nothing from then on, but producers and consumers are still told of it.
 librdkafka drops a broker that is not listed, and a transactional producer that knows it as a group's
 coordinator then waits for it forever. While it is listed, a failed request makes it ask again.
+That also goes for a node that is out, since it loses its tokens without any operator's knowledge.
 """
 
 from base64 import urlsafe_b64encode
@@ -58,7 +59,7 @@ class Cluster:
         self._backend = backend
         self.lookups = 0
         self._is_up = backend.liveness()
-        places = backend.places(DOOR)
+        places = [*backend.places(DOOR), *backend.out_places(DOOR)]
         numbers = Counter(place.number for place in places)
         self._by_node: dict[NodeId, BrokerPlace] = {}
         # A node that is joining or leaving owns no tokens, but it still answers its clients.

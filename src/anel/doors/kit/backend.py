@@ -210,7 +210,7 @@ class Backend(Protocol):
 
     @property
     def dead_nodes(self) -> Sequence[NodeId]:
-        """The members that the failure detector has declared dead, without mere suspects."""
+        """The members that are known to be dead, without mere suspects and those that are out."""
 
     @property
     def awaits_gossip(self) -> bool:
@@ -222,6 +222,9 @@ class Backend(Protocol):
 
     def places(self, door: str) -> Sequence[NodePlace]:
         """List the nodes that own tokens and advertise this door, in order of node id."""
+
+    def out_places(self, door: str) -> Sequence[NodePlace]:
+        """Do as `places` for the members that are out, none of which counts as up."""
 
     def liveness(self) -> Mapping[NodeId, bool]:
         """Return `NodePlace.is_up` for every node that owns tokens, whichever doors it has."""

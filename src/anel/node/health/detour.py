@@ -87,10 +87,10 @@ class Detour:
     def _on_call(self, _peer: NodeId, _question: bytes) -> bytes:
         node = self._node
         member = node.ring.view.member(node.settings.node) if node.ring.is_formed else None
-        is_out = (
+        is_unfit = (
             member is None or not member.tokens or node.store.recovering or is_cut_off(node)
         )
-        return bytes([Handicap.ALL if is_out else self._handicap])
+        return bytes([Handicap.ALL if is_unfit else self._handicap])
 
     def _on_answers(self, answers: dict[NodeId, bytes]) -> None:
         self._is_asking = False

@@ -49,7 +49,9 @@ class Readiness:
         if self._was_ready:
             return ""
         own = node.ring.view.member(node.settings.node)
-        if own is None or not own.tokens:
+        # A node that is out serves as a coordinator. Its return may have to wait for other nodes,
+        # which a rolling restart would never start if it waited for this one.
+        if own is None or not (own.tokens or own.node in node.ring.view.out):
             return "the node is joining its ring or leaving it"
         unheard = node.membership.unheard()
         if unheard:

@@ -215,7 +215,9 @@ class RoleOrders:
         return found
 
     def _lacking(self, key: str) -> str:
-        everyone = [member.node for member in self._node.ring.view.everyone]
+        ring = self._node.ring
+        # A node that is out may never return, and gets the keys like a new one if it does.
+        everyone = [each for each in ring.members if each not in ring.token_map.out]
         return ", ".join(map(short, nodes_without_key(key, everyone, self._node.membership)))
 
     def _with_password(

@@ -1,6 +1,6 @@
 """Implements `anel.doors.kit.backend.Backend` for a node."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Protocol
 
@@ -117,8 +117,9 @@ class DoorBackend:
 
     @property
     def dead_nodes(self) -> Sequence[NodeId]:
-        """The members that the failure detector has declared dead."""
-        return self._node.membership.dead
+        """The members that the failure detector has declared dead, unless they are out."""
+        dead = self._node.membership.dead
+        return dead and [each for each in dead if each not in self._node.ring.view.out]
 
     @property
     def awaits_gossip(self) -> bool:
@@ -161,10 +162,18 @@ class DoorBackend:
 
     def places(self, door: str) -> list[NodePlace]:
         """List the nodes that own tokens and advertise this door."""
+        return self._places(door, self.liveness())
+
+    def out_places(self, door: str) -> list[NodePlace]:
+        """List the members that are out and advertise this door."""
+        ring = self._node.ring
+        return self._places(door, dict.fromkeys(ring.view.out if ring.is_formed else (), False))
+
+    def _places(self, door: str, liveness: Mapping[NodeId, bool]) -> list[NodePlace]:
         node = self._node
         own = node.settings.node
         found = []
-        for each, is_up in self.liveness().items():
+        for each, is_up in liveness.items():
             endpoint = node.membership.own if each == own else node.membership.endpoint(each)
             if endpoint is None:
                 continue
@@ -193,7 +202,7 @@ def sweep_when_ready(node: Node, env: DoorWorld, logins: Logins) -> None:
 
 
 def holders_in(view: RingView) -> dict[NodeId, None]:
-    """List the members that own tokens. A leaving node gives its tokens up before it stops."""
+    """List the members that own tokens. A node that is leaving or out has none."""
     return {member.node: None for member in view.members if member.tokens}
 
 

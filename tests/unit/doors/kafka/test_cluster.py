@@ -18,6 +18,7 @@ def cluster_of(down, down_ms=KAFKA_DEAD_BROKER_LISTED_MS, nodes=3, closed=(), ri
     ]
     backend = SimpleNamespace(
         places=lambda door: [each for each in places if each.number not in closed],
+        out_places=lambda door: [],
         liveness=lambda: {each.node: each.is_up for each in places},
         schema=SimpleNamespace(keyspace=lambda name: SimpleNamespace(replication=3)),
         leaders=lambda keyspace, token: [node_id(n) for n in (1, 2, 0)],

@@ -104,6 +104,7 @@ class FakeNode:
         self.programs.register_evaluator(Language.RESP_FUNCTIONS, libraries.evaluate)
         self.page_records_max = 500
         self.door_calls = FakeDoorCalls()
+        self.node = NodeId(bytes([1]) * 16)
         self.ring_epoch = 7
         self.schema = SimpleNamespace(
             keyspace={"redis": SimpleNamespace(replication_factor=3)}.get,

@@ -107,7 +107,7 @@ class Top:
 
     async def space(self) -> SpaceReport:
         answers = await call(self._host.activity.rows)
-        nodes = self._backend.door_calls.count_peers() + 1
+        nodes = max(len(self._backend.liveness()), len(answers))  # Not those that are out.
         sizes: list[Size] = []
         for keyspace in self._backend.schema.keyspaces():
             # The nodes that did not answer are taken to hold as much as the others.

@@ -63,7 +63,7 @@ def _places(client: Client) -> list[NodePlace]:
 def slots(client: Client, words: list[bytes]) -> bytes:
     """CLUSTER SLOTS."""
     nodes: list[Value] = [
-        [place.address[0], place.address[1], redis_id(place), []]
+        [place.address[0], place.address[1], redis_id(place.node), []]
         for place in _places(client)
         if place.is_up
     ]
@@ -74,7 +74,7 @@ def shards(client: Client, words: list[bytes]) -> bytes:
     """CLUSTER SHARDS."""
     nodes: list[Value] = [
         {
-            "id": redis_id(place),
+            "id": redis_id(place.node),
             "port": place.address[1],
             "ip": place.address[0],
             "endpoint": place.address[0],
@@ -95,7 +95,10 @@ def nodes(client: Client, words: list[bytes]) -> bytes:
 
 def replicas(client: Client, words: list[bytes]) -> bytes:
     """CLUSTER REPLICAS id."""
-    ids, wanted = [redis_id(place) for place in _places(client)], words[2].decode("latin-1")
+    ids, wanted = (
+        [redis_id(place.node) for place in _places(client)],
+        words[2].decode("latin-1"),
+    )
     if wanted not in ids:
         return error(f"ERR Unknown node {wanted}")
     if wanted != ids[0]:
@@ -111,8 +114,8 @@ def _node_lines(client: Client) -> list[str]:
         flags += ["slave" if at else "master"] + ["fail"] * (not place.is_up)
         host, port = place.address
         lines.append(
-            f"{redis_id(place)} {host}:{port}@{place.bus_port} {','.join(flags)} "
-            f"{redis_id(places[0]) if at else '-'} 0 0 {client.backend.ring_epoch} "
+            f"{redis_id(place.node)} {host}:{port}@{place.bus_port} {','.join(flags)} "
+            f"{redis_id(places[0].node) if at else '-'} 0 0 {client.backend.ring_epoch} "
             f"{'connected' if place.is_up else 'disconnected'}"
             + ("" if at else f" 0-{SLOTS - 1}")
         )
@@ -139,8 +142,9 @@ def info(client: Client, words: list[bytes]) -> bytes:
 
 def myid(client: Client, words: list[bytes]) -> bytes:
     """CLUSTER MYID."""
-    (own,) = (place for place in machines(client.backend) if place.is_self)
-    return encode(redis_id(own), client.protocol)
+    own = (place.node for place in machines(client.backend) if place.is_self)
+    # A node without tokens is not listed.
+    return encode(redis_id(next(own, client.backend.node)), client.protocol)
 
 
 def keyslot(client: Client, words: list[bytes]) -> bytes:

@@ -49,7 +49,7 @@ def _state(place: NodePlace, role: str, name: str = "") -> dict[str, Value]:
         "name": name or f"{host}:{port}",
         "ip": host,
         "port": str(port),
-        "runid": redis_id(place),
+        "runid": redis_id(place.node),
         "flags": role if place.is_up else f"s_down,{role},disconnected",
     }
 
@@ -83,7 +83,7 @@ def _replicas(client: Client, nodes: list[NodePlace]) -> Value:
 
 
 def _sentinels(client: Client, nodes: list[NodePlace]) -> Value:
-    return [_state(each, "sentinel", redis_id(each)) for each in nodes if not each.is_self]
+    return [_state(each, "sentinel", redis_id(each.node)) for each in nodes if not each.is_self]
 
 
 def _quorum(client: Client, nodes: list[NodePlace]) -> Value:
@@ -115,7 +115,7 @@ def master_address(client: Client, words: list[bytes]) -> bytes:
 
 def myid(client: Client, words: list[bytes]) -> bytes:
     """SENTINEL MYID."""
-    own = [redis_id(place) for place in machines(client.backend) if place.is_self]
+    own = [redis_id(place.node) for place in machines(client.backend) if place.is_self]
     return encode(own[0], client.protocol) if own else error("ERR this node owns no tokens")
 
 

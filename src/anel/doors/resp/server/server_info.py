@@ -97,7 +97,6 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
     now_ms = client.backend.now_ms()
     up_s = (now_ms - door.statistics.started_ms) // 1000
     usage, statistics = door.process.usage(), door.statistics
-    own = b"".join(place.node for place in client.backend.places("resp") if place.is_self)
     clients = door.clients.values()
     counts = door.subscriptions.counts_by_kind()
     yield (
@@ -109,7 +108,8 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
             "arch_bits": 64,
             "process_id": usage.process_id,
             "run_id": digest_of(
-                b"%b %d %d" % (own, door.process.port, door.statistics.started_ms)
+                b"%b %d %d"
+                % (client.backend.node, door.process.port, door.statistics.started_ms)
             ).decode(),
             "tcp_port": door.process.port,
             "server_time_usec": now_ms * 1000,

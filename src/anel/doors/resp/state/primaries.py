@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from hashlib import blake2b
 
 from anel.doors.kit.backend import Backend, NodePlace
-from anel.env import Address
+from anel.env import Address, NodeId
 
 _ID_SIZE = 40  # Hexadecimal digits in Redis's node ids; Anel's have 32.
 
@@ -40,6 +40,6 @@ def ranked(places: Iterable[NodePlace], host: str) -> list[NodePlace]:
     return sorted(places, key=rank)
 
 
-def redis_id(place: NodePlace) -> str:
+def redis_id(node: NodeId) -> str:
     """Return a node's id in Redis's form."""
-    return place.node.hex().ljust(_ID_SIZE, "0")
+    return node.hex().ljust(_ID_SIZE, "0")
