@@ -27,8 +27,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: >-
-            Start the node again: the others keep what it misses. Lost for good? Replace it
-            (docs/howto/grow-a-ring.md).
+            Start the node again: the others keep what it misses, and copy its rows after ten
+            minutes if they can. Lost for good? Replace or remove it (docs/howto/grow-a-ring.md).
 
       - alert: AnelNodeNotServing
         expr: anel_ready == 0
@@ -85,6 +85,24 @@ groups:
           summary: "{{ $labels.instance }} cannot reach {{ $value }} of the ring's nodes"
           description: "Where all others say so, that node is down; where one does, see to its network."
 
+      - alert: AnelCannotHeal
+        expr: max(anel_healing_blocked) == 1 unless max(anel_healing_suspended_seconds) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The rows of a dead node lack a copy, and the ring cannot make it by itself"
+          description: "`anel status` says why. Start the node again, or replace it."
+
+      - alert: AnelNodeOut
+        expr: max(anel_nodes_out) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The ring has copied the rows of {{ $value }} of its nodes, and still waits for them"
+          description: >-
+            Start such a node again, or forget it with `anel remove`. Until then, deleted rows
+            stay on disk, and truncations and upgrades wait.
+
       - alert: AnelWritesWaiting
         expr: anel_debt_writes > 0 and on (instance, process) anel_nodes{state="dead"} == 0
         for: 30m
@@ -131,7 +149,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Deleted rows have stayed on disk for a day"
-          description: "`anel status` names the node that the purge waits for: start it, or take it out of the ring."
+          description: "`anel status` names the node that the purge waits for: start it, or remove it."
 
       - alert: AnelRingChangeStuck
         expr: anel_ring_changing == 1 and delta(anel_ring_change_percent[1h]) == 0

@@ -35,6 +35,25 @@ tests:
           - {labels: '{alertname="AnelRestarts"}', value: 1}
           - {labels: '{alertname="AnelCertificateEnds"}', value: 1}
 
+  # Healing is blocked all the time, and suspended for the first half hour.
+  - interval: 1m
+    input_series:
+      - series: 'anel_healing_blocked{instance="a:1"}'
+        values: '1x90'
+      - series: 'anel_healing_suspended_seconds{instance="a:1"}'
+        values: '1800-60x30 0x60'
+      - series: 'anel_nodes_out{instance="a:1"}'
+        values: '1x90'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - {labels: '{alertname="AnelCannotHeal"}', value: 1}
+          - {labels: '{alertname="AnelNodeOut"}', value: 1}
+
   # Node b takes over the backlog from node a after ten minutes, and no alert starts anew.
   - interval: 1m
     input_series:

@@ -130,6 +130,7 @@ BATCH_LOG_BYTES_MAX = 128 * MIB  # Logged batches kept for others; past it they 
 HINTS_BYTES_MAX_PER_NODE = 512 * MIB  # Past it hints drop: anti-entropy carries the rest.
 HINT_REPLAY_IN_FLIGHT = 64  # Hints awaiting a durable ack, per target: bounds the burst.
 HEAL_AFTER_S = 600  # Longer than a reboot takes. CockroachDB waits five minutes, and Ceph ten.
+HEALING_SUSPENDED_S_MAX = 30 * 86_400  # So that a forgotten suspension ends.
 PURGE_INTERVAL_S = 3_600  # A round is some messages, comparisons, and a look at deletions.
 PURGE_TOMBSTONES_MAX = 10_000  # Of one partition at a time; more stay for later.
 ANTI_ENTROPY_BYTES_PER_S = 16 * MIB  # What one node moves for repair at most.

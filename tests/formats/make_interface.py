@@ -40,6 +40,7 @@ BODIES = {
     "POST /keyspaces": endpoints.KeyspaceChange,
     "POST /ring": endpoints.RingChange,
     "POST /ring-log": endpoints.BeginLogAnew,
+    "POST /healing": endpoints.SuspendHealing,
     "POST /accept-loss": endpoints.AcceptLoss,
 }
 _BY_NAME_ONLY = (inspect.Parameter.KEYWORD_ONLY, inspect.Parameter.VAR_KEYWORD)

@@ -40,6 +40,7 @@ _PAINTS = {
     "paused": _YELLOW,
     "silent": _YELLOW,
     "recovering": _YELLOW,
+    "out": _YELLOW,
     "not yet": _YELLOW,
     "dead": _RED,
     "stopped": _RED,

@@ -241,10 +241,11 @@ def _check_values(config: NodeConfig) -> None:
         raise ConfigurationError(
             f"processes is {config.processes}; accepted: 1 to {PROCESSES_MAX}, or auto"
         )
-    if config.purge_interval_s < 0:
-        raise ConfigurationError(
-            f"purge_interval_s is {config.purge_interval_s}; accepted: 1 or more, or 0 for never"
-        )
+    for name in ("heal_after_s", "forget_after_s", "purge_interval_s"):
+        if (seconds := getattr(config, name)) < 0:
+            raise ConfigurationError(
+                f"{name} is {seconds}; accepted: 1 or more, or 0 for never"
+            )
     if config.disk_quota_bytes and config.disk_quota_bytes < DISK_QUOTA_BYTES_MIN:
         raise ConfigurationError(
             f"disk_quota_bytes is {config.disk_quota_bytes}; accepted: {DISK_QUOTA_BYTES_MIN} or "

@@ -15,6 +15,7 @@ from anel.limits import (
     BACKUP_TEXT_CHARS_MAX,
     CACHE_BYTES,
     CLIENT_BUFFER_BYTES_MAX,
+    HEAL_AFTER_S,
     HINTS_BYTES_MAX_PER_NODE,
     KAFKA_TOPIC_PARTITIONS_MAX,
     PURGE_INTERVAL_S,
@@ -219,6 +220,8 @@ class NodeConfig(Strict, frozen=True):
     faults: bool = False
     log_format: Literal["text", "json"] = "text"
     log_to: Literal["file", "stderr", "both"] = "file"
+    heal_after_s: int = HEAL_AFTER_S
+    forget_after_s: int = 0
     purge_interval_s: int = PURGE_INTERVAL_S
     disk_quota_bytes: int = 0
     listen: dict[str, str] = msgspec.field(default_factory=default_listen)

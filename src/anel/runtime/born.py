@@ -86,6 +86,8 @@ def settings_of(
         read_timeout_ms=limits.read_timeout_ms,
         hints_bytes_max=limits.hints_bytes_per_node,
         repair_bytes_per_s=limits.anti_entropy_bytes_per_s,
+        heal_after_s=config.heal_after_s,
+        forget_after_s=config.forget_after_s,
         purge_interval_s=config.purge_interval_s,
         disk_quota_bytes=config.disk_quota_bytes,
     )

@@ -430,6 +430,8 @@ tokens = {member["tokens"]}
     doors = [door for door in base_ports() if door in node or door in required_ports()]
     file = ring.get("functions")
     functions = f"functions = {json.dumps(file, ensure_ascii=False)}\n" if file else ""
+    # Nodes at chosen identifiers must keep them.
+    healing = "heal_after_s = 0\n" if ring.get("bits") is not None else ""
     listen = "\n".join(f'{door} = "{node.get(door, "off")}"' for door in doors)
     return f"""\
 # Node {node["node"]}, rewritten by each `anel up`: changes made here are lost.
@@ -448,7 +450,7 @@ agreement = "{ring.get("agreement", "rounds")}"
 group_layout = "{ring.get("group_layout", "per-primary")}"
 redis_database_0 = "{ring.get("redis_database_0", "spread")}"
 replication = {0 if ring.get("grows") else ring["replication"]}
-{functions}{"faults = true" if ring.get("faults") else ""}
+{functions}{healing}{"faults = true" if ring.get("faults") else ""}
 [aws]
 accept_unenforced_settings = true
 

@@ -548,6 +548,7 @@ def _configs(
             rack=member.rack,
             durability=durability,
             replication=replication,
+            heal_after_s=0,  # The ring changes only when the test says so, however long it runs.
             listen=listen,
             aws=Aws(accept_unenforced_settings=True),
             initial_ring=members,

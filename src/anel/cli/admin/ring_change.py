@@ -348,7 +348,8 @@ class Looker:
             latest = max(reports, key=lambda report: int(report["epoch"]))
             found = [each for each in latest["nodes"] if each["id"] == node]
             is_stable = latest["change"] is None
-            is_empty = bool(found and is_stable and not found[0]["tokens"])
+            stays = bool(found and (found[0]["tokens"] or found[0].get("is_out")))
+            is_empty = bool(found and is_stable and not stays)
             name = numbered(self._folder, found)[0].get("node", node[:8]) if is_empty else ""
             if has_died(is_empty and found[0]["state"] == "dead"):
                 self.say(
@@ -358,7 +359,7 @@ class Looker:
             elif is_empty and found[0]["state"] != "dead" and found[0]["rows"] > 0:
                 rows = found[0]["rows"]
                 self.say(f"node {name} checks that others have its rows: {rows:,} are left")
-            if is_given_up(bool(found and is_stable and found[0]["tokens"])):
+            if is_given_up(is_stable and stays):
                 raise NodeFailed(
                     "the ring change was cancelled and the node is still in the ring; see "
                     "the nodes' logs for the reason"

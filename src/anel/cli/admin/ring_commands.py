@@ -1,10 +1,14 @@
 """`anel ring`, `add`, `leave` or `decommission`, `remove`, `replace`, `reclaim`: options and help."""
 
+import re
+
 import click
 
 from anel.cli.options import complete_node, contact_option, data_option, json_option, ring_at
-from anel.limits import CAPACITY_MAX, CAPACITY_MIN
+from anel.limits import CAPACITY_MAX, CAPACITY_MIN, HEALING_SUSPENDED_S_MAX
 from anel.supervisors.up_options import GROUP_LAYOUTS, NODES_MAX
+
+_SECONDS_IN = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 
 dry_run_option = click.option(
     "--dry-run", is_flag=True, help="Only show how much data the change would move."
@@ -14,7 +18,28 @@ nodes_argument = click.argument(
 )
 
 
+def _suspension_s(_: click.Context, __: click.Parameter, text: str | None) -> int | None:
+    if text is None:
+        return None
+    found = re.fullmatch(r"([0-9]{1,9})([smhd])", text)
+    seconds = int(found[1]) * _SECONDS_IN[found[2]] if found else 0
+    if not 0 < seconds <= HEALING_SUSPENDED_S_MAX:
+        days = HEALING_SUSPENDED_S_MAX // _SECONDS_IN["d"]
+        raise click.BadParameter(f"{text!r}: use a time such as 90s, 30m or 2h, up to {days}d")
+    return seconds
+
+
 @click.command()
+@click.option(
+    "--suspend-healing",
+    metavar="TIME",
+    callback=_suspension_s,
+    help=(
+        "For planned work: do not copy dead nodes' rows to the others for this long, such as 30m, "
+        "2h or 1d."
+    ),
+)
+@click.option("--resume-healing", is_flag=True, help="End such a suspension now.")
 @click.option(
     "--give-up",
     is_flag=True,
@@ -77,6 +102,8 @@ nodes_argument = click.argument(
 @json_option
 def ring(
     *,
+    suspend_healing: int | None,
+    resume_healing: bool,
     give_up: bool,
     accept_loss: bool,
     use_groups: bool,
@@ -104,12 +131,18 @@ def ring(
     asked = [order for order, is_asked in orders.items() if is_asked]
     if group_layout is not None:
         asked.append(f"groups_{group_layout.replace('-', '_')}")
-    if len(asked) + begin_log_anew + bool(token_layout) > 1:
+    others = (begin_log_anew, token_layout, suspend_healing, resume_healing)
+    if len(asked) + sum(map(bool, others)) > 1:
         raise click.UsageError(
-            "--give-up, --accept-loss, --use-groups, --spread, --group-layout, --token-layout "
-            "and --begin-log-anew cannot be combined"
+            "--suspend-healing, --resume-healing, --give-up, --accept-loss, --use-groups, "
+            "--spread, --group-layout, --token-layout and --begin-log-anew cannot be combined"
         )
     where = ring_at(data, contact)
+    if suspend_healing or resume_healing:
+        from anel.cli.admin.healing import suspend
+
+        suspend(where[0], suspend_healing or 0, as_json=as_json)
+        return
     if begin_log_anew:
         from anel.cli.admin.ring_change import begin_log_anew as begin
 

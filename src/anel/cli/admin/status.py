@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 
+from anel.cli.admin.healing import healing_text, joined_healing
 from anel.cli.admin.sites import datacenters_text, leaders_text
 from anel.cli.admin.verdict import effect_lines, joined_verdict, measurements_text, trouble_in
 from anel.cli.contact import Contact, ask_all
@@ -105,6 +106,7 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
     report["survives"] = [by_number(it, report["nodes"]) for it in troubled.get("survives", ())]
     report["next_step"] = by_number(troubled["next_step"], report["nodes"])
     report["machines"] = machines_of(report["nodes"])
+    report["healing"] = joined_healing(owns.values(), report["nodes"])
     report["change"] = latest_change([report, *filter(None, answers.values())])
     report["next_step"] = _next_step(report, folder)
     return report
@@ -213,11 +215,15 @@ def _look_at_process(node: dict[str, Any], facts: dict[str, Any] | None) -> None
 
 def _next_step(report: dict[str, Any], folder: DataFolder) -> str:
     where = folder.option
-    for node in report["nodes"]:
+    # A node that is out is the least urgent, since no row lacks a copy without it.
+    for node in sorted(report["nodes"], key=lambda each: each.get("is_out", False)):
         if node["state"] == "stopped":
-            if folder.is_locked():
-                return f"anel start {node['node']}{where}"
-            return f"anel up{where}"
+            if not folder.is_locked():
+                return f"anel up{where}"
+            start = f"anel start {node['node']}{where}"
+            if node.get("is_out"):
+                return f"{start}; if it is lost for good: anel remove {node['node']}{where}"
+            return start
         if node["state"] == "paused":
             return f"anel resume {node['node']}{where}"
     if report["next_step"]:
@@ -246,6 +252,8 @@ def status_text(report: dict[str, Any], more: Sequence[tuple[str, str]] = ()) ->
     nodes = sorted(report["nodes"], key=_place)
     up = sum(node["state"] == UP for node in nodes)
     counts = f"{up} of {len(nodes)} nodes up"
+    if out := sum(node.get("is_out", False) for node in nodes):
+        counts += f", {out} out"
     if len(machines := machines_of(nodes)) < len(nodes):
         counts = (
             f"{sum(each['up'] for each in machines)} of {len(machines)} machines up, {counts}"
@@ -305,6 +313,8 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
         pairs.insert(0, ("cause", "\n".join(others)))
     if report.get("problems"):
         pairs.insert(0, ("problem", "\n".join(report["problems"])))
+    if healing := healing_text(report.get("healing"), nodes):
+        pairs.append(("healing", healing))
     if report.get("warnings"):
         pairs.append(("warning", "\n".join(report["warnings"])))
     if report.get("survives"):
@@ -315,8 +325,8 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
         pairs.append(("leaders", leaders_text(report, nodes)))
     if report.get("clock_lead_seconds", 0) > LEAD_SHOWN_S:
         pairs.append(("clock", lead_text(report["clock_lead_seconds"])))
-    if any(node.get("free_bytes", UNKNOWN) >= 0 for node in nodes):
-        pairs.append(("disk space", _space(nodes)))
+    if space := _space(nodes):
+        pairs.append(("disk space", space))
     pairs.append(("measured", measurements_text(report, nodes)))
     if report["change"]:
         pairs.append(("changing", change_text(report["change"], nodes)))
@@ -347,6 +357,9 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
 def _space(nodes: list[dict[str, Any]]) -> str:
     """Describe the node with the least free space, and the one that will be full first."""
     known = [node for node in nodes if node.get("free_bytes", UNKNOWN) >= 0]
+    known = [node for node in known if not node.get("is_out")]
+    if not known:
+        return ""
     least = min(known, key=itemgetter("free_bytes"))
     line = (
         f"{bytes_text(least['free_bytes'])} free and {bytes_text(least['reclaimable_bytes'])} "
@@ -437,10 +450,13 @@ def _share(node: dict[str, Any]) -> str:
 def _state(node: dict[str, Any]) -> str:
     """Format a node's state as the console does, plus the state of its local process."""
     state: str = node["state"]
-    if state not in (*DOWN, "silent"):
-        return f"{state} (disk {node['disk']})" if node.get("disk") else state
-    seen_as = node.get("seen_as", UP)
-    return f"{state} (seen as up)" if seen_as == UP else f"{seen_as} ({state})"
+    remarks = [f"disk {node['disk']}"] if node.get("disk") else []
+    if state in (*DOWN, "silent"):
+        seen_as = node.get("seen_as", UP)
+        state, remarks = (state, ["seen as up"]) if seen_as == UP else (seen_as, [state])
+    if node.get("is_out") and state != "out":
+        remarks.append("out")
+    return f"{state} ({', '.join(remarks)})" if remarks else state
 
 
 def _sync(node: dict[str, Any]) -> str:

@@ -34,7 +34,7 @@ class NodeReport(msgspec.Struct):
         address: Its internode HOST:PORT.
         host: The name of its host; empty while unknown.
         doors: The HOST:PORT of each of its doors, by door name, as the node gossips them.
-        state: `up`, `suspect`, `dead`, `joining`, `leaving` or `recovering`.
+        state: `up`, `suspect`, `dead`, `joining`, `leaving`, `out` or `recovering`.
         is_self: Whether this is the answering node.
         share: The fraction of its datacenter's tokens for which it is the first replica.
         capacity: Its configured weight, relative to the other nodes.
@@ -50,6 +50,10 @@ class NodeReport(msgspec.Struct):
             machine or host that it has to itself, or else the beginning of its id.
         disk: `slow` or `stalled` if its durable writes take long; otherwise empty.
         is_detoured: It sends its clients to other nodes, which serve what it cannot.
+        is_out: It lost its tokens while it was dead. Its state is `dead`, or `out` once it is back.
+        returns_in_seconds: When a node that is back asks for its share again; -1 unless it is the
+            answering node, and out.
+        return_obstacle: Why it cannot take its share although that is due; only it knows this too.
     """
 
     id: str
@@ -79,6 +83,9 @@ class NodeReport(msgspec.Struct):
     name: str = ""
     disk: str = ""
     is_detoured: bool = False
+    is_out: bool = False
+    returns_in_seconds: int = -1
+    return_obstacle: str = ""
 
     def __post_init__(self) -> None:
         self.name = self.name or self.id[:8]
@@ -188,6 +195,24 @@ class HealthReport(msgspec.Struct):
     unmeasured: list[str] = []
 
 
+class HealingReport(msgspec.Struct):
+    """What the ring will do by itself about its dead nodes, as the answering node sees it.
+
+    Attributes:
+        nodes: The ids of the dead nodes whose rows are yet to be copied to the others.
+        begins_in_seconds: When that begins; null if there is no such node, or an obstacle.
+        obstacle: Why it will not begin; otherwise empty.
+        suspended_until: The end of a suspension in ISO 8601; empty if there is none.
+        notes: All of this, one sentence each.
+    """
+
+    nodes: list[str] = []
+    begins_in_seconds: int | None = None
+    obstacle: str = ""
+    suspended_until: str = ""
+    notes: list[str] = []
+
+
 class LinkReport(msgspec.Struct):
     """The answering node's latest probes of one peer.
 
@@ -268,6 +293,7 @@ class StatusReport(msgspec.Struct):
     restores: list[RestoreReport] = []
     led_groups: int = 0
     health: HealthReport = msgspec.field(default_factory=HealthReport)
+    healing: HealingReport = msgspec.field(default_factory=HealingReport)
     measurements: MeasurementsReport = msgspec.field(default_factory=MeasurementsReport)
 
 
@@ -384,6 +410,9 @@ class FaultOrder(msgspec.Struct, forbid_unknown_fields=True):
 
 Answer: TypeAlias = Callable[[RequestRefused | RequestFailed | None], None]
 """Receives None on success, or else the error."""
+
+Suspended: TypeAlias = Callable[[str | RequestRefused | RequestFailed], None]
+"""Receives `HealingReport.suspended_until`, or else the error."""
 
 RingWish: TypeAlias = Literal[
     "leave",
@@ -547,6 +576,9 @@ class AdminBackend(Protocol):
             InvalidRequest: There is no such node, or it is dead and cannot leave.
             NotReady: Another change is under way.
         """
+
+    def suspend_healing(self, seconds: int, done: Suspended) -> None:
+        """Keep the ring from healing for some seconds from now on; 0 ends a suspension."""
 
     def begin_log_anew(self, without: Sequence[str], done: Answer) -> None:
         """Start a new ring log after most of its voters are permanently lost.

@@ -28,7 +28,7 @@ from anel.doors.kit.http import JSON, Request, Respond, Response
 from anel.doors.kit.origin import refusal_of_origin
 from anel.errors import InvalidRequest, NotReady, RequestFailed, RequestRefused
 from anel.files.torrent import ANNOUNCE
-from anel.limits import NODES_MAX
+from anel.limits import HEALING_SUSPENDED_S_MAX, NODES_MAX
 from anel.security.audit import Actor, Origin
 
 GETS = {
@@ -49,6 +49,7 @@ POSTS = {
     "/ring": "start the leaving or removal of nodes, change a layout, or cancel a ring change",
     "/ring-plan": "tell how much a ring change would move",
     "/ring-log": "start a new ring log without the lost voters",
+    "/healing": "suspend the copying of dead nodes' rows for some time, or resume it",
     "/backup": "take a checkpoint of all nodes, and read its files",
     "/restore": "restore rows from a backup",
     "/accept-loss": "accept the data loss of a damaged store",
@@ -80,6 +81,12 @@ class BeginLogAnew(msgspec.Struct, forbid_unknown_fields=True):
     without: list[str]
 
 
+class SuspendHealing(msgspec.Struct, forbid_unknown_fields=True):
+    """The body of POST /healing: for how long the ring is not to heal; 0 ends a suspension."""
+
+    suspend_seconds: Annotated[int, msgspec.Meta(ge=0, le=HEALING_SUSPENDED_S_MAX)]
+
+
 class AcceptLoss(msgspec.Struct, forbid_unknown_fields=True):
     """The body of POST /accept-loss: the id of the node with the damaged store."""
 
@@ -107,6 +114,7 @@ class Endpoints:
             "/ring": self._change_ring,
             "/ring-plan": self._plan_ring,
             "/ring-log": self._begin_log_anew,
+            "/healing": self._suspend_healing,
             "/backup": partial(backup, backend.backups),
             "/accept-loss": self._accept_loss,
             "/reclaim": lambda _, respond: backend.reclaim(lambda: respond(_json({}))),
@@ -252,6 +260,13 @@ class Endpoints:
     def _begin_log_anew(self, body: bytes, respond: Respond) -> None:
         without = msgspec.json.decode(body, type=BeginLogAnew).without
         self._backend.begin_log_anew(without, _answer_with(respond, {"done": "begin"}))
+
+    def _suspend_healing(self, body: bytes, respond: Respond) -> None:
+        def done(end: str | RequestRefused | RequestFailed) -> None:
+            respond(_json({"suspended_until": end}) if isinstance(end, str) else failure(end))
+
+        order = msgspec.json.decode(body, type=SuspendHealing)
+        self._backend.suspend_healing(order.suspend_seconds, done)
 
     def _change_ring(self, body: bytes, respond: Respond) -> None:
         change = msgspec.json.decode(body, type=RingChange)

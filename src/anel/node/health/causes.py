@@ -175,7 +175,8 @@ def stalled_disks(evidence: Evidence) -> Iterator[Finding]:
 
 
 def dead_nodes(evidence: Evidence) -> Iterator[Finding]:
-    if not (ids := evidence.node.membership.dead):
+    out = evidence.node.ring.token_map.out
+    if not (ids := [each for each in evidence.node.membership.dead if each not in out]):
         return
     dead = [each for each in evidence.members if each.node in ids]
     machines = {each.node: _machine_of(evidence.node, each) for each in evidence.members}
@@ -202,6 +203,26 @@ def dead_nodes(evidence: Evidence) -> Iterator[Finding]:
 def _machine_of(node: NodeParts, endpoint: Endpoint) -> str:
     member = node.ring.view.member(endpoint.node)
     return str(endpoint.states.get(MACHINE, member.machine if member else ""))
+
+
+def out_nodes(evidence: Evidence) -> Iterator[Finding]:
+    """Healing restores the copies, but only the node itself can hand over what it alone has."""
+    out, is_alive = evidence.node.ring.token_map.out, evidence.node.membership.is_alive
+    if dead := [each for each in out if not is_alive(each)]:
+        is_are, it, holds = ("are", "them", "they") if len(dead) > 1 else ("is", "it", "it")
+        yield Finding(
+            f"{_names(dead)} {is_are} down and out: the other nodes hold all copies, but {holds} "
+            "may have writes that reached no other node",
+            f"start {_names(dead)} again, and the ring takes {it} back. If lost for good: `anel "
+            f"remove {' '.join(map(short, dead))}`; until then, deleted rows stay on disk",
+            absent=dead,
+        )
+    for node in out:
+        if node not in dead:
+            yield Finding(
+                f"{_name(node)} is back, but still out",
+                f"keep {_name(node)} running: it takes its share again by itself",
+            )
 
 
 def refills(evidence: Evidence) -> Iterator[Finding]:
@@ -355,6 +376,7 @@ CAUSES: list[Callable[[Evidence], Iterable[Finding]]] = [
     slow_disks,
     overloads,
     failed_requests,
+    out_nodes,
 ]
 """In the order in which an operator should see to them: the first remedy is the next step."""
 

@@ -27,6 +27,7 @@ from anel.doors.http.backend import (
     RingReport,
     RingWish,
     StatusReport,
+    Suspended,
     name_nodes,
 )
 from anel.doors.http.backup import BackupPort, backup_measures
@@ -55,6 +56,7 @@ from anel.ring.partitioner import Murmur3Partitioner, arc_end
 from anel.runtime.admin.copies import read_copies
 from anel.runtime.admin.disks import disk_warnings
 from anel.runtime.admin.fault_relay import FaultRelay
+from anel.runtime.admin.healing import healing_report, suspend_healing
 from anel.runtime.admin.health import health_measures, health_report, measurements_report
 from anel.runtime.admin.key_lookup import REDIS, partition_key
 from anel.runtime.admin.machines import shared_machine_warnings
@@ -194,6 +196,7 @@ class NodeAdmin:
             clock_lead_seconds=round(node.clock.lead_us / 1e6, 3),
             problems=[each.text for each in verdict.findings if each.is_problem],
             health=health_report(verdict),
+            healing=healing_report(node),
             measurements=measurements_report(node),
         )
         report.behind = list(self._behind(report))
@@ -348,6 +351,9 @@ class NodeAdmin:
         """Request a ring change, such as a leave or a removal, or abort the current one."""
         change_ring(self._node, do, node, done)
 
+    def suspend_healing(self, seconds: int, done: Suspended) -> None:
+        suspend_healing(self._node, seconds, done)
+
     def begin_log_anew(self, without: Sequence[str], done: Answer) -> None:
         """Restart the ring log without the given dead nodes, which held most of its votes."""
         begin_log_anew(self._node, without, done)
@@ -407,6 +413,7 @@ class NodeAdmin:
                 report.capacity = present.capacity
                 report.machine = present.machine
                 report.tokens = 0 if member is None else len(member.tokens)
+                report.is_out = node_id in node.ring.token_map.out
                 own = by_datacenter({report.datacenter: 1})
                 report.share = node.ring.token_map.share(node_id, own)
         if endpoint is not None:
@@ -428,6 +435,9 @@ class NodeAdmin:
         report.rows = self._node.rows()
         report.disk_bytes = store.disk_bytes()
         report.hints = self._node.hints.count
+        if (seconds := self._node.healing.returns_in_s) is not None:
+            report.returns_in_seconds = seconds
+            report.return_obstacle = "" if seconds else self._node.healing.obstacle
         report.damage = store.damage
         report.doors = {
             name: address for name, address in self._node.settings.doors if name in DOORS
@@ -465,7 +475,7 @@ class NodeAdmin:
         yield from self._lagging()
         yield from self._behind_in_groups(report)
         digest = self._node.schema.digest
-        for node in report.nodes:
+        for node in (each for each in report.nodes if not each.is_out):
             endpoint = self._node.membership.endpoint(NodeId(bytes.fromhex(node.id)))
             if node.state == "recovering":
                 yield f"node {node.id[:8]} is being refilled after damage: {node.damage}"
@@ -488,8 +498,9 @@ class NodeAdmin:
         node = self._node
         is_certain = {lack.node.hex(): lack.is_certain for lack in node.groups.lacks()}
         redis = node.schema.keyspace(REDIS) if node.groups.is_on else None
-        misses_groups = redis is not None and redis.replication_factor < len(report.nodes)
-        for peer in report.nodes:
+        peers = [each for each in report.nodes if not each.is_out]
+        misses_groups = redis is not None and redis.replication_factor < len(peers)
+        for peer in peers:
             if is_certain.get(peer.id):
                 yield f"node {peer.id[:8]} lacks committed writes of its Raft groups"
             elif peer.id in is_certain or (misses_groups and peer.state == "dead"):
@@ -547,6 +558,10 @@ def _call_by_name(report: StatusReport) -> None:
     report.next_step = said(report.next_step)
     report.health.effect = said(report.health.effect)
     report.health.causes = [said(line) for line in report.health.causes]
+    for each in report.nodes:
+        each.return_obstacle = said(each.return_obstacle)
+    report.healing.obstacle = said(report.healing.obstacle)
+    report.healing.notes = [said(line) for line in report.healing.notes]
     report.overloads = [said(line) for line in report.overloads]
     if report.change is not None:
         report.change.what = said(report.change.what)

@@ -10,6 +10,7 @@ from anel.errors import ChangeUnknown, LogUnavailable
 from anel.membership.endpoint import Standing
 from anel.node.node import Node
 from anel.runtime.admin.disks import disk_measures
+from anel.runtime.admin.healing import healing_measures
 from anel.runtime.net.listener import Listener
 from anel.runtime.net.transport import Transport
 from anel.security.logins import Logins
@@ -54,6 +55,7 @@ def node_measures(node: Node) -> Iterator[tuple[str, str, float]]:
     yield "anel_scrub_period_seconds", "", store.scrub_period_s
     yield "anel_scrub_corrections_total", "", store.scrub_corrections
     yield from _changes(node)
+    yield from healing_measures(node)
     yield from _purged(node)
     yield "anel_rows", "", node.rows()
     yield "anel_disk_bytes", "", store.disk_bytes()

@@ -107,7 +107,8 @@ def plan_ring(node: Node, question: RingQuestion) -> PlanReport:
     }
     share = max(moved_share(view, each) for each in replications)
     receivers = {receiver for each in replications for receiver in receivers_of(view, each)}
-    stored = sum(int(each.states.get("disk_bytes", 0)) for each in node.membership.endpoints())
+    holders = [each for each in node.membership.endpoints() if each.node not in view.out]
+    stored = sum(int(each.states.get("disk_bytes", 0)) for each in holders)
     return PlanReport(round(100 * share, 1), round(share * stored), len(receivers))
 
 
@@ -177,9 +178,11 @@ def about_to_be(view: RingView, node: NodeId) -> Member | None:
 
 
 def way_of(view: RingView, node: NodeId) -> str:
-    """Return a live node's state in the ring: `joining`, `leaving` or `up`."""
+    """Return a live node's state in the ring: `joining`, `leaving`, `out` or `up`."""
     present, future = view.member(node), about_to_be(view, node)
-    if present is None:
+    if node in (view.change or view).out:
+        return "out"
+    if present is None or (not present.tokens and future is not None and future.tokens):
         return "joining"
     if not present.tokens or (
         view.change is not None and (future is None or not future.tokens)

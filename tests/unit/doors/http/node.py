@@ -150,6 +150,9 @@ class FakeNode:
         self.changes.append((do, node, None, None))
         self.waiting.append(done)
 
+    def suspend_healing(self, seconds: int, done: Callable[[str], None]) -> None:
+        done(f"in {seconds} s")
+
     def begin_log_anew(self, without: Sequence[str], done: Answer) -> None:
         self.changes.append(("log", " ".join(without), None, None))
         self.waiting.append(done)

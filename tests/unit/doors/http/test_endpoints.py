@@ -274,6 +274,14 @@ def test_the_log_begins_anew_without_named_nodes() -> None:
     assert status_of(browser.received) == 400
 
 
+def test_healing_is_suspended_for_a_bounded_time() -> None:
+    def ask(seconds: int) -> bytes:
+        return Browser().ask("POST", "/healing", b'{"suspend_seconds":%d}' % seconds)
+
+    assert body_of(ask(60)) == b'{"suspended_until":"in 60 s"}'
+    assert [status_of(ask(seconds)) for seconds in (-1, 0, 31 * 86_400)] == [400, 200, 400]
+
+
 def test_metrics_are_prometheus_text() -> None:
     response = Browser().ask("GET", "/metrics")
     text = body_of(response).decode()

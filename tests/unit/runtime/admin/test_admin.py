@@ -18,8 +18,10 @@ from tests.kit.ring import WAIT_MS, WholeRing
 
 
 class ObservedRing(WholeRing):
-    def __init__(self, nodes=3, agreement="groups"):
-        super().__init__(nodes, rows=0, replication=min(nodes, 3), agreement=agreement)
+    def __init__(self, nodes=3, agreement="groups", view=None):
+        super().__init__(
+            nodes, rows=0, replication=min(nodes, 3), agreement=agreement, view=view
+        )
         self.counters = ConditionalClients(self.ring)
 
     def result(self, number, action, through=0):

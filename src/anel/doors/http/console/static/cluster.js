@@ -9,6 +9,7 @@ const STATES = {
   dead: { sign: "✕", tone: "bad" },
   joining: { sign: "+", tone: "warn" },
   leaving: { sign: "−", tone: "warn" },
+  out: { sign: "○", tone: "warn" },
   recovering: { sign: "↻", tone: "warn" },
 };
 

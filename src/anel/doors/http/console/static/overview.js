@@ -145,6 +145,8 @@ function nodesCard({ protocols = [], memory_bytes: memory = {} } = {}) {
     node.is_self && h("span.note", " (this\u00a0one)"),
     node.damage && h("p.bad", node.damage),
     node.disk && h("p.warn", `Its disk is ${node.disk}.`),
+    node.returns_in_seconds > 0 && h("p.note", `It takes its share again in ${duration(node.returns_in_seconds)}.`),
+    node.return_obstacle && h("p.warn", `It cannot take its share yet: ${node.return_obstacle}.`),
     node.is_detoured && h("p.warn", "It sends its clients to other nodes."),
   ];
   const host = (node) => [

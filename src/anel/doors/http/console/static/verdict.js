@@ -16,22 +16,23 @@ export function healthBadges() {
   if (cluster.error) return stateBadge({ sign: "?", tone: "warn", state: "no answer" });
   const { nodes, failingFunctions, status } = cluster;
   const up = nodes.filter((node) => node.state === "up").length;
+  const out = nodes.filter((node) => node.is_out).length;
   const functions = failingFunctions.length ? `, ${plural(failingFunctions.length, "function")} failing` : "";
-  const state = `${capitalized(status.health.state)}: ${up} of ${nodes.length} up${functions}`;
+  const state = `${capitalized(status.health.state)}: ${up} of ${nodes.length} up${out ? `, ${out} out` : ""}${functions}`;
   return stateBadge({ ...LOOKS[status.health.state], state });
 }
 
-/** Returns what is wrong, why, and what to do next; or a note on the nodes that measure nothing. */
+/** Returns what is wrong, why, and what to do next; in a ring that is well, only notes. */
 export function verdictBanner() {
   if (cluster.error) return null;
-  const { health, next_step: nextStep } = cluster.status;
+  const { health, healing, next_step: nextStep } = cluster.status;
   const older = health.unmeasured.map((id) => nodeById(id).name);
   const note =
     older.length > 0 && h("p.note", `An earlier release, which measures nothing, runs on ${listed(older)}.`);
-  if (health.state === "well") return note;
+  const sentence = (text) => h("p", withCode(`${capitalized(text)}.`));
+  if (health.state === "well") return healing.notes.length ? h("div.note", healing.notes.map(sentence), note) : note;
   const since = health.since_seconds > 1 && h("span.note", ` for ${duration(health.since_seconds)}`);
   const line = (title, content) => h("div", h("dt", title), h("dd", content));
-  const sentence = (text) => h("p", withCode(`${capitalized(text)}.`));
   return h(
     "div.banner.verdict",
     { class: LOOKS[health.state].tone },
@@ -40,6 +41,7 @@ export function verdictBanner() {
       "dl",
       line(health.state === "failing" ? "What fails" : "The risk", sentence(health.effect)),
       line("Why", health.causes.map(sentence)),
+      healing.notes.length > 0 && line("Healing", healing.notes.map(sentence)),
       line("Next step", sentence(nextStep)),
     ),
     note,

@@ -79,8 +79,9 @@ export function nodeLabel(node) {
   return h("span.node", { class: node.colour }, node.name);
 }
 
-export function stateBadge({ state, sign, tone }) {
-  return h("span.badge", { class: tone }, h("span", { "aria-hidden": true }, sign), state);
+export function stateBadge({ state, sign, tone, is_out: isOut }) {
+  const words = isOut && state !== "out" ? `${state}, out` : state;
+  return h("span.badge", { class: tone }, h("span", { "aria-hidden": true }, sign), words);
 }
 
 /** Returns what replicas lack, and the next step unless the verdict's banner shows it. */

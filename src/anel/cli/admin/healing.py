@@ -1,0 +1,52 @@
+"""Healing in `anel status`, and `anel ring --suspend-healing`."""
+
+from collections.abc import Iterable
+
+from anel.cli.admin.verdict import Report
+from anel.cli.contact import Contact
+from anel.cli.node_numbers import Node, by_number
+from anel.cli.screen import emit
+from anel.printable import duration_text, printable
+
+
+def suspend(contact: Contact, seconds: int, *, as_json: bool) -> None:
+    """Suspend healing for some seconds and print until when; 0 ends a suspension."""
+    answer = contact.change("POST", "/healing", {"suspend_seconds": seconds})
+    text = "healing is not suspended any more"
+    if seconds:
+        text = (
+            f"healing is suspended until {printable(answer['suspended_until'])}; `anel ring "
+            "--resume-healing` ends that earlier"
+        )
+    emit(answer | {"text": text}, as_json=as_json, text=lambda: text)
+
+
+def joined_healing(reports: Iterable[Report], nodes: list[Node]) -> Report | None:
+    """Return the outlook of the node that will act first; None if all run release 0.5.
+
+    Each node counts for itself how long another has been dead, and begins anew when it restarts.
+    """
+
+    def urgency(report: Report) -> tuple[int, bool, bool, int]:
+        healing = report["healing"]
+        in_s = healing["begins_in_seconds"]
+        return -report["epoch"], not healing["nodes"], in_s is None, in_s or 0
+
+    first = min((each for each in reports if each.get("healing")), key=urgency, default=None)
+    if first is None:
+        return None
+    healing: Report = first["healing"]
+    return healing | {"notes": [by_number(line, nodes) for line in healing["notes"]]}
+
+
+def healing_text(healing: Report | None, nodes: list[Node]) -> str:
+    """Say when dead nodes' rows are copied or why not, and when returned nodes get their shares."""
+    lines = list(healing["notes"]) if healing else []
+    for node in nodes:
+        name, seconds = f"node {node['id'][:8]}", node.get("returns_in_seconds", -1)
+        if node.get("return_obstacle"):
+            lines.append(f"{name} cannot take its share yet: {node['return_obstacle']}")
+        elif seconds >= 0:
+            when = f"in {duration_text(seconds)}" if seconds > 1 else "as soon as it can"
+            lines.append(f"{name} takes its share again {when}")
+    return "\n".join(printable(by_number(line, nodes)) for line in lines)
