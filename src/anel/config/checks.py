@@ -172,6 +172,7 @@ def _check_layout(config: NodeConfig) -> None:
     name = f"1 to {MACHINE_NAME_CHARS_MAX} letters, digits, dots, hyphens and underscores"
     for path, text, accepted in (
         ("machine", config.machine, name),
+        ("place", config.place, name),
         ("replaces", config.replaces, f"a node's id, or a machine's name of {name}"),
     ):
         if not re.fullmatch(rf"[\w.-]{{0,{MACHINE_NAME_CHARS_MAX}}}", text, re.ASCII):

@@ -200,6 +200,7 @@ class NodeConfig(Strict, frozen=True):
     rack: str = "rack1"
     leader_datacenter: str = ""
     machine: str = ""
+    place: str = ""
     tokens: list[int] = []
     token_layout: Literal["auto", "chain", "vnodes"] = "auto"
     replaces: str = ""

@@ -15,7 +15,16 @@ from anel.env import NodeId, short
 from anel.errors import InvalidRequest, NotReady
 from anel.membership.membership import Membership
 from anel.ring.layout import next_chain, shared_machine, with_vnodes
-from anel.ring.next_members import Members, Newcomer, find, joined, left, removed, returned
+from anel.ring.next_members import (
+    Members,
+    Newcomer,
+    find,
+    in_place,
+    joined,
+    left,
+    removed,
+    returned,
+)
 from anel.ring.placement import grown, spread_anew
 from anel.ring.ring_view import Change, Member, Placed, RingView, in_order
 
@@ -68,7 +77,10 @@ class Draft:
         """Add a node, or let it replace a dead one."""
         if any((m.node, m.address) == newcomer[:2] for m in self._members):
             return  # A retry after a lost reply.
-        if newcomer.replaces_machine:
+        if former := in_place(self._members, newcomer.place):
+            self._check_vacant(former, newcomer)
+            newcomer = newcomer._replace(replaces=former.node)
+        elif newcomer.replaces_machine:
             newcomer = newcomer._replace(replaces=self._replaced_by(newcomer))
         here = tuple(map(self._where_now, self._members))
         members = joined(here, newcomer, is_chain=self._is_chain)
@@ -220,6 +232,23 @@ class Draft:
         staying = [m.node for m in view.change.members if m.node not in view.change.out]
         if any(member.node not in (*staying, *view.out) for member in view.members):
             raise NotReady(f"a dead node's rows must be copied first ({view.change.what})")
+
+    def _check_vacant(self, former: Member, newcomer: Newcomer) -> None:
+        """Raise unless a newcomer may replace the member that has its place."""
+        owner = f"place {former.place} belongs to node {short(former.node)}"
+        if newcomer.node == former.node:
+            raise InvalidRequest(f"{owner}, which has this id: was its data folder copied?")
+        if any(each.node == newcomer.replaces for each in self._members if each is not former):
+            raise InvalidRequest(f"{owner}, but `replaces` names another node: change one")
+        if self._membership.is_alive(former.node):
+            raise NotReady(
+                f"{owner}, which is alive. This node replaces it once it is dead; if both are "
+                "to run, give this one another `place`"
+            )
+        present = self._view.member(former.node)
+        if present is not None and present.tokens and not former.tokens:
+            # If the newcomer died, the change would otherwise go on as a removal of that node.
+            raise NotReady(f"{owner}, whose rows must first be copied to the other nodes")
 
     def _replaced_by(self, newcomer: Newcomer) -> bytes:
         """Choose the dead node of `replaces_machine` to replace; return b"" if none is left."""

@@ -246,5 +246,7 @@ class RingChangeRequests:
                 asked.machine,
                 asked.replaces_machine,
                 asked.room_bytes,
+                # Release 0.5 cannot read a view with places. The node records its own later.
+                asked.place if self._ring.follows_datacenters else "",
             )
             self.join(newcomer, answer)

@@ -351,6 +351,8 @@ class Node(NodeParts):
         if self.loaded_rounds is not None:
             self.loaded_rounds.switch.beat()
         self.healing.beat()
+        if self.history.all_support(Feature.RELEASE_0_6):
+            self.place.record()
         self.ring_changes.retire_if(self._holds_nothing, self.hints.close)
 
     def _holds_nothing(self) -> bool:

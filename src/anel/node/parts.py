@@ -46,6 +46,7 @@ from anel.node.fitting import shortage
 from anel.node.healing import Healing
 from anel.node.membership_check import MembershipCheck
 from anel.node.own_states import level_of
+from anel.node.place import Place
 from anel.node.purge_barrier import PurgeBarrier
 from anel.node.ring_history import RingHistory
 from anel.node.settings import NodeSettings
@@ -143,6 +144,7 @@ class NodeParts:
         membership_check: Detects that this node has been removed from its ring.
         change_requests, ring_changes: Propose ring changes, and drive them to completion.
         healing: Takes dead nodes out, and brings this node back in.
+        place: Keeps this node's place in the ring view.
         transfer: Fetches the rows of ranges that this node gains.
         leftovers: Hands over and deletes the rows of ranges that it has lost.
         checkpoints: Takes the checkpoints of one instant that a backup consists of.
@@ -368,6 +370,7 @@ class NodeParts:
             capacity=settings.capacity,
             machine=settings.machine,
             replaces_machine=settings.replaces_machine,
+            place=settings.place,
         )
         self.admission = Joining(
             env,
@@ -435,6 +438,7 @@ class NodeParts:
             will_go_out=lambda node: self.healing.will_take_out(node),
         )
         self.healing = Healing(self)
+        self.place = Place(settings.place, self.ring, self.log)
 
     def _introduce(self) -> None:
         """Subscribe parts to those built after them, and register the appliers of the log."""

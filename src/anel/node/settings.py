@@ -36,6 +36,8 @@ class NodeSettings:
         replaces_machine: The name of a dead machine, if this node replaces one of that machine's
             nodes; otherwise empty.
         machine: The name of the machine that it shares with other nodes, or empty.
+        place: A name that outlives its disk, by which a node finds the dead member to replace; or
+            empty.
         token_layout: Whether a ring that it founds lays its tokens out as a chain or as vnodes.
         capacity: Its share of the keys, relative to the other nodes.
         replication: The replication factor of keyspace redis in a new ring. If None, the factor
@@ -74,6 +76,7 @@ class NodeSettings:
     replaces: bytes = b""
     replaces_machine: str = ""
     machine: str = ""
+    place: str = ""
     token_layout: TokenLayout = "vnodes"
     capacity: float = 1.0
     replication: int | None = None

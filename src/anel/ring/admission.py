@@ -212,6 +212,7 @@ class Joining:
             own.machine,
             own.replaces_machine,
             room_bytes=self._room_bytes(),
+            place=own.place,
         )
         reason = "no member of the ring answers"
         for member in view.members:

@@ -15,10 +15,12 @@ import msgspec
 from msgspec import Meta
 
 from anel.env import Address
-from anel.limits import MACHINE_NAME_CHARS_MAX, NODES_MAX
+from anel.limits import MACHINE_NAME_CHARS_MAX, NODES_MAX, PROCESSES_MAX
 
 _Node = Annotated[bytes, Meta(min_length=16, max_length=16)]
 _Machine = Annotated[str, Meta(max_length=MACHINE_NAME_CHARS_MAX)]
+# A place is as long as a machine's name, and may end with the number of a process.
+_Place = Annotated[str, Meta(max_length=MACHINE_NAME_CHARS_MAX + len(f"/{PROCESSES_MAX}"))]
 
 
 class Verdict(IntEnum):
@@ -45,6 +47,7 @@ class Join(msgspec.Struct, frozen=True, array_like=True):
     replaces_machine: _Machine = ""
     knows_chains: bool = True  # Always; release 0.5 expects to hear it.
     room_bytes: int = -1  # For rows, if it knows.
+    place: _Place = ""
 
 
 class Joined(msgspec.Struct, frozen=True, array_like=True):

@@ -46,6 +46,7 @@ class Newcomer(NamedTuple):
         replaces_machine: The name of a dead machine, if it replaces one of that machine's nodes;
             otherwise empty.
         room_bytes: How much its disk can hold, or -1 if that is unknown.
+        place: The name by which it finds a dead member to replace, and will be found; or empty.
     """
 
     node: NodeId
@@ -58,11 +59,14 @@ class Newcomer(NamedTuple):
     machine: str = ""
     replaces_machine: str = ""
     room_bytes: int = -1
+    place: str = ""
 
     def member(self, tokens: Sequence[int], *, is_chain: bool) -> Member:
         """Return the `Member` that this newcomer becomes with these tokens."""
         is_pinned = is_chain and bool(self.tokens)
-        return Member(*self[:3], tuple(tokens), self.capacity, self.machine, is_pinned)
+        return Member(
+            *self[:3], tuple(tokens), self.capacity, self.machine, is_pinned, self.place
+        )
 
 
 def joined(members: Members, newcomer: Newcomer, *, is_chain: bool = False) -> Members:
@@ -96,11 +100,14 @@ def _tokens_of(newcomer: Newcomer, members: Members, is_chain: bool) -> tuple[in
 def _replaced(members: Members, newcomer: Newcomer, is_chain: bool) -> Members:
     dead = find(members, newcomer.replaces)
     rest = tuple(member for member in members if member.node != dead.node)
-    if not dead.tokens:  # It died on its way out: others have its vnodes.
+    if not dead.tokens:  # It is out, or died while it left: others have its vnodes.
         return joined(rest, newcomer._replace(replaces=b""), is_chain=is_chain)
     _check(rest, newcomer)
-    heir = Member(*newcomer[:3], dead.tokens, dead.capacity, newcomer.machine, dead.is_pinned)
-    return (*rest, heir)
+    heir = newcomer.member(dead.tokens, is_chain=is_chain)
+    return (
+        *rest,
+        msgspec.structs.replace(heir, capacity=dead.capacity, is_pinned=dead.is_pinned),
+    )
 
 
 def left(members: Members, node: bytes, *, is_chain: bool = False) -> Members:
@@ -187,6 +194,11 @@ def find(members: Members, node: bytes) -> Member:
             f"node {node.hex()[:32]} is not in the ring; `anel status` lists all"
         )
     return found
+
+
+def in_place(members: Members, place: str) -> Member | None:
+    """Find the member that has a place; nobody has the empty one."""
+    return next((member for member in members if place and member.place == place), None)
 
 
 def _check(members: Members, newcomer: Newcomer) -> None:
@@ -292,6 +304,9 @@ def given_up_for(
             members = undone(members, view.members, node, is_chain=change.is_chain)
         except InvalidRequest:
             return view.given_up(dead)
+    kept = _not_replaced(view, members)
+    members = (*members, *kept)
+    out = tuple(sorted({*change.out, *(each.node for each in kept if each.node in view.out)}))
     if change.is_chain:
         members = next_chain(view, members, replications)
     members = in_order(members)
@@ -301,5 +316,19 @@ def given_up_for(
     what = f"{change.what}; without {', '.join(map(short, dead))}, which died"
     placed = grown(change.placed, members)
     return view.begun(
-        msgspec.structs.replace(change, what=what, members=members, placed=placed)
+        msgspec.structs.replace(change, what=what, members=members, placed=placed, out=out)
+    )
+
+
+def _not_replaced(view: RingView, members: Members) -> Members:
+    """List the members without tokens that `members` would forget although they have no heir.
+
+    Such a node may hold writes that no other has. A change does not record whom a newcomer replaces,
+    so one that an operator has removed in the same change stays too, and must be removed again.
+    """
+    staying = [member.node for member in members]
+    return tuple(
+        each
+        for each in view.members
+        if not each.tokens and each.node not in staying and not in_place(members, each.place)
     )

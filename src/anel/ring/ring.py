@@ -60,6 +60,7 @@ class Ring:
         follows_datacenters: Copies and voters go to new datacenters by themselves. The node sets
             this once every member runs release 0.6, since an earlier one would choose otherwise.
         has_left: A later view does not name this node.
+        view_without_self: That view, or None while the node is in its ring.
         when_left: Called once, when `has_left` becomes true.
         listeners: Called with each new view, after it has taken effect.
         conflicts: How many views were refused because they contradict the present one.
@@ -76,6 +77,7 @@ class Ring:
         self.epoch = 0
         self.is_confirmed = self.follows_datacenters = False
         self.has_left = False
+        self.view_without_self: RingView | None = None
         self.when_left: list[Callable[[], None]] = []
         self.members: tuple[NodeId, ...] = ()
         self.listeners: list[Callable[[RingView], None]] = []
@@ -206,7 +208,7 @@ class Ring:
         if self._view is None:
             self._refuse(view, "this node is not in it")
         elif not self.has_left and view.epoch > self._view.epoch:
-            self.has_left = True
+            self.has_left, self.view_without_self = True, view
             _log.warning("this node is not in the ring any more, since epoch %d", view.epoch)
             for callback in self.when_left:
                 callback()

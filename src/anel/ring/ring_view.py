@@ -235,7 +235,7 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
         if self.uses_raft:
             present = [member.node for member in members]
             coming = [
-                msgspec.structs.replace(member, tokens=())
+                msgspec.structs.replace(member, tokens=(), place="")
                 for member in self.change.members
                 if member.node not in (*present, *dead)
             ]

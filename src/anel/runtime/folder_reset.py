@@ -2,6 +2,7 @@
 
 The folder's own mark is not enough, because the ring may since have been restored from a backup that
 has the node. A running member must confirm that its view, which is later than the folder's, lacks it.
+The folder of a node whose place another node has taken is never emptied.
 
 Source: decision 0121.
 """
@@ -18,7 +19,15 @@ from anel.errors import AnelError, ConfigurationError
 from anel.internode.handshake import Hello
 from anel.ring.ring_view import RingView
 from anel.runtime.first_start import stored_view
-from anel.runtime.identity import STORE, forget_node, has_left, node_of, note_left
+from anel.runtime.identity import (
+    STORE,
+    forget_node,
+    has_left,
+    is_replaced,
+    node_of,
+    note_left,
+    replaced_text,
+)
 from anel.runtime.log_file import tell
 from anel.runtime.net.asking import ask_hello
 from anel.runtime.process_settings import process_folders
@@ -38,6 +47,9 @@ async def reset_if_left(config: NodeConfig) -> None:
     for folder in process_folders(Path(config.data)):
         node = node_of(folder)
         assert node is not None
+        if is_replaced(folder):
+            tell(replaced_text(node, folder))
+            continue
         with closing(StoreFolder(folder / STORE)):  # Its lock keeps a node from starting.
             witness = await _wait_for_witness(config, folder, node)
             if witness is None:
@@ -52,6 +64,9 @@ async def _wait_for_witness(config: NodeConfig, folder: Path, node: NodeId) -> H
     view, is_marked = stored_view(folder), has_left(folder)
     if view is None and not is_marked:
         return None  # It has never joined, or is damaged and will be refilled.
+    own = view and view.member(node)
+    if not is_marked and (config.place or (own and own.place)):
+        return None  # Only once it runs does the node learn whether it was replaced.
     witness = await _find_witness(config, node, view)
     if witness is None and is_marked:
         tell(

@@ -32,6 +32,8 @@ class Identity(NamedTuple):
         has_store: Whether a store was ever created here. If so, a missing store counts as
             damage.
         has_left: Whether the node has left its ring permanently.
+        is_replaced: Whether it left because another node took its place. Its store may then hold
+            writes that no other node has, so it must be kept.
         release: The version that last started here; releases before 0.6 record none.
     """
 
@@ -41,6 +43,7 @@ class Identity(NamedTuple):
     has_store: bool = False
     has_left: bool = False
     release: str = __version__
+    is_replaced: bool = False
 
 
 def begin_life(
@@ -88,6 +91,8 @@ def begin_life(
                 f"cluster_name is {cluster_name!r} and {data / _NAME} says "
                 f"{kept.cluster_name!r}; use the old name or another data folder"
             )
+        if kept.is_replaced:
+            raise ConfigurationError(replaced_text(node, data))
         if kept.has_left:
             remedy = (
                 shared_folder_remedy(data) or "Delete that folder to let the node join again"
@@ -128,11 +133,11 @@ def outlive(data: Path, identity: Identity, generation: int) -> None:
     _write(data, identity._replace(generation=generation, has_store=True))
 
 
-def note_left(data: Path) -> None:
+def note_left(data: Path, *, is_replaced: bool = False) -> None:
     """Record durably that the node has left its ring, so that it cannot start here again."""
     identity = _read(data)
     if identity is not None:  # A node in memory has no folder.
-        _write(data, identity._replace(has_left=True))
+        _write(data, identity._replace(has_left=True, is_replaced=is_replaced))
 
 
 def has_left(data: Path) -> bool:
@@ -151,6 +156,23 @@ def have_all_left(data: Path) -> bool:
     """Return whether nodes have run in a machine's folder, and all of them have left."""
     folders = process_folders(data)
     return bool(folders) and not any(map(_may_serve, folders))
+
+
+def is_replaced(data: Path) -> bool:
+    """Return whether another node has taken the place of the folder's node; see `Identity`."""
+    identity = _read(data)
+    return identity is not None and identity.is_replaced
+
+
+def replaced_text(node: NodeId, data: Path) -> str:
+    """Return the report on a folder whose node was replaced, with the operator's next step."""
+    own = f"{data / _NAME} and {data / STORE}" if shared_folder_remedy(data) else data
+    return (
+        f"node {short(node)} cannot serve, because a node with an empty disk took its place while "
+        "it was away. Its data is kept, since it may hold writes that no other node has, such as "
+        f"those at level ONE. To run a node here again, move {own} elsewhere, and keep that copy "
+        "as long as such writes may matter"
+    )
 
 
 def is_first_start(data: Path) -> bool:
@@ -197,6 +219,7 @@ def _write(data: Path, identity: Identity) -> None:
         "has_store": identity.has_store,
         "release": identity.release,
         **({"has_left": True} if identity.has_left else {}),
+        **({"is_replaced": True} if identity.is_replaced else {}),
     }
     path = data / _NAME
     try:
@@ -228,6 +251,7 @@ def _read(data: Path) -> Identity | None:
                 bool(kept.get("has_store")),
                 bool(kept.get("has_left")),
                 str(kept.get("release", "")),
+                bool(kept.get("is_replaced")),
             )
     except FileNotFoundError:
         return None

@@ -3,7 +3,8 @@
 A node that left on request has handed over its data. If it was removed, or its join was aborted
 while it was away, the other nodes hold all the data. Either way its store is obsolete, and
 could bring back rows whose tombstones have since been purged. The folder is therefore marked,
-and no node starts from it again.
+and no node starts from it again. If a node with an empty disk has taken its place, nobody chose to
+give up the writes that only this store has, so the mark also says that it must be kept.
 """
 
 import asyncio
@@ -16,7 +17,7 @@ from anel.config import NodeConfig
 from anel.env import NodeId, short
 from anel.errors import DiskFailed, StorageError
 from anel.node.node import Node
-from anel.runtime.identity import note_left, shared_folder_remedy
+from anel.runtime.identity import note_left, replaced_text, shared_folder_remedy
 
 DRAIN_S = 3.0
 
@@ -29,10 +30,12 @@ class Departure(NamedTuple):
     Attributes:
         text: A message for the operator, with the next step.
         is_wanted: Whether the node was asked to leave and has handed over its data.
+        is_replaced: Whether another node has taken its place, so that its data must be kept.
     """
 
     text: str
     is_wanted: bool
+    is_replaced: bool = False
 
 
 class Leaver(Protocol):
@@ -62,7 +65,7 @@ def leave(server: Leaver, loop: asyncio.AbstractEventLoop) -> None:
     server.depart(departure)
     _log.warning("%s", departure.text)
     try:
-        note_left(Path(server.config.data))
+        note_left(Path(server.config.data), is_replaced=departure.is_replaced)
     except DiskFailed as error:  # The node will ask its peers again at its next start.
         _log.warning("%s", error)
 
@@ -86,6 +89,8 @@ def epoch_without(node: Node, other: NodeId) -> int:
 
 def departure_of(node: Node, data: str) -> Departure:
     """Work out from the node's last ring view how it left."""
+    if node.place.successor is not None:
+        return Departure(replaced_text(node.settings.node, Path(data)), False, is_replaced=True)
     own = node.ring.view.member(node.settings.node)
     name = short(node.settings.node)
     remedy = shared_folder_remedy(Path(data))

@@ -29,6 +29,8 @@ def settings_of_process(machine: NodeConfig, process: int) -> NodeConfig:
         # Only process 0 may found a ring; the others use it as a seed.
         seeds=list(dict.fromkeys([*machine.seeds, address_text(machine.advertised)])),
         replaces=machine.replaced_machine,  # A single node is replaced by process 0.
+        # The setting cannot contain a slash, so no other machine has this place.
+        place=machine.place and f"{machine.place}/{process}",
         node_id="",
         number=-1,
         has_served=False,

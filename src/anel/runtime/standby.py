@@ -19,11 +19,13 @@ from anel.doors.kit.http import Request, Respond, Response
 from anel.doors.kit.http_session import HttpDoor, HttpSession
 from anel.errors import EXIT_FAILED, EXIT_WELL, AnelError, NotReady, RemoteProtocolError
 from anel.limits import HTTP_CONNECTIONS_MAX, HTTP_IDLE_S_MAX
+from anel.runtime.identity import is_replaced, node_of, replaced_text
 from anel.runtime.log_file import tell
 from anel.runtime.loop import new_event_loop
 from anel.runtime.machine import THIS_MACHINE
 from anel.runtime.net.certificates import Certificates, Guard
 from anel.runtime.net.listener import Listener
+from anel.runtime.process_settings import process_folders
 
 HAS_LEFT = "this node has left its ring; use another node"
 
@@ -71,8 +73,18 @@ async def _answer_until_stopped(config: NodeConfig, settings: Path) -> None:
             listener = Listener(loop, "http", door)
             opened.callback(listener.abort)
             await listener.start(THIS_MACHINE.bind("listen.http", address), guard)
-        tell(
-            "this node has left its ring, and waits to be stopped; after `anel node "
-            "--reset-if-left` it would join as a new node"
-        )
+        tell(_report(Path(config.data)))
         await stopping.wait()
+
+
+def _report(data: Path) -> str:
+    """Say why the node stands by, and how a node can run here again."""
+    kept = [
+        replaced_text(node, folder)
+        for folder in process_folders(data)
+        if is_replaced(folder) and (node := node_of(folder))
+    ]
+    return "\n".join(kept) or (
+        "this node has left its ring, and waits to be stopped; after `anel node "
+        "--reset-if-left` it would join as a new node"
+    )

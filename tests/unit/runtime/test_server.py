@@ -13,7 +13,10 @@ import pytest
 from msgspec.structs import replace
 
 from anel.config import InitialMember, Limits, NodeConfig
+from anel.doors.http.endpoints import GETS
+from anel.doors.http.inspection.routes import ROUTES
 from anel.doors.http.metrics import METRICS
+from anel.doors.kit.parts.sweeper import Sweeper
 from anel.errors import ConfigurationError, UnknownFormat
 from anel.node.parts import CEILING_META
 from anel.repair.anti_entropy import AntiEntropy
@@ -224,6 +227,30 @@ def test_a_node_that_waits_for_its_ring_says_so(ring: Ring) -> None:
             assert b"no seed answers with a ring" in await http(late, "/readyz")
         finally:
             late.stop()
+
+    ring.loop.run_until_complete(story())
+
+
+def test_a_newcomer_that_has_the_schema_but_no_ring_meets_no_internal_error(
+    ring, caplog, monkeypatch
+):
+    async def story() -> None:
+        listen = {"resp": "off", "http": "127.0.0.1:0", "internode": "127.0.0.1:0"}
+        config = NodeConfig(data=str(ring.folder), place="db1", listen=listen, limits=PATIENT)
+        ring.servers.append(first := NodeServer(config, ring.loop, store="memory"))
+        await first.start()
+        await first.serving(PATIENCE_S)
+        sweepers = []
+        monkeypatch.setattr(Sweeper, "start", lambda sweeper: sweepers.append(sweeper))
+        config = replace(config, seeds=["{}:{}".format(*first.addresses["internode"])])
+        ring.servers.append(twin := NodeServer(config, ring.loop, store="memory"))
+        await twin.start()
+        await until(lambda: "http" in twin.listeners and "which is alive" in twin.waits_for)
+        assert twin.node.schema.keyspace("redis")
+        for path in (*GETS, *ROUTES, "/lookup?key=a", "/lookup?identifier=1&bits=5"):
+            assert b"internal error" not in await http(twin, path), path
+        assert not sweepers
+        assert not [record for record in caplog.records if record.exc_info]
 
     ring.loop.run_until_complete(story())
 

@@ -32,6 +32,7 @@ _CHOSEN = {
     "data": "use --data",
     "datacenter": "use --datacenters",
     "listen": "use --port-offset and --protocols, or run `anel node`",
+    "place": "use `anel replace`",
     "processes": "use --nodes",
     "rack": "use --racks",
     "replaces": "use `anel replace`",

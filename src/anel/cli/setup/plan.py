@@ -31,6 +31,7 @@ _OWN = (
     "machine",
     "node_id",
     "number",
+    "place",
     "replaces",
     "seeds",
     "tokens",
@@ -81,7 +82,8 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def settings_of(self, machine: Machine) -> dict[str, Any]:
         """Return the content of a machine's anel.toml.
 
-        Every machine has seeds, so none founds a second ring after it has lost its disk.
+        Every machine has seeds, so after it has lost its disk it takes its place again instead of
+        founding a second ring.
         """
 
         def at(host: str, door: str) -> str:
@@ -91,6 +93,7 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             "cluster_name": self.name,
             "data": DATA,
             "machine": machine.name,
+            "place": machine.name,
             "seeds": [at(each.address, INTERNODE) for each in self.machines if each != machine],
             "passwords": "required",
             "encryption_keys": KEYS_FILE,

@@ -30,6 +30,7 @@ class NodeReport(msgspec.Struct):
         id: 32 hexadecimal digits.
         number: The node's number. It is called `node` in JSON, and omitted if there is none.
         machine: The name of its machine; empty if it has none.
+        place: The place that the ring has recorded for it; empty if it has none.
         process: Which of that machine's processes it is; left out if it is the only one.
         address: Its internode HOST:PORT.
         host: The name of its host; empty while unknown.
@@ -76,6 +77,7 @@ class NodeReport(msgspec.Struct):
     damage: str = ""
     host: str = ""
     machine: str = ""
+    place: str = ""
     process: int | msgspec.UnsetType = msgspec.UNSET
     free_bytes: int = -1
     reclaimable_bytes: int = -1

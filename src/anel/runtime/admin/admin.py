@@ -138,12 +138,13 @@ class NodeAdmin:
         objects = PartStore(backend, node.env.random.randbytes, S3)
         self._sweep(self.files, self.files.versions_in_use)
         self._sweep(objects, partial(versions_in_use, objects))
-        DroppedStreams(backend).start()
+        # The ring's chores wait for the node, since a newcomer has the schema before it has a ring.
+        node.when_ready(lambda: DroppedStreams(backend).start())
 
     def _sweep(self, store: PartStore, in_use: Callable[[], Awaitable[VersionFilter]]) -> None:
         sweeper = Sweeper(store, in_use)
         self._node.disk_space.when_urgent.append(sweeper.hurry)
-        sweeper.start()
+        self._node.when_ready(sweeper.start)
 
     @property
     def is_ready(self) -> bool:
@@ -249,6 +250,7 @@ class NodeAdmin:
 
     def lookup(self, table: str, texts: Sequence[str]) -> LookupReport:
         """Find the replicas of a partition key; for redis, of the key's hash tag."""
+        self._check_ring()
         name, _, table_name = (table or REDIS).partition(".")
         keyspace = self._node.schema.keyspace(name)
         known = keyspace.table(table_name) if keyspace is not None and table_name else None
@@ -284,10 +286,15 @@ class NodeAdmin:
             raise InvalidRequest(
                 f"{text[:40]!r} is not an identifier of {bits} bits: use 0 to {(1 << bits) - 1}"
             )
+        self._check_ring()
         token = arc_end(number, bits)
         keyspace = self._node.schema.keyspace(REDIS)
         replicas = [] if keyspace is None else self._replicas(token, keyspace)
         return LookupReport(REDIS, str(number), str(token), replicas)
+
+    def _check_ring(self) -> None:
+        if not self._node.ring.is_formed:
+            raise NotReady("this node is joining the ring; retry soon")
 
     def trace(
         self, report: LookupReport, bits: int, done: Found, start: int | None = None
@@ -411,7 +418,7 @@ class NodeAdmin:
                 report.address = address_text(present.address)
                 report.datacenter, report.rack = present.location
                 report.capacity = present.capacity
-                report.machine = present.machine
+                report.machine, report.place = present.machine, present.place
                 report.tokens = 0 if member is None else len(member.tokens)
                 report.is_out = node_id in node.ring.token_map.out
                 own = by_datacenter({report.datacenter: 1})

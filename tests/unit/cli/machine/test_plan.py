@@ -118,6 +118,14 @@ def test_a_process_shares_some_ports_and_has_its_own_identity():
     assert (own.number, own.node_id, own.tokens) == (-1, "", [])
 
 
+@pytest.mark.parametrize(("place", "places"), [("db1", ["db1", "db1/1"]), ("", ["", ""])])
+def test_each_process_has_a_place_of_its_own(place, places):
+    machine = check({"processes": 2, "place": place}, {})
+    assert [settings_of_process(machine, process).place for process in range(2)] == places
+    with pytest.raises(ConfigurationError, match="place is 'db1/1'"):
+        check({"place": "db1/1"}, {})
+
+
 @pytest.mark.parametrize(("replaces", "inherited"), [("db1", "db1"), ("ab" * 16, "")])
 def test_all_processes_replace_a_machine_but_only_the_first_a_node(replaces, inherited):
     machine = check({"processes": 2, "seeds": ["localhost:7100"], "replaces": replaces}, {})

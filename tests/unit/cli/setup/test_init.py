@@ -51,7 +51,7 @@ def test_each_machine_gets_all_ports_with_tls_passwords_and_the_same_keys(ring):
         assert config.listen == {
             door: f"{address}:{port}" for door, port in base_ports().items()
         }
-        assert config.machine == f"db{number}"
+        assert config.machine == config.place == f"db{number}"
         assert config.advertise["kafka"] == f"db{number}:9092"
         assert (config.cluster_name, config.passwords) == ("shop", "required")
         assert (config.tls.clients, config.tls.internode) == ("required", "required")
