@@ -26,6 +26,7 @@ from anel.errors import (
     TlsNeeded,
     error_of,
 )
+from anel.runtime.identity import have_all_left
 from anel.runtime.process_settings import process_folders
 from anel.supervisors.data_folder import DataFolder
 from anel.supervisors.failures import NothingRuns
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
 CONTACT_DEFAULT = "127.0.0.1:8500"
 PATIENCE_SECONDS = 2.0
 CHANGE_PATIENCE_SECONDS = 15.0  # A schema change waits for every node that can be reached.
+RELAY_PATIENCE_SECONDS = 2 * PATIENCE_SECONDS  # The node first waits for the others.
 ASKED_AT_ONCE_MAX = 16
 NO_NODE = "not an Anel node"
 TLS_ONLY = "it accepts TLS only: use anel --ca FILE"
@@ -84,6 +86,21 @@ class Contact:
     def change(self, method: str, path: str, body: Body) -> Json:
         """Send a modifying request to the first node that answers."""
         return self._ask(method, path, body, CHANGE_PATIENCE_SECONDS)
+
+    def relayed(self, doors: Iterable[str]) -> dict[str, Json]:
+        """Return the nodes' own statuses by id, as one node collects them from the others.
+
+        The HTTP addresses `doors` may be out of reach, or may refuse our login. The result is empty
+        if they are this contact's own, and so can be asked directly, or if no node relays. It has
+        `{}` for a live node that cannot report this way.
+        """
+        if set(doors) <= set(self.addresses):
+            return {}
+        asked = self.at(self.answered) if self.answered else self
+        try:
+            return dict(asked._ask("GET", "/statuses", None, RELAY_PATIENCE_SECONDS))
+        except AnelError:  # The node is away or runs release 0.5, so the caller asks each node.
+            return {}
 
     def own_addresses(self) -> list[str]:
         """Return the addresses, except those at which another ring now answers."""
@@ -163,6 +180,11 @@ def find(contact: str | None, folder: DataFolder) -> Contact:
         if doors:
             CREDENTIALS.folders.update(doors)
             return Contact(list(doors), "check that the node listens there")
+        if have_all_left(folder.path):
+            raise NothingRuns(
+                f"the node in {folder.path} has left its ring: use another node with "
+                "--contact HOST:PORT"
+            )
         if (folder.path / "node.json").exists():
             raise NothingRuns(
                 f"the node in {folder.path} is not running: start it, or use another node "

@@ -35,7 +35,11 @@ class DoorCalls:
         self.answerers: dict[str, Answerer] = {}
 
     def ask(
-        self, door: str, question: bytes, done: Callable[[dict[NodeId, bytes]], None]
+        self,
+        door: str,
+        question: bytes,
+        done: Callable[[dict[NodeId, bytes]], None],
+        timeout_ms: int | None = None,
     ) -> None:
         """Call all live peers; `done` receives the replies that arrived within `timeout_ms`."""
         peers = self._membership.live_peers()
@@ -48,7 +52,7 @@ class DoorCalls:
             peers,
             (MessageType.DOOR, (door, question)),
             read=body(bytes),
-            timeout_ms=self.timeout_ms,
+            timeout_ms=timeout_ms or self.timeout_ms,
             done=done,
             send=self._send,
         )

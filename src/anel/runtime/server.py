@@ -489,6 +489,7 @@ class NodeServer:
             clock_conflicts=self.transport.clock_conflicts,
             faults_at=self._faults_at,
             backups=self._backups,
+            role_orders=self._role_orders(),
             advice_when_down=self.config.advice_when_down,
             function_states=lambda: self.functions.states() if self.functions else {},
         )
@@ -504,6 +505,16 @@ class NodeServer:
             siblings=self._siblings,
             reach_door=self.ports.reach_door,
             activity=self._activity,
+            draw=self._machine.draw,
+        )
+
+    def _role_orders(self) -> RoleOrders:
+        assert self._logins is not None
+        return RoleOrders(
+            self.node,
+            self._logins,
+            self._certificates,
+            encryption=self._encryption,
             draw=self._machine.draw,
         )
 
@@ -525,16 +536,8 @@ class NodeServer:
             await earlier
         self.ports.queue_clients()
         if self._store_kind == "rocks" and HAS_UNIX_SOCKETS:
-            assert self._logins is not None
-            orders = RoleOrders(
-                self.node,
-                self._logins,
-                self._certificates,
-                encryption=self._encryption,
-                draw=self._machine.draw,
-            )
             assert self._checkpoints is not None
-            self._orders = await orders.serve(
+            self._orders = await self._role_orders().serve(
                 self._loop, self._data, self._checkpoints.take_order
             )
         await self.ports.open_all()

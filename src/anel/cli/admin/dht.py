@@ -17,6 +17,7 @@ from anel.cli.credentials import CREDENTIALS
 from anel.cli.failures import NoAnswer
 from anel.cli.screen import emit
 from anel.client import Client
+from anel.config import is_loopback
 from anel.errors import InvalidRequest
 
 HEX = "0x"
@@ -84,7 +85,19 @@ def redis_doors(contact: Contact) -> list[str]:
     doors = [node["doors"]["resp"] for node in ordered if node["doors"].get("resp")]
     if not doors:
         raise NoAnswer("no node of this ring has a Redis port")
-    return doors
+    return [*_beside_contact(contact, ordered[0]["doors"]), *doors]
+
+
+def _beside_contact(contact: Contact, doors: dict[str, str]) -> list[str]:
+    """Return the Redis address of a service that passes a node's ports on under the same numbers."""
+    host, _, port = contact.answered.rpartition(":")
+    own_host, _, own_port = doors.get("http", "").rpartition(":")
+    if host == own_host or port != own_port or "resp" not in doors:
+        return []
+    # Beside a tunnel's port another server may listen, which only TLS would tell apart.
+    if tls_context() is None and is_loopback(host.strip("[]")):
+        return []
+    return [f"{host}:{doors['resp'].rpartition(':')[2]}"]
 
 
 def given(text: str) -> bytes:

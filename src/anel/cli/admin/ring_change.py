@@ -10,12 +10,14 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any
 
-from anel.cli.admin.status import change_text, gather, latest_change, named
+from anel.cli.admin.status import change_text, gather, is_called, latest_change, named
 from anel.cli.contact import Contact, ask_all
 from anel.cli.failures import CommandFailed, NoAnswer
 from anel.cli.node_numbers import numbered
 from anel.cli.screen import bytes_text, emit, tell_person
 from anel.errors import InvalidRequest, NotReady
+from anel.runtime.identity import have_all_left, node_of
+from anel.runtime.process_settings import process_folders
 from anel.supervisors.control import tell
 from anel.supervisors.data_folder import DataFolder
 from anel.supervisors.failures import NodeFailed
@@ -137,8 +139,26 @@ def replace(folder: DataFolder, number: int, *, as_json: bool) -> None:
     emit({"node": heir, "replaces": number, "text": text}, as_json=as_json, text=lambda: text)
 
 
-def leave(contact: Contact, folder: DataFolder, *names: str, as_json: bool) -> None:
+def members_among(contact: Contact, folder: DataFolder, names: Sequence[str]) -> list[str]:
+    """Return those of the names that a node or a machine of the ring has."""
+    report = gather(contact, folder)
+    if not report["ring_id"]:
+        raise CommandFailed("the node that answered is not in a ring yet: use another node")
+    return [
+        name
+        for name in names
+        if any(is_called(node, name) or node.get("machine") == name for node in report["nodes"])
+    ]
+
+
+def leave(
+    contact: Contact, folder: DataFolder, *names: str, if_member: bool = False, as_json: bool
+) -> None:
     """Tell nodes to hand over their data in one change, and wait until they have left."""
+    if if_member and not (names := tuple(members_among(contact, folder, names))):
+        text = "none of these nodes is in the ring"
+        emit({"nodes": [], "text": text}, as_json=as_json, text=lambda: text)
+        return
     nodes = _have_all_leave(contact, folder, names, tell_person)
     _emit_gone(nodes, f"{_subject(names, nodes)} left the ring", as_json)
 
@@ -177,7 +197,7 @@ def lay_out(contact: Contact, folder: DataFolder, layout: str, *, as_json: bool)
     doors = [node["doors"]["http"] for node in nodes if node["doors"].get("http")]
     _announce(contact, {"do": layout}, tell_person)
     contact.change("POST", "/ring", {"do": layout})
-    Looker(doors, folder, tell_person).until_stable(contact.get("/ring")["epoch"])
+    Looker(doors, folder, tell_person, contact).until_stable(contact.get("/ring")["epoch"])
     if contact.get("/ring")["token_layout"] != layout:
         raise NodeFailed(
             "the ring change was cancelled and the ring is as it was before; see the nodes' "
@@ -237,11 +257,13 @@ def _have_out(
     )  # Prefer the nodes for which we can get a login from their folder.
     if do == "leave":
         _check_first_processes(nodes, report["nodes"])
-    looker = Looker(others, folder, say)
+    looker = Looker(others, folder, say, contact)
     for node in nodes:
         if do == "remove" and node["state"] == "stopped":
             looker.until_dead(node["id"])  # `anel up` knows it before the other nodes do.
-    asked = Contact(others, "start another node of the ring first")
+    # The nodes' own addresses may be out of reach, or may refuse our login.
+    first = [] if others[0] in contact.addresses else [contact.answered]
+    asked = Contact([*first, *others], "start another node of the ring first")
     _announce(asked, {"do": do, "nodes": ids}, say)
     while True:
         try:
@@ -279,9 +301,13 @@ class Looker:
         doors: The HTTP addresses of nodes that stay in the ring.
         folder: Supplies the nodes' numbers, if `anel up` runs them.
         say: Called with each progress message.
+        contact: Relays the nodes' reports, in case `doors` cannot be asked.
     """
 
-    def __init__(self, doors: list[str], folder: DataFolder, say: Say) -> None:
+    def __init__(
+        self, doors: list[str], folder: DataFolder, say: Say, contact: Contact | None = None
+    ) -> None:
+        self._contact = contact
         self._write = say
         self._doors = doors
         self._folder = folder
@@ -366,13 +392,32 @@ class Looker:
                 )
             return not found and all(report["change"] is None for report in reports)
 
-        self._until(is_gone)
+        try:
+            self._until(is_gone)
+        except NoAnswer:
+            # The login from a folder ends with its node, whose folder then has the answer.
+            own = [node_of(each) for each in process_folders(self._folder.path)]
+            is_own = any(each is not None and each.hex() == node for each in own)
+            if not (is_own and have_all_left(self._folder.path)):
+                raise
+
+    def _reports(self) -> list[Node]:
+        relayed = self._contact.relayed(self._doors) if self._contact else {}
+        # A node that waits to join knows no members, so every node would seem to be gone.
+        if reports := [report for report in relayed.values() if report.get("epoch")]:
+            return reports
+        reports = [report for report in ask_all(self._doors, "/status").values() if report]
+        if not reports and have_all_left(self._folder.path):
+            raise NoAnswer(
+                f"the node in {self._folder.path} has left, and the change goes on without it; "
+                "follow it with `anel status` at another node"
+            )
+        return reports
 
     def _until(self, holds: Callable[[list[Node]], bool]) -> None:
         heard_at = time.monotonic()
         while True:
-            reports = [told for told in ask_all(self._doors, "/status").values() if told]
-            if reports:
+            if reports := self._reports():
                 heard_at = time.monotonic()
                 if holds(reports):
                     return

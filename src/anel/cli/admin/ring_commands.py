@@ -207,24 +207,37 @@ def add(
 
 @click.command()
 @nodes_argument
+@click.option(
+    "--if-member",
+    is_flag=True,
+    help="Skip the nodes that are not in the ring, so that a script can repeat the command.",
+)
 @dry_run_option
 @data_option
 @contact_option
 @json_option
 def leave(
-    *, nodes: tuple[str, ...], dry_run: bool, data: str, contact: str | None, as_json: bool
+    *,
+    nodes: tuple[str, ...],
+    if_member: bool,
+    dry_run: bool,
+    data: str,
+    contact: str | None,
+    as_json: bool,
 ) -> None:
     """Move live node NODE's data to the other nodes, remove it from the ring and stop it.
 
-    NODE is a number of `anel up`, an id's beginning, or a machine's name. Several leave in one
-    change, which moves less than one after another. Clients go on meanwhile.
+    NODE is a number of `anel up`, an id's beginning, or the name of a node or a machine. Several
+    leave in one change, which moves less than one after another. Clients go on meanwhile.
     """
     from anel.cli.admin import ring_change
 
+    if dry_run and if_member:
+        raise click.UsageError("--dry-run and --if-member cannot be combined")
     if dry_run:
         ring_change.dry_run_without(*ring_at(data, contact), "leave", nodes, as_json=as_json)
     else:
-        ring_change.leave(*ring_at(data, contact), *nodes, as_json=as_json)
+        ring_change.leave(*ring_at(data, contact), *nodes, if_member=if_member, as_json=as_json)
 
 
 decommission = click.Command(

@@ -12,6 +12,15 @@ from anel.printable import first_line
 F = TypeVar("F", bound=Callable[..., Any])
 
 
+def _node_options(function: F) -> F:
+    contact_option = click.option(
+        "--contact",
+        metavar="HOST:PORT",
+        help="HTTP address of any node, instead of --data; it needs a superuser's login.",
+    )
+    return data_option(contact_option(function))
+
+
 def _password_option(function: F) -> F:
     return click.option(
         "--password-file",
@@ -41,18 +50,18 @@ def role() -> None:
     """Manage roles: who may log in, and with which permissions.
 
     Talks to a running node over a socket in its folder: run it on the node's machine, as root
-    or as the user that runs the node.
+    or as the user that runs the node. From elsewhere, log in as a superuser and give --contact.
     """
 
 
 @role.command(name="list")
-@data_option
+@_node_options
 @json_option
-def list_roles(*, data: str, as_json: bool) -> None:
+def list_roles(*, data: str, contact: str | None, as_json: bool) -> None:
     """List the roles with their permissions."""
     from anel.cli.admin.roles import show
 
-    show(data, as_json=as_json)
+    show(data, contact, as_json=as_json)
 
 
 @role.command()
@@ -60,7 +69,7 @@ def list_roles(*, data: str, as_json: bool) -> None:
 @_superuser_option
 @_login_option
 @_password_option
-@data_option
+@_node_options
 @json_option
 def add(*, name: str, login: bool | None, **given: Any) -> None:
     """Create role NAME, which may log in unless --no-login is given."""
@@ -71,7 +80,7 @@ def add(*, name: str, login: bool | None, **given: Any) -> None:
 @click.argument("name")
 @_superuser_option
 @_login_option
-@data_option
+@_node_options
 @json_option
 def alter(*, name: str, **given: Any) -> None:
     """Alter role NAME."""
@@ -85,7 +94,7 @@ def alter(*, name: str, **given: Any) -> None:
 @role.command()
 @click.argument("name")
 @_password_option
-@data_option
+@_node_options
 @json_option
 def password(*, name: str, **given: Any) -> None:
     """Change the password of role NAME."""
@@ -95,7 +104,7 @@ def password(*, name: str, **given: Any) -> None:
 @role.command()
 @click.argument("name")
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
-@data_option
+@_node_options
 @json_option
 def drop(*, name: str, yes: bool, **given: Any) -> None:
     """Drop role NAME, after confirmation."""
@@ -106,7 +115,7 @@ def drop(*, name: str, yes: bool, **given: Any) -> None:
 
 @role.command(name="add-key")
 @click.argument("name")
-@data_option
+@_node_options
 @json_option
 def add_key(*, name: str, **given: Any) -> None:
     """Create an access key for role NAME, to sign HTTP requests with.
@@ -119,7 +128,7 @@ def add_key(*, name: str, **given: Any) -> None:
 @role.command(name="drop-key")
 @click.argument("name")
 @click.argument("key")
-@data_option
+@_node_options
 @json_option
 def drop_key(*, name: str, key: str, **given: Any) -> None:
     """Drop the access key with the id KEY of role NAME."""
@@ -127,7 +136,7 @@ def drop_key(*, name: str, key: str, **given: Any) -> None:
 
 
 @role.command(name="encrypt-keys")
-@data_option
+@_node_options
 @json_option
 def encrypt_keys(**given: Any) -> None:
     """Encrypt the secrets of all access keys with the newest encryption key."""
@@ -147,7 +156,7 @@ def _right(name: str, text: str) -> None:
             "NAME* is a prefix."
         ),
     )
-    @data_option
+    @_node_options
     @json_option
     def right(*, name: str, what: str, resource: str | None, **given: Any) -> None:
         if resource is None:
@@ -199,6 +208,7 @@ def _order(
     name: str,
     *,
     data: str,
+    contact: str | None,
     as_json: bool,
     needs_password: bool = False,
     password_file: Any = None,
@@ -217,4 +227,4 @@ def _order(
             raise click.UsageError(f"the password file cannot be read: {error}") from error
         if not fields["password"]:
             raise click.UsageError("the password file is empty")
-    change(data, {"do": do, "name": name, **fields}, as_json=as_json)
+    change(data, contact, {"do": do, "name": name, **fields}, as_json=as_json)

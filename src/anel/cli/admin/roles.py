@@ -1,10 +1,10 @@
-"""`anel role`: sends requests to a node over the operator socket in its folder."""
+"""`anel role`: sends requests to the operator socket in a node's folder, or to its HTTP port."""
 
 import json
 from pathlib import Path
 from typing import Any
 
-from anel.cli.contact import CHANGE_PATIENCE_SECONDS, refusal_of
+from anel.cli.contact import CHANGE_PATIENCE_SECONDS, Contact, refusal_of
 from anel.cli.credentials import check_readable
 from anel.cli.failures import NoAnswer
 from anel.cli.screen import emit, table_text
@@ -14,15 +14,15 @@ from anel.security.permissions import shown
 from anel.supervisors.failures import NothingRuns
 
 
-def show(data: str, *, as_json: bool) -> None:
+def show(data: str, contact: str | None = None, *, as_json: bool) -> None:
     """List the roles."""
-    roles = _ask(data, {"do": "list"})["roles"]
+    roles = _ask(data, contact, {"do": "list"})["roles"]
     emit(roles, as_json=as_json, text=lambda: _text(roles))
 
 
-def change(data: str, order: dict[str, Any], *, as_json: bool) -> None:
+def change(data: str, contact: str | None, order: dict[str, Any], *, as_json: bool) -> None:
     """Send a command that changes a role, and print the result."""
-    done = _ask(data, order)
+    done = _ask(data, contact, order)
     emit(done, as_json=as_json, text=lambda: _told(done))
 
 
@@ -32,7 +32,10 @@ def _told(done: dict[str, Any]) -> str:
     return "\n".join(f"AWS_{name.upper()}={value}" for name, value in done.items())
 
 
-def _ask(data: str, order: dict[str, Any]) -> dict[str, Any]:
+def _ask(data: str, contact: str | None, order: dict[str, Any]) -> dict[str, Any]:
+    if contact is not None:
+        node = Contact([contact], "is this the address of an HTTP port (8500 + k)?")
+        return dict(node.change("POST", "/roles", order))
     folder = Path(data)
     check_readable(folder)
     places = ("", "node*/", "process-*/")
@@ -53,7 +56,8 @@ def _ask(data: str, order: dict[str, Any]) -> dict[str, Any]:
         return dict(answer)
     raise NothingRuns(
         f"no node is running in {folder.absolute()}: start it and run this command on its "
-        "machine, or give the folder of `anel up` or of one node with --data DIR"
+        "machine, or give the folder of `anel up` or of one node with --data DIR, or a "
+        "node's HTTP address with --contact HOST:PORT"
     )
 
 

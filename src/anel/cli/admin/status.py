@@ -54,7 +54,7 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
     for node, facts in local.items():
         if not doors.get(node) and node in doors:
             doors[node] = facts.get("http", "")
-    answers = ask_all([door for door in doors.values() if door], "/status")
+    answers = _own_reports(contact, doors)
     behind = list(report["behind"])
     owns = {own.get("node"): own for own in (report, *answers.values())}
     report["debt"] = sum_of_debts([own["debt"] for own in owns.values() if own.get("debt")])
@@ -79,7 +79,7 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
                 "noticed yet: check again in a few seconds"
             )
         door = doors[node["id"]]
-        own = answers.get(door)
+        own = answers.get(node["id"])
         if own is None:
             # A node without a known HTTP address was not queried, so it is not silent. It has
             # no HTTP door, or the node that reported it has only just met it.
@@ -112,6 +112,14 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
     return report
 
 
+def _own_reports(contact: Contact, doors: dict[str, str]) -> dict[str, Any]:
+    """Return the status of each node that answers, by id: through the contact, or else directly."""
+    reports = contact.relayed(doors.values())
+    lacking = {node: door for node, door in doors.items() if door and not reports.get(node)}
+    direct = ask_all(lacking.values(), "/status")
+    return reports | {node: direct[door] for node, door in lacking.items() if door in direct}
+
+
 def machines_of(nodes: list[dict[str, Any]]) -> list[dict[str, Any]]:
     """Group nodes by machine, which is up if all of its nodes are.
 
@@ -139,21 +147,21 @@ def latest_change(reports: list[dict[str, Any]]) -> dict[str, Any] | None:
 
 
 def named(report: dict[str, Any], name: str) -> dict[str, Any]:
-    """Find a node by its number, as MACHINE/PROCESS, or by the beginning of its id.
+    """Find a node by its number, its name in the status, or the beginning of its id.
 
     Raises:
         CommandFailed: No node matches the name, or several do.
     """
-    nodes: list[dict[str, Any]] = [
-        node
-        for node in report["nodes"]
-        if name == str(node.get("node"))
-        or (name and name == process_name(node))
-        or (len(name) >= 4 and node["id"].startswith(name))
-    ]
+    nodes: list[dict[str, Any]] = [node for node in report["nodes"] if is_called(node, name)]
     if len(nodes) != 1:
         raise CommandFailed(f"{len(nodes)} nodes are called {name}; `anel status` lists all")
     return nodes[0]
+
+
+def is_called(node: dict[str, Any], name: str) -> bool:
+    """Return whether `name` is a node's number, its name in the status, or begins its id."""
+    names = (str(node.get("node", "")), process_name(node), node.get("name"), node.get("place"))
+    return bool(name) and (name in names or (len(name) >= 4 and node["id"].startswith(name)))
 
 
 def sum_of_debts(debts: list[dict[str, Any]]) -> dict[str, Any]:

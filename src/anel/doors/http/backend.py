@@ -473,6 +473,20 @@ class FaultPort(Protocol):
         """Start or end a fault."""
 
 
+class RelayPort(Protocol):
+    """Reaches the ring's other nodes for a client that reaches only this one."""
+
+    def statuses(self, done: Callable[[dict[str, object]], None]) -> None:
+        """Collect the status of every node that answers, by id; it is empty for release 0.5."""
+
+    def accept_loss(self, node: str, done: Answer) -> None:
+        """Put a node's damaged store back in service, giving up data that only it held.
+
+        Raises:
+            InvalidRequest: No live node has that id, or this one is not waiting for lost data.
+        """
+
+
 class AdminBackend(Protocol):
     """The node's services that the HTTP door uses.
 
@@ -490,6 +504,7 @@ class AdminBackend(Protocol):
     files: FileStore
     functions: Functions
     faults: FaultPort
+    relay: RelayPort
 
     @property
     def is_ready(self) -> bool:
@@ -595,12 +610,8 @@ class AdminBackend(Protocol):
     def reclaim(self, done: Callable[[], None]) -> None:
         """Have every live node purge, sweep and compact now; call `done` once they were told."""
 
-    def accept_loss(self, node: str) -> None:
-        """Put this node's damaged store back in service, giving up data that only it held.
-
-        Raises:
-            InvalidRequest: `node` is another node, or this one is not waiting for lost data.
-        """
+    def order_roles(self, order: bytes, by: Actor, done: Callable[[bytes], None]) -> None:
+        """Carry out a request of `anel role`; `done` gets JSON, which may hold an `error`."""
 
     def measures(self) -> Iterable[tuple[str, str, float]]:
         """Return the node's samples as (name in `METRICS`, label value, value).

@@ -26,7 +26,7 @@ from anel.doors.http.metrics import Sample, render
 from anel.doors.http.restore import restore
 from anel.doors.kit.http import JSON, Request, Respond, Response
 from anel.doors.kit.origin import refusal_of_origin
-from anel.errors import InvalidRequest, NotReady, RequestFailed, RequestRefused
+from anel.errors import InvalidRequest, NotReady, RequestFailed, RequestRefused, error_of
 from anel.files.torrent import ANNOUNCE
 from anel.limits import HEALING_SUSPENDED_S_MAX, NODES_MAX
 from anel.security.audit import Actor, Origin
@@ -37,12 +37,14 @@ GETS = {
     "/livez": "200 while the process is alive",
     "/readyz": "200 once the node is ready, its peers see it and it has caught up",
     "/status": "the ring as this node sees it",
+    "/statuses": "the status of every node that answers this one",
     "/ring": "all vnodes in token order",
     "/lookup": "the replicas of a key",
     "/metrics": "Prometheus metrics",
     "/keyspaces": "all keyspaces",
     "/faults": "the faults of a ring of `anel up --faults`",
 }
+_STATUSES = "/statuses"
 HEALTH = ("/healthz", "/livez", "/readyz")
 POSTS = {
     "/keyspaces": "create, alter or drop a keyspace",
@@ -53,6 +55,7 @@ POSTS = {
     "/backup": "take a checkpoint of all nodes, and read its files",
     "/restore": "restore rows from a backup",
     "/accept-loss": "accept the data loss of a damaged store",
+    "/roles": "list or change roles, as `anel role` does",
     "/reclaim": "free the disk space of deleted data now",
     "/faults": "kill, pause, slow, cut or heal a node of `anel up --faults`",
 }
@@ -124,6 +127,7 @@ class Endpoints:
         self._audited_posts: dict[str, Callable[[bytes, Actor, Respond], None]] = {
             "/keyspaces": self._change,
             "/restore": partial(restore, backend.restoring),
+            "/roles": self._order_roles,
         }
         tracker = Tracker(backend.files)
         self._data: dict[str, Callable[[Request, Respond], None]] = {
@@ -135,7 +139,7 @@ class Endpoints:
             SCRAPE: answering(tracker.scrape, tracker_error),
             SEEDS: answering(tracker.register),
         }
-        assert self._gets.keys() == GETS.keys()
+        assert self._gets.keys() | {_STATUSES} == GETS.keys()
         assert self._posts.keys() | self._audited_posts.keys() == POSTS.keys()
 
     def answer(self, request: Request, respond: Respond) -> None:
@@ -146,8 +150,11 @@ class Endpoints:
             data(request, respond)
         elif data is not None:
             respond(failure(NotReady("the node is starting or stopping; nothing was done")))
-        elif request.method in ("GET", "HEAD") and request.path in self._gets:
+        elif request.method in ("GET", "HEAD") and request.path in GETS:
             try:
+                if request.path == _STATUSES:
+                    self._backend.relay.statuses(lambda statuses: respond(_json(statuses)))
+                    return
                 if request.path == "/lookup" and "trace" in request.query:
                     self._trace(request, respond)
                     return
@@ -249,8 +256,14 @@ class Endpoints:
 
     def _accept_loss(self, body: bytes, respond: Respond) -> None:
         node = msgspec.json.decode(body, type=AcceptLoss).node
-        self._backend.accept_loss(node)
-        respond(_json({"node": node}))
+        self._backend.relay.accept_loss(node, _answer_with(respond, {"node": node}))
+
+    def _order_roles(self, body: bytes, by: Actor, respond: Respond) -> None:
+        def done(answer: bytes) -> None:
+            error = msgspec.json.decode(answer).get("error")
+            respond(failure(error_of(**error)) if error else Response(answer))
+
+        self._backend.order_roles(body, by, done)
 
     def _inject_fault(self, body: bytes, respond: Respond) -> None:
         order = msgspec.json.decode(body, type=FaultOrder)

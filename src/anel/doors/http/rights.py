@@ -5,6 +5,7 @@
 POST /seeds                  SELECT on files' names: a seed serves what it may read
 POST /keyspaces              what the CQL statement needs: CREATE, ALTER, DROP
 /functions...                a superuser, as errors and output may quote data; states are open
+POST /roles                  a superuser who has logged in, even where logins are optional
 everything else by POST      a superuser
 """
 
@@ -48,6 +49,11 @@ def refusal_of(who: Principal, request: Request) -> NotAuthorised | None:
         return None
     if request.path == "/keyspaces":
         return _refusal_of_change(who, request.body)
+    if who is ANYONE and request.path == "/roles":
+        return NotAuthorised(
+            "/roles requires a superuser's login; use `anel --user NAME`, or run `anel role` "
+            "on a node's machine without --contact"
+        )
     if who is ANYONE or who.is_superuser:
         return None
     return NotAuthorised(f"{request.path[:100]} requires a superuser, which {who.name} is not")

@@ -23,6 +23,7 @@ from anel.doors.http.backend import (
     NodeReport,
     PlanReport,
     RangeReport,
+    RelayPort,
     RingQuestion,
     RingReport,
     RingWish,
@@ -61,6 +62,7 @@ from anel.runtime.admin.health import health_measures, health_report, measuremen
 from anel.runtime.admin.key_lookup import REDIS, partition_key
 from anel.runtime.admin.machines import shared_machine_warnings
 from anel.runtime.admin.measures import node_measures
+from anel.runtime.admin.relay import Relay
 from anel.runtime.admin.ring_orders import (
     about_to_be,
     begin_log_anew,
@@ -69,6 +71,7 @@ from anel.runtime.admin.ring_orders import (
     plan_ring,
     way_of,
 )
+from anel.runtime.admin.role_orders import RoleOrders
 from anel.runtime.admin.sites import datacenter_warnings, survivals
 from anel.security.audit import Actor
 from anel.security.changes import assign_owner
@@ -117,8 +120,10 @@ class NodeAdmin:
         function_states: Callable[[], dict[str, str]] = dict,
         backups: BackupPort | None = None,
         advice_when_down: str = "",
+        role_orders: RoleOrders | None = None,
     ) -> None:
         self._advice_when_down = advice_when_down
+        self._role_orders = role_orders
         self._node = node
         self._cluster_name = cluster_name
         self._is_ready = is_ready
@@ -133,6 +138,7 @@ class NodeAdmin:
         self.backups = backups
         self.restoring: RestorePort = Restoring(node)
         self.faults: FaultPort = FaultRelay(faults_at)
+        self.relay: RelayPort = Relay(node, self.status, self.accept_loss)
         self.buckets = Buckets(backend, node.env.random.randbytes)
         self.files = FileStore(backend, node.env.random.randbytes)
         objects = PartStore(backend, node.env.random.randbytes, S3)
@@ -369,7 +375,7 @@ class NodeAdmin:
         """End this node's blocked recovery, giving up data that only its damaged store held."""
         if node != self._node.settings.node.hex():
             raise InvalidRequest(
-                f"this is node {self._node.settings.node.hex()}, not {node[:40]}"
+                f"this is node {self._node.settings.node.hex()}, and it reaches no node {node[:40]}"
             )
         if not self._node.refill.waiting_for:
             raise InvalidRequest(
@@ -379,6 +385,10 @@ class NodeAdmin:
         log.warning("accepted the loss of data that only the damaged store held")
         self._node.refill.accept_loss()
         self._node.groups.accept_loss()
+
+    def order_roles(self, order: bytes, by: Actor, done: Callable[[bytes], None]) -> None:
+        assert self._role_orders is not None
+        self._role_orders.take(order, done, by)
 
     def reclaim(self, done: Callable[[], None]) -> None:
         """Have every live node purge, sweep and compact now."""

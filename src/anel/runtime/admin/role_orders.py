@@ -1,4 +1,4 @@
-"""Serves `anel role` on the node's own machine, over a socket in the node's folder.
+"""Serves `anel role` over a socket in the node's folder, and for superusers as POST /roles.
 
     {"do": "add", "name": "ana", "password": "...", "superuser": true}   ->   {"text": "..."}
     {"do": "add-key", "name": "ana"}   ->   {"access_key_id": "...", "secret_access_key": "..."}
@@ -7,7 +7,7 @@
 If clients must use TLS, the last reply also has the path of the CA file, as "ca". If they
 need certificates, it has the paths of the node's own, as "certificate" and "key".
 
-Anyone who can connect has full control over roles. The socket is how an operator creates the
+Anyone who can connect to the socket has full control over roles. The socket is how an operator creates the
 first superuser, or regains access to a ring whose passwords are lost.
 """
 
@@ -131,12 +131,14 @@ class RoleOrders:
             )
             return None
 
-    def take(self, line: bytes, answer: Answer) -> None:
-        """Decode one order and carry it out."""
+    def take(self, line: bytes, answer: Answer, by: Actor = _BY) -> None:
+        """Decode one order and carry it out; `by` is its sender, for the audit log."""
         try:
             order = msgspec.json.decode(line, type=RoleOrder)
             if order.do == "list":
                 answer(msgspec.json.encode({"roles": [_report(e) for e in self._node.roles]}))
+            elif order.do == "enter" and by is not _BY:
+                raise InvalidRequest(f"`enter` is accepted only at {OPERATOR_SOCKET}")
             elif order.do == "enter":
                 http = dict(self._node.settings.doors).get("http", "")
                 entered = {"password": self._logins.passes.give(OWNER), "http": http}
@@ -148,27 +150,27 @@ class RoleOrders:
                     entered["key"] = os.path.abspath(tls.key)
                 answer(msgspec.json.encode(entered))
             elif order.do == "add-key":
-                self._add_key(order.name, answer)
+                self._add_key(order.name, by, answer)
             elif order.do == "encrypt-keys":
-                self._encrypt_keys(answer)
+                self._encrypt_keys(by, answer)
             elif order.password is None:
-                self._change(order, (), answer)
+                self._change(order, (), by, answer)
             else:
                 digest = digest_of(order.password)
-                self._logins.store(digest, partial(self._with_password, order, answer))
-        except (msgspec.MsgspecError, AnelError) as error:
+                self._logins.store(digest, partial(self._with_password, order, by, answer))
+        except (msgspec.MsgspecError, UnicodeDecodeError, AnelError) as error:
             _refuse(error, answer)
 
-    def _add_key(self, name: str, answer: Answer) -> None:
+    def _add_key(self, name: str, by: Actor, answer: Answer) -> None:
         """Add an access key to a role. This reply is the only one that reveals its secret."""
         roles, key = self._node.roles, access_keys.new_key(self._draw)
         encrypted = self._encryption.encrypt(key.secret.encode(), self._shared_key())
         told = {"access_key_id": key.id, "secret_access_key": key.secret}
         make = partial(access_keys.add, roles, name, key.id, encrypted)
         summary = f"role {name} has the access key {key.id}"
-        roles.change(summary, make, partial(_tell, answer, told), by=_BY)
+        roles.change(summary, make, partial(_tell, answer, told), by=by)
 
-    def _encrypt_keys(self, answer: Answer) -> None:
+    def _encrypt_keys(self, by: Actor, answer: Answer) -> None:
         """Re-encrypt the secrets of all access keys with the newest key, in batches."""
         roles, keys = self._node.roles, self._encryption
         newest = self._shared_key()
@@ -188,9 +190,7 @@ class RoleOrders:
                 _tell(answer, told, outcome)
             else:
                 make = partial(access_keys.encrypted_anew, roles, keys, newest)
-                roles.change(
-                    f"secrets are encrypted with the key {newest}", make, go_on, by=_BY
-                )
+                roles.change(f"secrets are encrypted with the key {newest}", make, go_on, by=by)
 
         go_on()
 
@@ -221,14 +221,16 @@ class RoleOrders:
         return ", ".join(map(short, nodes_without_key(key, everyone, self._node.membership)))
 
     def _with_password(
-        self, order: RoleOrder, answer: Answer, made: str | RequestFailed
+        self, order: RoleOrder, by: Actor, answer: Answer, made: str | RequestFailed
     ) -> None:
         if isinstance(made, RequestFailed):
             _refuse(made, answer)
         else:
-            self._change(order, (made,), answer)
+            self._change(order, (made,), by, answer)
 
-    def _change(self, order: RoleOrder, passwords: tuple[str, ...], answer: Answer) -> None:
+    def _change(
+        self, order: RoleOrder, passwords: tuple[str, ...], by: Actor, answer: Answer
+    ) -> None:
         roles, name = self._node.roles, order.name
         make: Make
         if order.do == "add":
@@ -266,7 +268,7 @@ class RoleOrders:
             has = "has" if order.do == "grant" else "no longer has"
             text = f"role {name} {has} {', '.join(permissions)} on {shown(order.resource)}"
 
-        roles.change(text, make, partial(_tell, answer, {"text": text}), by=_BY)
+        roles.change(text, make, partial(_tell, answer, {"text": text}), by=by)
 
     def _permissions(self, order: RoleOrder) -> list[Permission]:
         """Return the permissions that the order grants or revokes.

@@ -81,6 +81,7 @@ class FakeNode:
         self.backups = None
         self.restoring: RestorePort = FakeRestoring()
         self.faults = FakeFaults()
+        self.relay = self
         self.losses: list[str] = []
         no_node: Any = SimpleNamespace(node=b"")
         self.buckets = Buckets(no_node, bytes)  # `buckets/test_endpoint.py` has real ones.
@@ -160,10 +161,17 @@ class FakeNode:
     def reclaim(self, done: Callable[[], None]) -> None:
         done()
 
-    def accept_loss(self, node: str) -> None:
+    def statuses(self, done) -> None:
+        done({"aa" * 16: self.status()})
+
+    def order_roles(self, order, by, done) -> None:
+        done(b'{"error": {"code": "Q3", "message": "no such order"}}')
+
+    def accept_loss(self, node: str, done: Answer) -> None:
         if node != "aa" * 16:
             raise InvalidRequest("this is another node")
         self.losses.append(node)
+        done(None)
 
     def measures(self) -> Iterator[tuple[str, str, float]]:
         yield "anel_ready", "", 1

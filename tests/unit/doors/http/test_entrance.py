@@ -74,6 +74,12 @@ def test_an_operators_requests_need_a_superuser(path: str) -> None:
     assert status_of(browser.ask("POST", path, b"{}", **basic("root", "master"))) == status
 
 
+def test_roles_need_a_login_even_where_other_requests_need_none() -> None:
+    answer = Browser().ask("POST", "/roles", b'{"do": "list"}')
+    assert status_of(answer) == 403
+    assert b"superuser's login" in answer
+
+
 def test_whoever_has_logged_in_may_look_at_the_ring() -> None:
     browser = open_browser()
     for path in ("/", "/status", "/metrics", "/keyspaces"):
