@@ -17,6 +17,8 @@ BUILD_OPTIONS ?=
 RUN_OPTIONS ?=
 BASE ?=
 IMAGE ?= anel
+# Where `make kubernetes` keeps its programs, images and volumes.
+CLUSTER ?= $(VENV)/kubernetes
 PYTEST := $(BIN)/python -m pytest -q -rfEs --durations=10 $(ARGS)
 
 # What `make test` and `make sim` share out between them, by the mark `sim`.
@@ -39,7 +41,7 @@ WAITING := -n 3 $(BY_FILE) --no-loadscope-reorder
 # Followed by names: puts those of the programs that this machine lacks into .venv/bin.
 PROGRAMS := sh tools/install_programs.sh $(VENV)
 
-.PHONY: help run tools demo example test pythons process steady promises clients failover objects ledger orders retries races shop-up shop shop-test sim hosts image containers files soak soak-tests browser pictures check format bench docs readmes howtos wheel windows macos ci clean
+.PHONY: help run tools demo example test pythons process steady promises clients failover objects ledger orders retries races shop-up shop shop-test sim hosts image containers kubernetes files soak soak-tests browser pictures check format bench docs readmes howtos wheel windows macos ci clean
 
 help:  ## List these targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -69,7 +71,8 @@ pythons: $(VENV)/.test  ## Some unit tests on the oldest and the newest Python f
 	@$(BIN)/python -m tools.pythons $(PARALLEL) -m "not sim" $(ARGS) $(SMOKE)
 
 process: $(VENV)/.test  ## Real processes on loopback: kill -9, restart, damage
-	$(PYTEST) $(WAITING) tests/process
+	-@$(PROGRAMS) helm  # Without it the chart's tests are skipped, which fails CI.
+	PATH="$$PATH:$(CURDIR)/$(BIN)" $(PYTEST) $(WAITING) tests/process
 
 steady: process  ## The same as make process
 
@@ -128,6 +131,10 @@ image:  ## Build the container image: IMAGE=anel, on Debian's own image or on BA
 
 containers: image $(VENV)/.test  ## Three containers of that image as a ring, with a client of every port, as root
 	PODMAN='$(PODMAN)' RUN_OPTIONS='$(RUN_OPTIONS)' IMAGE='$(IMAGE)' $(PYTEST) -s tests/containers
+
+kubernetes: $(VENV)/.test  ## The Helm chart on a Kubernetes of its own, with a client of every port, as root; needs micromamba
+	tests/kubernetes/prepare.sh $(CLUSTER)
+	tests/kubernetes/cluster.sh $(CLUSTER) $(PYTEST) -s tests/kubernetes
 
 files: $(VENV)/.test  ## aria2, Transmission and libtorrent in one swarm with a ring, as root
 	@$(INSTALL) -r requirements/torrent.txt

@@ -13,6 +13,7 @@ PROGRAMS = {
     "kcat": ("kcat",),
     "strace": ("strace",),
     "traefik": ("traefik",),
+    "helm": ("helm",),
     "haproxy": ("haproxy",),
     "go": ("go",),
     "node": ("node", "npm"),

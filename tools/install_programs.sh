@@ -20,6 +20,7 @@ for program; do
     fi
     case $program in
         traefik) package=traefik=3.7 ;;
+        helm) package=kubernetes-helm=4 ;;
         aws) package=awscli=2 ;;
         mc) package=minio-client ;;
         tofu) package="opentofu terraform-provider-aws=6.46" ;;

@@ -1,0 +1,15 @@
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "anel.metadata" (list . "") | nindent 2 }}
+data:
+  replicas: {{ int .Values.replicas | quote }}
+  anel.toml: |
+    {{- include "anel.settings" . | trim | nindent 4 }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "anel.metadata" (list . "-scripts") | nindent 2 }}
+data:
+  {{- (.Files.Glob "scripts/*.py").AsConfig | nindent 2 }}

@@ -1,0 +1,204 @@
+{{- include "anel.checks" . -}}
+{{- $name := include "anel.name" . -}}
+{{- $namespace := .Release.Namespace -}}
+{{- $ports := include "anel.ports" . | fromYaml -}}
+
+{{- define "anel.env" -}}
+{{- $name := include "anel.name" . -}}
+{{- $namespace := .Release.Namespace -}}
+{{- $ports := include "anel.ports" . | fromYaml -}}
+- name: POD_NAME
+  valueFrom: {fieldRef: {fieldPath: metadata.name}}
+- name: POD_IP
+  valueFrom: {fieldRef: {fieldPath: status.podIP}}
+# A pod with an empty volume takes the place of the dead node that had its name.
+- {name: ANEL_PLACE, value: "$(POD_NAME)"}
+{{- range $door, $port := $ports }}
+- {name: ANEL_LISTEN_{{ upper $door }}, value: "$(POD_IP):{{ $port }}"}
+{{- end }}
+# These clients verify the certificate against the name that they are sent to.
+- {name: ANEL_ADVERTISE_RESP, value: "$(POD_NAME).{{ $name }}-nodes.{{ $namespace }}.svc:{{ $ports.resp }}"}
+- {name: ANEL_ADVERTISE_KAFKA, value: "$(POD_NAME).{{ $name }}-nodes.{{ $namespace }}.svc:{{ $ports.kafka }}"}
+- name: ANEL_ADVICE_WHEN_DOWN
+  value: "if the ring was scaled down with kubectl, undo that with `kubectl -n {{ $namespace }} scale statefulset {{ $name }} --replicas={nodes}`, and scale with `helm upgrade` instead"
+{{- if .Values.backup.credentialsSecret }}
+- {name: AWS_SHARED_CREDENTIALS_FILE, value: /etc/anel/backup.credentials}
+{{- end }}
+{{- if .Values.backup.caSecret }}
+- {name: AWS_CA_BUNDLE, value: /etc/anel/backup-ca.crt}
+{{- end }}
+{{- with .Values.extraEnv }}
+{{ toYaml . }}
+{{- end }}
+{{- end -}}
+
+{{- define "anel.mounts" -}}
+- {name: data, mountPath: /var/lib/anel}
+- {name: settings, mountPath: /etc/anel}
+- {name: tmp, mountPath: /tmp}
+{{- if .Values.backup.claim }}
+- {name: backups, mountPath: /backups}
+{{- end }}
+{{- with .Values.extraVolumeMounts }}
+{{ toYaml . }}
+{{- end }}
+{{- end -}}
+
+# Updates and drained machines take one node at a time: two of three copies go on.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  {{- include "anel.metadata" (list . "") | nindent 2 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      {{- include "anel.selector" . | nindent 6 }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  {{- include "anel.metadata" (list . "") | nindent 2 }}
+spec:
+  serviceName: {{ $name }}-nodes
+  replicas: {{ int .Values.replicas }}
+  # No pod is ready without a quorum, so after an outage all must start at once.
+  podManagementPolicy: Parallel
+  # With that policy a RollingUpdate would take a pod while another is unready. A hook replaces the pods instead.
+  updateStrategy: {type: OnDelete}
+  selector:
+    matchLabels:
+      {{- include "anel.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "anel.selector" . | nindent 8 }}
+      annotations:
+        kubectl.kubernetes.io/default-container: anel
+        anel/settings: {{ include "anel.settings" . | sha256sum | quote }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    spec:
+      # Nothing under way is cut off: a node drains for 3 s, then closes its store.
+      terminationGracePeriodSeconds: 120
+      enableServiceLinks: false
+      serviceAccountName: {{ $name }}
+      # Only the init container gets a token.
+      automountServiceAccountToken: false
+      securityContext:
+        {{- include "anel.podSecurity" . | nindent 8 }}
+      {{- range $key, $value := pick .Values "imagePullSecrets" "priorityClassName" "nodeSelector" "tolerations" "affinity" "topologySpreadConstraints" }}
+      {{- if $value }}
+      {{ $key }}: {{ toJson $value }}
+      {{- end }}
+      {{- end }}
+      {{- if not .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              {{- include "anel.selector" . | nindent 14 }}
+      {{- end }}
+      initContainers:
+        - name: prepare
+          {{- include "anel.container" . | nindent 10 }}
+          command: [python, -u, /scripts/prepare_volume.py, {{ $name }}]
+          env:
+            {{- include "anel.env" . | nindent 12 }}
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            {{- include "anel.mounts" . | nindent 12 }}
+            - {name: scripts, mountPath: /scripts}
+            - {name: passwords, mountPath: /passwords}
+            - {name: token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount}
+      containers:
+        - name: anel
+          {{- include "anel.container" . | nindent 10 }}
+          command: [sh, -c]
+          args:
+            - |
+              # A pod that `kubectl scale` has added has no service of its own.
+              if [ "${POD_NAME##*-}" -lt "`cat /etc/anel/replicas`" ]; then
+                export ANEL_ADVERTISE_CQL=$POD_NAME.{{ $namespace }}.svc:{{ $ports.cql }}
+              fi
+              exec anel node --config /etc/anel/anel.toml
+          env:
+            {{- include "anel.env" . | nindent 12 }}
+          ports:
+            {{- range $door, $port := $ports }}
+            - {name: {{ $door }}, containerPort: {{ $port }}}
+            {{- end }}
+          # Joining a ring, or opening a large store, may take long.
+          startupProbe:
+            httpGet: {path: /livez, port: http, scheme: HTTPS}
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 720
+          livenessProbe:
+            httpGet: {path: /livez, port: http, scheme: HTTPS}
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: "/readyz?quorum", port: http, scheme: HTTPS}
+            periodSeconds: 5
+            timeoutSeconds: 5
+          lifecycle:
+            # Meanwhile the services stop sending clients here.
+            preStop: {exec: {command: [sleep, "5"]}}
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            {{- include "anel.mounts" . | nindent 12 }}
+      volumes:
+        - name: settings
+          projected:
+            defaultMode: 0440
+            sources:
+              - configMap: {name: {{ $name }}}
+              - secret:
+                  name: {{ include "anel.tlsSecret" . | quote }}
+                  items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}, {key: ca.crt, path: ca.crt}]
+              - secret: {name: {{ include "anel.keysSecret" . | quote }}, items: [{key: secrets.keys, path: secrets.keys}]}
+              {{- with .Values.backup.credentialsSecret }}
+              - secret: {name: {{ quote . }}, items: [{key: credentials, path: backup.credentials}]}
+              {{- end }}
+              {{- with .Values.backup.keySecret }}
+              - secret: {name: {{ quote . }}, items: [{key: backup.key, path: backup.key}]}
+              {{- end }}
+              {{- with .Values.backup.caSecret }}
+              - secret: {name: {{ quote . }}, items: [{key: ca.crt, path: backup-ca.crt}]}
+              {{- end }}
+        - name: tmp
+          emptyDir: {}
+        - name: scripts
+          configMap: {name: {{ $name }}-scripts}
+        - name: passwords
+          secret:
+            secretName: {{ include "anel.passwordsSecret" . | quote }}
+            items: [{key: admin, path: admin}, {key: prometheus, path: prometheus}]
+        - name: token
+          projected:
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt}
+              - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
+        {{- with .Values.backup.claim }}
+        - name: backups
+          persistentVolumeClaim: {claimName: {{ quote . }}}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ .Values.storage.size }}}

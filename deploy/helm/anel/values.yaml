@@ -1,0 +1,78 @@
+# The image that `make image` builds, in a registry that the cluster can reach.
+image: anel:latest
+imagePullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The number of nodes. Change it with `helm upgrade`, which moves the rows before it removes a pod.
+replicas: 3
+
+storage:
+  size: 20Gi
+  # Empty: the cluster's default class.
+  className: ""
+
+resources:
+  requests: {cpu: 500m, memory: 512Mi}
+  limits: {memory: 1Gi}
+
+# Settings of the nodes, in the form of anel.toml, such as {kafka: {partitions: 4}}.
+# The chart refuses those that it sets itself: identities, addresses, folders and security.
+settings: {}
+
+backup:
+  # "s3://BUCKET/PREFIX", or a folder below /backups if `claim` is set. Empty: no schedule.
+  target: ""
+  # The URL of an S3 server other than AWS's.
+  endpointUrl: ""
+  intervalSeconds: 86400
+  keep: 7
+  keepDaily: 0
+  keepWeekly: 0
+  # The following are mounted also without a target, so that a new release can restore.
+  # A secret whose key `credentials` has the format of ~/.aws/credentials.
+  credentialsSecret: ""
+  # A secret whose key `backup.key` encrypts the backups: 32 random bytes in base64.
+  keySecret: ""
+  # A secret whose key `ca.crt` has signed the S3 server's certificate.
+  caSecret: ""
+  # A claim that all pods can mount (ReadWriteMany). It appears at /backups.
+  claim: ""
+
+# Each `existingSecret` names a secret of your own. If it is empty, the chart generates one.
+tls:
+  # It has the keys tls.crt, tls.key and ca.crt.
+  existingSecret: ""
+  # Further names for the generated certificate, such as that of a load balancer.
+  extraNames: []
+passwords:
+  # It has the keys `admin` and `prometheus`. These roles are created when the ring is founded.
+  existingSecret: ""
+encryptionKeys:
+  # It has the key `secrets.keys`, which encrypts the access keys of AWS's clients.
+  existingSecret: ""
+
+# These two need the Prometheus Operator.
+prometheus:
+  serviceMonitor: false
+  # Alerting rules: --set-file prometheus.rules=deploy/alerts.yml
+  rules: ""
+  # The labels by which your Prometheus selects both.
+  labels: {}
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+clusterDomain: cluster.local
+
+# These go into the nodes' pods as they are. By default, pods prefer different machines.
+serviceAccountAnnotations: {}
+podAnnotations: {}
+priorityClassName: ""
+nodeSelector: {}
+tolerations: []
+affinity: {}
+topologySpreadConstraints: []
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []

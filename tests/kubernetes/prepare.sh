@@ -1,0 +1,61 @@
+#!/bin/bash
+# Usage: prepare.sh FOLDER
+# Puts the programs and images that cluster.sh needs into FOLDER. Nothing is installed on the machine, and a second run
+# builds only what has changed. Needs root, Debian 12 with current package lists, and micromamba.
+set -euo pipefail
+checkout=$(realpath "$(dirname "$0")/../..")
+mkdir -p "$1" && cd "$1"
+
+if [ ! -x conda/bin/helm ]; then
+    micromamba create -q -y -p "$PWD/conda" --override-channels -c conda-forge \
+        kubernetes-{server,node,client}=1.34 kubernetes-helm=4 coredns etcd
+fi
+if [ ! -x deb/usr/bin/buildah ]; then
+    apt-get download -qq containerd runc containernetworking-plugins catatonit debootstrap \
+        buildah libgpgme11 libassuan0 libsubid4 libdevmapper1.02.1
+    for package in *.deb; do dpkg -x "$package" deb && rm "$package"; done
+fi
+PATH=$PWD/deb/usr/bin:$PWD/deb/usr/sbin:$PATH
+
+# No registry is asked: the image's base is Debian from its packages, and trusts the authorities that this machine does.
+if [ ! -f base/etc/pip.conf ]; then
+    DEBOOTSTRAP_DIR=$PWD/deb/usr/share/debootstrap unshare --mount debootstrap --variant=minbase bookworm base >debootstrap.log
+    cp /etc/ssl/certs/ca-certificates.crt base/etc/pip-ca.crt
+    printf '[global]\ncert = /etc/pip-ca.crt\n' >base/etc/pip.conf
+fi
+
+echo '{"default": [{"type": "insecureAcceptAnything"}]}' >policy.json
+libraries=$(echo "$PWD"/deb/{usr/,}lib/*-linux-gnu | tr ' ' :)
+in_store() {
+    LD_LIBRARY_PATH=$libraries unshare --mount buildah --root "$PWD/images" --runroot "$PWD/images-run" \
+        --storage-driver overlay --storage-opt overlay.mountopt=nodev "$1" --signature-policy policy.json "${@:2}"
+}
+build() { # NAME CONTEXT OPTION...; an image that has not changed is not written again.
+    local name=$1 context=$2 file=${1/:/-}
+    echo "Building the image $name"
+    in_store bud --layers --isolation chroot --pull-never --tag "localhost/$name" --iidfile new.id "${@:3}" "$context" >"$file.log"
+    if ! cmp -s new.id "$file.id"; then
+        rm -f "$file.tar"
+        [ "$name" = base ] || in_store push -q "localhost/$name" "docker-archive:$file.tar:localhost/$name"
+        mv new.id "$file.id"
+    fi
+}
+
+[ -f base.id ] || build base base --file <(printf 'FROM scratch\nCOPY . /\n')
+[ -f pause-1.id ] || build pause:1 deb/usr/bin --file <(printf 'FROM scratch\nCOPY catatonit /pause\nENTRYPOINT ["/pause", "-P"]\n')
+
+rm -rf context && mkdir -p context/{new,old}
+git -C "$checkout" ls-files -z -co --exclude-standard src requirements pyproject.toml README.md LICENSE |
+    tar -C "$checkout" -c --null -T - --ignore-failed-read --mtime @0 | tar -x -C context/new
+build anel:new context/new --build-arg BASE=localhost/base --file "$checkout/deploy/Containerfile"
+
+# Release 0.5 is the same image with that release's package in place of today's.
+git -C "$checkout" archive 3cace46c src/anel | tar -x -C context/old
+cat >context/Containerfile <<'END'
+FROM localhost/anel:new
+USER 0
+COPY src/anel /old
+RUN cd /opt/anel/lib/python3*/site-packages && rm -r anel && mv /old anel && python -m compileall -q anel
+USER 10001
+END
+build anel:0.5 context/old --file "$PWD/context/Containerfile"

@@ -1,0 +1,215 @@
+"""The life of a release, while clients of all five protocols write. `make kubernetes` runs it.
+
+Each test begins and ends with a well ring of three, and installs the release if it is missing.
+So in `cluster.sh FOLDER bash`, pytest can run any of them alone.
+"""
+
+import json
+import re
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+
+import psutil
+import pytest
+import urllib3
+
+from tests.kubernetes.clients import KINDS, Clients, check_keys
+from tests.kubernetes.release import ANEL, Release, eventually, run
+from tests.kubernetes.s3_server import s3_server
+
+SECRETS = ("passwords", "keys", "authority", "tls")
+
+
+@pytest.fixture(scope="module")
+def shop():
+    release = Release("retail", "shop", "shop-anel")
+    if not release.exists():
+        release.install()
+        assert release.ready() == {0, 1, 2}
+    release.wait_until_well()
+    return release
+
+
+@pytest.fixture(scope="module")
+def clients(shop):
+    with Clients(shop, shop.access()) as running:
+        running.check()
+        yield running
+
+
+def secrets_of(shop):
+    return [shop.get("secret", f"{shop.name}-{each}")["data"] for each in SECRETS]
+
+
+def test_one_command_gives_a_ring_and_says_how_to_connect(shop, clients, tmp_path):
+    notes = shop.helm("status").stdout
+    commands = re.findall(r"^  (\(?(?:umask|kubectl) .*)", notes, re.MULTILINE)
+    told = run("sh", "-ec", "\n".join([f"cd {tmp_path}", *commands])).stdout
+    assert "3 of 3 nodes" in told
+    assert "AWS_SECRET_ACCESS_KEY=" in told
+    login = ("--ca", tmp_path / "ca.crt", "--user", "admin", "--password-file")
+    outside = (ANEL, *login, tmp_path / "admin.password")
+    assert "3 of 3 nodes" in run(*outside, "status", "--contact", f"{shop.host}:8500").stdout
+    assert "anel.node" in shop.log(1)
+    clients.check()
+
+
+def test_prometheus_can_scrape_a_pod_as_the_service_monitor_says(shop):
+    password = shop.secret(f"{shop.name}-passwords", "prometheus")
+    with urllib3.HTTPSConnectionPool(
+        shop.pods()[1]["status"]["podIP"],
+        8500,
+        ca_certs=shop.access().authority,
+        server_hostname="node.anel.internal",
+        headers=urllib3.make_headers(basic_auth=f"prometheus:{password}"),
+    ) as pool:
+        assert b"\nanel_ready 1" in pool.request("GET", "/metrics").data
+
+
+def test_a_deleted_pod_returns(shop, clients):
+    nodes = shop.node_ids()
+    shop.kubectl("delete", "pod", shop.pod(1))
+    shop.wait_until_well()
+    assert shop.node_ids() == nodes
+    clients.check()
+
+
+def test_all_pods_restart_at_once_with_new_addresses(shop, clients):
+    def addresses():
+        return {pod["status"]["podIP"] for pod in shop.pods().values()}
+
+    before = addresses()
+    with shop.cordoned():
+        shop.kubectl("delete", "pod", *map(shop.pod, range(3)))
+    shop.wait_until_well()
+    assert before.isdisjoint(addresses())
+    clients.check()
+
+
+def test_a_wrong_setting_changes_nothing(shop):
+    before = shop.uids(), shop.get("configmap", shop.name)["data"]
+    refused = shop.upgrade(settings={"durabilty": "none"}, check=False)
+    assert refused.returncode
+    assert "durabilty is not a setting" in refused.stdout + refused.stderr
+    assert (shop.uids(), shop.get("configmap", shop.name)["data"]) == before
+
+
+def test_an_update_takes_no_pod_while_another_is_unready(shop, clients):
+    before, secrets = shop.uids(), secrets_of(shop)
+    # Only the cluster's own processes can be seen from here.
+    (node,) = (
+        each
+        for each in psutil.process_iter(["environ", "cmdline"])
+        if (each.info["environ"] or {}).get("POD_NAME") == shop.pod(0)
+        and "node" in each.info["cmdline"]
+    )
+    node.suspend()
+    eventually(lambda: shop.ready() == {1, 2}, shop.describe)
+    with ThreadPoolExecutor() as pool:
+        upgrade = pool.submit(shop.upgrade, podAnnotations={"restarted": before[0]})
+        eventually(lambda: "deletionTimestamp" in shop.pods()[0]["metadata"], shop.describe)
+        assert shop.uids() == before
+        node.resume()
+
+        def is_done():
+            assert len(shop.ready()) >= 2, shop.describe()
+            return upgrade.done()
+
+        eventually(is_done, shop.describe)
+        upgrade.result()
+    assert set(before.values()).isdisjoint(shop.uids().values())
+    assert secrets_of(shop) == secrets
+    shop.wait_until_well()
+    clients.check()
+
+
+@pytest.mark.parametrize("volumes", ["new", "old"])
+def test_it_scales_to_five_and_back(shop, clients, volumes):
+    before = shop.uids()
+    shop.upgrade(replicas=5)
+    shop.wait_until_well(5)
+    clients.check()
+    if volumes == "old":
+        shop.kubectl("scale", "statefulset", shop.name, "--replicas=4")
+        advice = eventually(
+            lambda: re.search(r"`(kubectl .*?)`", shop.describe()), shop.describe
+        )
+        run(*advice[1].split())
+        shop.wait_until_well(5)
+    shop.upgrade(replicas=3)
+    shop.wait_until_well()
+    assert shop.uids() == before
+    shop.get("pvc", f"data-{shop.pod(3)}", f"data-{shop.pod(4)}")
+    clients.check()
+
+
+def test_the_first_pod_loses_its_volume(shop, clients):
+    nodes = shop.node_ids()
+    shop.lose_volume(0)
+    shop.wait_until_well()
+    assert len(shop.node_ids() & nodes) == 2
+    clients.check()
+
+
+def test_the_first_pod_waits_if_it_loses_its_volume_while_the_others_are_down(shop, clients):
+    nodes = shop.node_ids()
+    with shop.cordoned():
+        shop.kubectl("delete", "pod", shop.pod(1), shop.pod(2))
+        shop.lose_volume(0)
+        eventually(lambda: 0 in shop.pods(), shop.describe)
+        binding = {
+            "apiVersion": "v1",
+            "kind": "Binding",
+            "metadata": {"name": shop.pod(0)},
+            "target": {"name": "machine"},
+        }
+        shop.kubectl("create", "--filename", "-", typed=json.dumps(binding))
+
+        def has_started():
+            return shop.pods()[0]["status"].get("containerStatuses", [{}])[0].get("started")
+
+        eventually(has_started, shop.describe)
+        assert "was founded before" in shop.log(0, "prepare")
+        with urllib3.HTTPSConnectionPool(
+            f"{shop.pod(0)}.{shop.name}-nodes.{shop.namespace}.svc",
+            8500,
+            ca_certs=str(shop.folder / "ca.crt"),
+        ) as pool:
+            answer = pool.request("GET", "/healthz")
+        assert answer.status == 503
+        assert b"seed" in answer.data or b"join" in answer.data, answer.data
+        assert not shop.ready()
+    shop.wait_until_well()
+    assert len(shop.node_ids() & nodes) == 2
+    clients.check()
+
+
+def test_a_scheduled_backup_is_restored_into_a_new_release(shop, clients):
+    acknowledged = {kind: keys[:] for kind, keys in clients.acknowledged.items()}
+    with s3_server(shop.namespace) as backup, ExitStack() as stack:
+        target, server = backup.pop("target"), ("--endpoint-url", backup["endpointUrl"])
+        options = (target, *server, "--key-file", "/etc/anel/backup.key")
+        shop.upgrade(backup=backup | {"target": target})
+        eventually(lambda: shop.backups(*options), shop.describe)
+        shop.wait_until_well()
+        clients.check()
+
+        copy = Release(shop.namespace, "copy", "copy-anel")
+        stack.callback(copy.remove)
+        copy.install(backup=backup, encryptionKeys={"existingSecret": f"{shop.name}-keys"})
+        copy.anel("restore", *options, "--roles")
+        copy.wait_until_well()
+        access = copy.access()
+        check_keys({name: kind(access, stack) for name, kind in KINDS.items()}, acknowledged)
+
+
+def test_the_ring_and_its_secrets_outlive_an_uninstall(shop, clients):
+    nodes, secrets = shop.node_ids(), secrets_of(shop)
+    clients.close()  # The services will get new addresses, which CQL's driver would not learn.
+    shop.helm("uninstall")
+    eventually(lambda: not shop.pods(), shop.describe)
+    shop.install()
+    shop.wait_until_well()
+    assert (shop.node_ids(), secrets_of(shop)) == (nodes, secrets)
+    with Clients(shop, shop.access()) as later:
+        later.check()

@@ -1,0 +1,64 @@
+"""Rings that run the image of release 0.5 are updated: one of the chart, one of the manifest."""
+
+import os
+import re
+
+from tests.kubernetes.clients import Clients
+from tests.kubernetes.release import ANEL, NEW, OLD, Release, Ring, eventually, run
+from tools.source import ROOT
+
+
+def test_a_release_is_updated_and_then_heals_a_lost_volume():
+    release = Release("former", "anel", "anel")
+    try:
+        release.install(image=OLD)
+        assert "0.5" in release.anel("version").stdout
+        with Clients(release, release.access()) as clients:
+            clients.check()
+            release.upgrade(image=NEW)
+            release.wait_until_well()
+            assert {
+                pod["spec"]["containers"][0]["image"] for pod in release.pods().values()
+            } == {NEW}
+            clients.check()
+            release.lose_volume(2)
+            release.wait_until_well()
+            clients.check()
+    finally:
+        release.remove()
+
+
+def test_a_ring_of_the_manifest_gets_backups_and_commands_by_the_new_image_alone():
+    ring = Ring("default", "anel")
+    manifest = (ROOT / "deploy/kubernetes/anel.yaml").read_text()
+    # On one machine, a folder of each pod's own is enough to see whether a backup is taken.
+    target = "/var/lib/anel/backups"
+    for old, new in {
+        "anel:latest": OLD,
+        "cpu: 500m": "cpu: 50m",
+        "    [tls]\n": f'    [backup]\n    target = "{target}"\n    [tls]\n',
+    }.items():
+        assert old in manifest
+        manifest = manifest.replace(old, new)
+    (ring.folder / "anel.yaml").write_text(manifest)
+    page = (ROOT / "docs/howto/kubernetes.md").read_text()
+    script = re.search(r"```sh\n(anel certs ca.*?)```", page, re.DOTALL)[1]
+    path = f"{ANEL.parent}:{os.environ['PATH']}"
+    script = f"cd {ring.folder}\n" + script.replace("deploy/kubernetes/", "")
+    try:
+        run("env", f"PATH={path}", "sh", "-ec", script)
+        access = ring.access_with(
+            ring.secret("anel-certificates", "ca.crt"), ring.secret("anel-admin", "password")
+        )
+        with Clients(ring, access) as clients:
+            clients.check()
+            ring.kubectl("set", "image", "statefulset/anel", f"anel={NEW}")
+            ring.kubectl("rollout", "status", "statefulset/anel")
+            eventually(
+                lambda: any(ring.backups(target, number=n) for n in range(3)), ring.describe
+            )
+            ring.anel("reclaim")
+            ring.wait_until_well()
+            clients.check()
+    finally:
+        ring.kubectl("delete", "all,pdb,pvc,secret,configmap", "--all")

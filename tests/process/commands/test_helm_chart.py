@@ -1,0 +1,200 @@
+"""The Helm chart lints, and renders what nodes accept. tests/kubernetes runs it on a cluster."""
+
+import importlib
+import json
+import os
+import re
+import subprocess
+import tomllib
+from base64 import b64decode
+
+import pytest
+import yaml
+
+from anel import __version__
+from anel.config import Tls
+from anel.config.loading import check
+from anel.registry import base_ports
+from anel.runtime.net.certificates import read_credentials
+from tests.process.kit.waiting import HANG_SECONDS
+from tools.source import ROOT
+
+pytestmark = pytest.mark.helm
+
+CHART = ROOT / "deploy/helm/anel"
+# With a certificate of one's own, helm need not generate keys.
+OWN_TLS = {"tls": {"existingSecret": "own-tls"}}
+EVERYTHING = OWN_TLS | {
+    "replicas": 5,
+    "storage": {"size": "1Ti", "className": "fast"},
+    "settings": {
+        "capacity": 1.5,
+        "rack": 'a "b" <c>',
+        "kafka": {"partitions": 4},
+        "limits": {"cache_bytes": 2**32},
+    },
+    "backup": {
+        "target": "s3://backups/shop",
+        "intervalSeconds": 3600,
+        **dict.fromkeys(("credentialsSecret", "keySecret", "caSecret"), "own-backup"),
+    },
+    "passwords": {"existingSecret": "own-passwords"},
+    "encryptionKeys": {"existingSecret": "own-keys"},
+    "prometheus": {
+        "serviceMonitor": True,
+        "rules": (ROOT / "deploy/alerts.yml").read_text(),
+        "labels": {"release": "monitoring"},
+    },
+    "tolerations": [{"operator": "Exists"}],
+    "extraEnv": [{"name": "AWS_DEFAULT_REGION", "value": "eu-west-1"}],
+}
+
+
+def helm(*words, values):
+    return subprocess.run(
+        ["helm", *words, str(CHART), "--kube-version", "1.34.0", "--values", "-"],
+        input=json.dumps(values),
+        env=os.environ | {"KUBECONFIG": os.devnull},
+        capture_output=True,
+        text=True,
+        timeout=HANG_SECONDS,
+    )
+
+
+def render(values, release="shop", namespace="retail"):
+    """Return the objects of a release by kind and name."""
+    done = helm("template", release, "--namespace", namespace, values=values)
+    assert done.returncode == 0, done.stderr
+    objects = filter(None, yaml.safe_load_all(done.stdout))
+    return {(each["kind"], each["metadata"]["name"]): each for each in objects}
+
+
+def pod_of(objects):
+    return objects["StatefulSet", "shop-anel"]["spec"]["template"]
+
+
+def settings_of(objects):
+    """Return the settings of the pod shop-anel-1, as its node reads them."""
+    variables = {
+        each["name"]: each.get("value", "")
+        .replace("$(POD_NAME)", "shop-anel-1")
+        .replace("$(POD_IP)", "10.1.2.3")
+        for each in pod_of(objects)["spec"]["containers"][0]["env"]
+    }
+    text = objects["ConfigMap", "shop-anel"]["data"]["anel.toml"]
+    return check(tomllib.loads(text), variables)
+
+
+@pytest.fixture(scope="module")
+def default():
+    return render({})
+
+
+@pytest.fixture(scope="module")
+def everything():
+    return render(EVERYTHING)
+
+
+def test_the_chart_lints_and_has_the_version_of_anel():
+    done = helm("lint", "--strict", values=EVERYTHING)
+    assert done.returncode == 0, done.stdout + done.stderr
+    chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
+    assert chart["version"] == chart["appVersion"] == __version__
+
+
+def test_a_node_has_seeds_passwords_tls_and_every_port(default):
+    settings = settings_of(default)
+    assert settings.seeds == [f"shop-anel-{n}.shop-anel-nodes:7000" for n in range(3)]
+    assert settings.passwords == settings.tls.clients == "required"
+    assert settings.listen == {door: f"10.1.2.3:{port}" for door, port in base_ports().items()}
+
+
+def test_a_node_accepts_the_generated_certificate(default, tmp_path):
+    for name, text in default["Secret", "shop-anel-tls"]["data"].items():
+        (tmp_path / name).write_bytes(b64decode(text))
+    files = {"certificate": "tls.crt", "key": "tls.key", "ca": "ca.crt"}
+    tls = Tls(**{setting: str(tmp_path / name) for setting, name in files.items()})
+    names = read_credentials(tls).names
+    assert "shop-anel.retail.svc" in names
+    advertised = settings_of(default).advertise["kafka"]
+    assert re.sub(r"^[^.]+(.*):9092", r"*\1", advertised) in names
+
+
+def test_generated_secrets_outlive_the_release_and_own_ones_replace_them(default, everything):
+    secrets = [each for (kind, _), each in default.items() if kind == "Secret"]
+    policies = [each["metadata"]["annotations"]["helm.sh/resource-policy"] for each in secrets]
+    assert policies == ["keep"] * 4
+    assert [name for kind, name in everything if kind == "Secret"] == ["shop-anel-prometheus"]
+    volumes = json.dumps(pod_of(everything)["spec"]["volumes"])
+    assert set(re.findall(r"own-(\w+)", volumes)) == {"tls", "passwords", "keys", "backup"}
+
+
+def test_values_reach_the_node_and_prometheus_unchanged(everything):
+    settings = settings_of(everything)
+    assert (settings.capacity, settings.rack) == (1.5, 'a "b" <c>')
+    assert (settings.kafka.partitions, settings.limits.cache_bytes) == (4, 2**32)
+    assert (settings.backup.target, settings.backup.interval_s) == ("s3://backups/shop", 3600)
+    rules = yaml.safe_load(EVERYTHING["prometheus"]["rules"])
+    assert everything["PrometheusRule", "shop-anel"]["spec"] == rules
+    selector = everything["ServiceMonitor", "shop-anel"]["spec"]["selector"]["matchLabels"]
+    assert [
+        name
+        for (kind, name), each in everything.items()
+        if kind == "Service" and selector.items() <= each["metadata"]["labels"].items()
+    ] == ["shop-anel-nodes"]
+
+
+def test_scaling_restarts_no_pod_but_a_changed_setting_does(everything):
+    assert pod_of(render(EVERYTHING | {"replicas": 3})) == pod_of(everything)
+    assert pod_of(render(EVERYTHING | {"settings": {}})) != pod_of(everything)
+
+
+@pytest.mark.parametrize("release", ["anel", "7", "a.b", "x" * 53])
+def test_any_release_name_and_namespace_give_valid_names(release):
+    for (_, name), each in render(OWN_TLS, release, "123").items():
+        assert re.fullmatch(r"[a-z]([-a-z0-9]{0,61}[a-z0-9])?", name)
+        assert each["metadata"]["namespace"] == "123"
+        assert each["metadata"]["labels"]["app.kubernetes.io/instance"] == release
+
+
+@pytest.mark.parametrize(
+    ("values", "named"),
+    [
+        ({"replicas": 0}, "replicas"),
+        ({"replica": 5}, "replica"),
+        ({"settings": {"seeds": []}}, "settings.seeds cannot be set"),
+        ({"backup": {"target": "/backups/shop"}}, "needs backup.claim"),
+    ],
+)
+def test_a_wrong_value_is_refused_by_name(values, named):
+    done = helm("template", values=OWN_TLS | values)
+    assert done.returncode
+    assert named in done.stderr
+
+
+def test_an_update_takes_a_running_node_only_while_all_others_are_ready(monkeypatch):
+    monkeypatch.syspath_prepend(CHART / "scripts")
+    hook = importlib.import_module("after_change")
+    states = {
+        "ready": {"is_ready": True, "is_serving": True},
+        "unready": {"is_serving": True},
+        "crashed": {},
+    }
+
+    def taken(*pods):
+        """Take the pods' states, in capitals for those that are up to date."""
+        pod = hook.next_to_replace(
+            [
+                hook.Pod(str(number), is_outdated=state.islower(), **states[state.lower()])
+                for number, state in enumerate(pods)
+            ]
+        )
+        return pod and int(pod.name)
+
+    assert taken("ready", "ready", "ready") == 2
+    assert taken("ready", "ready", "READY") == 1
+    assert taken("unready", "ready", "ready") == 0
+    assert taken("UNREADY", "ready", "ready") is None
+    assert taken("ready", "ready", "CRASHED") is None
+    assert taken("unready", "unready", "ready") is None
+    assert taken("crashed", "crashed", "ready") == 1
