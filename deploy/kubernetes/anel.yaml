@@ -1,4 +1,4 @@
-# A ring of three on Kubernetes: docs/howto/deploy.md says what to make before, and how to begin.
+# A ring of three without Helm, kept as it is for the rings that it has made: docs/howto/kubernetes.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -50,7 +50,7 @@ def test_one_command_gives_a_ring_and_says_how_to_connect(shop, clients, tmp_pat
     login = ("--ca", tmp_path / "ca.crt", "--user", "admin", "--password-file")
     outside = (ANEL, *login, tmp_path / "admin.password")
     assert "3 of 3 nodes" in run(*outside, "status", "--contact", f"{shop.host}:8500").stdout
-    assert "anel.node" in shop.log(1)
+    assert "node ready" in shop.log(1)
     clients.check()
 
 

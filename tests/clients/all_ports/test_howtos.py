@@ -56,16 +56,8 @@ NOT_RUN = [
     (".*", "pip install ", "the tests install the pinned versions instead"),
     (".*", r"\s*(struck|problem|warning) ", "it is output"),
     (".*", "systemctl ", "it needs root and systemd"),
-    (
-        "deploy",
-        "anel certs ca",
-        "tests/process/commands/test_kubernetes.py runs it, up to kubectl",
-    ),
-    (
-        "deploy",
-        "podman |make (image|containers)|kubectl |rule_files",
-        "it needs Podman, Kubernetes or Prometheus",
-    ),
+    ("kubernetes", "", "it needs a cluster: tests/kubernetes"),
+    ("deploy", "podman |make (image|containers)|rule_files", "it needs Podman or Prometheus"),
     (
         "backup-and-restore",
         r"anel backup --target s3|\[backup\]",
