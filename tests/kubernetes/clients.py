@@ -19,6 +19,7 @@ from tests.kubernetes.release import eventually
 PAUSE_S = 0.5
 TIMEOUT_S = 10
 WRITES_TO_RESUME = 5
+ERROR_CHARS = 160
 
 
 class Redis:
@@ -152,7 +153,7 @@ class Clients(ExitStack):
             try:
                 self._clients[kind].write(key := f"{prefix}-{number}")
             except Exception as error:  # noqa: BLE001 - Whatever a client would meet counts.
-                self._errors[f"{kind} {type(error).__name__}"] += 1
+                self._errors[f"{kind} {type(error).__name__}: {error}"[:ERROR_CHARS]] += 1
             else:
                 self.acknowledged[kind].append(key)
 

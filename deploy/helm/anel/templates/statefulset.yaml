@@ -20,7 +20,7 @@
 - {name: ANEL_ADVERTISE_RESP, value: "$(POD_NAME).{{ $name }}-nodes.{{ $namespace }}.svc:{{ $ports.resp }}"}
 - {name: ANEL_ADVERTISE_KAFKA, value: "$(POD_NAME).{{ $name }}-nodes.{{ $namespace }}.svc:{{ $ports.kafka }}"}
 - name: ANEL_ADVICE_WHEN_DOWN
-  value: "If the ring was scaled down with kubectl, undo that with `kubectl -n {{ $namespace }} scale statefulset {{ $name }} --replicas={nodes}`, and scale with `helm upgrade` instead."
+  value: "If the ring was scaled down with kubectl, undo that with `kubectl -n {{ $namespace }} scale statefulset {{ $name }} --replicas={nodes}`, and scale with `helm upgrade` instead"
 {{- if .Values.backup.credentialsSecret }}
 - {name: AWS_SHARED_CREDENTIALS_FILE, value: /etc/anel/backup.credentials}
 {{- end }}
