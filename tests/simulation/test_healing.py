@@ -321,3 +321,22 @@ def test_a_leaver_that_has_died_holds_up_no_refill_and_no_other_leaver(monkeypat
     town.is_whole()
     town.ring.start(5)
     town.becomes(0, 1, 2, 3)
+
+
+@pytest.mark.parametrize("is_chain", [False, True])
+def test_a_join_finishes_although_a_node_dies_again_while_it_comes_back_in(
+    is_chain, monkeypatch
+):
+    town = HealingRing(5, layout={"is_chain": is_chain})
+    town.ring.crash(4)
+    town.has_out(4)
+    hold_up_changes(monkeypatch)
+    town.ring.start(4)
+    assert town.world.run(WAIT_MS, lambda: town.first.ring.view.change is not None)
+    newcomer = town.ring.add()
+    assert town.world.run(WAIT_MS, lambda: town.ids[newcomer] in town.first.ring.members)
+    town.ring.crash(4)
+    monkeypatch.undo()
+    town.has_out(4)
+    assert town.first.ring.view.member(town.ids[newcomer]).tokens
+    town.is_whole()

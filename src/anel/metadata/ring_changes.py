@@ -298,7 +298,8 @@ class RingChanges:
         change = self._ring.view.change
         lost = [node for node in change.lost if node not in self.progress] if change else []
         acked = [node for node, told in self.progress.items() if told.epoch >= epoch] + lost
-        kinds = ((each.replication, each.name in BUILT_IN) for each, _, _ in self._keyspaces())
+        built_in = BUILT_IN if self._ring.view.uses_raft else ()
+        kinds = ((each.replication, each.name in built_in) for each, _, _ in self._keyspaces())
         for replication, is_built_in in dict.fromkeys(kinds):
             moving = dict.fromkeys(part.sides for part in token_map.ranges(replication))
             for sides in moving:

@@ -287,8 +287,8 @@ def given_up_for(
 ) -> RingView:
     """Return the next epoch's view after nodes that were to receive rows have died.
 
-    If only newcomers are dead, the change goes on without them, so that the others can still
-    join. If a member is dead, the ring returns to its state before the change.
+    If only newcomers or nodes that were coming back in are dead, the change goes on without them, so
+    that the others can still join. If another member is dead, the ring returns to its state before the change.
 
     Args:
         view: The present view, which has a change in progress.
@@ -298,7 +298,7 @@ def given_up_for(
     assert change is not None
     members = change.members
     for node in dead:
-        if view.member(node) is not None:
+        if view.member(node) is not None and node not in view.out:
             return view.given_up(dead)
         try:
             members = undone(members, view.members, node, is_chain=change.is_chain)

@@ -12,8 +12,8 @@ a write.
 With a factor for each datacenter, LOCAL_QUORUM counts one datacenter's replicas, so the rule
 must hold in each datacenter as well as overall. SimpleStrategy promises nothing per datacenter:
 its local quorum is one of all replicas. Otherwise a dead node that was alone in its datacenter
-could not be replaced, although two other nodes have all of its data. For the same reason a change
-waits only for the overall rule in the built-in keyspaces, to which no door writes at LOCAL_QUORUM.
+could not be replaced, although two other nodes have all of its data. For the same reason a ring
+with Raft groups asks only the overall rule of its built-in keyspaces, which have no local writes.
 
 Source: CORRECTNESS 21, where the rule was simulated; scylladb#4208 and #15155 are what happens
 without it.
