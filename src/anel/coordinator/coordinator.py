@@ -26,7 +26,6 @@ from anel.coordinator.ports import RingPort, SchemaPort
 from anel.coordinator.quorums import Quorums, Required
 from anel.coordinator.read import OwnRead, ReadOperation, RowDone
 from anel.coordinator.replica import Replica
-from anel.coordinator.scan_walk import ScanWalk, TakePage, Walked
 from anel.coordinator.services import (
     PATIENCE_MS,
     RETRY_MS,
@@ -448,39 +447,6 @@ class Coordinator:
 
         self._scans.enter(begin)
 
-    def walk(
-        self,
-        table: Table,
-        level: ConsistencyLevel,
-        extent: Extent,
-        *,
-        on_page: TakePage,
-        done: Walked,
-    ) -> ScanWalk:
-        """Read an extent page by page, across replica sets.
-
-        Args:
-            extent: The range to read; `whole` returns that of a table.
-            on_page: Receives each page, and returns False to stop.
-            done: Called once at the end, with None or an error.
-
-        Returns:
-            The scan, which the caller must close if the client disconnects.
-        """
-
-        def read_page(extent: Extent, done: PageDone) -> None:
-            self.read_page(
-                table,
-                extent.start,
-                extent.end,
-                level,
-                done,
-                backward=extent.backward,
-                records_max=extent.records_max,
-            )
-
-        return ScanWalk(self._env, read_page, extent, on_page, done)
-
     def truncate(self, table: Table, done: Written) -> None:
         """Delete everything written to a table so far, on all nodes (CORRECTNESS 12)."""
         services = self.services
@@ -492,11 +458,6 @@ class Coordinator:
 def end_of(table: bytes) -> bytes:
     """Return the exclusive upper bound of the store keys of the table with this id."""
     return (int.from_bytes(table, "big") + 1).to_bytes(len(table), "big")
-
-
-def whole(table: bytes, *, backward: bool = False) -> Extent:
-    """Return the extent that covers the whole table with this id."""
-    return Extent(table, end_of(table), backward, RANGE_RECORDS_MAX)
 
 
 def _dropped(table: Table) -> UnknownTable:

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import pytest
 
 from anel.coordinator import merged_page
-from anel.coordinator.coordinator import end_of, whole
+from anel.coordinator.coordinator import end_of
 from anel.coordinator.merged_page import MergedPage, PageReply
 from anel.coordinator.page import Extent
 from anel.data.consistency import ConsistencyLevel
@@ -58,24 +58,25 @@ def walk(
     records_max: int = 500,
 ) -> list[Record]:
     """Read a whole table page by page."""
-    extent = whole(TABLE.id, backward=backward)._replace(records_max=records_max)
-    return walk_of(cluster, level, extent)
+    return walk_of(cluster, level, Extent(START, END, backward, records_max))
 
 
 def walk_of(cluster: Cluster, level: ConsistencyLevel, extent: Extent) -> list[Record]:
     """Read an extent page by page."""
     rows: list[Record] = []
-    end: list[AnelError | None] = []
-
-    def on_page(found: MergedPage) -> bool:
-        rows.extend(found.rows)
-        return True
-
-    cluster.nodes[0].coordinator.walk(TABLE, level, extent, on_page=on_page, done=end.append)
-    cluster.run()
-    assert end == [None]
-    assert cluster.nodes[0].coordinator.in_flight == 0
-    return rows
+    start, end, backward, records_max = extent
+    while True:
+        outcome = page(
+            cluster, level, start=start, end=end, backward=backward, records_max=records_max
+        )
+        cluster.run()
+        (found,) = outcome
+        assert isinstance(found, MergedPage)
+        assert cluster.nodes[0].coordinator.in_flight == 0
+        rows += found.rows
+        if found.resume is None:
+            return rows
+        start, end = (start, found.resume) if backward else (found.resume, end)
 
 
 def only(outcome: list[MergedPage | AnelError]) -> MergedPage:
@@ -312,53 +313,6 @@ def test_pages_are_bounded_in_flight_and_refused_without_a_keyspace() -> None:
     cluster.nodes[0].coordinator.services.permits.limit = 1
     cluster.nodes[0].schema.keyspaces = {}
     assert isinstance(page(cluster)[0], UnknownTable)
-
-
-def test_a_walk_ends_when_its_taker_has_enough() -> None:
-    cluster = Cluster()
-    for first in range(10):
-        cluster.nodes[0].put(b"v", ALL, key=bytes((65 + first,)))
-    cluster.run()
-    pages: list[MergedPage] = []
-    ends: list[AnelError | None] = []
-
-    def on_page(found: MergedPage) -> bool:
-        pages.append(found)
-        return len(pages) < 2
-
-    extent = Extent(START, END, backward=False, records_max=3)
-    cluster.nodes[0].coordinator.walk(TABLE, ALL, extent, on_page=on_page, done=ends.append)
-    cluster.run()
-    assert len(pages) == 2
-    assert ends == [None]
-
-
-def test_a_closed_walk_tells_nothing_more() -> None:
-    cluster = Cluster()
-    ends: list[AnelError | None] = []
-    walking = cluster.nodes[0].coordinator.walk(
-        TABLE, ALL, whole(TABLE.id), on_page=lambda _: True, done=ends.append
-    )
-    walking.close()
-    cluster.run()
-    walking = cluster.nodes[0].coordinator.walk(
-        TABLE, ALL, whole(TABLE.id), on_page=lambda _: True, done=ends.append
-    )
-    cluster.posted.popleft()()
-    walking.close()
-    cluster.run()
-    assert ends == []
-
-
-def test_a_walk_ends_with_the_failure_of_a_page() -> None:
-    cluster = Cluster()
-    cluster.dead = [1]
-    ends: list[AnelError | None] = []
-    cluster.nodes[0].coordinator.walk(
-        TABLE, ALL, whole(TABLE.id), on_page=lambda _: True, done=ends.append
-    )
-    cluster.run()
-    assert isinstance(ends[0], AnelError)
 
 
 def one_partition(cluster: Cluster, rows: int = 5) -> tuple[bytes, bytes]:
