@@ -16,7 +16,6 @@ from anel.doors.kit.backend import Backend, Page
 from anel.doors.kit.backend import Table as DoorTable
 from anel.env import Address, Callback, NodeId
 from anel.errors import AnelError
-from anel.programs.port import ProgramRunnerPort
 
 
 class NodeFacts(NamedTuple):
@@ -111,10 +110,6 @@ class RowSource(Protocol):
 
 class CqlBackend(Backend, Protocol):
     """One node, as the CQL door sees it."""
-
-    @property
-    def programs(self) -> ProgramRunnerPort | None:  # type: ignore[override]
-        """Runs programs. None only in unit tests; statements that need it are then refused."""
 
     @property
     def cluster_name(self) -> str:

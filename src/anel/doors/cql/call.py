@@ -8,6 +8,7 @@ Source: native protocol v5, sections 4.1.4 to 4.1.7 and 4.2.5.
 """
 
 from collections.abc import Callable, Sequence
+from dataclasses import KW_ONLY, dataclass, field
 from enum import Enum
 from typing import Final, NamedTuple, Protocol, TypeAlias
 from typing import Literal as OneOf
@@ -91,6 +92,7 @@ class Trace(Protocol):
         """Record a step in human-readable form."""
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Call:
     """The parameters and the callback of one execution of a plan.
 
@@ -109,47 +111,19 @@ class Call:
         trace: Records the steps if the client asked for tracing; otherwise None.
     """
 
-    __slots__ = (
-        "consistency",
-        "done",
-        "keyspace",
-        "now_s",
-        "page_size",
-        "paging_state",
-        "serial_consistency",
-        "timestamp",
-        "trace",
-        "values",
-        "version",
-        "warnings",
-    )
-
-    def __init__(
-        self,
-        values: Sequence[Value],
-        consistency: ConsistencyLevel,
-        done: Callable[[Outcome], None],
-        *,
-        page_size: int = 0,
-        paging_state: bytes | None = None,
-        serial_consistency: ConsistencyLevel | None = None,
-        timestamp: int | None = None,
-        now_s: int | None = None,
-        keyspace: str | None = None,
-        version: int = 5,
-    ) -> None:
-        self.values = values
-        self.consistency = consistency
-        self.done = done
-        self.page_size = page_size
-        self.paging_state = paging_state
-        self.serial_consistency = serial_consistency
-        self.timestamp = timestamp
-        self.now_s = now_s
-        self.keyspace = keyspace
-        self.version = version
-        self.warnings: list[str] = []
-        self.trace: Trace | None = None
+    values: Sequence[Value]
+    consistency: ConsistencyLevel
+    done: Callable[[Outcome], None]
+    _: KW_ONLY
+    page_size: int = 0
+    paging_state: bytes | None = None
+    serial_consistency: ConsistencyLevel | None = None
+    timestamp: int | None = None
+    now_s: int | None = None
+    keyspace: str | None = None
+    version: int = 5
+    warnings: list[str] = field(default_factory=list)
+    trace: Trace | None = None
 
     @property
     def is_abandoned(self) -> bool:

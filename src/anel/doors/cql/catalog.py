@@ -81,9 +81,7 @@ class Catalog:
         )
         self.traces = Traces(backend.now, self.context, own.address, backend.share_trace)
         self.clients: dict[Client, None] = {}
-        strong = backend.programs
-        self._serial_rows = None if strong is None else SerialRows(backend, strong)
-        serial = self._serial_rows or backend
+        self._serial_rows = serial = SerialRows(backend, backend.programs)
         self._redis_rows = RowView(serial, lambda raw: shown(raw, backend.now_ms()))
         self._dynamodb_rows = RowView(serial, without_bookkeeping)
         self._shapes: dict[bytes, TableShape] = {}
@@ -156,8 +154,8 @@ class Catalog:
         if is_dynamodb_table(shape.table):
             return self._dynamodb_rows
         of_system = self.system.source(shape, reader)
-        if of_system is not None or self._serial_rows is None:
-            return of_system or self.backend
+        if of_system is not None:
+            return of_system
         if level in SERIAL_LEVELS or shape.table.is_serial:
             return self._serial_rows
         return self.backend

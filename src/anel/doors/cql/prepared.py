@@ -164,10 +164,6 @@ class StatementCache(Generic[K]):
         ):
             self._let_go(key)
 
-    def clear(self) -> None:
-        self._kept.clear()
-        self._size = 0
-
     def _let_go(self, newest: K) -> None:
         oldest = next(iter(self._kept))
         statement = self._kept.pop(oldest)

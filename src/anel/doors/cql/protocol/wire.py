@@ -18,7 +18,6 @@ from typing import Final
 from anel.env import Address
 from anel.errors import RemoteProtocolError
 
-VERSIONS: Final = (3, 4, 5)
 VERSION_MIN: Final = 3
 VERSION_MAX: Final = 5
 RESPONSE: Final = 0x80  # The first bit of the version byte: from server to client.
@@ -153,10 +152,6 @@ class Reader:
         taken = self.body[self.at : end]
         self.at = end
         return taken
-
-    def byte(self) -> int:
-        """Read [byte]."""
-        return self.take(1)[0]
 
     def short(self) -> int:
         """Read [short]."""

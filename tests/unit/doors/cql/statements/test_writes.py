@@ -9,7 +9,7 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.row import Kind
 from anel.doors.cql.call import UNSET
 from anel.doors.cql.statements.modify.writing import TIMESTAMP_MIN
-from anel.errors import InvalidRequest, InvalidStatement, NotSupported, WriteTimeout
+from anel.errors import InvalidRequest, InvalidStatement, WriteTimeout
 from anel.limits import MIB, ROW_BYTES_MAX
 from tests.unit.doors.cql.statements.writing_bench import START_MS, WritingBench, int_
 
@@ -188,22 +188,6 @@ def test_what_makes_no_sense_is_refused(bench: WritingBench, text: str, message:
 def test_setting_a_column_twice_is_a_mistake_of_syntax(bench: WritingBench) -> None:
     outcome = bench.run("UPDATE plain SET v = 'x', v = 'y' WHERE k = 1 AND c = 1")
     assert isinstance(outcome, InvalidStatement)
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        "INSERT INTO plain (k, c) VALUES (1, 1) IF NOT EXISTS",
-        "UPDATE plain SET v = 'x' WHERE k = 1 AND c = 1 IF EXISTS",
-        "UPDATE plain SET v = 'x' WHERE k = 1 AND c = 1 IF w = 1",
-        "DELETE FROM plain WHERE k = 1 AND c = 1 IF EXISTS",
-        """INSERT INTO plain JSON '{"k": 1, "c": 1}' IF NOT EXISTS""",
-    ],
-)
-def test_conditions_are_said_to_be_not_supported_yet(bench: WritingBench, text: str) -> None:
-    outcome = bench.run(text)
-    assert isinstance(outcome, NotSupported)
-    assert "conditional writes (IF)" in str(outcome)
 
 
 def test_serial_levels_are_refused(bench: WritingBench) -> None:

@@ -1,26 +1,23 @@
 """Plans USE, TRUNCATE and the statements that define keyspaces, tables and types."""
 
+from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TypeAlias
+from typing import TypeAlias, TypeVar
 
 from anel.doors.cql.call import VOID, Call, Result, SetKeyspace
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar import syntax
-from anel.doors.cql.statements.ddl.indexes import plan_create_index, plan_drop_index
+from anel.doors.cql.statements.ddl.indexes import drop_index, plan_create_index
 from anel.doors.cql.statements.ddl.keyspaces import (
-    plan_alter_keyspace,
-    plan_create_keyspace,
-    plan_drop_keyspace,
+    alter_keyspace,
+    create_keyspace,
+    drop_keyspace,
 )
 from anel.doors.cql.statements.ddl.schema_plan import SchemaPlan, full_name
-from anel.doors.cql.statements.ddl.table_alterations import plan_alter_table
-from anel.doors.cql.statements.ddl.tables import plan_create_table, plan_drop_table
-from anel.doors.cql.statements.ddl.types import (
-    plan_alter_type,
-    plan_create_type,
-    plan_drop_type,
-)
-from anel.doors.cql.statements.ddl.views import plan_change_view, plan_create_view
+from anel.doors.cql.statements.ddl.table_alterations import alter_table
+from anel.doors.cql.statements.ddl.tables import create_table, drop_table
+from anel.doors.cql.statements.ddl.types import alter_type, create_type, drop_type
+from anel.doors.cql.statements.ddl.views import change_view, plan_create_view
 from anel.doors.kit import ring
 from anel.errors import InvalidRequest
 from anel.security.permissions import OWN_KEYSPACES
@@ -43,6 +40,9 @@ Definition: TypeAlias = (
     | syntax.AlterType
     | syntax.DropType
 )
+_S = TypeVar("_S")
+_Run: TypeAlias = Callable[[_S, Catalog, str, str, Call], Awaitable[Result]]
+"""Runs a statement, given the keyspace and the name of the object that it is about."""
 
 
 def plan_definition(
@@ -56,68 +56,64 @@ def plan_definition(
     Raises:
         InvalidRequest: A name needs a keyspace.
     """
+
+    def named(run: _Run[_S], statement: _S, written: syntax.TableName) -> SchemaPlan:
+        resolved, name = full_name(written, keyspace)
+        return SchemaPlan(resolved, partial(run, statement, catalog, resolved, name))
+
     match statement:
         case syntax.Use():
-            return plan_use(statement, catalog)
+            return SchemaPlan(statement.keyspace, partial(_use, statement, catalog))
         case syntax.Truncate():
-            return plan_truncate(statement, catalog, keyspace)
+            return named(_truncate, statement, statement.table)
         case syntax.CreateKeyspace():
-            return plan_create_keyspace(statement, catalog)
+            return SchemaPlan(statement.name, partial(create_keyspace, statement, catalog))
         case syntax.AlterKeyspace():
-            return plan_alter_keyspace(statement, catalog)
+            return SchemaPlan(statement.name, partial(alter_keyspace, statement, catalog))
         case syntax.DropKeyspace():
-            return plan_drop_keyspace(statement, catalog)
+            return SchemaPlan(statement.name, partial(drop_keyspace, statement, catalog))
         case syntax.CreateTable():
-            return plan_create_table(statement, catalog, keyspace)
+            return named(create_table, statement, statement.table)
         case syntax.AlterTable():
-            return plan_alter_table(statement, catalog, keyspace)
+            return named(alter_table, statement, statement.table)
         case syntax.DropTable():
-            return plan_drop_table(statement, catalog, keyspace)
+            return named(drop_table, statement, statement.table)
         case syntax.CreateIndex():
             return plan_create_index(statement, catalog, keyspace)
         case syntax.DropIndex():
-            return plan_drop_index(statement, catalog, keyspace)
+            return named(drop_index, statement, statement.name)
         case syntax.CreateView():
             return plan_create_view(statement, catalog, keyspace)
         case syntax.AlterView() | syntax.DropView():
-            return plan_change_view(statement, catalog, keyspace)
+            return named(change_view, statement, statement.view)
         case syntax.CreateType():
-            return plan_create_type(statement, catalog, keyspace)
+            return named(create_type, statement, statement.type)
         case syntax.AlterType():
-            return plan_alter_type(statement, catalog, keyspace)
+            return named(alter_type, statement, statement.type)
         case syntax.DropType():
-            return plan_drop_type(statement, catalog, keyspace)
+            return named(drop_type, statement, statement.type)
 
 
-def plan_use(statement: syntax.Use, catalog: Catalog) -> SchemaPlan:
+async def _use(statement: syntax.Use, catalog: Catalog, call: Call) -> Result:
     name = statement.keyspace
-
-    async def run(call: Call) -> Result:
-        if name not in OWN_KEYSPACES and catalog.backend.schema.keyspace(name) is None:
-            raise InvalidRequest(f"Keyspace '{name}' does not exist")
-        return SetKeyspace(name)
-
-    return SchemaPlan(name, run)
+    if name not in OWN_KEYSPACES and catalog.backend.schema.keyspace(name) is None:
+        raise InvalidRequest(f"Keyspace '{name}' does not exist")
+    return SetKeyspace(name)
 
 
-def plan_truncate(
-    statement: syntax.Truncate, catalog: Catalog, keyspace: str | None
-) -> SchemaPlan:
-    """Plan TRUNCATE.
+async def _truncate(
+    statement: syntax.Truncate, catalog: Catalog, keyspace: str, name: str, call: Call
+) -> Result:
+    """Run TRUNCATE.
 
     It succeeds on all nodes or fails (CORRECTNESS 12). Errors are worded as in Cassandra 5.0.
     """
-    keyspace, name = full_name(statement.table, keyspace)
-
-    async def run(call: Call) -> Result:
-        shape = catalog.shape(keyspace, name)
-        if catalog.system.source(shape) is not None:
-            raise InvalidRequest(f"Truncation is not supported by table {keyspace}.{name}")
-        if shape.table.base:
-            raise InvalidRequest(
-                "Cannot TRUNCATE materialized view directly; must truncate base table instead"
-            )
-        await ring.call(partial(catalog.backend.truncate, shape.table))
-        return VOID
-
-    return SchemaPlan(keyspace, run)
+    shape = catalog.shape(keyspace, name)
+    if catalog.system.source(shape) is not None:
+        raise InvalidRequest(f"Truncation is not supported by table {keyspace}.{name}")
+    if shape.table.base:
+        raise InvalidRequest(
+            "Cannot TRUNCATE materialized view directly; must truncate base table instead"
+        )
+    await ring.call(partial(catalog.backend.truncate, shape.table))
+    return VOID

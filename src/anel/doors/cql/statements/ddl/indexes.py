@@ -29,12 +29,7 @@ from anel.doors.cql.statements.ddl.schema_plan import (
     is_word,
 )
 from anel.doors.cql.statements.ddl.table_columns import without_order
-from anel.errors import (
-    AlreadyExists,
-    InvalidRequest,
-    InvalidSetting,
-    NotSupported,
-)
+from anel.errors import AlreadyExists, InvalidRequest, InvalidSetting, NotSupported
 from anel.security.permissions import Permission, table_path
 
 CLASSIC = "legacy_local_table"
@@ -129,45 +124,39 @@ def plan_create_index(
         )
         try:
             return await commit(call, change, create, is_lenient=statement.if_not_exists)
-        except (
-            AlreadyExists
-        ) as error:  # The protocol has that error for keyspaces and tables only.
+        except AlreadyExists as error:
+            # The protocol has that error for keyspaces and tables only.
             raise InvalidRequest(error.text) from None
 
     return SchemaPlan(keyspace, run)
 
 
-def plan_drop_index(
-    statement: syntax.DropIndex, catalog: Catalog, keyspace: str | None
-) -> SchemaPlan:
-    keyspace, name = full_name(statement.name, keyspace)
-
-    async def run(call: Call) -> Result:
-        check_changeable(keyspace)
-        known = catalog.backend.schema.keyspace(keyspace)
-        table = next(
-            (
-                each.name
-                for each in (() if known is None else known.tables)
-                if any(index.name == name for index in each.indexes)
-            ),
-            None,
-        )
-        if table is None:
-            if not statement.if_exists:
-                raise InvalidRequest(f"Index '{keyspace}.{name}' doesn't exist'")
-            return VOID
-        # The table is known only now, so the permission is checked here.
-        check(call.principal, ((Permission.ALTER, table_path(keyspace, table)),))
-        change = SchemaChange("UPDATED", "TABLE", keyspace, table)
-        start = partial(
-            catalog.backend.schema.change,
-            f"drop index {keyspace}.{name}",
-            lambda schema, _: schema.drop_index(keyspace, name),
-        )
-        return await commit(call, change, start, is_lenient=statement.if_exists)
-
-    return SchemaPlan(keyspace, run)
+async def drop_index(
+    statement: syntax.DropIndex, catalog: Catalog, keyspace: str, name: str, call: Call
+) -> Result:
+    check_changeable(keyspace)
+    known = catalog.backend.schema.keyspace(keyspace)
+    table = next(
+        (
+            each.name
+            for each in (() if known is None else known.tables)
+            if any(index.name == name for index in each.indexes)
+        ),
+        None,
+    )
+    if table is None:
+        if not statement.if_exists:
+            raise InvalidRequest(f"Index '{keyspace}.{name}' doesn't exist'")
+        return VOID
+    # The table is known only now, so the permission is checked here.
+    check(call.principal, ((Permission.ALTER, table_path(keyspace, table)),))
+    change = SchemaChange("UPDATED", "TABLE", keyspace, table)
+    start = partial(
+        catalog.backend.schema.change,
+        f"drop index {keyspace}.{name}",
+        lambda schema, _: schema.drop_index(keyspace, name),
+    )
+    return await commit(call, change, start, is_lenient=statement.if_exists)
 
 
 def _same(table: Table, definition: IndexDefinition) -> str:

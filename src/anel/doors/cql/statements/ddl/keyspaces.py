@@ -9,12 +9,7 @@ from anel.data.replication import ANYWHERE, Replication, by_datacenter, simple
 from anel.doors.cql.call import VOID, Call, Result, SchemaChange
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar import syntax
-from anel.doors.cql.statements.ddl.schema_plan import (
-    SchemaPlan,
-    check_changeable,
-    commit,
-    is_word,
-)
+from anel.doors.cql.statements.ddl.schema_plan import check_changeable, commit, is_word
 from anel.doors.cql.statements.ddl.table_options import map_of, truth
 from anel.errors import (
     AlreadyExists,
@@ -31,90 +26,82 @@ _PACKAGE = "org.apache.cassandra.locator."
 _SIMPLE, _BY_TOPOLOGY, _LOCAL = "SimpleStrategy", "NetworkTopologyStrategy", "LocalStrategy"
 
 
-def plan_create_keyspace(statement: syntax.CreateKeyspace, catalog: Catalog) -> SchemaPlan:
+async def create_keyspace(
+    statement: syntax.CreateKeyspace, catalog: Catalog, call: Call
+) -> Result:
     name = statement.name
-
-    async def run(call: Call) -> Result:
-        options = _Options(statement.options)
-        if options.replication is None:
-            raise InvalidRequest("Missing mandatory option 'replication'")
-        if not options.replication.get("class"):
-            raise InvalidSetting("Missing replication strategy class")
-        if name in OWN_KEYSPACES:
-            raise InvalidRequest(f"System keyspace '{name}' is not user-modifiable")
-        if not is_word(name):
-            raise InvalidRequest(
-                "Keyspace name must not be empty and must contain alphanumeric or underscore "
-                f'characters only (got "{name}")'
-            )
-        if len(name) > KEYSPACE_NAME_MAX:
-            raise InvalidRequest(
-                f"Keyspace name must not be more than {KEYSPACE_NAME_MAX} characters long "
-                f'(got {len(name)} characters for "{name}")'
-            )
-        if catalog.backend.schema.keyspace(name) is not None:
-            if not statement.if_not_exists:
-                raise AlreadyExists(f'Cannot add existing keyspace "{name}"', name)
-            return VOID
-        replication = _replication(options.replication, name, catalog, call)
-        change = SchemaChange("CREATED", "KEYSPACE", name)
-        start = partial(
-            catalog.backend.schema.create_keyspace,
-            name,
-            replication,
-            durable_writes=options.durable_writes is not False,
+    options = _Options(statement.options)
+    if options.replication is None:
+        raise InvalidRequest("Missing mandatory option 'replication'")
+    if not options.replication.get("class"):
+        raise InvalidSetting("Missing replication strategy class")
+    if name in OWN_KEYSPACES:
+        raise InvalidRequest(f"System keyspace '{name}' is not user-modifiable")
+    if not is_word(name):
+        raise InvalidRequest(
+            "Keyspace name must not be empty and must contain alphanumeric or underscore "
+            f'characters only (got "{name}")'
         )
-        return await commit(call, change, start, is_lenient=statement.if_not_exists)
+    if len(name) > KEYSPACE_NAME_MAX:
+        raise InvalidRequest(
+            f"Keyspace name must not be more than {KEYSPACE_NAME_MAX} characters long "
+            f'(got {len(name)} characters for "{name}")'
+        )
+    if catalog.backend.schema.keyspace(name) is not None:
+        if not statement.if_not_exists:
+            raise AlreadyExists(f'Cannot add existing keyspace "{name}"', name)
+        return VOID
+    replication = _replication(options.replication, name, catalog, call)
+    change = SchemaChange("CREATED", "KEYSPACE", name)
+    start = partial(
+        catalog.backend.schema.create_keyspace,
+        name,
+        replication,
+        durable_writes=options.durable_writes is not False,
+    )
+    return await commit(call, change, start, is_lenient=statement.if_not_exists)
 
-    return SchemaPlan(name, run)
 
-
-def plan_alter_keyspace(statement: syntax.AlterKeyspace, catalog: Catalog) -> SchemaPlan:
+async def alter_keyspace(
+    statement: syntax.AlterKeyspace, catalog: Catalog, call: Call
+) -> Result:
     name = statement.name
-
-    async def run(call: Call) -> Result:
-        options = _Options(statement.options)
-        check_changeable(name)
-        present = catalog.backend.schema.keyspace(name)
-        if present is None:
-            if not statement.if_exists:
-                raise InvalidRequest(f"Keyspace '{name}' doesn't exist")
-            return VOID
-        replication = None
-        if options.replication is not None:
-            replication = _replication(
-                options.replication, name, catalog, call, before=present.replication
-            )
-        change = SchemaChange("UPDATED", "KEYSPACE", name)
-        start = partial(
-            catalog.backend.schema.alter_keyspace,
-            name,
-            replication,
-            durable_writes=options.durable_writes,
+    options = _Options(statement.options)
+    check_changeable(name)
+    present = catalog.backend.schema.keyspace(name)
+    if present is None:
+        if not statement.if_exists:
+            raise InvalidRequest(f"Keyspace '{name}' doesn't exist")
+        return VOID
+    replication = None
+    if options.replication is not None:
+        replication = _replication(
+            options.replication, name, catalog, call, before=present.replication
         )
-        return await commit(call, change, start, is_lenient=statement.if_exists)
+    change = SchemaChange("UPDATED", "KEYSPACE", name)
+    start = partial(
+        catalog.backend.schema.alter_keyspace,
+        name,
+        replication,
+        durable_writes=options.durable_writes,
+    )
+    return await commit(call, change, start, is_lenient=statement.if_exists)
 
-    return SchemaPlan(name, run)
 
-
-def plan_drop_keyspace(statement: syntax.DropKeyspace, catalog: Catalog) -> SchemaPlan:
+async def drop_keyspace(statement: syntax.DropKeyspace, catalog: Catalog, call: Call) -> Result:
     name = statement.name
-
-    async def run(call: Call) -> Result:
-        check_changeable(name)
-        if catalog.backend.schema.keyspace(name) is None:
-            if not statement.if_exists:
-                raise InvalidRequest(f"Keyspace '{name}' doesn't exist")
-            return VOID
-        change = SchemaChange("DROPPED", "KEYSPACE", name)
-        start = partial(
-            catalog.backend.schema.change,
-            f"drop keyspace {name}",
-            lambda schema, _: schema.drop_keyspace(name),
-        )
-        return await commit(call, change, start, is_lenient=statement.if_exists)
-
-    return SchemaPlan(name, run)
+    check_changeable(name)
+    if catalog.backend.schema.keyspace(name) is None:
+        if not statement.if_exists:
+            raise InvalidRequest(f"Keyspace '{name}' doesn't exist")
+        return VOID
+    change = SchemaChange("DROPPED", "KEYSPACE", name)
+    start = partial(
+        catalog.backend.schema.change,
+        f"drop keyspace {name}",
+        lambda schema, _: schema.drop_keyspace(name),
+    )
+    return await commit(call, change, start, is_lenient=statement.if_exists)
 
 
 class _Options:

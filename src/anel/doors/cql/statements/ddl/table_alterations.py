@@ -1,4 +1,4 @@
-"""Plans ALTER TABLE, which adds, drops, renames or masks columns, or changes options.
+"""ALTER TABLE, which adds, drops, renames or masks columns, or changes options.
 
 Source: CQL 3.4.7, "Data definition"; Cassandra 5.0 for the error messages.
 """
@@ -13,12 +13,7 @@ from anel.doors.cql.call import VOID, Call, ColumnSpec, Result, SchemaChange
 from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog, unportable
 from anel.doors.cql.change_topics import stored_options
 from anel.doors.cql.grammar import syntax
-from anel.doors.cql.statements.ddl.schema_plan import (
-    SchemaPlan,
-    check_changeable,
-    commit,
-    full_name,
-)
+from anel.doors.cql.statements.ddl.schema_plan import check_changeable, commit
 from anel.doors.cql.statements.ddl.table_columns import (
     STATICS_NEED_CLUSTERING,
     check_addition,
@@ -33,25 +28,20 @@ from anel.doors.kit.schema_port import Change
 from anel.errors import InvalidRequest, InvalidSetting
 
 
-def plan_alter_table(
-    statement: syntax.AlterTable, catalog: Catalog, keyspace: str | None
-) -> SchemaPlan:
-    keyspace, name = full_name(statement.table, keyspace)
-
-    async def run(call: Call) -> Result:
-        check_changeable(keyspace)
-        table = catalog.backend.schema.table(keyspace, name)
-        if table is not None:
-            return await _Alteration(table, catalog, call).make(statement.change)
-        if catalog.view(keyspace, name) is not None:
-            raise InvalidRequest(
-                "Cannot use ALTER TABLE on a materialized view; use ALTER MATERIALIZED VIEW instead"
-            )
-        if not statement.if_exists:
-            raise InvalidRequest(f"Table '{keyspace}.{name}' doesn't exist")
-        return VOID
-
-    return SchemaPlan(keyspace, run)
+async def alter_table(
+    statement: syntax.AlterTable, catalog: Catalog, keyspace: str, name: str, call: Call
+) -> Result:
+    check_changeable(keyspace)
+    table = catalog.backend.schema.table(keyspace, name)
+    if table is not None:
+        return await _Alteration(table, catalog, call).make(statement.change)
+    if catalog.view(keyspace, name) is not None:
+        raise InvalidRequest(
+            "Cannot use ALTER TABLE on a materialized view; use ALTER MATERIALIZED VIEW instead"
+        )
+    if not statement.if_exists:
+        raise InvalidRequest(f"Table '{keyspace}.{name}' doesn't exist")
+    return VOID
 
 
 class _Alteration:

@@ -14,7 +14,7 @@ from anel.data.types.cql_type import CqlType
 from anel.data.types.parse import parse_type
 from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog
 from anel.doors.cql.statements.ddl.table_options import SERIAL
-from anel.errors import InvalidRequest, InvalidSetting, NotSupported
+from anel.errors import InvalidRequest, InvalidSetting
 
 STATICS_NEED_CLUSTERING = (
     "Static columns are only useful (and thus allowed) if the table has at least one "
@@ -51,16 +51,6 @@ def without_order(type_: CqlType) -> str:
     if isinstance(type_, UserTypeType):
         return "UDTs containing durations"
     return "tuples containing durations" if type_.element_types else "durations"
-
-
-def check_programs(catalog: Catalog, columns: Sequence[Column], *, is_serial: bool) -> None:
-    """Refuse serial and counter tables on a node that cannot run programs."""
-    if catalog.backend.programs is not None:
-        return
-    if is_serial:
-        raise NotSupported("serial tables are not supported yet (docs/reference/cql.md)")
-    if any(column.type == COUNTER for column in columns):
-        raise NotSupported("counters are not supported yet (docs/reference/cql.md)")
 
 
 def check_counters(columns: Sequence[Column], options: Mapping[str, OptionValue]) -> None:

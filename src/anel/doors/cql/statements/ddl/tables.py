@@ -15,18 +15,15 @@ from anel.doors.cql.change_topics import stored_options
 from anel.doors.cql.compact_storage import check_compact
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.ddl.schema_plan import (
-    SchemaPlan,
     check_changeable,
     check_keyspace,
     commit,
-    full_name,
     is_word,
 )
 from anel.doors.cql.statements.ddl.table_columns import (
     STATICS_NEED_CLUSTERING,
     check_counters,
     check_nested,
-    check_programs,
     check_undeclared,
     holds_duration,
 )
@@ -36,78 +33,65 @@ from anel.doors.cql.statements.type_names import is_counter, type_named
 from anel.errors import AlreadyExists, InvalidRequest, InvalidSetting
 
 
-def plan_create_table(
-    statement: syntax.CreateTable, catalog: Catalog, keyspace: str | None
-) -> SchemaPlan:
-    keyspace, name = full_name(statement.table, keyspace)
-
-    async def run(call: Call) -> Result:
-        check_keyspace(catalog, keyspace)
-        if catalog.backend.schema.table(keyspace, name) is not None:
-            if not statement.if_not_exists:
-                raise AlreadyExists(
-                    f'Cannot add already existing table "{name}" to keyspace "{keyspace}"',
-                    keyspace,
-                    name,
-                )
-            return VOID
-        if not is_word(name):
-            raise InvalidSetting(
-                f"{keyspace}.{name}: Table name must not be empty or not contain "
-                f'non-alphanumeric-underscore characters (got "{name}")'
+async def create_table(
+    statement: syntax.CreateTable, catalog: Catalog, keyspace: str, name: str, call: Call
+) -> Result:
+    check_keyspace(catalog, keyspace)
+    if catalog.backend.schema.table(keyspace, name) is not None:
+        if not statement.if_not_exists:
+            raise AlreadyExists(
+                f'Cannot add already existing table "{name}" to keyspace "{keyspace}"',
+                keyspace,
+                name,
             )
-        options = check_options(statement.options, call.warnings)
-        columns = _Columns(statement, keyspace, catalog).checked()
-        masks = masks_of(statement.columns, keyspace, name, catalog)
-        check_undeclared(options.get(UNDECLARED_OPTION), columns)
-        check_counters(columns, options)
-        if statement.is_compact:
-            options[COMPACT_STORAGE] = True
-        is_serial = bool(options.pop(SERIAL, False))
-        check_programs(catalog, columns, is_serial=is_serial)
-        is_ordered = is_serial or any(column.type == COUNTER for column in columns)
-        options = stored_options(catalog, f"{keyspace}.{name}", options, is_serial=is_ordered)
-        check_new_id(options, catalog, call.warnings)
-        change = SchemaChange("CREATED", "TABLE", keyspace, name)
-        definition = TableDefinition(columns, serial=is_serial, options=options)
-
-        def create(schema: Schema, at: Stamp) -> Schema:
-            schema = schema.create_table(keyspace, name, definition, at)
-            return schema.set_masks(keyspace, name, masks, at) if masks else schema
-
-        start = partial(
-            catalog.backend.schema.change, f"create table {keyspace}.{name}", create
+        return VOID
+    if not is_word(name):
+        raise InvalidSetting(
+            f"{keyspace}.{name}: Table name must not be empty or not contain "
+            f'non-alphanumeric-underscore characters (got "{name}")'
         )
-        return await commit(call, change, start, is_lenient=statement.if_not_exists)
+    options = check_options(statement.options, call.warnings)
+    columns = _Columns(statement, keyspace, catalog).checked()
+    masks = masks_of(statement.columns, keyspace, name, catalog)
+    check_undeclared(options.get(UNDECLARED_OPTION), columns)
+    check_counters(columns, options)
+    if statement.is_compact:
+        options[COMPACT_STORAGE] = True
+    is_serial = bool(options.pop(SERIAL, False))
+    is_ordered = is_serial or any(column.type == COUNTER for column in columns)
+    options = stored_options(catalog, f"{keyspace}.{name}", options, is_serial=is_ordered)
+    check_new_id(options, catalog, call.warnings)
+    change = SchemaChange("CREATED", "TABLE", keyspace, name)
+    definition = TableDefinition(columns, serial=is_serial, options=options)
 
-    return SchemaPlan(keyspace, run)
+    def create(schema: Schema, at: Stamp) -> Schema:
+        schema = schema.create_table(keyspace, name, definition, at)
+        return schema.set_masks(keyspace, name, masks, at) if masks else schema
+
+    start = partial(catalog.backend.schema.change, f"create table {keyspace}.{name}", create)
+    return await commit(call, change, start, is_lenient=statement.if_not_exists)
 
 
-def plan_drop_table(
-    statement: syntax.DropTable, catalog: Catalog, keyspace: str | None
-) -> SchemaPlan:
-    keyspace, name = full_name(statement.table, keyspace)
-
-    async def run(call: Call) -> Result:
-        check_changeable(keyspace)
-        if catalog.view(keyspace, name) is not None:
-            raise InvalidRequest(
-                "Cannot use DROP TABLE on a materialized view. Please use DROP MATERIALIZED VIEW "
-                "instead."
-            )
-        if catalog.backend.schema.table(keyspace, name) is None:
-            if not statement.if_exists:
-                raise InvalidRequest(f"Table '{keyspace}.{name}' doesn't exist")
-            return VOID
-        change = SchemaChange("DROPPED", "TABLE", keyspace, name)
-        start = partial(
-            catalog.backend.schema.change,
-            f"drop table {keyspace}.{name}",
-            lambda schema, _: schema.drop_table(keyspace, name),
+async def drop_table(
+    statement: syntax.DropTable, catalog: Catalog, keyspace: str, name: str, call: Call
+) -> Result:
+    check_changeable(keyspace)
+    if catalog.view(keyspace, name) is not None:
+        raise InvalidRequest(
+            "Cannot use DROP TABLE on a materialized view. Please use DROP MATERIALIZED VIEW "
+            "instead."
         )
-        return await commit(call, change, start, is_lenient=statement.if_exists)
-
-    return SchemaPlan(keyspace, run)
+    if catalog.backend.schema.table(keyspace, name) is None:
+        if not statement.if_exists:
+            raise InvalidRequest(f"Table '{keyspace}.{name}' doesn't exist")
+        return VOID
+    change = SchemaChange("DROPPED", "TABLE", keyspace, name)
+    start = partial(
+        catalog.backend.schema.change,
+        f"drop table {keyspace}.{name}",
+        lambda schema, _: schema.drop_table(keyspace, name),
+    )
+    return await commit(call, change, start, is_lenient=statement.if_exists)
 
 
 class _Columns:

@@ -9,85 +9,64 @@ from anel.data.schema.schema import UserType
 from anel.doors.cql.call import VOID, Call, Result, SchemaChange
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar import syntax
-from anel.doors.cql.statements.ddl.schema_plan import (
-    SchemaPlan,
-    check_changeable,
-    check_keyspace,
-    commit,
-    full_name,
-)
+from anel.doors.cql.statements.ddl.schema_plan import check_changeable, check_keyspace, commit
 from anel.doors.cql.statements.type_names import is_counter, is_user_type, type_named
 from anel.doors.kit.schema_port import Change
 from anel.errors import AlreadyExists, InvalidRequest, InvalidStatement
 
 
-def plan_create_type(
-    statement: syntax.CreateType, catalog: Catalog, keyspace: str | None
-) -> SchemaPlan:
-    keyspace, name = full_name(statement.type, keyspace)
-
-    async def run(call: Call) -> Result:
-        check_keyspace(catalog, keyspace)
-        if _find(catalog, keyspace, name) is not None:
-            if not statement.if_not_exists:
-                raise InvalidRequest(f"A user type with name '{name}' already exists")
-            return VOID
-        if not is_user_type(syntax.TypeName(name)):
-            raise InvalidStatement(f"{name} is a built-in CQL type: choose another name")
-        fields = tuple(
-            (field, _field_type(type_, keyspace, catalog)) for field, type_ in statement.fields
-        )
-        change = SchemaChange("CREATED", "TYPE", keyspace, name)
-        create = partial(
-            catalog.backend.schema.change,
-            f"create type {keyspace}.{name}",
-            lambda schema, at: schema.create_type(UserType(keyspace, name, fields), at),
-        )
-        try:
-            return await commit(call, change, create, is_lenient=statement.if_not_exists)
-        except AlreadyExists as error:  # The protocol has no such error for types.
-            raise InvalidRequest(error.text) from None
-
-    return SchemaPlan(keyspace, run)
-
-
-def plan_alter_type(
-    statement: syntax.AlterType, catalog: Catalog, keyspace: str | None
-) -> SchemaPlan:
-    keyspace, name = full_name(statement.type, keyspace)
-
-    async def run(call: Call) -> Result:
-        check_changeable(keyspace)
-        type_ = _find(catalog, keyspace, name)
-        if type_ is not None:
-            return await _alter(type_, statement.change, catalog, call)
-        if not statement.if_exists:
-            raise InvalidRequest(f"Type {keyspace}.{name} doesn't exist")
+async def create_type(
+    statement: syntax.CreateType, catalog: Catalog, keyspace: str, name: str, call: Call
+) -> Result:
+    check_keyspace(catalog, keyspace)
+    if _find(catalog, keyspace, name) is not None:
+        if not statement.if_not_exists:
+            raise InvalidRequest(f"A user type with name '{name}' already exists")
         return VOID
+    if not is_user_type(syntax.TypeName(name)):
+        raise InvalidStatement(f"{name} is a built-in CQL type: choose another name")
+    fields = tuple(
+        (field, _field_type(type_, keyspace, catalog)) for field, type_ in statement.fields
+    )
+    change = SchemaChange("CREATED", "TYPE", keyspace, name)
+    create = partial(
+        catalog.backend.schema.change,
+        f"create type {keyspace}.{name}",
+        lambda schema, at: schema.create_type(UserType(keyspace, name, fields), at),
+    )
+    try:
+        return await commit(call, change, create, is_lenient=statement.if_not_exists)
+    except AlreadyExists as error:  # The protocol has no such error for types.
+        raise InvalidRequest(error.text) from None
 
-    return SchemaPlan(keyspace, run)
+
+async def alter_type(
+    statement: syntax.AlterType, catalog: Catalog, keyspace: str, name: str, call: Call
+) -> Result:
+    check_changeable(keyspace)
+    type_ = _find(catalog, keyspace, name)
+    if type_ is not None:
+        return await _alter(type_, statement.change, catalog, call)
+    if not statement.if_exists:
+        raise InvalidRequest(f"Type {keyspace}.{name} doesn't exist")
+    return VOID
 
 
-def plan_drop_type(
-    statement: syntax.DropType, catalog: Catalog, keyspace: str | None
-) -> SchemaPlan:
-    keyspace, name = full_name(statement.type, keyspace)
-
-    async def run(call: Call) -> Result:
-        check_changeable(keyspace)
-        if _find(catalog, keyspace, name) is None:
-            if not statement.if_exists:
-                raise InvalidRequest(f"Type '{keyspace}.{name}' doesn't exist")
-            return VOID
-        change = SchemaChange("DROPPED", "TYPE", keyspace, name)
-        start = partial(
-            catalog.backend.schema.change,
-            f"drop type {keyspace}.{name}",
-            lambda schema, _: schema.drop_type(keyspace, name),
-        )
-        return await commit(call, change, start, is_lenient=statement.if_exists)
-
-    return SchemaPlan(keyspace, run)
+async def drop_type(
+    statement: syntax.DropType, catalog: Catalog, keyspace: str, name: str, call: Call
+) -> Result:
+    check_changeable(keyspace)
+    if _find(catalog, keyspace, name) is None:
+        if not statement.if_exists:
+            raise InvalidRequest(f"Type '{keyspace}.{name}' doesn't exist")
+        return VOID
+    change = SchemaChange("DROPPED", "TYPE", keyspace, name)
+    start = partial(
+        catalog.backend.schema.change,
+        f"drop type {keyspace}.{name}",
+        lambda schema, _: schema.drop_type(keyspace, name),
+    )
+    return await commit(call, change, start, is_lenient=statement.if_exists)
 
 
 async def _alter(

@@ -99,42 +99,41 @@ def plan_create_view(
     return SchemaPlan(keyspace, run)
 
 
-def plan_change_view(
-    statement: syntax.AlterView | syntax.DropView, catalog: Catalog, keyspace: str | None
-) -> SchemaPlan:
-    """Plan ALTER or DROP MATERIALIZED VIEW."""
-    keyspace, name = full_name(statement.view, keyspace)
-
-    async def run(call: Call) -> Result:
-        check_changeable(keyspace)
-        if catalog.view(keyspace, name) is None:
-            if not statement.if_exists:
-                raise InvalidRequest(f"Materialized view '{keyspace}.{name}' doesn't exist")
-            return VOID
-        if isinstance(statement, syntax.DropView):
-            change = SchemaChange("DROPPED", "TABLE", keyspace, name)
-            start = partial(
-                catalog.backend.schema.change,
-                f"drop materialized view {keyspace}.{name}",
-                lambda schema, _: schema.drop_view(keyspace, name),
-            )
-            return await commit(call, change, start, is_lenient=statement.if_exists)
-        options = _options(
-            statement.options,
-            call,
-            "Forbidden default_time_to_live detected for a materialized view. "
-            f"{_EXPIRES_WITH_TABLE} default_time_to_live must be set to zero, see "
-            "CASSANDRA-12868 for more information",
-        )
-        check_same_id(options)
+async def change_view(
+    statement: syntax.AlterView | syntax.DropView,
+    catalog: Catalog,
+    keyspace: str,
+    name: str,
+    call: Call,
+) -> Result:
+    """Run ALTER or DROP MATERIALIZED VIEW."""
+    check_changeable(keyspace)
+    if catalog.view(keyspace, name) is None:
+        if not statement.if_exists:
+            raise InvalidRequest(f"Materialized view '{keyspace}.{name}' doesn't exist")
+        return VOID
+    if isinstance(statement, syntax.DropView):
+        change = SchemaChange("DROPPED", "TABLE", keyspace, name)
         start = partial(
             catalog.backend.schema.change,
-            f"alter materialized view {keyspace}.{name}",
-            lambda schema, at: schema.alter_view(keyspace, name, options, at),
+            f"drop materialized view {keyspace}.{name}",
+            lambda schema, _: schema.drop_view(keyspace, name),
         )
-        return await commit(call, SchemaChange("UPDATED", "TABLE", keyspace, name), start)
-
-    return SchemaPlan(keyspace, run)
+        return await commit(call, change, start, is_lenient=statement.if_exists)
+    options = _options(
+        statement.options,
+        call,
+        "Forbidden default_time_to_live detected for a materialized view. "
+        f"{_EXPIRES_WITH_TABLE} default_time_to_live must be set to zero, see "
+        "CASSANDRA-12868 for more information",
+    )
+    check_same_id(options)
+    start = partial(
+        catalog.backend.schema.change,
+        f"alter materialized view {keyspace}.{name}",
+        lambda schema, at: schema.alter_view(keyspace, name, options, at),
+    )
+    return await commit(call, SchemaChange("UPDATED", "TABLE", keyspace, name), start)
 
 
 def _options(

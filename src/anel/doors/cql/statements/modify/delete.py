@@ -9,11 +9,7 @@ from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.modify.assignment_binder import AssignmentBinder
 from anel.doors.cql.statements.modify.conditions import ConditionBinder, Conditions
-from anel.doors.cql.statements.modify.modification import (
-    check_conditional,
-    times_of,
-    writable_shape,
-)
+from anel.doors.cql.statements.modify.modification import times_of, writable_shape
 from anel.doors.cql.statements.modify.update import ByWhere
 from anel.doors.cql.statements.modify.where_key import Where, bind_where
 from anel.doors.cql.statements.modify.write_execution import Part, Target
@@ -37,7 +33,6 @@ def plan_delete(statement: syntax.Delete, catalog: Catalog, keyspace: str | None
     where = bind_where(Where("DELETE", statement.where), catalog, shape, markers)
     binder_of_if = ConditionBinder(catalog, shape, markers)
     conditions = binder_of_if.bind(if_exists=statement.if_exists, written=statement.conditions)
-    check_conditional(catalog, is_conditional=conditions is not None)
     plan = Delete(catalog, shape, times, conditions, assignments=deletions, where=where)
     plan.take(markers)
     return plan

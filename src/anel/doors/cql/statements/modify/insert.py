@@ -19,7 +19,6 @@ from anel.doors.cql.statements.modify.assignments import Assignment
 from anel.doors.cql.statements.modify.conditions import Conditions
 from anel.doors.cql.statements.modify.modification import (
     Modification,
-    check_conditional,
     has_short_key,
     times_of,
     writable_shape,
@@ -55,19 +54,14 @@ def plan_insert(
         else:
             values.append(binder.set_column(column, term))
     times = times_of(statement.using, shape, catalog, markers)
-    conditions = not_exists(statement, catalog)
+    conditions = not_exists(statement)
     plan = Insert(catalog, shape, times, conditions, keys=keys, values=values)
     plan.take(markers)
     return plan
 
 
-def not_exists(statement: syntax.Insert, catalog: Catalog) -> Conditions | None:
-    """Bind IF NOT EXISTS.
-
-    Raises:
-        NotSupported: The statement has it, but this node cannot run programs.
-    """
-    check_conditional(catalog, is_conditional=statement.if_not_exists)
+def not_exists(statement: syntax.Insert) -> Conditions | None:
+    """Bind IF NOT EXISTS."""
     return Conditions(Wanted.ABSENT) if statement.if_not_exists else None
 
 

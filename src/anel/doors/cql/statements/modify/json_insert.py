@@ -51,7 +51,7 @@ def plan_json_insert(
         catalog,
         shape,
         times,
-        not_exists(statement, catalog),
+        not_exists(statement),
         json=json,
         missing=UNSET if statement.is_default_unset else None,
     )

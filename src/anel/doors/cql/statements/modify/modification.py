@@ -34,9 +34,7 @@ from anel.doors.cql.statements.modify.write_execution import SINGLE, Part, perfo
 from anel.doors.cql.statements.modify.writing import Run, Times
 from anel.doors.cql.statements.term_binder import bind_term
 from anel.doors.cql.statements.terms import Bound, Markers, key_markers
-from anel.errors import InvalidRequest, NotSupported
-
-CONDITIONAL = "conditional writes (IF) are not supported yet (docs/reference/cql.md)"
+from anel.errors import InvalidRequest
 
 
 class Modification(ABC):
@@ -73,9 +71,7 @@ class Modification(ABC):
         self.conditions = conditions
         self.updates_statics = False
         self.updates_regulars = True
-        self.is_program = conditions is not None or (
-            shape.table.is_serial and catalog.backend.programs is not None
-        )
+        self.is_program = conditions is not None or shape.table.is_serial
         if self.is_program:
             _check_program(shape, times, conditions)
 
@@ -243,12 +239,6 @@ def times_of(
         bound(using.timestamp, "[timestamp]", is_long=True),
         bound(using.ttl, "[ttl]", is_long=False),
     )
-
-
-def check_conditional(catalog: Catalog, *, is_conditional: bool) -> None:
-    """Raise `NotSupported` for IF on a node that cannot run programs."""
-    if is_conditional and catalog.backend.programs is None:
-        raise NotSupported(CONDITIONAL)
 
 
 def _check_program(shape: TableShape, times: Times, conditions: Conditions | None) -> None:

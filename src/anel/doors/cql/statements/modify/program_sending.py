@@ -33,7 +33,6 @@ from anel.errors import (
     WriteTimeout,
 )
 from anel.limits import CQL_READS_BEFORE_WRITE_MAX, CQL_WRITES_PER_SLICE
-from anel.programs.port import ProgramRunnerPort
 from anel.programs.program import Program
 
 # Errors that mean nothing was written. Drivers retry the first three automatically.
@@ -89,9 +88,9 @@ class SerialWriteExecution(WriteExecution):
 
     def _start(self, item: tuple[Table, Program], done: Done) -> None:
         # Errors are wrapped so that all programs run: the client is told how many were applied.
-        call, port = self.run.call, port_of(self._programs)
-        take = relayed(self._programs.catalog, *item, lambda answer: done((answer,)))
-        port.run(*item, serial_level(call), call.consistency, take)
+        call, catalog = self.run.call, self._programs.catalog
+        take = relayed(catalog, *item, lambda answer: done((answer,)))
+        catalog.backend.programs.run(*item, serial_level(call), call.consistency, take)
 
     def _take(self, answer: bytes | AnelError) -> None:
         found = answer if isinstance(answer, AnelError) else decode_answer(answer)
@@ -173,7 +172,7 @@ class ConditionalWriteExecution(WriteExecution):
         table = self.parts[0].plan.shape.table
         level = serial_level(call)
         take = relayed(run.catalog, table, asked.program, guarded(self._take, call.done))
-        port_of(run).run(table, asked.program, level, call.consistency, take)
+        run.catalog.backend.programs.run(table, asked.program, level, call.consistency, take)
         return iter(())
 
     def _take(self, answer: bytes | AnelError) -> None:
@@ -191,13 +190,6 @@ class ConditionalWriteExecution(WriteExecution):
 def serial_level(call: Call) -> ConsistencyLevel:
     """Return the request's serial consistency level, SERIAL by default."""
     return call.serial_consistency or ConsistencyLevel.SERIAL
-
-
-def port_of(run: ProgramRun) -> ProgramRunnerPort:
-    """Return the node's program runner."""
-    port = run.catalog.backend.programs
-    assert port is not None, "statements that need it are not planned without it"
-    return port
 
 
 def check_commit_level(level: ConsistencyLevel, shape: TableShape, run: ProgramRun) -> None:

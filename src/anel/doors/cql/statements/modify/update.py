@@ -18,7 +18,6 @@ from anel.doors.cql.statements.modify.assignments import Assignment
 from anel.doors.cql.statements.modify.conditions import ConditionBinder, Conditions
 from anel.doors.cql.statements.modify.modification import (
     Modification,
-    check_conditional,
     has_short_key,
     times_of,
     writable_shape,
@@ -48,7 +47,6 @@ def plan_update(statement: syntax.Update, catalog: Catalog, keyspace: str | None
     where = bind_where(Where("UPDATE", statement.where), catalog, shape, markers)
     binder_of_if = ConditionBinder(catalog, shape, markers)
     conditions = binder_of_if.bind(if_exists=statement.if_exists, written=statement.conditions)
-    check_conditional(catalog, is_conditional=conditions is not None)
     plan = Update(catalog, shape, times, conditions, assignments=assignments, where=where)
     plan.take(markers)
     return plan

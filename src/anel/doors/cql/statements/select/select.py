@@ -56,7 +56,7 @@ from anel.doors.cql.statements.select.selectors import Selector, SelectorBinder,
 from anel.doors.cql.statements.select.view_rows import PlannedView, ViewRows
 from anel.doors.cql.statements.term_binder import bind_term
 from anel.doors.cql.statements.terms import Bound, Markers, key_markers
-from anel.errors import InvalidRequest, NotSupported
+from anel.errors import InvalidRequest
 
 _INT = parse_type("int")
 
@@ -180,7 +180,8 @@ class SelectPlan:
         """
         query = self._query
         catalog = query.catalog
-        check_level(call.consistency, catalog)
+        if call.consistency is ConsistencyLevel.ANY:
+            raise InvalidRequest("ANY ConsistencyLevel is only supported for writes")
         now_ms = catalog.backend.now_ms() if call.now_s is None else call.now_s * 1000
         view = RowView(call, catalog.context, len(query.slots), now_ms)
         lookup = None
@@ -293,14 +294,6 @@ def _check_one_partition(ranges: Sequence[KeyRange]) -> None:
         raise InvalidRequest(
             "SERIAL/LOCAL_SERIAL consistency may only be requested for one partition at a time"
         )
-
-
-def check_level(level: ConsistencyLevel, catalog: Catalog) -> None:
-    """Refuse consistency levels that are not valid for a read."""
-    if level is ConsistencyLevel.ANY:
-        raise InvalidRequest("ANY ConsistencyLevel is only supported for writes")
-    if level in SERIAL_LEVELS and catalog.backend.programs is None:
-        raise NotSupported("serial reads are not supported yet (docs/reference/cql.md)")
 
 
 def _limit(bound: Bound | None, call: Call, catalog: Catalog) -> int:

@@ -13,7 +13,6 @@ from anel.errors import (
     InvalidSetting,
     InvalidStatement,
     NotAuthorised,
-    NotSupported,
 )
 from tests.unit.doors.cql.statements.definition_bench import CART, SHOP, Bench
 
@@ -207,13 +206,6 @@ def test_a_clustering_order_names_the_clustering_columns_in_order(
         "a int, b int, c int, PRIMARY KEY (a, b, c)", f" WITH CLUSTERING ORDER BY {order}"
     )
     assert complaint in bench.refusal(text).text
-
-
-def test_counters_are_said_to_be_missing(bench: Bench) -> None:
-    for type_ in ("counter", "'CounterColumnType'"):
-        refusal = bench.refusal(create(f"a int PRIMARY KEY, c {type_}"))
-        assert isinstance(refusal, NotSupported)
-        assert refusal.text == "counters are not supported yet (docs/reference/cql.md)"
 
 
 @pytest.mark.parametrize(

@@ -4,9 +4,9 @@ import pytest
 
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.cql.call import UNSET
-from anel.errors import AnelError, InvalidRequest, InvalidStatement, NotSupported
+from anel.errors import AnelError, InvalidRequest, InvalidStatement
 from tests.unit.doors.cql.statements.programs_node import ProgramsClient
-from tests.unit.doors.cql.statements.rows_node import Client, literals
+from tests.unit.doors.cql.statements.rows_node import literals
 
 TABLE = (
     "CREATE TABLE t (k int, c int, v int, s int static, d duration, ld list<frozen<tuple<int, "
@@ -108,27 +108,6 @@ def test_levels_of_reads_are_none_of_commits(client: ProgramsClient) -> None:
     for level in (ConsistencyLevel.SERIAL, ConsistencyLevel.LOCAL_SERIAL):
         with pytest.raises(InvalidRequest, match="not supported as conditional update commit"):
             client.call(plan, level=level)
-
-
-def test_if_is_refused_where_nothing_runs_programs() -> None:
-    client = Client()
-    client.run("CREATE TABLE t (k int PRIMARY KEY, v int)")
-    for text in (
-        "INSERT INTO t (k) VALUES (1) IF NOT EXISTS",
-        "INSERT INTO t JSON '{\"k\": 1}' IF NOT EXISTS",
-        "UPDATE t SET v = 1 WHERE k = 1 IF v = 1",
-        "DELETE FROM t WHERE k = 1 IF EXISTS",
-    ):
-        with pytest.raises(NotSupported, match="conditional writes"):
-            client.run(text)
-    with pytest.raises(NotSupported, match="serial reads"):
-        client.call(client.plan("SELECT * FROM t"), level=ConsistencyLevel.SERIAL)
-    for text in (
-        "CREATE TABLE c (k int PRIMARY KEY, c counter)",
-        "CREATE TABLE c (k int PRIMARY KEY) WITH serial = true",
-    ):
-        with pytest.raises(NotSupported, match="not supported yet"):
-            client.run(text)
 
 
 def test_a_marker_in_a_condition_is_named_as_in_cassandra(client: ProgramsClient) -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.cql.call import UNSET, Call, Outcome, Rows
-from anel.errors import InvalidRequest, NotSupported, ReadTimeout, RequestRefused
+from anel.errors import InvalidRequest, ReadTimeout, RequestRefused
 from tests.unit.doors.cql.statements.rows_node import Client, literals
 
 
@@ -499,8 +499,6 @@ def test_levels_that_no_read_has_are_refused(client: Client, text: str) -> None:
         InvalidRequest, match="ANY ConsistencyLevel is only supported for writes"
     ):
         client.call(planned, level=ConsistencyLevel.ANY)
-    with pytest.raises(NotSupported, match="serial reads are not supported yet"):
-        client.call(planned, level=ConsistencyLevel.SERIAL)
 
 
 @pytest.mark.parametrize(
