@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 
 from anel.coordinator.permits import Permit
 from anel.coordinator.services import Failure, Services
@@ -9,9 +10,11 @@ from anel.coordinator.write import WriteOperation
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import table_of
 from anel.errors import UnknownTable
+from anel.internode.messages import MessageType, Status
 from anel.limits import PAXOS_TURNS_MAX
 from anel.paxos.acceptor import Acceptor
-from anel.paxos.round import Scope
+from anel.paxos.messages import Ask, Report, pack_ask, unpack_report
+from anel.paxos.round import Rpc, Scope
 from anel.paxos.round_limiter import RoundLimiter
 from anel.programs.port import ProgramRequest
 from anel.programs.program import Evaluator, Language
@@ -61,6 +64,15 @@ class PaxosContext:
         """Return whether a table also takes ordinary writes, which bypass consensus."""
         found = self.services.schema.table_by_id(table)
         return found is not None and not found.is_serial
+
+    def read_rpc(self, ask: Ask) -> Rpc[Report]:
+        """Return the request for the acceptors' states and rows, which asks for no promise."""
+        return Rpc(
+            lambda request: pack_ask(MessageType.PAXOS_READ, request, ask),
+            partial(self.acceptor.read, ask),
+            unpack_report,
+            Report(Status.FAILED),
+        )
 
     def write(
         self, mutation: bytes, level: ConsistencyLevel, done: Callable[[Failure | None], None]

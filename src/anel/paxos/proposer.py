@@ -17,8 +17,9 @@ Source: Lamport, "Paxos Made Simple" (2001); CORRECTNESS 16 to 18.
 """
 
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
+from typing import TypeVar
 
 from anel.data.consistency import ConsistencyLevel
 from anel.env import NodeId
@@ -67,6 +68,8 @@ from anel.paxos.value import (
 )
 from anel.programs.partition_rows import too_large
 from anel.programs.port import ProgramRequest
+
+T = TypeVar("T")
 
 _LOST_REPORT = Report(Status.FAILED)
 _LOST_VERDICT = AcceptReply(Status.FAILED)
@@ -218,6 +221,10 @@ class Proposer:
         else:
             self._pause(batch, until_expired_ms(until_ms, self._services.env))
 
+    def _round(self, batch: Batch, rpc: Rpc[T], take: Callable[[NodeId, T], None]) -> Round[T]:
+        late = partial(self._late, batch)
+        return Round(self._services, rpc, take=take, late=late, lateness=batch.late)
+
     def _late(self, batch: Batch) -> None:
         """Retry with a longer timeout, because no quorum replied in time."""
         batch.late += 1
@@ -276,13 +283,7 @@ class Proposer:
             unpack_report,
             _LOST_REPORT,
         )
-        polled = Round(
-            self._services,
-            rpc,
-            take=take,
-            late=partial(self._late, batch),
-            lateness=batch.late,
-        )
+        polled = self._round(batch, rpc, take)
         polled.ask_when_covered(scope.acceptors)
 
     def _promised(
@@ -426,19 +427,8 @@ class Proposer:
                 self._refused(batch, report.status)
 
         ask = Ask(scope.epoch, NO_BALLOT, self._prefix, missing)
-        rpc = Rpc(
-            lambda request: pack_ask(MessageType.PAXOS_READ, request, ask),
-            partial(self._context.acceptor.read, ask),
-            unpack_report,
-            _LOST_REPORT,
-        )
-        polled = Round(
-            self._services,
-            rpc,
-            take=take,
-            late=partial(self._late, batch),
-            lateness=batch.late,
-        )
+        rpc = self._context.read_rpc(ask)
+        polled = self._round(batch, rpc, take)
         polled.ask(scope.acceptors)
 
     def _confirmed(
@@ -494,13 +484,7 @@ class Proposer:
             unpack_verdict,
             _LOST_VERDICT,
         )
-        polled = Round(
-            self._services,
-            rpc,
-            take=take,
-            late=partial(self._late, batch),
-            lateness=batch.late,
-        )
+        polled = self._round(batch, rpc, take)
         polled.ask_when_covered(scope.acceptors)
 
     def _chosen(

@@ -16,16 +16,15 @@ Source: CORRECTNESS 5, 15 and 16.
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
 
 from anel.env import NodeId
-from anel.internode.messages import MessageType, Status
+from anel.internode.messages import Status
 from anel.paxos.ballot import NO_BALLOT, time_of
 from anel.paxos.batch import Batch, Instant, evaluate
 from anel.paxos.context import PaxosContext
-from anel.paxos.messages import Ask, Report, pack_ask, unpack_report
+from anel.paxos.messages import Ask, Report
 from anel.paxos.partition_view import PartitionView
-from anel.paxos.round import Round, Rpc, Scope
+from anel.paxos.round import Round, Scope
 from anel.paxos.value import records_of, unpack_value
 from anel.programs.partition_rows import too_large
 from anel.programs.port import ProgramRequest
@@ -33,7 +32,6 @@ from anel.programs.port import ProgramRequest
 TRIES = 3
 _PAUSE_MS = 8
 _NS = 1_000_000
-_LOST = Report(Status.FAILED)
 
 
 class SerialRead:
@@ -92,12 +90,7 @@ class SerialRead:
                     self._again()
 
         ask = Ask(scope.epoch, NO_BALLOT, program.prefix, program.suffixes)
-        rpc = Rpc(
-            lambda request: pack_ask(MessageType.PAXOS_READ, request, ask),
-            partial(self._context.acceptor.read, ask),
-            unpack_report,
-            _LOST,
-        )
+        rpc = self._context.read_rpc(ask)
         polled = Round(self._services, rpc, take=take, late=self._give_over)
         polled.ask(first)
         if others:

@@ -20,16 +20,14 @@ from functools import partial
 from anel.data.consistency import ConsistencyLevel
 from anel.env import NodeId
 from anel.errors import AnelError, ReadTimeout, UnknownTable
-from anel.internode.messages import MessageType, Status
+from anel.internode.messages import Status
 from anel.paxos.ballot import NO_BALLOT
 from anel.paxos.context import PaxosContext
 from anel.paxos.messages import (
     AcceptReply,
     Ask,
     Report,
-    pack_ask,
     pack_commit,
-    unpack_report,
     unpack_verdict,
 )
 from anel.paxos.round import Round, Rpc, Scope
@@ -38,7 +36,6 @@ from anel.programs.program import ALL_ACCEPTORS, Language, Program
 
 TRIES = 3
 _PAUSE_MS = 8
-_LOST = Report(Status.FAILED)
 _LOST_VERDICT = AcceptReply(Status.FAILED)
 
 
@@ -103,12 +100,7 @@ class PartitionFinish:
                 self._again()
 
         ask = Ask(scope.epoch, NO_BALLOT, self._prefix)
-        rpc = Rpc(
-            lambda request: pack_ask(MessageType.PAXOS_READ, request, ask),
-            partial(self._context.acceptor.read, ask),
-            unpack_report,
-            _LOST,
-        )
+        rpc = self._context.read_rpc(ask)
         polled = Round(self._context.services, rpc, take=take, late=self._again)
         polled.ask(scope.acceptors)
 
