@@ -9,6 +9,7 @@ from collections.abc import Callable
 import pytest
 
 from anel.coordinator import index_page
+from anel.coordinator.merged_page import MergedPage
 from anel.simulation.script import Script, draw_script, with_changes, with_purges
 from anel.simulation.storms.purge_storm import Purged
 from anel.simulation.storms.swarm_storm import ScriptedIndexes
@@ -42,8 +43,8 @@ def test_indexes_keep_every_promise_in_a_storm(kind: str) -> None:
 def test_leaving_out_rows_on_which_replicas_differ_is_caught(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    def start(self: index_page.SideBySide) -> None:
-        self._done(self._pages)
+    def read_none(services, read, extents, done):
+        done([MergedPage([], None)] * len(extents))
 
-    monkeypatch.setattr(index_page.SideBySide, "start", start)
+    monkeypatch.setattr(index_page, "_read_all", read_none)
     assert any(complaints("plain", seed) for seed in range(CAUGHT_BY))

@@ -424,12 +424,6 @@ def unavailable_part(
     """Return `Unavailable` if any part has too few live replicas, and otherwise None."""
     for keyspace, mutation in parts:
         wanted = ConsistencyLevel.ONE if keyspace.first_copy else level
-        if wanted is ConsistencyLevel.ANY:
-            continue
-        replicas = services.ring.replicas(token_of(mutation), keyspace.replication)
-        able = [node for node in replicas if services.counts(node)]
-        quorum = services.quorums.at(token_of(mutation), keyspace.replication, wanted)
-        datacenter_of = services.ring.token_map.datacenter_of
-        if quorum.tally(able, datacenter_of.get) < quorum.required:
-            return services.unavailable(quorum, wanted, replicas, able)
+        if (error := services.shortage(keyspace, token_of(mutation), wanted)) is not None:
+            return error
     return None

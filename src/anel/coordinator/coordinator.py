@@ -20,11 +20,11 @@ from anel.coordinator.batch import (
 from anel.coordinator.credit import Credit
 from anel.coordinator.index_page import IndexPage, IndexScan
 from anel.coordinator.merged_page import MergedPage
-from anel.coordinator.page import Extent, OwnPage, PageDone, PageOperation
+from anel.coordinator.page import Extent, PageDone, PageOperation, read_own_page
 from anel.coordinator.permits import Permits
 from anel.coordinator.ports import RingPort, SchemaPort
 from anel.coordinator.quorums import Quorums, Required
-from anel.coordinator.read import OwnRead, ReadOperation, RowDone
+from anel.coordinator.read import ReadOperation, RowDone, read_own_row
 from anel.coordinator.replica import Replica
 from anel.coordinator.services import (
     PATIENCE_MS,
@@ -364,10 +364,8 @@ class Coordinator:
             value = self._replica.read_now(key)
             if value is not None:
                 permit(value)
-                return
-            own = OwnRead(services, keyspace, table, level, key, permit)
-            take = services.await_own_read(level, own.take, permit)
-            self._replica.read_row(self._ring.epoch, key, take)
+            else:
+                read_own_row(services, keyspace, table, level, key, permit)
         else:
             ReadOperation(services, keyspace, table, level, key, permit).start()
 
@@ -424,7 +422,7 @@ class Coordinator:
             and not self._ring.token_map.is_moving
             and self._self_id in self._ring.replicas(token_of_key(start), replication)
         ):
-            OwnPage(services, keyspace, table, level, extent, permit).start()
+            read_own_page(services, keyspace, table, level, extent, permit)
             return
         if not is_scan:
             operation(services, keyspace, table, level, extent, permit).start()

@@ -17,7 +17,9 @@ Source: CORRECTNESS 10 and 11; CASSANDRA-8272 and CASSANDRA-19018.
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import cast
 
+from anel.coordinator.fanout import Fanout
 from anel.coordinator.merged_page import MergedPage, PageReply, bound_of
 from anel.coordinator.page import Extent, PageDone, PageOperation, biased_token
 from anel.coordinator.permits import Permit
@@ -104,7 +106,7 @@ class IndexPage(PageOperation):
 
         # An ordinary read applies covering tombstones and repairs the replicas.
         extents = [Extent(key, key + b"\0", backward=False, records_max=1) for key in unsure]
-        SideBySide(self._read, extents, end).start()
+        _read_all(self._services, self._read, extents, end)
 
     def _read(self, extent: Extent, done: PageDone) -> None:
         services = self._services
@@ -133,7 +135,7 @@ class IndexPage(PageOperation):
                 resume = resume if resume < extent.end else None
             done(_joined(pages, resume))
 
-        SideBySide(self._read, extents, end).start()
+        _read_all(self._services, self._read, extents, end)
 
 
 class IndexScan:
@@ -186,7 +188,7 @@ class IndexScan:
         if end < self._extent.end and len(self._extents) < _AT_ONCE:
             self.start()
         else:
-            SideBySide(self._read, self._extents, self._end).start()
+            _read_all(self._services, self._read, self._extents, self._end)
 
     def _end(self, pages: list[MergedPage] | Failure) -> None:
         if isinstance(pages, AnelError):
@@ -205,55 +207,18 @@ def _joined(pages: Sequence[MergedPage], resume: bytes | None) -> MergedPage:
     return MergedPage(rows, resume)
 
 
-class SideBySide:
-    """Reads one page for each of several extents, at most _AT_ONCE of them at a time.
+def _read_all(
+    services: Services,
+    read: Callable[[Extent, PageDone], None],
+    extents: Sequence[Extent],
+    done: Callable[[list[MergedPage] | Failure], None],
+) -> None:
+    """Read one page of each extent; `done` receives the pages in order, or the first error."""
+    pages = [MergedPage([], None)] * len(extents)
 
-    Args:
-        done: Called once, with all pages in order or with the first error.
-    """
+    def end(error: AnelError | None) -> None:
+        done(pages if error is None else cast("Failure", error))
 
-    __slots__ = ("_done", "_extents", "_next", "_pages", "_read", "_under_way")
-
-    def __init__(
-        self,
-        read: Callable[[Extent, PageDone], None],
-        extents: Sequence[Extent],
-        done: Callable[[list[MergedPage] | Failure], None],
-    ) -> None:
-        self._read = read
-        self._extents = extents
-        self._done = done
-        self._pages = [MergedPage([], None)] * len(extents)
-        self._next = 0
-        self._under_way = 1
-
-    def start(self) -> None:
-        for _ in self._extents[:_AT_ONCE]:
-            self._go_on()
-        self._ended()
-
-    def _go_on(self) -> None:
-        if self._next < len(self._extents):
-            index = self._next
-            self._next += 1
-            self._under_way += 1
-            self._read(self._extents[index], partial(self._take, index))
-
-    def _take(self, index: int, page: MergedPage | Failure) -> None:
-        if isinstance(page, AnelError):
-            self._next = len(self._extents)
-            done, self._done = self._done, _forget
-            done(page)
-        else:
-            self._pages[index] = page
-            self._go_on()
-        self._ended()
-
-    def _ended(self) -> None:
-        self._under_way -= 1
-        if not self._under_way:
-            self._done(self._pages)
-
-
-def _forget(_: object) -> None:
-    pass
+    Fanout(
+        services.env, extents, read, pages.__setitem__, done=end, concurrency=_AT_ONCE
+    ).start()

@@ -49,62 +49,25 @@ class Extent(NamedTuple):
     records_max: int
 
 
-class OwnPage:
-    """The fast path for a page of one partition when the local replica alone is enough.
+def read_own_page(
+    services: Services,
+    keyspace: Keyspace,
+    table: Table,
+    level: ConsistencyLevel,
+    extent: Extent,
+    done: PageDone,
+) -> None:
+    """Read a page of one partition by the fast path, for which the local replica alone is enough.
 
     If that replica cannot serve the page, it falls back to `PageOperation`.
     """
+    replica = services.replica
+    had_tombstones = replica.has_tombstones(table.id)
 
-    __slots__ = (
-        "_done",
-        "_extent",
-        "_had_tombstones",
-        "_keyspace",
-        "_level",
-        "_services",
-        "_table",
-    )
-
-    def __init__(
-        self,
-        services: Services,
-        keyspace: Keyspace,
-        table: Table,
-        level: ConsistencyLevel,
-        extent: Extent,
-        done: PageDone,
-    ) -> None:
-        self._services = services
-        self._keyspace = keyspace
-        self._table = table
-        self._level = level
-        self._extent = extent
-        self._done = done
-        self._had_tombstones = services.replica.has_tombstones(table.id)
-
-    def start(self) -> None:
-        extent = self._extent
-        services = self._services
-        request = PageRequest(
-            services.ring.epoch,
-            extent.backward,
-            extent.records_max,
-            RANGE_BYTES_MAX,
-            extent.start,
-            extent.end,
-        )
-        take = services.await_own_read(self._level, self.take, self._done)
-        services.replica.read_page(request, take)
-
-    def take(self, status: Status, more: bool, records: list[Record]) -> None:
-        """Handle the local replica's reply."""
-        services = self._services
+    def take(status: Status, more: bool, records: list[Record]) -> None:
         if status is not Status.OK:
-            PageOperation(
-                services, self._keyspace, self._table, self._level, self._extent, self._done
-            ).start()
+            PageOperation(services, keyspace, table, level, extent, done).start()
             return
-        extent = self._extent
         resume = None
         if more:
             last = records[-1][0]
@@ -113,9 +76,19 @@ class OwnPage:
             elif last + b"\0" < extent.end:
                 resume = last + b"\0"
         # The table may have been truncated while the reply waited for a sync.
-        if self._had_tombstones or services.replica.has_tombstones(self._table.id):
+        if had_tombstones or replica.has_tombstones(table.id):
             records = overlaid_rows(records)
-        self._done(MergedPage(records, resume))
+        done(MergedPage(records, resume))
+
+    request = PageRequest(
+        services.ring.epoch,
+        extent.backward,
+        extent.records_max,
+        RANGE_BYTES_MAX,
+        extent.start,
+        extent.end,
+    )
+    replica.read_page(request, services.await_own_read(level, take, done))
 
 
 class PageOperation(ReadExecutor):

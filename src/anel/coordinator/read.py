@@ -30,39 +30,27 @@ _OK = int(Status.OK)
 _OVERLAID = int(Status.OVERLAID)
 
 
-class OwnRead:
-    """The fast path for one row when the local replica alone is enough.
+def read_own_row(
+    services: Services,
+    keyspace: Keyspace,
+    table: Table,
+    level: ConsistencyLevel,
+    key: bytes,
+    done: RowDone,
+) -> None:
+    """Read one row by the fast path, for which the local replica alone is enough.
 
     On damage or covering tombstones it falls back to `ReadOperation`.
     """
 
-    __slots__ = ("_done", "_key", "_keyspace", "_level", "_services", "_table")
-
-    def __init__(
-        self,
-        services: Services,
-        keyspace: Keyspace,
-        table: Table,
-        level: ConsistencyLevel,
-        key: bytes,
-        done: RowDone,
-    ) -> None:
-        self._services = services
-        self._keyspace = keyspace
-        self._table = table
-        self._level = level
-        self._key = key
-        self._done = done
-
-    def take(self, status: Status, value: bytes) -> None:
-        """Handle the local replica's reply."""
+    def take(status: Status, value: bytes) -> None:
         if status == _OK:
-            self._done(value)
-            return
-        operation = ReadOperation(
-            self._services, self._keyspace, self._table, self._level, self._key, self._done
-        )
-        operation.go_on_after(status)
+            done(value)
+        else:
+            ReadOperation(services, keyspace, table, level, key, done).go_on_after(status)
+
+    in_time = services.await_own_read(level, take, done)
+    services.replica.read_row(services.ring.epoch, key, in_time)
 
 
 class ReadOperation(ReadExecutor):
@@ -86,7 +74,7 @@ class ReadOperation(ReadExecutor):
         self._merged = b""
 
     def go_on_after(self, status: Status) -> None:
-        """Take over from an `OwnRead` that the local replica refused with this status."""
+        """Take over from `read_own_row` after the local replica refused with this status."""
         if status == _OVERLAID:
             self._ended = True
             self._read_overlaid()

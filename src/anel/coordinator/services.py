@@ -223,6 +223,19 @@ class Services:
         else:
             self.ring.locate(token_of_key(prefix), keyspace.replication, then)
 
+    def shortage(
+        self, keyspace: Keyspace, token: int, level: ConsistencyLevel
+    ) -> Unavailable | None:
+        """Return an error if too few of a token's replicas are up for a write at this level."""
+        if level is ConsistencyLevel.ANY:
+            return None
+        replicas = self.ring.replicas(token, keyspace.replication)
+        able = self.able(replicas)
+        quorum = self.quorums.at(token, keyspace.replication, level)
+        if quorum.tally(able, self.ring.token_map.datacenter_of.get) >= quorum.required:
+            return None
+        return self.unavailable(quorum, level, replicas, able)
+
     def unavailable(
         self,
         quorum: Quorum | Joint,

@@ -23,7 +23,6 @@ from anel.errors import (
     AnelError,
     InvalidRequest,
     NotSupported,
-    Unavailable,
     UnknownTable,
 )
 from anel.limits import PROGRAM_CHANGE_BYTES_MAX, PROGRAM_ROWS_MAX
@@ -103,8 +102,9 @@ class ProgramRunner:
 
     def _run_plain(self, table: Table, request: ProgramRequest) -> None:
         program = request.program
-        if program.writes:
-            refusal = self._unavailable(table, program.prefix, request.commit_level)
+        if program.writes and (keyspace := self._services.schema.keyspace(table.keyspace)):
+            token = token_of_key(program.prefix)
+            refusal = self._services.shortage(keyspace, token, request.commit_level)
             if refusal is not None:
                 request.done(refusal)
                 return
@@ -157,23 +157,6 @@ class ProgramRunner:
         if level is not _SERIAL and level is not _LOCAL_SERIAL:
             return InvalidRequest("conditional requests need SERIAL or LOCAL_SERIAL")
         return check_size(len(program.suffixes), len(program.payload))
-
-    def _unavailable(
-        self, table: Table, prefix: bytes, level: ConsistencyLevel
-    ) -> Unavailable | None:
-        """Return an error if too few replicas are up to reach a write's commit level."""
-        services = self._services
-        keyspace = services.schema.keyspace(table.keyspace)
-        if keyspace is None or level is ConsistencyLevel.ANY:
-            return None
-        token = token_of_key(prefix)
-        replicas = services.ring.replicas(token, keyspace.replication)
-        able = [node for node in replicas if services.counts(node)]
-        quorum = services.quorums.at(token, keyspace.replication, level)
-        datacenter_of = services.ring.token_map.datacenter_of.get
-        if quorum.tally(able, datacenter_of) >= quorum.required:
-            return None
-        return services.unavailable(quorum, level, replicas, able)
 
 
 def check_size(rows: int, payload_bytes: int) -> AnelError | None:

@@ -20,8 +20,8 @@ from functools import partial
 from itertools import filterfalse
 from typing import NamedTuple, TypeAlias
 
+from anel.coordinator.fanout import Done, Fanout
 from anel.coordinator.fault import fault
-from anel.doors.kit.fanout import Done, Fanout
 from anel.doors.kit.ring import call
 from anel.doors.resp.client import Client, Operation, Transaction
 from anel.doors.resp.declarations.command import ALL_KEYS, SUBCOMMAND, Command

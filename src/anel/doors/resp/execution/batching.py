@@ -14,7 +14,7 @@ Source: CORRECTNESS 19.
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from anel.doors.kit.fanout import Done
+from anel.coordinator.fanout import Done
 from anel.doors.kit.key_batcher import BatchDone, Request
 from anel.doors.resp.client import BatchedCommand, BatchKey, Client, Operation
 from anel.doors.resp.execution.running import PartRun, start_program

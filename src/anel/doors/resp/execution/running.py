@@ -2,8 +2,8 @@
 
 from functools import partial
 
+from anel.coordinator.fanout import Done, Fanout, Start
 from anel.data.consistency import ConsistencyLevel
-from anel.doors.kit.fanout import Done, Fanout, Start
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.execution.local_strings import read_string, write_string
 from anel.doors.resp.execution.submitting import (

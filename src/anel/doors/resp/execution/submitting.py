@@ -5,10 +5,10 @@ from functools import partial
 from itertools import chain
 from typing import NamedTuple
 
+from anel.coordinator.fanout import Done
 from anel.coordinator.fault import guarded
 from anel.data.consistency import ConsistencyLevel
 from anel.data.redis_rows import tag_of
-from anel.doors.kit.fanout import Done
 from anel.doors.resp.client import Client
 from anel.doors.resp.databases import program_on
 from anel.doors.resp.execution.across_tags import run_across_tags

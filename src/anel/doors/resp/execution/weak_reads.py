@@ -8,10 +8,10 @@ The rows are fetched at that level, and the command's program runs on them here.
 
 from collections.abc import Collection, Mapping
 
+from anel.coordinator.fanout import Done, Fanout
 from anel.coordinator.fault import fault
 from anel.data.consistency import ConsistencyLevel
 from anel.data.token import murmur3_token
-from anel.doors.kit.fanout import Done, Fanout
 from anel.doors.resp.client import Client
 from anel.doors.resp.layout import prefix_of_tag
 from anel.doors.resp.plan import Part

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 
-from anel.doors.kit.fanout import Done
+from anel.coordinator.fanout import Done
 from anel.doors.resp.client import Client
 from anel.doors.resp.programs.changes import MESSAGES, Change
 from anel.doors.resp.programs.payload import untold

@@ -8,7 +8,7 @@ fails, asks the server something or needs other partitions does so by itself.
 from collections.abc import Sequence
 from functools import partial
 
-from anel.doors.kit.fanout import Done
+from anel.coordinator.fanout import Done
 from anel.doors.kit.key_batcher import BatchDone, Request
 from anel.doors.resp.client import BatchedScript, Client, Lane
 from anel.doors.resp.execution.batching import answer_one, batch_replies

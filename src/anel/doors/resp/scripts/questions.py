@@ -12,7 +12,7 @@ from functools import partial
 import msgspec
 from msgspec.structs import replace
 
-from anel.doors.kit.fanout import Done
+from anel.coordinator.fanout import Done
 from anel.doors.kit.ring import call, spawn
 from anel.doors.resp.client import Client
 from anel.doors.resp.execution.flows import reply_of

@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from anel.doors.kit.fanout import Done
+from anel.coordinator.fanout import Done
 from anel.doors.kit.ring import call
 from anel.doors.resp.client import Client, Lane, Operation, Transaction
 from anel.doors.resp.databases import SPREAD, Database

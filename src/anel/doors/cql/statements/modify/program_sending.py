@@ -9,6 +9,7 @@ Source: Cassandra's `ModificationStatement.executeWithCondition` and `BatchState
 
 from collections.abc import Iterator
 
+from anel.coordinator.fanout import Done, Fanout
 from anel.coordinator.fault import guarded
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
@@ -20,7 +21,6 @@ from anel.doors.cql.conditional.payload import ProgramResult, Status, decode_ans
 from anel.doors.cql.statements.modify.applied import ConditionalProgram, asked_of, told
 from anel.doors.cql.statements.modify.program_run import ProgramRun
 from anel.doors.cql.statements.modify.write_execution import SINGLE, Batching, WriteExecution
-from anel.doors.kit.fanout import Done, Fanout
 from anel.errors import (
     AnelError,
     InvalidRequest,

@@ -15,6 +15,7 @@ Source: Cassandra's `ModificationStatement` and `BatchStatement`.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
+from anel.coordinator.fanout import Done, Fanout
 from anel.coordinator.fault import fault
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
@@ -22,7 +23,6 @@ from anel.data.schema.keyspace import Table
 from anel.data.schema.table_shape import TableShape
 from anel.doors.cql.call import VOID, Call
 from anel.doors.cql.statements.modify.writing import Run, Writing
-from anel.doors.kit.fanout import Done, Fanout
 from anel.errors import InvalidRequest
 from anel.limits import (
     CQL_BATCH_BYTES_MAX,

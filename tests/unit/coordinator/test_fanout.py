@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from anel.doors.kit.fanout import Fanout
+from anel.coordinator.fanout import Fanout
 from anel.errors import AnelError, Overloaded
 from anel.limits import FANOUT_MAX
 from tests.unit.doors.resp.fake_node import FakeNode

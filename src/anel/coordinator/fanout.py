@@ -5,8 +5,8 @@ from functools import partial
 from typing import Any, TypeAlias
 
 from anel.coordinator.fault import guarded
-from anel.doors.kit.backend import Backend
 from anel.errors import AnelError
+from anel.flow import Scheduler
 from anel.limits import FANOUT_MAX, FANOUT_PER_SLICE
 
 Done: TypeAlias = Callable[[Any], None]
@@ -31,7 +31,6 @@ class Fanout:
     """
 
     __slots__ = (
-        "_backend",
         "_concurrency",
         "_done",
         "_in_flight",
@@ -40,12 +39,13 @@ class Fanout:
         "_items",
         "_next",
         "_on_result",
+        "_scheduler",
         "_start",
     )
 
     def __init__(
         self,
-        backend: Backend,
+        scheduler: Scheduler,
         items: Sequence[Any],
         start: Start,
         on_result: Callable[[int, Any], AnelError | None],
@@ -53,7 +53,7 @@ class Fanout:
         done: Callable[[AnelError | None], None],
         concurrency: int = FANOUT_MAX,
     ) -> None:
-        self._backend = backend
+        self._scheduler = scheduler
         self._items = items
         self._start = start
         self._on_result = on_result
@@ -72,7 +72,7 @@ class Fanout:
         started = 0
         while self._next < len(self._items) and self._in_flight < self._concurrency:
             if started == FANOUT_PER_SLICE:
-                self._backend.post(guarded(self.start, self._end))
+                self._scheduler.post(guarded(self.start, self._end))
                 break
             started += 1
             index = self._next
@@ -95,9 +95,8 @@ class Fanout:
         else:
             self.start()
 
-    def _has_ended(
-        self,
-    ) -> bool:  # A method, or mypy would assume that the flag is still False.
+    def _has_ended(self) -> bool:
+        # A method, or mypy would assume that the flag is still False.
         return self._is_over
 
     def _end(self, error: AnelError | None) -> None:
