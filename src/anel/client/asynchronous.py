@@ -6,11 +6,11 @@ from typing import Self
 
 from anel.client import calls
 from anel.client.calls import Bytes, Call, Login
-from anel.client.contacts import Contacts, said
+from anel.client.contacts import Contacts
 from anel.client.synchronous import IDLE_MAX, TIMEOUT_MS_DEFAULT
 from anel.client.tls import Tls, context_of
 from anel.env import Address
-from anel.errors import AnelError, RemoteProtocolError, Timeout
+from anel.errors import AnelError, RemoteProtocolError
 
 
 class AsyncClient:
@@ -105,24 +105,9 @@ class AsyncClient:
                 async with asyncio.timeout(self._timeout_s):
                     value = await connection.ask(call)
                 is_good = True
-            except (TimeoutError, OSError, EOFError) as reason:
-                asked.failed(address, reason)
-                if not call.is_read:
-                    raise calls.unknown_outcome(
-                        f"{address[0]}:{address[1]} received the request but did not answer "
-                        f"({said(reason)}): read before retrying"
-                    ) from reason
-            except calls.NOTHING_DONE as reason:
-                is_good = True
-                asked.failed(address, reason)
-            except Timeout as reason:  # The node may be cut off, and not know it yet.
-                is_good = True
-                asked.failed(address, reason)
-                if not call.is_read:
-                    raise
-            except AnelError as reason:
-                is_good = not isinstance(reason, RemoteProtocolError)
-                raise
+            except (OSError, EOFError, AnelError) as reason:
+                is_good = not isinstance(reason, OSError | EOFError | RemoteProtocolError)
+                asked.failed_after_sending(address, call, reason)
             else:
                 return value
             finally:

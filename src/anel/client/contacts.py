@@ -2,8 +2,9 @@
 
 from collections.abc import Sequence
 
+from anel.client.calls import NOTHING_DONE, Call, unknown_outcome
 from anel.env import Address
-from anel.errors import AnelError, ConfigurationError, RequestFailed
+from anel.errors import AnelError, ConfigurationError, RequestFailed, Timeout
 
 PORT_DEFAULT = 6379
 PORT_MAX = 65_535
@@ -49,6 +50,26 @@ class Round:
         if isinstance(reason, AnelError):
             self._error = reason
         self._reasons.append(f"{address[0]}:{address[1]}: {said(reason)}")
+
+    def failed_after_sending(self, address: Address, call: Call, reason: Exception) -> None:
+        """Record why a call failed at a contact, if it may be repeated at the next one.
+
+        Raises:
+            OutcomeUnknown: The call was a write, and the node did not answer.
+            AnelError: The node's own error, which is final.
+        """
+        # After a timeout the node may be cut off, and not know it yet.
+        if not isinstance(reason, (OSError, EOFError, Timeout, *NOTHING_DONE)):
+            raise reason
+        self.failed(address, reason)
+        if call.is_read or isinstance(reason, NOTHING_DONE):
+            return
+        if isinstance(reason, Timeout):
+            raise reason
+        raise unknown_outcome(
+            f"{address[0]}:{address[1]} received the request but did not answer "
+            f"({said(reason)}): read before retrying"
+        ) from reason
 
     def over(self) -> AnelError:
         """Return the error to raise after all contacts have failed."""

@@ -14,7 +14,6 @@ route that has a new owner. Every renewal therefore checks the route, and restor
 import contextlib
 import threading
 import time
-from types import TracebackType
 from typing import Self
 
 from anel.client import calls
@@ -68,12 +67,7 @@ class Registration:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         self.close()
 
     def close(self) -> None:

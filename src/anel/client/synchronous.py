@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Self
 
 from anel.client import calls
 from anel.client.calls import Bytes, Call, Login
-from anel.client.contacts import Contacts, said
+from anel.client.contacts import Contacts
 from anel.client.tls import Tls, context_of
 from anel.env import Address
 from anel.errors import AnelError, NotSupported, RemoteProtocolError, Timeout
@@ -118,28 +118,12 @@ class Client:
                 continue
             try:
                 value = connection.ask(call)
-            except (OSError, EOFError) as reason:
+            except (OSError, EOFError, RemoteProtocolError) as reason:
                 connection.close()
-                asked.failed(address, reason)
-                if not call.is_read:
-                    raise calls.unknown_outcome(
-                        f"{address[0]}:{address[1]} received the request but did not answer "
-                        f"({said(reason)}): read before retrying"
-                    ) from reason
-            except calls.NOTHING_DONE as reason:
+                asked.failed_after_sending(address, call, reason)
+            except AnelError as reason:
                 self._keep(connection)
-                asked.failed(address, reason)
-            except Timeout as reason:  # The node may be cut off, and not know it yet.
-                self._keep(connection)
-                asked.failed(address, reason)
-                if not call.is_read:
-                    raise
-            except RemoteProtocolError:
-                connection.close()
-                raise
-            except AnelError:
-                self._keep(connection)
-                raise
+                asked.failed_after_sending(address, call, reason)
             else:
                 self._keep(connection)
                 return value
