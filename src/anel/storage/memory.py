@@ -210,33 +210,26 @@ class MemoryStore(RecordStore):
         pass  # No other release can open this store.
 
     def _drop(self, table: bytes, states: Changes) -> None:
-        self._admit(holds_records=False)
-        undo: Undo = []
-        for key in self._records.keys(table, after(table)):
-            _change(self._records, key, None, undo)
-        for kind in (LEAF_STATE, DIRTY_STATE, CHANGE_STATE, ENTRY_STATE):
-            for name in self._states.keys(kind + table, after(kind + table)):
-                _change(self._states, name, None, undo)
-        for name, value in states:
-            _change(self._states, name, value, undo)
-        self.undo.append(undo)
+        kinds = (LEAF_STATE, DIRTY_STATE, CHANGE_STATE, ENTRY_STATE)
+        own_states = [(self._states, kind + table, after(kind + table)) for kind in kinds]
+        self._delete_ranges([(self._records, table, after(table)), *own_states], states)
 
     def _erase(self, start: bytes, end: bytes, states: Changes) -> None:
-        self._admit(holds_records=False)
-        undo: Undo = []
-        for key in self._records.keys(start, end):
-            _change(self._records, key, None, undo)
-        for name in self._states.keys(CHANGE_STATE + start, CHANGE_STATE + end):
-            _change(self._states, name, None, undo)
-        for name, value in states:
-            _change(self._states, name, value, undo)
-        self.undo.append(undo)
+        changes = (self._states, CHANGE_STATE + start, CHANGE_STATE + end)
+        self._delete_ranges([(self._records, start, end), changes], states)
 
     def _erase_states(self, start: bytes, end: bytes, states: Changes) -> None:
+        self._delete_ranges([(self._states, start, end)], states)
+
+    def _delete_ranges(
+        self, ranges: list[tuple[SortedMap, bytes, bytes]], states: Changes
+    ) -> None:
+        """Delete ranges of keys and change some states, as one batch."""
         self._admit(holds_records=False)
         undo: Undo = []
-        for name in self._states.keys(start, end):
-            _change(self._states, name, None, undo)
+        for where, start, end in ranges:
+            for key in where.keys(start, end):
+                _change(where, key, None, undo)
         for name, value in states:
             _change(self._states, name, value, undo)
         self.undo.append(undo)

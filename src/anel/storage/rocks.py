@@ -111,7 +111,6 @@ class RocksStore(RecordStore):
         self._states_handle = opened.database.get_column_family_handle(STATES_FAMILY)
         self._guard = SpaceGuard(self._families, self.free_bytes, compactions)
         self._patience = WriteOptions()
-        self._syncer = syncer
         self._disk_bytes = 0
         self._disk_bytes_due_ns = 0
         self._is_open = True
