@@ -13,7 +13,6 @@ from collections.abc import Mapping
 from typing import NamedTuple, Protocol
 
 from anel.data.token import murmur3_token
-from anel.doors.kit.backend import Backend
 from anel.doors.kit.peer_calls import PeerCalls
 from anel.env import NodeId
 
@@ -55,10 +54,9 @@ class Balancer:
         leases: The shard leases, by function name and then by shard name.
     """
 
-    def __init__(self, backend: Backend, calls: PeerCalls, node_id: str) -> None:
+    def __init__(self, calls: PeerCalls, node_id: str) -> None:
         self.leases: dict[str, Mapping[str, Lease]] = {}
         self.node_id = node_id
-        self._backend = backend
         self._calls = calls
         calls.functions |= {_WANT: self._on_want, _GIVEN: self._on_given}
 

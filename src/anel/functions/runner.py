@@ -48,7 +48,7 @@ class Runner:
         self._finders: list[ShardFinder] = []
         calls = PeerCalls(CALLS, backend.door_calls)
         calls.functions |= {REPORT: lambda _: self.reports(), LOGS: self._logs}
-        self._balancer = Balancer(backend, calls, node_id.hex())
+        self._balancer = Balancer(calls, node_id.hex())
         backend.schema.listeners.append(self._on_schema_change)
 
     def add(

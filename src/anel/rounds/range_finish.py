@@ -91,7 +91,6 @@ class RangeFinish:
         self._request = 0
         self._waiting: list[NodeId] = []
         self._answered: dict[NodeId, PendingAnswer] = {}
-        self._named: dict[bytes, None] = {}
         self._queue: deque[bytes] = deque()
         self._finishing = 0
         self._is_refused = False

@@ -25,15 +25,9 @@ _SHOWN = 60
 
 
 class NumericType(CqlType):
-    """A numeric CQL type.
-
-    Attributes:
-        width: Its rank among numeric types: the size in bytes for fixed-size integers, then 9
-            for varint, 10 for float, 11 for double and 12 for decimal.
-    """
+    """A numeric CQL type."""
 
     constants: tuple[str, ...] = ("integer",)
-    width: int
 
     @abstractmethod
     def to_number(self, value: bytes) -> Number:

@@ -47,7 +47,6 @@ class RealType(NumericType):
     def __init__(self, name: str, layout: Struct, java_name: str) -> None:
         self.name = name
         self.fixed_size = layout.size
-        self.width = 10 if layout.size == 4 else 11
         self.java_class = MARSHAL + java_name
         self._layout = layout
         self._nan = layout.pack(math.nan)
@@ -130,7 +129,6 @@ class DecimalType(NumericType):
 
     name = "decimal"
     constants: tuple[str, ...] = ("integer", "float")
-    width = 12
     java_class = MARSHAL + "DecimalType"
 
     def check(self, value: bytes) -> None:

@@ -44,7 +44,7 @@ class WholeType(NumericType):
 
     def __init__(self, name: str, size: int, java_name: str, word: str) -> None:
         self.name = name
-        self.width = self.fixed_size = size
+        self.fixed_size = size
         self.java_class = MARSHAL + java_name
         self._word = word
         self._bias = 1 << (size * 8 - 1)
@@ -120,7 +120,6 @@ class VarintType(NumericType):
     """varint: whole numbers of any size."""
 
     name = "varint"
-    width = 9
     java_class = MARSHAL + "IntegerType"
 
     def check(self, value: bytes) -> None:

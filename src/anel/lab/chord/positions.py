@@ -30,22 +30,6 @@ from anel.ring.partitioner import arc_end, arc_of
 from anel.ring.token_map import TokenMap
 
 
-class Finger(NamedTuple):
-    """One entry of a finger table.
-
-    Attributes:
-        entry: The index i, counted from 1.
-        start: p + 2**(i - 1). The finger is the successor of this identifier.
-        position: The identifier of that successor vnode.
-        node: The vnode's owner.
-    """
-
-    entry: int
-    start: int
-    position: int
-    node: NodeId
-
-
 class Hop(NamedTuple):
     """The next hop for a key.
 
@@ -98,10 +82,6 @@ class Positions:
         """Return the Chord identifier of a token, which is the token's first `bits` bits."""
         return arc_of(token, self.bits)
 
-    def token_of(self, identifier: int) -> int:
-        """Return the greatest token that has this identifier, where a vnode must lie."""
-        return arc_end(identifier, self.bits)
-
     def node_at(self, position: int) -> NodeId | None:
         """Return the owner of the vnode at a position, or None if there is no such vnode."""
         return self._node_of.get(position)
@@ -129,15 +109,6 @@ class Positions:
     def predecessor(self, position: int) -> int:
         """Return the previous position, or the same one if there is only one."""
         return rules.predecessor(self.identifiers, position)
-
-    def fingers(self, position: int) -> list[Finger]:
-        """Return a position's finger table, entry 1 first."""
-        size = 1 << self.bits
-        table = rules.fingers(self.identifiers, position, self.bits)
-        return [
-            Finger(index + 1, (position + (1 << index)) % size, each, self._node_of[each])
-            for index, each in enumerate(table)
-        ]
 
     def step(self, position: int, key: int, rule: Rule = Rule.AT_OR_BEYOND) -> Hop:
         """Return the next hop for a key from a position."""

@@ -12,7 +12,7 @@ from anel.lab.chord.rules import Rule
 from anel.ring.partitioner import arc_end
 from anel.ring.ring_view import Location, Member, ring_view
 from anel.ring.token_map import TokenMap
-from tests.unit.lab.chord.golden import BITS, FIGURE, NODES, OWNER, PAIRS, PATHS, PATHS_BEYOND
+from tests.unit.lab.chord.golden import BITS, NODES, OWNER, PAIRS, PATHS, PATHS_BEYOND
 
 
 def node_at(index: int) -> NodeId:
@@ -57,14 +57,6 @@ def test_the_figures_look_ups_come_out_of_a_token_map(
         assert hops[-1].node == node_at(OWNER[key])
 
 
-def test_a_positions_fingers_name_their_nodes() -> None:
-    found = Positions.of(FIGURE_MAP, BITS).fingers(28)
-    assert [each.position for each in found] == FIGURE["finger_tables"]["28"]
-    assert [each.start for each in found] == [29, 30, 0, 4, 12]
-    assert [each.entry for each in found] == [1, 2, 3, 4, 5]
-    assert [each.node for each in found] == [node_at(each.position) for each in found]
-
-
 def test_64_bits_and_5_bits_find_the_same_owners_over_the_same_nodes() -> None:
     few, many = Positions.of(FIGURE_MAP, BITS), Positions.of(FIGURE_MAP)
     for source, key in PAIRS:
@@ -96,7 +88,6 @@ def test_what_is_no_position_has_no_node() -> None:
     view = Positions.of(FIGURE_MAP, BITS)
     assert view.node_at(4) == node_at(4)
     assert view.node_at(5) is None
-    assert view.token_of(4) == arc_end(4, BITS)
     assert view.predecessor(1) == 28
 
 

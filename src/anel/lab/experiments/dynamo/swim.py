@@ -108,7 +108,6 @@ class _Silences:
         )
         self.samples: list[float] = []
         self._began: dict[NodeId, int] = {}
-        self._seen: list[NodeId] = []
         for node in self.ring.nodes:
             node.detector.when_probed = self._probed
 
