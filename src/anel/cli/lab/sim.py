@@ -200,33 +200,23 @@ class Progress:
             click.echo(text, err=True)
 
 
-def sim(options: SimOptions) -> int:
-    """Run the simulation and return the exit code, which is 0 only if all guarantees held."""
-    logging.disable(logging.CRITICAL)  # Nodes crash on purpose, so their logs are noise.
+def _conflict(options: SimOptions) -> str:
+    """Return why these options cannot be combined, or "" if they can."""
     shaped = replace(options, seed=0, nodes=None, minutes=None, faults=None)
     if options.swarm and shaped.command(None) != SimOptions(swarm=True).command(None):
-        click.echo(
+        return (
             "--swarm draws its clients and features from the seed: "
-            "only --nodes, --minutes and --faults can be chosen",
-            err=True,
+            "only --nodes, --minutes and --faults can be chosen"
         )
-        return EXIT_USAGE
     if options.conditional and options.level is not None:
-        click.echo("--conditional always uses SERIAL: omit --level", err=True)
-        return EXIT_USAGE
+        return "--conditional always uses SERIAL: omit --level"
     is_redis_on_groups = (
         options.conditional and options.agreement == "groups" and not options.cql
     )
     if options.collections and not is_redis_on_groups:
-        click.echo(
-            "--collections needs --conditional, without --cql or --agreement rounds", err=True
-        )
-        return EXIT_USAGE
+        return "--collections needs --conditional, without --cql or --agreement rounds"
     if options.buckets and (options.cql or options.conditional or options.level is not None):
-        click.echo(
-            "--buckets cannot be combined with --cql, --conditional or --level", err=True
-        )
-        return EXIT_USAGE
+        return "--buckets cannot be combined with --cql, --conditional or --level"
     has_other_clients = options.cql or options.conditional or options.buckets
     if options.services and (
         has_other_clients
@@ -234,11 +224,18 @@ def sim(options: SimOptions) -> int:
         or options.level is not None
         or options.agreement != "groups"
     ):
-        click.echo(
+        return (
             f"--{options.services[0]} cannot be combined with another kind of clients, --level "
-            "or --agreement rounds",
-            err=True,
+            "or --agreement rounds"
         )
+    return ""
+
+
+def sim(options: SimOptions) -> int:
+    """Run the simulation and return the exit code, which is 0 only if all guarantees held."""
+    logging.disable(logging.CRITICAL)  # Nodes crash on purpose, so their logs are noise.
+    if conflict := _conflict(options):
+        click.echo(conflict, err=True)
         return EXIT_USAGE
     script = options.script()
     click.echo(f"seed {script.seed}: {script}")
