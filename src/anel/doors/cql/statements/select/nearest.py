@@ -43,7 +43,7 @@ from anel.doors.cql.statements.select.select_run import Job
 from anel.doors.cql.statements.select.selectors import Slots
 from anel.doors.cql.statements.term_binder import bind_term, unknown_column
 from anel.doors.cql.statements.terms import Bound, Markers
-from anel.doors.kit.ring import spawn
+from anel.doors.kit import ring
 from anel.errors import AnelError, InvalidRequest, NotSupported
 from anel.flow import Signal
 from anel.limits import CQL_RESULT_BYTES_MAX, VECTOR_CANDIDATES_MAX, VECTOR_LIMIT_MAX
@@ -155,7 +155,7 @@ class NearestRun:
                 await self._search()
             return Rows(columns, len(self._best), b"".join(row for *_, row in self._best))
 
-        spawn(run, self._view.call.done, self._backend)
+        ring.spawn(run, self._view.call.done, self._backend)
 
     async def _search(self) -> None:
         job = self._job
@@ -191,13 +191,8 @@ class NearestRun:
         query = VectorQuery(
             self._vector, count, (_token(start), last), self._lookup, job.now_ms
         )
-        answered: Signal[Neighbours | AnelError] = Signal()
-        self._backend.find_nearest(
-            table, self._nearest.through.id, query, self._level, answered.fire
-        )
-        answer = await answered
-        if isinstance(answer, AnelError):
-            raise answer
+        find = partial(self._backend.find_nearest, table, self._nearest.through.id)
+        answer: Neighbours = await ring.call(partial(find, query, self._level))
         # Several replicas may name one row. It counts at the nearest distance that any gave it.
         nearest = {key: distance for distance, key in reversed(answer.found)}
         return Neighbours(

@@ -26,6 +26,7 @@ from anel.doors.cql.call import UNSET, Call, ColumnSpec, Plan
 from anel.doors.cql.catalog import SERIAL_LEVELS, UNDECLARED_OPTION, Catalog
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.grammar.column_titles import title_of
+from anel.doors.cql.statements.ddl.schema_plan import full_name
 from anel.doors.cql.statements.masks import check_restricted, may_unmask
 from anel.doors.cql.statements.select import paging
 from anel.doors.cql.statements.select.aggregation import Aggregates, GroupSink, group_columns
@@ -67,13 +68,7 @@ def plan_select(statement: syntax.Select, catalog: Catalog, keyspace: str | None
     Raises:
         RequestRefused: The statement is invalid for the schema.
     """
-    named = statement.table.keyspace or keyspace
-    if named is None:
-        raise InvalidRequest(
-            "No keyspace has been specified. USE a keyspace, or explicitly specify "
-            "keyspace.tablename"
-        )
-    shape = catalog.shape(named, statement.table.name)
+    shape = catalog.shape(*full_name(statement.table, keyspace))
     clear = _Planning(statement, catalog, shape, {})
     if not shape.table.masks:
         return clear.plan()
