@@ -254,7 +254,7 @@ class Healing:
             try:
                 self._begun(plan)
             except (RequestRefused, NotReady) as refusal:
-                self._judged[plan] = str(refusal)
+                self._judged[plan] = refusal.text
             else:
                 self._judged[plan] = ""
         return self._judged[plan]
@@ -323,4 +323,4 @@ class Healing:
     def _proposed(self, outcome: RequestRefused | RequestFailed | None) -> None:
         self._is_proposing = False
         if outcome is not None:
-            self._note(str(outcome))
+            self._note(outcome.text)

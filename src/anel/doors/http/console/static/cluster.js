@@ -15,7 +15,7 @@ const STATES = {
 
 export const cluster = {
   status: null,
-  /** The nodes of /status by number, each with `mark`, `name`, `colour`, `sign` and `tone`. */
+  /** The nodes of /status by number, each with `mark`, `name`, `colour`, `sign`, `tone` and its state in `words`. */
   nodes: [],
   /** The vnodes in token order, each with its `token` as a BigInt and its node's `id`. */
   vnodes: [],
@@ -85,6 +85,7 @@ function describe(node, place, all = []) {
   return {
     ...node,
     ...(STATES[node.state] ?? STATES.suspect),
+    words: node.is_out && node.state !== "out" ? `${node.state}, out` : node.state,
     mark,
     name: `node ${mark}`,
     colour: place != null && machines.length <= COLOURS ? `c${coloured}` : "grey",

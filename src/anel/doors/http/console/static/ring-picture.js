@@ -32,7 +32,7 @@ export function describeRing() {
   const trouble = cluster.nodes.filter((node) => node.state !== "up");
   return [
     `A ring of ${plural(cluster.nodes.length, "node")} and ${plural(cluster.vnodes.length, "token range")}`,
-    ...trouble.map((node) => `${node.name} is ${node.state}`),
+    ...trouble.map((node) => `${node.name} is ${node.words}`),
   ].join("; ");
 }
 
@@ -93,7 +93,7 @@ export function links(classOf = (...ends) => ends.some((node) => node.state === 
 }
 
 /** Returns a disc for each node, with its `caption(node)` below where there is room. */
-export function nodeDiscs({ isChosen, choose, caption = (node) => node.state !== "up" && node.state } = {}) {
+export function nodeDiscs({ isChosen, choose, caption = (node) => node.state !== "up" && node.words } = {}) {
   const { radius, centres, isGrid } = nodeLayout();
   const discs = cluster.nodes.map((node) =>
     disc(node, centres.get(node.id), radius, {

@@ -79,8 +79,7 @@ export function nodeLabel(node) {
   return h("span.node", { class: node.colour }, node.name);
 }
 
-export function stateBadge({ state, sign, tone, is_out: isOut }) {
-  const words = isOut && state !== "out" ? `${state}, out` : state;
+export function stateBadge({ state, sign, tone, words = state }) {
   return h("span.badge", { class: tone }, h("span", { "aria-hidden": true }, sign), words);
 }
 
