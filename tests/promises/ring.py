@@ -39,7 +39,7 @@ class Ring:
         variables: Of its environment, beside patient timeouts.
 
     Attributes:
-        members: The numbers of its nodes; whoever changes the ring keeps them up to date.
+        members: The numbers of its nodes, without those that are out; whoever changes the ring keeps them up to date.
     """
 
     def __init__(
@@ -131,9 +131,12 @@ class Ring:
 
         def is_at_rest(node: int) -> bool:
             status = self.status(node)
-            states = [(each["state"], each["in_sync"]) for each in status["nodes"]]
-            is_whole = states == [("up", True)] * len(self.members)
-            return is_whole and not status["change"] and not status["behind"]
+            nodes = [each for each in status["nodes"] if not each.get("is_out")]
+            states = [(each["state"], each["in_sync"]) for each in nodes]
+            if states != [("up", True)] * len(self.members) or status["change"]:
+                return False
+            is_any_out = len(nodes) < len(status["nodes"])
+            return all(is_any_out and "the purge waits" in line for line in status["behind"])
 
         try:
             wait_until(lambda: all(map(is_at_rest, self.members)))
@@ -149,9 +152,10 @@ class Ring:
         assert not any(map(is_running, pids))
 
         def knows(node: int) -> bool:
-            return [each["state"] for each in self.status(node)["nodes"]].count("dead") == len(
-                nodes
-            )
+            dead = [
+                each["id"] for each in self.status(node)["nodes"] if each["state"] == "dead"
+            ]
+            return set(dead) >= {self._facts(each)["node_id"] for each in nodes}
 
         wait_until(lambda: all(knows(node) for node in self.members if node not in nodes))
 
@@ -159,6 +163,17 @@ class Ring:
         for node in nodes:
             self.anel("start", node)
         self.settle()
+
+    def lose(self, node: int) -> None:
+        """Kill a node, and wait until the others have copied its rows by themselves."""
+        self.kill(node)
+        self.members.remove(node)
+        self.settle()
+
+    def get_back(self, node: int) -> None:
+        """Start a node that is out, and wait until it has its share again."""
+        self.members.append(node)
+        self.start(node)
 
     def write(self, samples: Iterable[Sample]) -> None:
         with self.clients() as clients:

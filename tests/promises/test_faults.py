@@ -10,7 +10,9 @@ from tests.promises.sample import samples
 
 @pytest.fixture(scope="module")
 def ring(tmp_path_factory):
-    with Ring(tmp_path_factory.mktemp("ring") / "data", 3, *FUNCTIONS) as ring:
+    data = tmp_path_factory.mktemp("ring") / "data"
+    with Ring(data, 3, *FUNCTIONS, ANEL_HEAL_AFTER_S="2") as ring:
+        ring.anel("ring", "--suspend-healing", "1d")
         ring.write(samples())
         yield ring
 
@@ -77,6 +79,16 @@ def joined(ring):
 
 
 @pytest.fixture(scope="module")
+def healed(ring, joined):
+    """The samples change while the node is out, so it returns with stale rows."""
+    node = ring.members[1]
+    ring.anel("ring", "--resume-healing")
+    without = survival(ring, "heal", lambda ring: ring.lose(node))
+    ring.anel("ring", "--suspend-healing", "1d")
+    return without, survival(ring, "heal", lambda ring: ring.get_back(node))
+
+
+@pytest.fixture(scope="module")
 def left(ring, joined):
     return survival(ring, "leave", leave)
 
@@ -99,6 +111,12 @@ def test_it_survives_the_loss_of_each_disk_in_turn(refilled, sample):
 @pytest.mark.promise("join")
 def test_it_survives_a_join(joined, sample):
     joined.check(sample)
+
+
+@pytest.mark.promise("heal")
+def test_it_survives_when_a_node_goes_out_and_returns(healed, sample):
+    for each in healed:
+        each.check(sample)
 
 
 @pytest.mark.promise("leave")
