@@ -125,6 +125,20 @@ def test_nothing_moves_before_the_time_is_up():
     assert town.first.ring.epoch == 1
 
 
+def test_a_proposal_is_dropped_if_the_node_returns_while_it_waits_for_the_log(monkeypatch):
+    town = HealingRing(5)
+    log, waiting = town.first.log, []
+    monkeypatch.setattr(log, "propose", lambda *proposal: waiting.append(proposal))
+    town.ring.crash(4)
+    assert town.world.run(WAIT_MS, lambda: bool(waiting))
+    town.ring.start(4)
+    assert town.world.run(WAIT_MS, lambda: town.first.membership.is_alive(town.ids[4]))
+    monkeypatch.undo()
+    log.propose(*waiting[0])
+    town.world.run(HEAL_MS)
+    assert town.first.ring.epoch == 1
+
+
 def test_a_node_that_was_cut_off_hands_over_what_it_alone_has_and_blames_nobody():
     town = HealingRing(5)
     town.ring.hints_bytes_max = 0

@@ -77,7 +77,7 @@ _UNTOLD_WHILE_EMPTY: dict[int, bytes] = {EntryKind.ROLES: b"", EntryKind.GROUPS:
 
 Make: TypeAlias = Callable[[Stamp], tuple[str, bytes] | None]
 """Builds an entry's summary and body from the current state, or returns None if nothing needs to
-change. It raises `RequestRefused` if the change is invalid.
+change. It raises `RequestRefused` if the change is invalid, and `NotReady` if it must wait.
 """
 Decided: TypeAlias = Callable[[RequestRefused | RequestFailed | None], None]
 
@@ -255,14 +255,16 @@ class RingLog:
             partial(self._appended, proposal),
         )
 
-    def _make(self, proposal: _Proposal, position: Position) -> RequestRefused | None:
+    def _make(
+        self, proposal: _Proposal, position: Position
+    ) -> RequestRefused | NotReady | None:
         stamp = Stamp(max(self._now(), position.at + 1), self._ring.self_id)
         proposal.known, proposal.jumps, proposal.entry = position.index, self._jumps, None
         # Another entry took its index, so it cannot be decided.
         proposal.may_have_happened = False
         try:
             made = proposal.make(stamp)
-        except RequestRefused as refusal:
+        except (RequestRefused, NotReady) as refusal:
             return refusal
         if made is None:
             return None
