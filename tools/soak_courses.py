@@ -20,6 +20,7 @@ from anel.simulation.storms.services import SERVICES
 from anel.simulation.storms.swarm_script import draw_swarm_script
 from tests.simulation.storms.backup_storm import backup_storm
 from tests.simulation.storms.disk_storm import BatchStorm, batch_storm, disk_storm
+from tests.simulation.storms.healing_storm import healing_storm
 from tests.simulation.storms.restore_storm import restore_storm
 from tests.simulation.storms.script_storm import script_storm
 from tests.simulation.storms.world_storm import world_storm
@@ -257,6 +258,12 @@ def count_health(_options: SimOptions, run: Scripted, _verdict: Verdict) -> Coun
     }
 
 
+def count_healing(_options: SimOptions, _: Scripted, verdict: Verdict) -> Counts:
+    """Count the absences, the ring's reactions, and what the clients did meanwhile."""
+    assert isinstance(verdict, ServiceVerdict)
+    return {**verdict.counts}
+
+
 COURSES = {
     "swarm": Course(swarm, count_swarm),
     "chains": Course(chains, count_swarm),
@@ -270,6 +277,7 @@ COURSES = {
     "disks": Course(SimOptions, count_backups, disk_storm),
     "disk-batches": Course(SimOptions, count_batches, batch_storm),
     "health": Course(SimOptions, count_health, health_storm),
+    "healing": Course(SimOptions, count_healing, healing_storm),
     "scripts": Course(SimOptions, count_service, script_storm),
     "restores": Course(SimOptions, count_backups, restore_storm),
     "world": Course(SimOptions, count_plain, world_storm),
