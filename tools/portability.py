@@ -26,6 +26,7 @@ SERVERS_ONLY = (
     "src/anel/cli/machine/",
     "src/anel/runtime/process.py",
     "src/anel/runtime/service_manager.py",
+    "src/anel/runtime/standby.py",
     "src/anel/supervisors/",
 )
 _ADD = "add a function to anel.system that also works on macOS and Windows"

@@ -33,6 +33,7 @@ RUN_AS_PROGRAMS = {
     "anel.supervisors.node_thread": "tests/process/commands/test_up.py runs `anel up --in-process`",
     "anel.chaos.programs": "tests/process/commands/test_chaos_exec.py runs `anel chaos --exec`",
     "anel.runtime.process": "`anel node` runs it",
+    "anel.runtime.standby": "tests/process/commands/test_pods.py probes a node that has left",
     **{
         view.browse.partition(":")[
             0
