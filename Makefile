@@ -21,8 +21,10 @@ IMAGE ?= anel
 CLUSTER ?= $(VENV)/kubernetes
 PYTEST := $(BIN)/python -m pytest -q -rfEs --durations=10 $(ARGS)
 
-# What `make test` and `make sim` share out between them, by the mark `sim`.
+# What `make test-all` and `make sim` share out between them, by the mark `sim`.
 QUICK := $(addprefix tests/,unit vectors conformance formats scenarios docs simulation)
+# `make test` also leaves out the tests of tests/slow.txt, and tries few examples of each property.
+CHOSEN := -m "not sim and not slow" --hypothesis-profile=few
 # A real client of every port, for `make test`. CI leaves these to `make process` and `make clients`.
 PORTS := tests/process/doors/test_files.py $(patsubst %,tests/clients/%.py,redis/test_redis_py \
 	cql/test_cassandra_driver dynamodb/test_items dynamodb/test_queries dynamodb/test_transactions \
@@ -41,7 +43,7 @@ WAITING := -n 3 $(BY_FILE) --no-loadscope-reorder
 # Followed by names: puts those of the programs that this machine lacks into .venv/bin.
 PROGRAMS := sh tools/install_programs.sh $(VENV)
 
-.PHONY: help run tools demo example test pythons process steady promises clients failover objects ledger orders retries races shop-up shop shop-test sim hosts image containers kubernetes files soak soak-tests browser pictures check format bench docs readmes howtos wheel windows macos ci clean
+.PHONY: help run tools demo example test test-all pythons process steady promises clients failover objects ledger orders retries races shop-up shop shop-test sim hosts image containers kubernetes files soak soak-tests browser pictures check format bench docs readmes howtos wheel windows macos ci clean
 
 help:  ## List these targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -59,13 +61,16 @@ demo: $(VENV)/.tools  ## Load real data through redis-py and CQL, kill a node in
 example: $(VENV)/.tools  ## Run an example on a ring of its own: NAME=cart, twissandra, single_table, pipeline or model_share
 	@exec $(BIN)/python -m examples.$(NAME) $(ARGS)
 
-test: $(VENV)/.test  ## Every quick test and a real client of every port, in some minutes, without root
+test: $(VENV)/.test  ## The quick tests and a real client of every port, to run before each commit
 	@$(BIN)/python -c 'import sys; print("Python", sys.version.split()[0], sys.executable)'
 	@sh tools/find_python.sh | sed 's/^/found: /'
-	$(PYTEST) $(PARALLEL) -m "not sim" $(QUICK)
+	$(PYTEST) $(PARALLEL) $(CHOSEN) $(QUICK)
 ifneq ($(PORTS),)
-	$(PYTEST) $(PARALLEL) $(BY_FILE) $(PORTS) || [ $$? = 5 ]  # 5: ARGS chose none of these.
+	$(PYTEST) $(PARALLEL) $(BY_FILE) $(CHOSEN) $(PORTS) || [ $$? = 5 ]  # 5: ARGS chose none of these.
 endif
+
+test-all: CHOSEN := -m "not sim"
+test-all: test  ## The same with the slow tests, and with all examples of each property
 
 pythons: $(VENV)/.test  ## Some unit tests on the oldest and the newest Python from 3.11 to 3.14 found here
 	@$(BIN)/python -m tools.pythons $(PARALLEL) -m "not sim" $(ARGS) $(SMOKE)
@@ -188,7 +193,7 @@ windows: $(VENV)/.test  ## The fixtures' tests on a Windows Python under Wine; n
 macos: $(VENV)/.test  ## The fixtures' tests and anel up on Linux, without the facilities that macOS lacks
 	$(BIN)/python -m tools.systems macos $(ARGS)
 
-ci: $(VENV)/.check  ## What .ci/run runs: check, test, the other Pythons, process, promises, clients, browser, sim
+ci: $(VENV)/.check  ## What .ci/run runs: check, test-all, the other Pythons, process, promises, clients, browser, sim
 	@$(BIN)/python -m tools.ci $(PARTS)
 
 clean:  ## Remove the environments, the caches and what was built; never ./data

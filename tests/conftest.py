@@ -1,7 +1,8 @@
-"""What all tests share: programs that may be absent, Hypothesis's profile, `--no-skips`."""
+"""What all tests share: programs that may be absent, slow tests, Hypothesis's profile, `--no-skips`."""
 
 import shutil
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from hypothesis import settings
@@ -19,10 +20,13 @@ PROGRAMS = {
     "node": ("node", "npm"),
 }
 
+_LINES = Path(__file__).with_name("slow.txt").read_text("utf-8").splitlines()
+SLOW = {line for line in _LINES if not line.startswith("#")}
+
 # Derandomized: a run in CI repeats what the commit's author saw.
 settings.register_profile("anel", deadline=None, derandomize=True, database=None)
 settings.load_profile("anel")
-# Other Pythons differ in their library, not in our laws: few examples will do there.
+# For `make test`, which must be quick, and for other Pythons, which differ only in their library.
 settings.register_profile("few", settings.get_profile("anel"), max_examples=15)
 # New examples in each run, to look for bugs: pytest --hypothesis-profile=wide -m hypothesis
 settings.register_profile("wide", settings.get_profile("anel"), derandomize=False)
@@ -46,8 +50,12 @@ def _examples_that_no_other_test_changes() -> Iterator[None]:
         yield
 
 
+@pytest.hookimpl(tryfirst=True)  # Before `-m` chooses by the marks.
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
+        function = item.nodeid.partition("[")[0]
+        if function in SLOW or function.partition("::")[0] in SLOW:
+            item.add_marker(pytest.mark.slow)
         for mark, programs in PROGRAMS.items():
             if item.get_closest_marker(mark) is None:
                 continue

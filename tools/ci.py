@@ -62,7 +62,7 @@ class Part:
 
 
 PARTS = (
-    Part("test", 240, variables=("PORTS=",)),  # Later parts run those files.
+    Part("test-all", 240, variables=("PORTS=",)),  # Later parts run those files.
     Part("pythons", 90),
     Part("process", 480),
     Part("promises", 240),

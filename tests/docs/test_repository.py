@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.conftest import SLOW
 from tools import portability
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -90,6 +91,15 @@ def test_the_pages_name_only_targets_that_exist() -> None:
     named = re.compile(r"(?:`|^)make ([a-z-]+)", re.MULTILINE)
     for page in pages:
         assert set(named.findall(page.read_text())) <= targets().keys(), page
+
+
+def test_the_list_of_slow_tests_names_only_tests_that_exist() -> None:
+    def exists(entry: str) -> bool:
+        file, _, function = entry.partition("::")
+        path = ROOT / file
+        return path.exists() and (not function or f"def {function}(" in path.read_text("utf-8"))
+
+    assert [entry for entry in sorted(SLOW) if not exists(entry)] == [], "mend tests/slow.txt"
 
 
 def test_the_help_of_the_tools_is_executable() -> None:
