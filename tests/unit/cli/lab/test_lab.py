@@ -49,7 +49,9 @@ def only_the_trial(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def run(*arguments: str) -> Result:
-    return CliRunner().invoke(cli, ["lab", *arguments], standalone_mode=False)
+    return CliRunner().invoke(
+        cli, ["lab", *arguments], standalone_mode=False, catch_exceptions=False
+    )
 
 
 def test_what_holds_ends_with_0_and_what_does_not_with_1() -> None:
@@ -151,10 +153,19 @@ def test_without_matplotlib_it_says_how_to_get_it(monkeypatch: pytest.MonkeyPatc
         lab_plot.require()
 
 
+def difference(one: Path, two: Path) -> str:
+    from matplotlib.image import imread
+
+    rows, columns = (imread(one) != imread(two)).any(axis=2).nonzero()
+    pixels = list(zip(columns.tolist(), rows.tolist(), strict=True))
+    return f"{one} and {two} differ in {len(pixels)} pixels, first at {pixels[:5]}"
+
+
 def test_two_runs_draw_the_same_picture(tmp_path: Path) -> None:
     for folder in ("one", "two"):
-        run("trial", "--docs", str(tmp_path / folder))
+        result = run("trial", "--docs", str(tmp_path / folder))
+        assert result.return_value == 0, result.output
     for name in ("trial-p.png", "trial-b.png"):
         one, two = (tmp_path / folder / name for folder in ("one", "two"))
-        assert one.read_bytes() == two.read_bytes()
+        assert one.read_bytes() == two.read_bytes(), difference(one, two)
     assert (tmp_path / "one" / "trial.md").read_text().startswith("# trial\n\n> Does it?\n")
