@@ -338,13 +338,24 @@ class RecordStore(KeySpaces):
         for leaf in range(first, last + 1):
             if not summary.records[leaf] and summary.is_complete:
                 continue
-            page = self.page_back(*leaf_bounds(summary.table, leaf), left, _REMOVED_BYTES_MAX)
+            page = self._last_page(*leaf_bounds(summary.table, leaf), left)
             self._store([(key, value, b"") for key, value in page.records])
             summary.removed += len(page.records)
             left -= len(page.records)
             if page.more or left <= 0:
                 return True
         return False
+
+    def _last_page(self, start: bytes, end: bytes, records_max: int) -> Page:
+        """Return what `page_back` would, but read backwards only if more records remain.
+
+        Going backwards past `start`, RocksDB steps over all removed keys down to the next live
+        one. Removing a table's leaves in their order would thus take quadratic time.
+        """
+        page = self.page(start, end, records_max, _REMOVED_BYTES_MAX)
+        if page.more:
+            return self.page_back(start, end, records_max, _REMOVED_BYTES_MAX)
+        return Page(page.records[::-1], more=False)
 
     # Index entries.
 

@@ -172,6 +172,24 @@ def test_indexed_rows_are_removed_in_slices_before_the_tombstones_over_them(
     assert store.page(table, after(table), 1, 1).records == []
 
 
+def test_small_leaves_are_removed_without_a_walk_back_over_the_removed_ones(store, monkeypatch):
+    book = Book()
+    book.index("v")
+    Indexes(BareMachine, store, book).load()
+    table, raw = book.shape.table.id, row.encode([row.cell(b"v", b"a", 5)])
+    for each in range(300):
+        store.apply(one_row(5, book.shape.prefix(number(each)), ROW + b"0000", raw))
+    scan_back, walks = type(store)._scan_back, []
+    monkeypatch.setattr(
+        type(store), "_scan_back", lambda *given: walks.append(given) or scan_back(*given)
+    )
+    steps = 1
+    while store.remove(table, 0, LEAVES - 1):
+        steps += 1
+    assert store.page(table, after(table), 1, 1).records == []
+    assert len(walks) <= steps  # Only a step's last leaf may not fit into it.
+
+
 def test_rows_are_found_in_the_order_of_their_keys_page_by_page(store: RecordStore) -> None:
     book = Book()
     book.index("v")
