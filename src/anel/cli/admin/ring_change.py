@@ -13,7 +13,7 @@ from typing import Any
 from anel.cli.admin.status import change_text, gather, is_called, latest_change, named
 from anel.cli.contact import Contact, ask_all
 from anel.cli.failures import CommandFailed, NoAnswer
-from anel.cli.node_numbers import numbered
+from anel.cli.node_numbers import numbered, short_name
 from anel.cli.screen import bytes_text, emit, tell_person
 from anel.errors import InvalidRequest, NotReady
 from anel.runtime.identity import have_all_left, node_of
@@ -376,7 +376,7 @@ class Looker:
             is_stable = latest["change"] is None
             stays = bool(found and (found[0]["tokens"] or found[0].get("is_out")))
             is_empty = bool(found and is_stable and not stays)
-            name = numbered(self._folder, found)[0].get("node", node[:8]) if is_empty else ""
+            name = (is_empty and short_name(numbered(self._folder, found)[0])) or node[:8]
             if has_died(is_empty and found[0]["state"] == "dead"):
                 self.say(
                     f"node {name} died before it had left the ring: continue with `anel "
@@ -384,7 +384,7 @@ class Looker:
                 )
             elif is_empty and found[0]["state"] != "dead" and found[0]["rows"] > 0:
                 rows = found[0]["rows"]
-                self.say(f"node {name} checks that others have its rows: {rows:,} are left")
+                self.say(f"node {name} hands over its last rows: {rows:,} to go")
             if is_given_up(is_stable and stays):
                 raise NodeFailed(
                     "the ring change was cancelled and the node is still in the ring; see "

@@ -404,12 +404,12 @@ def lead_text(seconds: float) -> str:
 def change_text(change: dict[str, Any], nodes: list[dict[str, Any]]) -> str:
     """Describe a ring change: its kind, each node's progress, and what it waits for."""
     parts = [
-        by_number(f"node {part['node'][:8]} {part['percent']} %", nodes)
+        by_number(f"node {part['node'][:8]} is {part['percent']} % done", nodes)
         for part in change["nodes"]
         if part["percent"] < 100
     ]
     parts.sort(key=_naturally)
-    all_done = "all rows are on their replicas" if change["nodes"] else "it begins"
+    all_done = "all rows are on their replicas" if change["nodes"] else "starting"
     line = f"{change['what']}: {', '.join(parts) or all_done}"
     waited = change["waiting_for"]
     if waited and "% done" not in waited:

@@ -100,6 +100,15 @@ def test_who_dies_on_its_way_out_is_named(ring: FakeRing) -> None:
     assert said == ["node 1 died before it had left the ring: continue with `anel start 1`"]
 
 
+def test_a_leaving_node_is_called_by_its_name_while_it_hands_over_rows(ring):
+    said = []
+    ring.will_tell(5, 0, 7)
+    ring.reports[0]["nodes"][1] |= {"tokens": 0, "name": "db7", "rows": 1_200}
+    ring.will_tell(6, 0)
+    ring_change.Looker(["h:0"], ring.folder, said.append).until_gone("id7")
+    assert said == ["node db7 hands over its last rows: 1,200 to go"]
+
+
 def test_a_leaving_that_not_all_have_heard_of_is_not_given_up(ring: FakeRing) -> None:
     ring.will_tell(1, 0, 1)
     ring.will_tell(2, 0, 1, change=True)
@@ -129,7 +138,7 @@ def test_a_change_that_has_ended_does_not_begin_again(ring, monkeypatch):
     monkeypatch.setattr(ring_change, "ask_all", lambda *_: looks.pop(0))
     said = []
     ring_change.add_nodes(ring.folder, 1, say=said.append)
-    assert said == ["it joins: it begins", "it joins: node 2 40 %"]
+    assert said == ["it joins: starting", "it joins: node 2 is 40 % done"]
 
 
 def test_process_0_does_not_leave_before_the_rest_of_its_machine(

@@ -217,7 +217,7 @@ def test_a_change_is_told_with_who_lacks_how_much() -> None:
         {"node": "d" * 32, "percent": 100, "waiting_for": ""},
     ]
     change: Json = {"what": "node cccccccc joins", "waiting_for": "", "nodes": parts}
-    assert status.change_text(change, nodes) == "node 3 joins: node 3 62 %"
+    assert status.change_text(change, nodes) == "node 3 joins: node 3 is 62 % done"
     parts[0]["percent"] = 100
     change["waiting_for"] = "node dddddddd to learn of the change"
     told = status.change_text(change, nodes)
