@@ -57,7 +57,7 @@ class FarRing(GroupRing):
         return [each.reply for each in calls]
 
     def writers(self, index, count, duration_ms):
-        """Let clients write their own keys again and again; return the finished calls."""
+        """Run clients that write their own keys in a loop; return the finished calls."""
         end_ns, calls, finished = self.world.now_ns + duration_ms * MS, {}, []
         while self.world.now_ns < end_ns:
             for number in range(count):

@@ -8,7 +8,7 @@ from contextlib import suppress
 
 
 def call_in_forked_children(function: Callable[[], None]) -> None:
-    """Have each child call a function right after `os.fork`. This cannot be undone."""
+    """Register a function that each child calls right after `os.fork`, for good."""
     if sys.platform != "win32":
         os.register_at_fork(after_in_child=function)
 

@@ -169,7 +169,7 @@ class ScriptedConditional(Scripted):
             self._later(delay_ms, self._forgive)
 
     def _forgive(self) -> None:
-        """Let a stalled leader lead again at once, as if its stalls were minutes apart."""
+        """Make a stalled leader eligible again at once, as if its stalls were minutes apart."""
         for machine in self.ring.living():
             if machine.node is not None:
                 machine.node.groups.lapses = Lapses()

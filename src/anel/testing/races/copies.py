@@ -1,4 +1,4 @@
-"""Gives a repeated call arguments of its own, as a second request or process would have."""
+"""Copies the arguments of a repeated call, since a second request or process has its own."""
 
 import copy
 import re
@@ -148,7 +148,7 @@ def _own_client(client: Any) -> Any:
 
 @contextmanager
 def own_loops(clients: list[Any]) -> Iterator[None]:
-    """Let Starlette's clients run each request in an event loop of its own."""
+    """Patch Starlette's clients to run each request in an event loop of its own."""
     with ExitStack() as patches:
         for client in clients:
             if getattr(client, "portal", None) is not None:

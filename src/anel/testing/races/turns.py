@@ -145,7 +145,7 @@ class Turns:
             self.changed.notify_all()
 
     def _pass(self, side: Side) -> None:
-        """Give the turn to the other call, unless that has ended."""
+        """Pass the turn to the other call, unless that has ended."""
         if self._other(side).result is None:
             self._turn, self._silent_ticks = self._other(side), 0
             self.changed.notify_all()

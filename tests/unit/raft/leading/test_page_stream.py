@@ -29,7 +29,7 @@ def rows(town, index):
 
 
 def catch_up(town, *, away_ms=GROUP_LOG_MS + 1_000, loses=lambda _: False, **values):
-    """Let a far member miss all data; return the round trips that it needs, and its messages."""
+    """Return the round trips and messages with which a far member catches up on all data."""
     town.stop(2)
     fill(town, **values)
     town.world.run(away_ms)
