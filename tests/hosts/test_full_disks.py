@@ -9,13 +9,12 @@ import os
 import shutil
 import signal
 import subprocess
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from itertools import count
 from pathlib import Path
 from random import Random
 from urllib.error import HTTPError
-from urllib.request import ProxyHandler, Request, build_opener
 
 import pytest
 from botocore.exceptions import ClientError
@@ -25,11 +24,10 @@ from redis.exceptions import OutOfMemoryError
 
 from anel.doors.kafka.errors import Code
 from anel.limits import KIB, MIB
-from tests.clients.kit.cql_target import CqlTarget
 from tests.clients.kit.installing import install, install_python
 from tests.clients.kit.task_queue import running
-from tests.kit.aws import attribute_definitions, connect, key_schema
-from tests.kit.kafka import Wire, batch
+from tests.hosts.ports import Ports
+from tests.kit.kafka import batch
 from tests.process.kit.evidence import tell
 from tests.process.kit.live_ring import is_at_rest, metric, started
 from tests.process.kit.up_process import anel
@@ -74,47 +72,8 @@ def value_of(number):
     return Random(number).randbytes(MIB)
 
 
-class Ports:
-    """A client of every port of one node."""
-
-    def __init__(self, up, node, stack):
-        def address(door):
-            return "127.0.0.1", up.port(node, door)
-
-        self.redis = stack.enter_context(Redis(*address("resp"), retry=None, socket_timeout=60))
-        self.cql = stack.enter_context(CqlTarget([address("cql")], 3, None).session())
-        self.kafka = stack.enter_context(Wire(address("kafka")))
-        self.dynamodb, self.sqs, self.sns, self.s3 = (
-            stack.enter_context(closing(connect("http://{}:{}".format(*address("aws")), name)))
-            for name in ("dynamodb", "sqs", "sns", "s3")
-        )
-        self._http = "http://{}:{}".format(*address("http"))
-        self.cql.execute(
-            "CREATE KEYSPACE shop WITH replication = "
-            "{'class': 'SimpleStrategy', 'replication_factor': 3}"
-        )
-        self.cql.execute("CREATE TABLE shop.notes (id text PRIMARY KEY)")
-        self.dynamodb.create_table(
-            TableName="notes",
-            KeySchema=key_schema("id"),
-            AttributeDefinitions=attribute_definitions(id="S"),
-            BillingMode="PAY_PER_REQUEST",
-        )
-        self.s3.create_bucket(Bucket="notes")
-        self.queue = self.sqs.create_queue(QueueName="notes")["QueueUrl"]
-        self.fan = self.sns.create_topic(Name="notes")["TopicArn"]
-        self.sns.subscribe(
-            TopicArn=self.fan,
-            Protocol="sqs",
-            Endpoint=self.fan.replace(":sns:", ":sqs:"),
-            Attributes={"RawMessageDelivery": "true"},
-        )
-        self.topic = self.kafka.create()
-
-    def http(self, method, path, body=None):
-        request = Request(self._http + path, body, method=method)
-        with build_opener(ProxyHandler({})).open(request, timeout=60) as response:
-            return response.read()
+class Notes(Ports):
+    """The same names, stored through every port."""
 
     def write(self, name):
         """Write through every port, and return the refusals."""
@@ -235,7 +194,7 @@ def test_full_disks_refuse_growth_and_always_leave_a_way_out(data, queues, tmp_p
         def command(*words):
             return anel(*words, "--data", str(data), within_s=PATIENCE_MS / 1000)
 
-        ports = Ports(up, 1, stack)
+        ports = Notes(up, 1, stack)
         environment = os.environ | {
             "ANEL_TASKS": str(tmp_path),
             "ANEL_URLS": f"redis://127.0.0.1:{up.port(1)}",
