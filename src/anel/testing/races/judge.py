@@ -24,7 +24,7 @@ class _Entry(NamedTuple):
 
 
 class Difference(NamedTuple):
-    """How an outcome differs from the most similar order.
+    """How an outcome differs from one order of the whole calls.
 
     Attributes:
         has_other_results: The calls have returned something else.
@@ -36,6 +36,10 @@ class Difference(NamedTuple):
     has_other_results: bool
     extra: list[Fact]
     missing: list[Fact]
+
+    @property
+    def places(self) -> list[str]:
+        return list(dict.fromkeys(fact.place for fact in (*self.extra, *self.missing)))
 
 
 class Judge:
@@ -58,18 +62,24 @@ class Judge:
             for other in others:
                 self._noisy |= {each[:2] for each in (first - other) + (other - first)}
 
-    def difference(self, outcome: Outcome) -> Difference | None:
-        """Return None if some order gives the outcome."""
+    def differences(self, outcome: Outcome) -> list[Difference]:
+        """Compare an outcome with each order, the most similar first; empty if one gives it."""
         own = self._entries(outcome)
 
         def distance(order: Outcome) -> int:
             entries = self._entries(order)
             return ((own - entries) + (entries - own)).total()
 
-        order = min(self._orders, key=distance)
-        if not distance(order):
-            return None
-        entries = self._entries(order)
+        orders = sorted(self._orders, key=distance)
+        return (
+            [self._difference(outcome, each) for each in orders] if distance(orders[0]) else []
+        )
+
+    def are_alike(self, one: Outcome, other: Outcome) -> bool:
+        return self._entries(one) == self._entries(other)
+
+    def _difference(self, outcome: Outcome, order: Outcome) -> Difference:
+        own, entries = self._entries(outcome), self._entries(order)
         extra, missing = own - entries, entries - own
         places = {each.place for each in extra + missing if each.call is not None}
         found, wanted = self._facts_among(outcome, extra), self._facts_among(order, missing)

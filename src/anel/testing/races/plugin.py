@@ -248,14 +248,14 @@ class Racer:
                 f"Left out {plural(total['left_out'], 'pair')} of calls in "
                 f"{plural(total['cut_short'], 'test')}. To search them, raise --anel-race-runs."
             )
-        if not total["calls"]:
+        remarks = [f"{remark}." for result in results for remark in result["remarks"]]
+        if not (total["calls"] or remarks):
             texts.append(
                 "In no passing test did the application write to Anel. Add --anel, or use one of "
                 "the fixtures anel_ring, anel_cql and anel_aws. If the code under test is "
                 "installed, name its package in the setting anel_explore_packages."
             )
-        texts += [f"{remark}." for result in results for remark in result["remarks"]]
-        for text in texts:
+        for text in texts + remarks:
             terminalreporter.write_line(wrapped(text))
 
 

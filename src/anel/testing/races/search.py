@@ -32,8 +32,13 @@ class Race(NamedTuple):
     pair: Pair
     cause: Cause
     outcome: Outcome
-    difference: Difference
+    differences: list[Difference]
     orders: list[Outcome]
+
+    @property
+    def difference(self) -> Difference:
+        """The difference from the most similar order."""
+        return self.differences[0]
 
     @property
     def window(self) -> tuple[Request, Request]:
@@ -112,13 +117,16 @@ class _PairSearch:
         self._result = result
         self._orders: dict[int, list[Outcome]] = {0: []} if pair.is_twin else {0: [], 1: []}
         self._alone = cache(lambda call: self._run(Schedule(call, is_alone=True)))
+        self._overlapped = cache(self._run)
 
     def search(self) -> Race | None:
         known = {race.cause for race in self._result.races}
-        for schedule, cause in self._schedules():
+        schedules = list(self._schedules())
+        explained = [schedule for schedule, cause in schedules if cause in known]
+        for schedule, cause in schedules:
             if cause not in known:
                 self._result.overlaps += 1
-                if race := self._try(schedule, cause):
+                if race := self._try(schedule, cause, explained):
                     return race
         return None
 
@@ -135,7 +143,8 @@ class _PairSearch:
             for point in _points(requests, seen[1 - first]):
                 yield Schedule(first, point), _cause(*_window(requests, point, seen[1 - first]))
 
-    def _try(self, schedule: Schedule, cause: Cause) -> Race | None:
+    def _try(self, schedule: Schedule, cause: Cause, explained: list[Schedule]) -> Race | None:
+        """Return the race at a point, unless a known one in `explained` has the same outcome."""
         self._run_orders(1)
         outcome = self._run(schedule)
         if len(outcome.requests(schedule.first)) <= (schedule.point or 0):
@@ -144,6 +153,9 @@ class _PairSearch:
         if self._is_fine(outcomes, is_sure=False):
             return None
         self._run_orders(2)
+        # The window of a race may span other reads, which are not to blame for it.
+        if any(self._judge().are_alike(outcome, self._overlapped(each)) for each in explained):
+            return None
         for _ in range(_RANDOM_CONFIRMATIONS if outcome.is_random else _CONFIRMATIONS):
             if self._is_fine(outcomes):
                 return None
@@ -151,11 +163,8 @@ class _PairSearch:
             self._run_orders(len(self._orders[0]) + 1)
         if self._is_fine(outcomes):
             return None
-        difference = self._judge().difference(outcome)
-        assert difference is not None
-        return Race(
-            self._pair, cause, outcome, difference, [runs[-1] for runs in self._orders.values()]
-        )
+        orders = [runs[-1] for runs in self._orders.values()]
+        return Race(self._pair, cause, outcome, self._judge().differences(outcome), orders)
 
     def _is_fine(self, outcomes: list[Outcome], *, is_sure: bool = True) -> bool:
         """Return whether one of some equal overlaps shows no race.
@@ -164,7 +173,7 @@ class _PairSearch:
         """
         judge, alone = self._judge(), self._alone if is_sure else lambda _: None
         return any(
-            judge.difference(each) is None or judge.is_correct(each, alone) for each in outcomes
+            not judge.differences(each) or judge.is_correct(each, alone) for each in outcomes
         )
 
     def _judge(self) -> Judge:

@@ -114,14 +114,24 @@ def _symptoms(race: Race) -> tuple[str, str]:
     if difference.has_other_results:
         orders = dict.fromkeys(_results(race, each) for each in race.orders)
         return _results(race, race.outcome), "; or ".join(orders)
-    places = list(
-        dict.fromkeys(fact.place for fact in (*difference.extra, *difference.missing))
-    )
-    if not places:
+    if not difference.places:
         return (
             f"{_results(race, race.outcome)}, but not each of these is stored",
             "each is stored",
         )
+    # If the other order explains these places, only the combination with its own is wrong.
+    told = [difference] + [
+        other
+        for other in race.differences[1:]
+        if other.places and set(other.places).isdisjoint(difference.places)
+    ]
+    seen, usual = zip(*map(_stored, told), strict=True)
+    return ", and ".join(seen), "; or ".join(usual)
+
+
+def _stored(difference: Difference) -> tuple[str, str]:
+    """Say what is stored after the overlap, and what after one order of the calls."""
+    places = difference.places
     seen, usual = zip(*(_at(place, difference) for place in places[:_PLACES_MAX]), strict=True)
     more = [f"{len(places) - _PLACES_MAX} more places differ"] if places[_PLACES_MAX:] else []
     return ", and ".join([*seen, *more]), ", and ".join(dict.fromkeys(usual))
@@ -226,7 +236,7 @@ def _telling(race: Race) -> list[Request | int]:
     events, difference = race.outcome.events, race.difference
     if len(events) <= _EVENTS_MAX:
         return events
-    places = {fact.place.split(" ", 2)[-1] for fact in (*difference.extra, *difference.missing)}
+    places = {place.split(" ", 2)[-1] for place in difference.places}
     targets = {race.window[0].target, *places}
     sites: dict[object, Request] = {}
     for each in events:

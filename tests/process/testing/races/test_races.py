@@ -20,7 +20,24 @@ import os, pytest, redis, vault
 def test_reveal():
     with redis.from_url(os.environ["REDIS_URL"]) as store:
         store.set("door", "1234")
-        assert vault.reveal(store) == b"1234"
+        {calls}
+"""
+LOCKOUT = """\
+def attempt(store, user):
+    if store.get("locked"):
+        return "locked"
+    if store.incr("attempts") > 1:
+        lock(store)
+        return "locked"
+    return "wrong"
+
+def lock(store):
+    if not store.get("cached"):
+        store.set("cached", 60)
+    store.set("locked", 1)
+
+def unlock(store):
+    store.delete("locked", "cached")
 """
 
 
@@ -31,10 +48,10 @@ def failure(case):
 
 @pytest.fixture
 def vault(tmp_path):
-    def run(*arguments, markers="", code=VAULT):
+    def run(*arguments, markers="", code=VAULT, calls='assert vault.reveal(store) == b"1234"'):
         (tmp_path / "pytest.ini").write_text("[pytest]\nanel_redis_ports = none\n")
         (tmp_path / "vault.py").write_text(code)
-        (tmp_path / "test_vault.py").write_text(TEST.format(markers=markers))
+        (tmp_path / "test_vault.py").write_text(TEST.format(markers=markers, calls=calls))
         return run_pytest(tmp_path, tmp_path, "--anel", *arguments)["test_reveal"]
 
     return run
@@ -98,6 +115,18 @@ def test_the_baseline_hides_no_new_race_behind_a_helper(vault):
     )
     other = f"{helpers}def take{body}reveal = take\n"
     assert "two calls of take overlap" in failure(vault("--anel-races", "-n1", code=other))
+
+
+def test_a_read_within_the_window_of_a_known_race_is_not_blamed_for_it(vault):
+    calls = "[vault.attempt(store, user) for user in ('ana', 'ana', 'rui')]"
+    case = vault("--anel-races", "--anel-race-runs=100", code=LOCKOUT, calls=calls)
+    assert values(case, "anel_replay") == ["race:attempt:2"]
+
+
+def test_a_mixture_of_both_orders_is_told_with_both(vault):
+    case = vault("--anel-races", code=LOCKOUT, calls="vault.lock(store); vault.unlock(store)")
+    assert "the key locked holds '1', and the key cached lacks '60'." in failure(case)
+    assert "the key locked does not hold that; or the key cached holds that." in failure(case)
 
 
 def test_pairs_beyond_the_limit_are_counted(vault):
