@@ -377,7 +377,8 @@ class WriteOperation:
                 self._reissue()
                 return
             self._answer(None)
-        if not self._waiting:
+        # Under ANY the last ack may not be enough, and the deadline must then answer the client.
+        if not self._waiting and self._answered:
             self._finish()
 
     def _give_up_if_hopeless(self) -> None:
