@@ -22,10 +22,15 @@ from tests.simulation.storms.healing_script import (
 )
 from tests.simulation.storms.healing_storm import HealingStorm, healing_storm
 
+FOUND_BUGS = (
+    238,  # A write at ANY to a moving range was never answered.
+    354,  # The same, while a node went out.
+    344,  # A node that had been replaced refused a newcomer for good.
+)
 TRIES = 6  # Most seeds catch each planted bug, and a test ends with the first that does.
 
 
-@pytest.mark.parametrize("seed", seeds(by_length(10, 200)))
+@pytest.mark.parametrize("seed", [*seeds(by_length(8, 200)), *FOUND_BUGS])
 def test_a_ring_heals_and_keeps_every_promise(seed):
     assert healing_storm(seed).run().complaints == []
 

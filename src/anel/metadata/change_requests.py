@@ -219,7 +219,8 @@ class RingChangeRequests:
         def answer(outcome: RequestRefused | RequestFailed | None) -> None:
             if outcome is None:
                 body = Joined(Verdict.DECIDED, "", encode(self._ring.view))
-            elif isinstance(outcome, RequestRefused):
+            # A refusal is final for the newcomer, and a node that has left cannot speak for the ring.
+            elif isinstance(outcome, RequestRefused) and not self._ring.has_left:
                 body = Joined(Verdict.REFUSED, str(outcome))
             else:
                 body = Joined(Verdict.BUSY, str(outcome))
