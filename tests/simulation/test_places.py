@@ -30,9 +30,9 @@ def until(ring, condition):
     assert ring.world.run(WAIT_MS, condition)
 
 
-def named_ring(nodes=3, *, replication=3, is_chain=False, **settings):
+def named_ring(nodes=3, *, replication=3, is_chain=False, machines=(), **settings):
     """Return a ring whose members were given the places p0, p1 and so on while it ran."""
-    view = view_of(World(11), nodes, is_chain=is_chain)
+    view = view_of(World(11), nodes, is_chain=is_chain, machines=machines)
     ring = WholeRing(nodes, replication=replication, rows=20, view=view)
     for index in range(nodes):
         restart(ring, index, place=f"p{index}", **settings)
@@ -88,6 +88,19 @@ def test_an_empty_disk_takes_the_place_of_its_dead_self(index, keeps_address, is
     assert places(ring)[heir] == f"p{index}"
     assert ring.node(heir).ring.view.member(ring.ids[heir]).tokens == tokens
     assert all(ring.ring.held(ring.ring.machines[heir], key) for key in ring.keys)
+
+
+def test_each_process_of_a_machine_takes_its_own_place():
+    ring = named_ring(6, is_chain=True, machines=["a", "b", "c"] * 2)
+    before = ring.node(0).ring.view
+    for index in (2, 5):
+        ring.ring.crash(index)
+    heirs = {empty_disk(ring, index, keeps_address=True): index for index in (5, 2)}
+    ring.becomes(0, 1, 3, 4, *heirs)
+    after = ring.node(0).ring.view
+    for heir, index in heirs.items():
+        assert after.member(ring.ids[heir]).tokens == before.member(ring.ids[index]).tokens
+    assert ring.has_all()
 
 
 def test_a_newcomer_waits_while_its_place_belongs_to_a_live_node():

@@ -36,6 +36,7 @@ _FOLDERS = {
     "chord-failures": "chord",
     "chord-churn": "chord",
     # Dynamo and Cassandra.
+    "churn-ring": "dynamo",
     "dynamo-strategies": "dynamo",
     "copysets": "dynamo",
     "siblings": "dynamo",

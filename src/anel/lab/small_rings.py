@@ -188,19 +188,25 @@ class RealRing:
         return [node.server.node for node in self.ring.nodes]
 
 
-def write(key: bytes, value: bytes, level: ConsistencyLevel) -> Begin[AnelError | None]:
+def write(
+    key: bytes, value: bytes, level: ConsistencyLevel, keyspace: str = REDIS
+) -> Begin[AnelError | None]:
     """Return a write request for `SmallRing.ask`. Its result is None or an error."""
 
     def begin(node: Node, done: Callable[[AnelError | None], None]) -> None:
         now = node.coordinator.now()
         entry = row.encode([row.cell(COLUMN, value, now)])
-        change = mutation.one_row(now, _prefix(node, key), suffix_of(key), entry)
-        node.coordinator.write(table_of(node), change, level, done, server_stamped=True)
+        change = mutation.one_row(now, _prefix(node, key, keyspace), suffix_of(key), entry)
+        node.coordinator.write(
+            table_of(node, keyspace), change, level, done, server_stamped=True
+        )
 
     return begin
 
 
-def read(key: bytes, level: ConsistencyLevel) -> Begin[bytes | AnelError | None]:
+def read(
+    key: bytes, level: ConsistencyLevel, keyspace: str = REDIS
+) -> Begin[bytes | AnelError | None]:
     """Return a read request for `SmallRing.ask`."""
 
     def begin(node: Node, done: Callable[[bytes | AnelError | None], None]) -> None:
@@ -208,8 +214,8 @@ def read(key: bytes, level: ConsistencyLevel) -> Begin[bytes | AnelError | None]
             is_row = isinstance(outcome, bytes)
             done(value_of(outcome, node.coordinator.now_ms()) if is_row else outcome)  # type: ignore[arg-type]
 
-        store_key = _prefix(node, key) + suffix_of(key)
-        node.coordinator.read_row(table_of(node), store_key, level, took)
+        store_key = _prefix(node, key, keyspace) + suffix_of(key)
+        node.coordinator.read_row(table_of(node, keyspace), store_key, level, took)
 
     return begin
 
@@ -259,8 +265,8 @@ def _register_then(node: Node, done: Callable[[None], None]) -> None:
     done(None)
 
 
-def _prefix(node: Node, key: bytes) -> bytes:
-    return mutation.prefix_of(table_of(node).id, murmur3_token(key), key)
+def _prefix(node: Node, key: bytes, keyspace: str = REDIS) -> bytes:
+    return mutation.prefix_of(table_of(node, keyspace).id, murmur3_token(key), key)
 
 
 def _of(node: Node, key: bytes) -> list[NodeId]:
