@@ -9,7 +9,10 @@ import pytest
 from anel.data.consistency import ConsistencyLevel
 from anel.data.replication import by_datacenter
 from anel.env import short
-from anel.node.own_states import PREVIOUS_LEVEL
+from anel.limits import MIB
+from anel.node.disk_space import DiskSpace, Space
+from anel.node.own_states import PREVIOUS_LEVEL, Feature
+from anel.repair.leftovers import Leftovers
 from anel.ring.ring_view import Location
 from anel.simulation.checkers.sequential import Add
 from anel.simulation.ring import Parts, view_of
@@ -20,6 +23,7 @@ from anel.simulation.workloads.conditional_clients import (
     partition_of,
 )
 from anel.simulation.world import World
+from anel.storage.sorted_map import SortedMap
 from tests.kit.ring import WAIT_MS, WholeRing, hold_up_changes
 
 HEAL_S = 10
@@ -354,3 +358,71 @@ def test_a_join_finishes_although_a_node_dies_again_while_it_comes_back_in(
     town.has_out(4)
     assert town.first.ring.view.member(town.ids[newcomer]).tokens
     town.is_whole()
+
+
+def test_an_old_copy_of_the_disk_of_a_node_that_is_out_brings_no_deleted_row_back():
+    town = HealingRing(5)
+    nodes = [machine.node for machine in town.ring.machines]
+
+    def purge():
+        rounds = [node.purging.rounds for node in nodes]
+        for node in nodes:
+            node.purging.interval_s, node.purging.calm_us = 1, 0
+        assert town.world.run(
+            WAIT_MS,
+            lambda: all(a.purging.rounds >= b + 2 for a, b in zip(nodes, rounds, strict=True)),
+        )
+        for node in nodes:
+            node.purging.interval_s = 0
+
+    purge()
+    store, copies = town.ring.machines[4].store, (SortedMap(), SortedMap())
+    for copy, space in zip(copies, (store._records, store._states), strict=True):
+        for key, value in space.values.items():
+            copy.put(key, value)
+    for key in town.keys:
+        town.clients.write(town.ring.machines[0], key, ConsistencyLevel.ALL, delete=True)
+    town.world.run(6_000)
+    purge()
+    town.ring.crash(4)
+    town.has_out(4)
+    town.ring.machines[4].store.adopt(*copies, set())
+    town.ring.start(4)
+    town.has_out()
+    town.world.run(5_000)
+    assert [town.read(key, ConsistencyLevel.ALL) for key in town.keys] == [None] * len(
+        town.keys
+    )
+
+
+def test_a_node_that_is_out_takes_no_share_for_which_it_has_no_room(monkeypatch):
+    town = HealingRing(5)
+    town.ring.crash(4)
+    town.has_out(4)
+
+    def space(_, node):
+        is_small = node == town.ids[4]
+        return Space(
+            0, 0 if is_small else 90 * MIB, MIB if is_small else 900 * MIB, 0, 0, -1, 0
+        )
+
+    monkeypatch.setattr(DiskSpace, "of", space)
+    town.ring.start(4)
+    assert town.world.run(WAIT_MS, lambda: "has room for" in town.node(4).healing.obstacle)
+    assert town.first.ring.view.out == (town.ids[4],)
+
+
+def test_a_leaver_of_the_previous_release_holds_new_forms_back_until_it_has_left(monkeypatch):
+    town = HealingRing(4)
+    town.ring.own_settings = lambda machine: {"feature_level": PREVIOUS_LEVEL}
+    town.ring.crash(3)
+    town.ring.start(3)
+    town.world.run(3_000)
+    monkeypatch.setattr(Leftovers, "is_clean", False)
+    town.leave(3)
+    assert town.world.run(WAIT_MS, lambda: not town.first.ring.view.member(town.ids[3]).tokens)
+    town.world.run(3_000)
+    assert not town.first.history.all_support(Feature.RELEASE_0_6)
+    monkeypatch.undo()
+    town.becomes(0, 1, 2)
+    assert town.first.history.all_support(Feature.RELEASE_0_6)

@@ -250,3 +250,23 @@ def test_a_newcomer_whose_replacement_was_cancelled_has_no_successor(monkeypatch
     monkeypatch.undo()
     until(ring, lambda: heir.ring.has_left)
     assert heir.place.successor is None
+
+
+def test_a_successor_that_dies_while_a_node_leaves_removes_nobody(monkeypatch):
+    ring = named_ring(6)
+    hold_up_changes(monkeypatch)
+    ring.leave(5)
+    until(ring, lambda: ring.node(0).ring.view.change is not None)
+    view = ring.node(0).ring.view
+    former = next(
+        ring.ids.index(each.node)
+        for each in view.next_members[1:5]
+        if each.tokens != view.member(each.node).tokens
+    )
+    ring.ring.crash(former)
+    successor = empty_disk(ring, former)
+    until(ring, lambda: ring.ids[successor] in ring.node(0).ring.members)
+    ring.ring.crash(successor)
+    monkeypatch.undo()
+    assert ring.world.run(3 * WAIT_MS, lambda: bool(ring.members()))
+    assert former in ring.members()

@@ -36,12 +36,13 @@ def shortage(
     rows_before, rows_after = [], []
     for keyspace in services.schema().keyspaces():
         replication = keyspace.replication
-        if share := present.share(services.node, replication):
-            rows = sum(services.store.summary(each.id).rows for each in keyspace.tables) / share
-            rows_before.append((replication, rows))
-            rows_after.append(
-                (placed.get(keyspace.name, target_of(keyspace.replication)), rows)
-            )
+        rows = 1.0  # A node without tokens has no sample, and takes all keyspaces to be alike.
+        if services.node in present.owners:
+            share = present.share(services.node, replication)
+            held = sum(services.store.summary(each.id).rows for each in keyspace.tables)
+            rows = held / share if share else 0
+        rows_before.append((replication, rows))
+        rows_after.append((placed.get(keyspace.name, target_of(replication)), rows))
     before = _rows_by_node(present, rows_before)
     coming = TokenMap(replace(view, members=change.members, change=None))
     after = _rows_by_node(coming, rows_after)

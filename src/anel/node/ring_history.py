@@ -90,7 +90,8 @@ class RingHistory:
             return
         for member in self._ring.view.everyone:
             is_leaving = not member.tokens and member.node not in self._ring.view.out
-            if member.node == membership.own.node or is_leaving:
+            is_gone = is_leaving and not membership.is_alive(member.node)
+            if member.node == membership.own.node or is_gone:
                 continue
             states = self._states_of(member.node)
             if states is None:

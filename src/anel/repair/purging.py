@@ -294,7 +294,8 @@ class Purging:
 
     async def _begin_anew(self) -> None:
         services = self._services
-        is_joining = services.node not in services.ring.token_map.owners
+        token_map = services.ring.token_map
+        is_joining = services.node not in (*token_map.owners, *token_map.out)
         if (
             self._is_new
             or self._is_silent

@@ -300,10 +300,13 @@ def given_up_for(
     for node in dead:
         if view.member(node) is not None and node not in view.out:
             return view.given_up(dead)
+        former = in_place(view.members, find(members, node).place)
         try:
             members = undone(members, view.members, node, is_chain=change.is_chain)
         except InvalidRequest:
             return view.given_up(dead)
+        if former and former.tokens and not in_place(members, former.place):
+            return view.given_up(dead)  # Going on would remove the node whose place it took.
     kept = _not_replaced(view, members)
     members = (*members, *kept)
     out = tuple(sorted({*change.out, *(each.node for each in kept if each.node in view.out)}))
