@@ -3,7 +3,7 @@
 A certificate cannot list the address of a pod, a forwarded port or a tunnel. So a command also
 accepts the name that only nodes' certificates have, as the nodes do among themselves.
 
-Source: decision 0121.
+Source: decision 0119.
 """
 
 import socket

@@ -4,7 +4,7 @@ The folder's own mark is not enough, because the ring may since have been restor
 has the node. A running member must confirm that its view, which is later than the folder's, lacks it.
 The folder of a node whose place another node has taken is never emptied.
 
-Source: decision 0121.
+Source: decision 0119.
 """
 
 import asyncio

@@ -3,7 +3,7 @@
 Kubernetes restarts every container that exits, so the node would otherwise fail in a loop until its
 pod is deleted. Only the HTTP port is open, and the store stays closed.
 
-Source: decision 0121.
+Source: decision 0119.
 """
 
 import asyncio
