@@ -156,11 +156,11 @@ class Release(Ring):
         values = {"image": NEW, "resources": {"requests": {"cpu": "50m"}}} | values
         return self._deploy("install", "--create-namespace", values, check)
 
-    def upgrade(self, check=True, **values):
-        return self._deploy("upgrade", "--reset-then-reuse-values", values, check)
+    def upgrade(self, check=True, timeout="9m", **values):
+        return self._deploy("upgrade", "--reset-then-reuse-values", values, check, timeout)
 
-    def _deploy(self, verb, option, values, check):
-        options = (option, "--timeout", "9m", "--values", "-")
+    def _deploy(self, verb, option, values, check, timeout="9m"):
+        options = (option, "--timeout", timeout, "--values", "-")
         return self.helm(verb, CHART, *options, typed=json.dumps(values), check=check)
 
     def access(self):

@@ -1,6 +1,6 @@
 """The life of a release, while clients of all five protocols write. `make kubernetes` runs it.
 
-Each test begins and ends with a well ring of three, and installs the release if it is missing.
+Each test but the last ends with a well ring of three, and a missing release is installed first.
 So in `cluster.sh FOLDER bash`, pytest can run any of them alone.
 """
 
@@ -123,23 +123,55 @@ def test_an_update_takes_no_pod_while_another_is_unready(shop, clients):
     clients.check()
 
 
-@pytest.mark.parametrize("volumes", ["new", "old"])
-def test_it_scales_to_five_and_back(shop, clients, volumes):
+def test_a_pod_that_does_not_start_stops_the_update_until_a_rollback(shop, clients):
     before = shop.uids()
-    shop.upgrade(replicas=5)
-    shop.wait_until_well(5)
-    clients.check()
-    if volumes == "old":
-        shop.kubectl("scale", "statefulset", shop.name, "--replicas=4")
-        advice = eventually(
-            lambda: re.search(r"`(kubectl .*?)`", shop.describe()), shop.describe
-        )
-        run(*advice[1].split())
-        shop.wait_until_well(5)
-    shop.upgrade(replicas=3)
+    wrong = [{"name": "ANEL_DURABILITY", "value": "wrong"}]
+    assert shop.upgrade(extraEnv=wrong, timeout="40s", check=False).returncode
+    eventually(lambda: "durability" in shop.log(2) and shop.ready() == {0, 1}, shop.describe)
+    shop.helm("rollback")
     shop.wait_until_well()
+    assert [shop.uids()[number] == before[number] for number in range(3)] == [True, True, False]
+    clients.check()
+
+
+def test_a_change_of_storage_is_refused_with_steps_that_work(shop):
+    before = shop.uids()
+    size = shop.get("statefulset", shop.name)["metadata"]["annotations"]["anel/storage"]
+    other = {"size": "20Gi" if "20Gi" not in size else "10240Mi"}
+    refused = shop.upgrade(storage=other, check=False)
+    run(*re.search(r"`(kubectl .*?)`", refused.stderr)[1].split())
+    shop.upgrade(storage=other)
     assert shop.uids() == before
-    shop.get("pvc", f"data-{shop.pod(3)}", f"data-{shop.pod(4)}")
+
+
+def test_it_scales_to_five_and_back(shop, clients):
+    before = shop.uids()
+    for size in (5, 3):
+        shop.upgrade(replicas=size)
+        shop.wait_until_well(size)
+        clients.check()
+    assert shop.uids() == before
+
+
+def test_it_scales_up_on_old_volumes_and_survives_changes_by_hand(shop, clients):
+    if shop.kubectl("get", "pvc", f"data-{shop.pod(3)}", check=False).returncode:
+        shop.upgrade(replicas=4)
+        shop.upgrade(replicas=3)
+    shop.upgrade(replicas=4)
+    shop.wait_until_well(4)
+    assert "is emptied" in shop.log(3, "prepare")
+
+    shop.kubectl("scale", "statefulset", shop.name, "--replicas=3")
+    advice = eventually(lambda: re.search(r"`(kubectl .*?)`", shop.describe()), shop.describe)
+    run(*advice[1].split())
+    shop.wait_until_well(4)
+
+    shop.anel("leave", shop.pod(3))
+    eventually(lambda: shop.ready() == {0, 1, 2}, shop.describe)
+    assert shop.pods()[3]["status"]["containerStatuses"][0]["restartCount"] == 0
+    for size in (4, 3):
+        shop.upgrade(replicas=size)
+        shop.wait_until_well(size)
     clients.check()
 
 
@@ -213,3 +245,8 @@ def test_the_ring_and_its_secrets_outlive_an_uninstall(shop, clients):
     assert (shop.node_ids(), secrets_of(shop)) == (nodes, secrets)
     with Clients(shop, shop.access()) as later:
         later.check()
+
+    shop.helm("uninstall")
+    shop.kubectl("delete", "pvc", "-l", f"app.kubernetes.io/instance={shop.release}")
+    assert "its volume claims are gone" in shop.install(check=False).stderr
+    shop.remove()

@@ -9,6 +9,7 @@ import socket
 import ssl
 import sys
 import time
+from collections import Counter
 from http.client import HTTPException, HTTPResponse
 from typing import Any, NamedTuple
 from urllib.parse import quote
@@ -17,6 +18,8 @@ from kubernetes_api import call
 
 POLL_S = 2
 HTTP_PORT = 8500
+# The second new pod empties a volume that the first has found obsolete. A third would do no more.
+REPLACEMENTS_MAX = 2
 
 
 class Pod(NamedTuple):
@@ -42,14 +45,19 @@ def next_to_replace(pods: list[Pod]) -> Pod | None:
 def main(name: str) -> None:
     """Bring the pods of the StatefulSet `name` up to date. The Job's deadline bounds the wait."""
     said = ""
+    replaced: Counter[str] = Counter()
     while True:
         pods = read_pods(name)
         if all(pod.is_ready and not pod.is_outdated for pod in pods):
             print("All pods are up to date and ready.")
             return
+        pods = [
+            pod._replace(is_outdated=False) if replaced[pod.name] >= REPLACEMENTS_MAX else pod
+            for pod in pods
+        ]
         if pod := next_to_replace(pods):
             text = f"Replacing {pod.name}."
-            replace(pod)
+            replaced[pod.name] += replace(pod)
         else:
             waiting = (f"{pod.name} ({pod.reason})" for pod in pods if not pod.is_ready)
             text = f"Waiting for {', '.join(waiting)}."
@@ -106,19 +114,18 @@ def ask_why_unready(address: str) -> str:
         return f"it does not answer: {error}"
 
 
-def replace(pod: Pod) -> None:
-    """Ask Kubernetes to end a pod. If the pod has changed or the budget refuses, nothing happens."""
+def replace(pod: Pod) -> bool:
+    """Ask Kubernetes to end a pod. Return False if the pod has changed, or the budget refuses."""
     options = {"preconditions": {"uid": pod.uid}}
-    if pod.is_serving:
-        eviction = {
-            "apiVersion": "policy/v1",
-            "kind": "Eviction",
-            "metadata": {"name": pod.name},
-            "deleteOptions": options,
-        }
-        call("POST", f"pods/{pod.name}/eviction", eviction, none_on=(404, 409, 429))
-    else:
-        call("DELETE", f"pods/{pod.name}", options, none_on=(404, 409))
+    if not pod.is_serving:
+        return bool(call("DELETE", f"pods/{pod.name}", options, none_on=(404, 409)))
+    eviction = {
+        "apiVersion": "policy/v1",
+        "kind": "Eviction",
+        "metadata": {"name": pod.name},
+        "deleteOptions": options,
+    }
+    return bool(call("POST", f"pods/{pod.name}/eviction", eviction, none_on=(404, 409, 429)))
 
 
 if __name__ == "__main__":

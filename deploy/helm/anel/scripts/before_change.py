@@ -30,7 +30,10 @@ def main(name: str) -> int:
     # The former release and the StatefulSet disagree after a `kubectl scale`.
     former = int(Path("/release/replicas").read_text())
     stateful_set = call("GET", f"statefulsets/{name}", none_on=(404,))
-    present = stateful_set["spec"]["replicas"] if stateful_set else 0
+    present = 0
+    if stateful_set:
+        present = stateful_set["spec"]["replicas"]
+        disown_replicas(name, stateful_set["metadata"].get("managedFields", []))
     numbers = range(int(os.environ["NEW_REPLICAS"]), max(former, present))
     if not numbers:
         return 0
@@ -48,6 +51,21 @@ def main(name: str) -> int:
         return 0
     print("No pod was removed. See `anel status`, and then run the helm command again.")
     return REFUSED
+
+
+def disown_replicas(name: str, managers: list[dict[str, object]]) -> None:
+    """Remove the claim of `kubectl scale` to the field `replicas`.
+
+    Helm 4 would refuse to change that field, and only after the nodes have left.
+    """
+    for index, manager in reversed(list(enumerate(managers))):
+        if manager.get("subresource") == "scale":
+            path = f"/metadata/managedFields/{index}"
+            patch = [
+                {"op": "test", "path": f"{path}/subresource", "value": "scale"},
+                {"op": "remove", "path": path},
+            ]
+            call("PATCH", f"statefulsets/{name}", patch)
 
 
 if __name__ == "__main__":

@@ -35,7 +35,9 @@ def call(method: str, path: str, body: object = None, *, none_on: tuple[int, ...
     )
     headers = {
         "Authorization": f"Bearer {(ACCOUNT / 'token').read_text()}",
-        "Content-Type": "application/json",
+        "Content-Type": "application/json-patch+json"
+        if method == "PATCH"
+        else "application/json",
     }
     try:
         text = None if body is None else json.dumps(body)

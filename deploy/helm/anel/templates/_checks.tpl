@@ -13,11 +13,9 @@
   {{- end -}}
 {{- end -}}
 
-{{- with lookup "apps/v1" "StatefulSet" $namespace $name -}}
-  {{- $claim := (first .spec.volumeClaimTemplates).spec -}}
-  {{- $class := $claim.storageClassName | default "" -}}
-  {{- if or (ne $claim.resources.requests.storage $.Values.storage.size) (ne $class $.Values.storage.className) -}}
-    {{- fail (printf "the StatefulSet has storage.size=%s and storage.className=%q, and Kubernetes cannot change them. Resize the claims, run `kubectl -n %s delete statefulset %s --cascade=orphan`, which leaves the pods running, and upgrade again" $claim.resources.requests.storage $class $namespace $name) -}}
+{{- with lookup "apps/v1" "StatefulSet" $namespace $name | dig "metadata" "annotations" "anel/storage" "" -}}
+  {{- if ne . (toJson $.Values.storage) -}}
+    {{- fail (printf "the StatefulSet has the storage %s, and Kubernetes cannot change that. Resize the claims, run `kubectl -n %s delete statefulset %s --cascade=orphan`, which leaves the pods running, and upgrade again" . $namespace $name) -}}
   {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -4,7 +4,7 @@
   (dict "apiGroups" (list "") "resources" (list "configmaps") "verbs" (list "get") "resourceNames" (list (print $name "-founded")))
 -}}
 {{- $hooks := list
-  (dict "apiGroups" (list "apps") "resources" (list "statefulsets") "verbs" (list "get") "resourceNames" (list $name))
+  (dict "apiGroups" (list "apps") "resources" (list "statefulsets") "verbs" (list "get" "patch") "resourceNames" (list $name))
   (dict "apiGroups" (list "") "resources" (list "pods") "verbs" (list "list" "delete"))
   (dict "apiGroups" (list "") "resources" (list "pods/eviction") "verbs" (list "create"))
 -}}

@@ -59,6 +59,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   {{- include "anel.metadata" (list . "") | nindent 2 }}
+  annotations:
+    anel/storage: {{ toJson .Values.storage | quote }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ int .Values.replicas }}
