@@ -63,7 +63,9 @@ class Machines(ExitStack):
             members = sorted((each["place"], each["id"]) for each in status["nodes"])
             ids = [node_of(self.folder / f"db{number}") or b"" for number in range(3)]
             wanted = [(f"db{number}", each.hex()) for number, each in enumerate(ids)]
-            return members == wanted and not status["change"]
+            # In a new ring, the founder is at first the only voter of the ring's log.
+            has_voters = "3 of 3 voters up" in status["log"]
+            return members == wanted and has_voters and not status["change"]
         return False
 
 
