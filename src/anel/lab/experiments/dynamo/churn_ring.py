@@ -211,15 +211,12 @@ def _report_random(bench: Bench, runs: dict[int, list[dict[str, Tally]]]) -> Non
         "churn-ring": ("Requests that failed", Tally.failed_percent),
         "churn-ring-lost": ("Keys that were lost", Tally.lost_percent),
     }
-    rows = [
-        (
-            hours,
-            mode,
-            *(_range([share(pair[mode]) for pair in pairs]) for _, share in shares.values()),
-        )
-        for hours, pairs in runs.items()
-        for mode in MODES
-    ]
+    rows: list[tuple[int, str, str, str]] = []
+    for hours, pairs in runs.items():
+        for mode in MODES:
+            failed = _range([pair[mode].failed_percent() for pair in pairs])
+            lost = _range([pair[mode].lost_percent() for pair in pairs])
+            rows.append((hours, mode, failed, lost))
     bench.report.table(
         "Nodes die at random times: the best and the worst run",
         ("mean lifetime, hours", "ring", "requests failed, %", "keys lost, %"),
