@@ -67,16 +67,18 @@ class Judge:
         own = self._entries(outcome)
 
         def distance(order: Outcome) -> int:
-            entries = self._entries(order)
-            return ((own - entries) + (entries - own)).total()
+            return _distance(own, self._entries(order))
 
         orders = sorted(self._orders, key=distance)
         return (
             [self._difference(outcome, each) for each in orders] if distance(orders[0]) else []
         )
 
-    def are_alike(self, one: Outcome, other: Outcome) -> bool:
-        return self._entries(one) == self._entries(other)
+    def explains(self, known: Outcome, outcome: Outcome) -> bool:
+        """Return whether `known` has all the differences of `outcome` from its nearest order."""
+        theirs, own = self._entries(known), self._entries(outcome)
+        order = min(map(self._entries, self._orders), key=lambda each: _distance(own, each))
+        return own - order <= theirs - order and order - own <= order - theirs
 
     def _difference(self, outcome: Outcome, order: Outcome) -> Difference:
         own, entries = self._entries(outcome), self._entries(order)
@@ -226,3 +228,7 @@ def _has_retried(requests: Sequence[Request]) -> bool:
         if refused.is_refused
         for later in requests[at + 1 :]
     )
+
+
+def _distance(one: Counter[_Entry], other: Counter[_Entry]) -> int:
+    return ((one - other) + (other - one)).total()

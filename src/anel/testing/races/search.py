@@ -144,7 +144,7 @@ class _PairSearch:
                 yield Schedule(first, point), _cause(*_window(requests, point, seen[1 - first]))
 
     def _try(self, schedule: Schedule, cause: Cause, explained: list[Schedule]) -> Race | None:
-        """Return the race at a point, unless a known one in `explained` has the same outcome."""
+        """Return the race at a point, unless a known one in `explained` does the same harm."""
         self._run_orders(1)
         outcome = self._run(schedule)
         if len(outcome.requests(schedule.first)) <= (schedule.point or 0):
@@ -154,7 +154,7 @@ class _PairSearch:
             return None
         self._run_orders(2)
         # The window of a race may span other reads, which are not to blame for it.
-        if any(self._judge().are_alike(outcome, self._overlapped(each)) for each in explained):
+        if any(self._judge().explains(self._overlapped(each), outcome) for each in explained):
             return None
         for _ in range(_RANDOM_CONFIRMATIONS if outcome.is_random else _CONFIRMATIONS):
             if self._is_fine(outcomes):
