@@ -54,7 +54,7 @@ def test_the_password_of_a_login(save: Save, monkeypatch: pytest.MonkeyPatch) ->
 
 def test_the_password_of_a_new_role(save: Save, monkeypatch: pytest.MonkeyPatch) -> None:
     orders = []
-    monkeypatch.setattr(roles, "change", lambda _, order, **__: orders.append(order))
+    monkeypatch.setattr(roles, "change", lambda _, __, order, **___: orders.append(order))
     file = save(f"{PASSWORD}\nignored\n")
     CliRunner().invoke(cli, ["role", "add", "ana", "--password-file", str(file)])
     assert [order["password"] for order in orders] == [PASSWORD]

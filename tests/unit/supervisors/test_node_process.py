@@ -28,6 +28,7 @@ def test_every_setting_that_anel_up_does_not_choose_reaches_the_nodes() -> None:
     node = defaultdict(int, datacenter="a", rack="b", capacity=1)
     ring = defaultdict(int, nodes=[], faults=True)
     chosen = {*tomllib.loads(node_text(ring, node)), "advertise", "processes"}
+    chosen |= {"place", "log_to"}  # Its nodes have no place, and log to their folders.
     chosen -= {"routing", "aws"}  # For these it only gives other defaults.
     for path in setting_paths():
         is_handed = variable_of(path) in variables_for_nodes({variable_of(path): "1"})
