@@ -99,6 +99,8 @@ class Kafka:
 
 
 class Http:
+    """Writes files. One node alone acknowledges a write to a multi-value map, and may lose it."""
+
     def __init__(self, access, stack):
         login = urllib3.make_headers(basic_auth=f"{access.user}:{access.password}")
         pool = urllib3.HTTPSConnectionPool(
@@ -107,12 +109,12 @@ class Http:
         self._pool = stack.enter_context(pool)
 
     def write(self, key):
-        response = self._pool.request("PUT", f"/kv/kept/{key}", body=key)
+        response = self._pool.request("PUT", f"/files/kept/{key}", body=key)
         if response.status >= 300:
             raise OSError(response.status, response.data)
 
     def read(self, keys):
-        return {self._pool.request("GET", f"/kv/kept/{key}").data.decode() for key in keys}
+        return {self._pool.request("GET", f"/files/kept/{key}").data.decode() for key in keys}
 
 
 KINDS = {kind.__name__: kind for kind in (Redis, Cql, Aws, Kafka, Http)}

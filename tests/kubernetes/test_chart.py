@@ -209,7 +209,8 @@ def test_the_first_pod_waits_if_it_loses_its_volume_while_the_others_are_down(sh
         ) as pool:
             answer = pool.request("GET", "/healthz")
         assert answer.status == 503
-        assert b"seed" in answer.data or b"join" in answer.data, answer.data
+        eventually(lambda: "no seed answers with a ring" in shop.log(0), lambda: shop.log(0))
+        assert "ring epoch" not in shop.log(0)
         assert not shop.ready()
     shop.wait_until_well()
     assert len(shop.node_ids() & nodes) == 2
