@@ -52,6 +52,9 @@ def test_a_ring_of_the_manifest_gets_backups_and_commands_by_the_new_image_alone
         )
         with Clients(ring, access) as clients:
             clients.check()
+            # CQL's driver must learn one pod's new address before the last pod moves.
+            pause = '{"spec": {"minReadySeconds": 60}}'
+            ring.kubectl("patch", "statefulset", "anel", "--patch", pause)
             ring.kubectl("set", "image", "statefulset/anel", f"anel={NEW}")
             ring.kubectl("rollout", "status", "statefulset/anel")
             eventually(
