@@ -1,6 +1,6 @@
 """A client of each of the five protocols, which writes new keys and checks that none is lost.
 
-Each is created once and knows only the service's name, so it has to get over every fault by
+Each writer is created once and knows only the service's name, so it has to get over every fault by
 itself. The acknowledged keys are kept in the ring's folder, where a later run finds them.
 """
 
@@ -18,6 +18,7 @@ from tests.kubernetes.release import eventually
 
 PAUSE_S = 0.5
 TIMEOUT_S = 10
+READ_S = 60
 WRITES_TO_RESUME = 5
 ERROR_CHARS = 160
 
@@ -74,10 +75,10 @@ class Aws:
 
 
 class Kafka:
-    def __init__(self, access, stack):
+    def __init__(self, access, _):
         options = access.kafka(access.hosts[0]) | {"log_level": 0}
         self._producer = Producer(options | {"enable.idempotence": True})
-        self._consumer = stack.enter_context(closing(Consumer(options | {"group.id": "kept"})))
+        self._options = options | {"group.id": "kept"}
 
     def write(self, key):
         outcomes = []
@@ -89,12 +90,14 @@ class Kafka:
             raise KafkaException(*outcomes)
 
     def read(self, keys):
-        self._consumer.assign([TopicPartition("kept", 0, OFFSET_BEGINNING)])
-        found = set()
-        while not found >= set(keys) and (record := self._consumer.poll(TIMEOUT_S)) is not None:
-            if record.error():
-                raise KafkaException(record.error())
-            found.add(record.value().decode())
+        # librdkafka can deadlock in an idle consumer whose partition has changed its leader.
+        with closing(Consumer(self._options)) as consumer:
+            consumer.assign([TopicPartition("kept", 0, OFFSET_BEGINNING)])
+            found = set()
+            while not found >= set(keys) and (record := consumer.poll(READ_S)) is not None:
+                if record.error():
+                    raise KafkaException(record.error())
+                found.add(record.value().decode())
         return found
 
 
