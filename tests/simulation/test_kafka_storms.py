@@ -40,6 +40,8 @@ def test_giving_up_the_only_copy_in_a_datacenter_loses_nothing(monkeypatch):
             accept_loss(self, done)
 
     monkeypatch.setattr(RingChanges, "accept_loss", once_asked_to)
+    # The change waits as it does where a user's keyspace is placed like Kafka's.
+    monkeypatch.setattr("anel.metadata.ring_changes.BUILT_IN", ())
     script = SimOptions(seed=1097, nodes=6, kafka=True, changes=True).script()
     assert any_scripted(script).run().complaints == []
     assert accepted
