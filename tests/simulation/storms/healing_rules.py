@@ -119,7 +119,8 @@ class HealingRules:
         )
         if not reason and 3 * len(struck) > len(_machines(holders)):
             reason = "more than a third are away"
-        if not reason and _is_majority(voters, away):
+        replaced = [voter for voter in voters if not self.view.concerns(voter)]
+        if not reason and _is_majority(voters, [*away, *replaced]):
             reason = "the ring's log has no majority"
         self._was_hindered = self._was_hindered or bool(reason)
         return reason
