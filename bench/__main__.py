@@ -1,6 +1,6 @@
 """Run the measurements, print each as it comes, and keep them.
 
-    python -m bench                      all of them, some forty minutes
+    python -m bench                      all of them, some fifty minutes
     python -m bench --only redis cql     these; the page keeps the others as they were
     python -m bench --only cql --dry     keeps nothing
     python -m bench --only counted       lines, messages, entries and fsyncs; needs no quiet machine
@@ -15,6 +15,7 @@ import os
 import signal
 import sys
 import tempfile
+import traceback
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -221,7 +222,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--only", nargs="+", choices=PARTS, default=list(PARTS), metavar="PART",
         help=f"of {', '.join(PARTS)}",
     )  # fmt: skip
-    parser.add_argument("--seconds", type=float, default=3.0, help="of each measurement")
+    parser.add_argument("--seconds", type=float, default=2.0, help="of each measurement")
     parser.add_argument("--rounds", type=int, default=3, help="of each pair, A B A B")
     parser.add_argument(
         "--sizes", type=int, default=SIZES_DEFAULT, metavar="N",
@@ -233,26 +234,37 @@ def arguments() -> argparse.Namespace:
     return parser.parse_args()
 
 
+def measured(part: Part, options: argparse.Namespace) -> list[dict[str, Any]]:
+    """Return a part's results, and print each as it comes."""
+    results = []
+    with tempfile.TemporaryDirectory(prefix="anel-bench-") as folder:
+        for result in part.measure(Path(folder), options):
+            results.append(result)
+            print(part.line(result), flush=True)
+    return results
+
+
 def main() -> int:
-    """Measure, print, keep."""
+    """Measure, print and keep; a part that fails is reported, and does not stop the others."""
     options = arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # So that no server is left behind.
     setting = report.setting(os.cpu_count())
     run: dict[str, Any] = {"setting": setting, "load_average": os.getloadavg()[0]}
     run |= {"seconds": options.seconds, "rounds": options.rounds}
-    with tempfile.TemporaryDirectory(prefix="anel-bench-") as folder:
-        for name in options.only:
-            part = PARTS[name]
-            run[name] = []
-            for result in part.measure(Path(folder), options):
-                run[name].append(result)
-                print(part.line(result), flush=True)
+    for number, name in enumerate(options.only, 1):
+        print(f"\n{name} ({number} of {len(options.only)})", flush=True)
+        try:
+            run[name] = measured(PARTS[name], options)
+        except Exception:  # noqa: BLE001
+            traceback.print_exc()
     print(aims.aims_lists(run))
     if not options.dry:
         report.keep(run)
         report.write_page(report.latest(PARTS))
         print("kept in bench/history.jsonl, tables in bench/README.md")
-    return 0
+    if failed := [name for name in options.only if name not in run]:
+        print(f"not measured, because of the errors above: {', '.join(failed)}")
+    return 1 if failed else 0
 
 
 if __name__ == "__main__":

@@ -1,13 +1,15 @@
 """SET and GET beside servers that promise the same, where those are on the PATH.
 
 Kvrocks keeps one copy in RocksDB and does not wait for fsync. Three members of etcd agree by Raft,
-wait for fsync and read linearizably, like Anel's default ring.
+wait for fsync and read linearizably, like Anel's default ring. A redis-server that keeps everything
+in memory promises less, and takes its turns too.
 """
 
 import argparse
 import contextlib
 import shutil
 import time
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -18,7 +20,16 @@ from bench.load import Workload
 from bench.measuring import generate, measure
 from bench.parts import COPIES, DURABILITIES, OPERATIONS, fill
 from bench.report import ring_name
-from bench.servers import PING, START_WAIT_S, Server, first_answer, free_port, ring, running
+from bench.servers import (
+    PING,
+    START_WAIT_S,
+    Server,
+    first_answer,
+    free_port,
+    redis_server,
+    ring,
+    running,
+)
 
 KEYS = 100_000
 _HEALTH = b"GET /health HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"
@@ -81,28 +92,41 @@ def peers(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]
         with (
             ring(folder, copies, replication=copies, durability=durability) as ours,
             start(folder) as peer,
+            redis_server(folder) as redis,
         ):
-            fill(ours, KEYS)
+            for server in filter(None, (ours, redis)):
+                fill(server, KEYS)
             for operation in OPERATIONS:
                 work = Workload([], operation, options.seconds, keys=KEYS)
                 theirs = replace(work, protocol="etcd") if start is etcd else work
-                rounds = [
-                    (measure(ours, work), measure(peer, theirs) if peer else None)
-                    for _ in range(options.rounds)
-                ]
-                compared = [(own["cpu_us"], other["cpu_us"]) for own, other in rounds if other]
+                turns: dict[str, list[dict[str, float]]] = defaultdict(list)
+                for _ in range(options.rounds):
+                    for server, load in ((ours, work), (peer, theirs), (redis, work)):
+                        if server:
+                            turns[server.name].append(measure(server, load))
+                own = turns[ours.name]
                 yield {
                     "copies": copies,
                     "durability": durability,
                     "operation": operation,
-                    **{name: median(own[name] for own, _ in rounds) for name in rounds[0][0]},
-                    "peer": peer
-                    and {
-                        "name": peer.name,
-                        "cpu_us": median(other for _, other in compared),
-                        "ratio": median(other / own for own, other in compared),
-                    },
+                    **_medians(own),
+                    "peer": peer and _compared(peer.name, turns[peer.name], own),
+                    "in_memory": redis and _compared(redis.name, turns[redis.name], own),
                 }
+
+
+def _medians(turns: list[dict[str, float]]) -> dict[str, float]:
+    return {name: median(turn[name] for turn in turns) for name in turns[0]}
+
+
+def _compared(
+    name: str, turns: list[dict[str, float]], own: list[dict[str, float]]
+) -> dict[str, Any]:
+    """Return a peer's medians, and that of its CPU divided by the ring's in the same round."""
+    ratios = (
+        theirs["cpu_us"] / ours["cpu_us"] for theirs, ours in zip(turns, own, strict=True)
+    )
+    return {"name": name, **_medians(turns), "ratio": median(ratios)}
 
 
 def peers_line(result: dict[str, Any]) -> str:

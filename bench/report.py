@@ -1,4 +1,4 @@
-"""What is kept of a run: a line of bench/history.jsonl, tables in bench/README.md, and a summary.
+"""What is kept of a run: a line of bench/history.jsonl, tables in bench/README.md, and summaries.
 
 A run may hold only some of the parts: the pages show the latest results of each.
 """
@@ -16,6 +16,7 @@ ROOT = Path(__file__).resolve().parent.parent
 HISTORY = ROOT / "bench" / "history.jsonl"
 PAGE = ROOT / "bench" / "README.md"
 SUMMARY_PAGE = ROOT / "docs" / "performance.md"
+HEADLINE_PAGE = ROOT / "README.md"
 ONE_NODE = "`anel up --nodes 1` to its first PONG"
 FIVE_NODES = "`anel up --nodes 5` to the first QUORUM write"
 PEER = "redis-server to its first PONG"
@@ -103,6 +104,25 @@ def summary_table(results: list[dict[str, Any]]) -> str:
         for each in sorted(results, key=lambda each: -each["copies"])
     ]
     return table(["100,000 keys", "ops/s", "p50 ms", "CPU us/op", "the peer's", "to it"], rows)
+
+
+def headline_table(results: list[dict[str, Any]]) -> str:
+    """Write the default ring's rate and cost beside those of etcd and of redis-server."""
+    head = ["", "Anel, three nodes", "etcd, three members", "redis-server, in memory"]
+    forms = {"ops_per_s": ("`{}`s a second", ""), "cpu_us": ("Server CPU for a `{}`", " µs")}
+    rows = [
+        [
+            label.format(each["operation"]),
+            *(
+                thousands(server[name]) + unit if server else "-"
+                for server in (each, each["peer"], each["in_memory"])
+            ),
+        ]
+        for name, (label, unit) in forms.items()
+        for each in results
+        if each["copies"] == 3
+    ]
+    return table(head, rows)
 
 
 def load_table(
@@ -528,14 +548,14 @@ def tables(run: dict[str, Any]) -> str:
 
 
 def write_page(run: dict[str, Any]) -> None:
-    """Put the summary and the tables of a run into their pages, each between its two marks."""
+    """Put the summaries and the tables of a run into their pages, each between its two marks."""
     if "peers" in run:
-        summary = f"{summary_table(run['peers'])}\n\n{made(run['made']['peers'])}"
-        page = SUMMARY_PAGE.read_text()
-        SUMMARY_PAGE.write_text(_with_part(page, SUMMARY_BEGIN, summary, SUMMARY_END))
-    PAGE.write_text(_with_part(PAGE.read_text(), BEGIN, tables(run), END))
+        for page, write in ((SUMMARY_PAGE, summary_table), (HEADLINE_PAGE, headline_table)):
+            summary = f"{write(run['peers'])}\n\n{made(run['made']['peers'])}"
+            _replace_part(page, SUMMARY_BEGIN, summary, SUMMARY_END)
+    _replace_part(PAGE, BEGIN, tables(run), END)
 
 
-def _with_part(page: str, begin: str, part: str, end: str) -> str:
-    before, rest = page.split(begin, 1)
-    return f"{before}{begin}\n\n{part}\n\n{end}{rest.split(end, 1)[1]}"
+def _replace_part(page: Path, begin: str, part: str, end: str) -> None:
+    before, rest = page.read_text("utf-8").split(begin, 1)
+    page.write_text(f"{before}{begin}\n\n{part}\n\n{end}{rest.split(end, 1)[1]}", "utf-8")
