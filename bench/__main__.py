@@ -226,7 +226,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--rounds", type=int, default=3, help="of each pair, A B A B")
     parser.add_argument(
         "--sizes", type=int, default=SIZES_DEFAULT, metavar="N",
-        help="up to 10^N keys or elements, where these grow (default 5; 6 takes minutes)",
+        help="up to 10^N rows or elements, ten times the keys, a tenth of the vectors (default 5)",
     )  # fmt: skip
     parser.add_argument("--starts", type=int, default=5, help="starts to take the median of")
     parser.add_argument("--floods", nargs="+", choices=floods.LOADS, default=list(floods.LOADS))

@@ -47,10 +47,10 @@ def side_by_side(
 
 
 def by_keys(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
-    """Measure SET and GET on single nodes that hold ever more keys."""
+    """Measure SET and GET on single nodes that hold ever more keys, up to ten times 10**sizes."""
     with ExitStack() as stack:
         servers = []
-        for keys in (10**power for power in range(3, options.sizes + 1)):
+        for keys in (10**power for power in range(3, options.sizes + 2)):
             alone = ring(folder_in(folder, keys), 1, replication=1, durability="periodic")
             servers.append((stack.enter_context(alone), keys))
             fill(*servers[-1])

@@ -28,8 +28,8 @@ WAIT_S = 120
 
 
 def vectors(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
-    """Measure searches among 10**sizes vectors, one at a time and many at once."""
-    rows = 10**options.sizes
+    """Measure searches among a tenth of 10**sizes vectors, one at a time and many at once."""
+    rows = 10 ** (options.sizes - 1)
     random = np.random.default_rng(1)
     data = random.normal(size=(rows + QUERIES, LATENT)) @ random.normal(
         size=(LATENT, DIMENSION)
