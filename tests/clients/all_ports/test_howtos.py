@@ -54,7 +54,7 @@ NOT_RUN = [
     ("find-races", "", "tests/process/testing/races runs it"),
     (".*", "make run$", "tools/try_readmes.py runs it"),
     (".*", "pip install ", "the tests install the pinned versions instead"),
-    (".*", r"\s*(struck|problem|warning) ", "it is output"),
+    (".*", r"\s*(struck|problem|warning|healing) ", "it is output"),
     (".*", "systemctl ", "it needs root and systemd"),
     ("kubernetes", "", "it needs a cluster: tests/kubernetes"),
     ("deploy", "podman |make (image|containers)|rule_files", "it needs Podman or Prometheus"),
@@ -69,11 +69,17 @@ NOT_RUN = [
         "tests/clients/all_ports/test_restore_selection.py runs it",
     ),
     (
+        "backup-and-restore",
+        ".* --bucket ",
+        "tests/clients/all_ports/test_restore_reports.py runs it",
+    ),
+    (
         "grow-a-ring|troubleshoot",
         "anel ring --token-layout",
         "it would convert the shared ring",
     ),
     ("grow-a-ring", "anel leave 1 2", "the story needs these nodes for its later steps"),
+    ("grow-a-ring", "place = ", "tests/process/ring/test_place.py sets it"),
     ("add-a-door", "async def count", "it is a fragment of a door"),
     (
         "recover-lost-nodes",
@@ -321,6 +327,10 @@ def deploy(reader: Reader) -> None:
 def grow_a_ring(reader: Reader) -> None:
     reader.up(reader.take("anel up"))
     contact = {"HOST:PORT": f"{HOST}:8500"}
+    reader.run("anel ring --suspend-healing")
+    wait_for(reader, "suspended")
+    reader.run("anel ring --resume-healing")
+    reader.run("anel status --json")
     reader.run("anel add --nodes 2 --dry-run", contact)
     reader.run_all("anel add")  # Nodes 3, 4 and 5.
     leaving, dying = node_id(reader, 3), node_id(reader, 5)
