@@ -2,12 +2,14 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from copy import deepcopy
 from operator import itemgetter
 from typing import Any
 
 import msgspec
 
 from anel.cli.admin.healing import healing_text, joined_healing
+from anel.cli.admin.partition import explain_partition
 from anel.cli.admin.sites import datacenters_text, leaders_text
 from anel.cli.admin.verdict import effect_lines, joined_verdict, measurements_text, trouble_in
 from anel.cli.contact import Contact, ask_all
@@ -48,7 +50,8 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
     A node's own figures for rows, disk and hints take precedence. For a node that does not
     answer, the other nodes' view is kept.
     """
-    report: dict[str, Any] = contact.get("/status")
+    first: dict[str, Any] = contact.get("/status")
+    report = deepcopy(first)  # The contact's own view is compared with the others' below.
     doors = {node["id"]: node["doors"].get("http", "") for node in report["nodes"]}
     local = {node["node_id"]: node for node in _local_nodes(folder)}
     for node, facts in local.items():
@@ -56,7 +59,7 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
             doors[node] = facts.get("http", "")
     answers = _own_reports(contact, doors)
     behind = list(report["behind"])
-    owns = {own.get("node"): own for own in (report, *answers.values())}
+    owns = {own.get("node"): own for own in (first, *answers.values())}
     report["debt"] = sum_of_debts([own["debt"] for own in owns.values() if own.get("debt")])
     report["chord"] = _added([own["chord"] for own in owns.values() if own.get("chord")])
     problems = dict.fromkeys(line for own in owns.values() for line in own.get("problems", ()))
@@ -97,7 +100,7 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
         key=_naturally,
     )
     report["problems"] = [by_number(line, report["nodes"]) for line in problems]
-    troubled = max((report, *owns.values()), key=trouble_in)
+    troubled = max((first, *owns.values()), key=trouble_in)
     report["health"] = joined_verdict(troubled, owns.values(), report["nodes"])
     report["measurements"] = {id_: own.get("measurements") for id_, own in owns.items() if id_}
     report["leaders"] = {
@@ -108,6 +111,7 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
     report["machines"] = machines_of(report["nodes"])
     report["healing"] = joined_healing(owns.values(), report["nodes"])
     report["change"] = latest_change([report, *filter(None, answers.values())])
+    explain_partition(report, owns.values())
     report["next_step"] = _next_step(report, folder)
     return report
 
@@ -464,6 +468,8 @@ def _state(node: dict[str, Any]) -> str:
         state, remarks = (state, ["seen as up"]) if seen_as == UP else (seen_as, [state])
     if node.get("is_out") and state != "out":
         remarks.append("out")
+    if node.get("is_cut_off"):
+        remarks.append("cut off")
     return f"{state} ({', '.join(remarks)})" if remarks else state
 
 

@@ -197,6 +197,9 @@ def dead_nodes(evidence: Evidence) -> Iterator[Finding]:
             f"start {names} again. If lost for good: `anel replace` (on separate machines: "
             "the setting `replaces`) or `anel remove`"
         )
+    if 2 * len(ids) > len(evidence.members):
+        own = _name(evidence.node.settings.node)
+        remedy += f". If they do run, {own} is cut off from them: repair its network instead"
     yield Finding(f"{_names(ids)} {'are' if len(ids) > 1 else 'is'} down", remedy, absent=ids)
 
 

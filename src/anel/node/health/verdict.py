@@ -134,7 +134,10 @@ class Health:
             return State.FAILING, "; ".join(failures)
         if at_stake := _worst(margins, lambda margin: margin.at_stake):
             return State.AT_RISK, f"one more failure could stop {at_stake}"
-        return State.AT_RISK, "all keys have a spare copy, so the ring bears one more failure"
+        return (
+            State.AT_RISK,
+            "something needs attention, although all keys still have a spare copy",
+        )
 
 
 def _is_unmeasured(states: dict[str, str | int]) -> bool:

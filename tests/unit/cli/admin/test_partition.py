@@ -1,0 +1,64 @@
+"""Under test: anel.cli.admin.partition tells nodes that are cut off from nodes that are down."""
+
+import copy
+
+import pytest
+
+from anel.cli.admin import status
+from anel.supervisors.data_folder import DataFolder
+from tests.unit.cli.admin.test_status import contact_of, node, report
+
+
+def view(own, dead, members):
+    """Return the report of a node that takes some others for dead."""
+    nodes = [node(it, "dead" if it in dead else "up", is_self=it == own) for it in members]
+    names = " and ".join(f"node {it * 8}" for it in dead)
+    is_minority = 2 * len(dead) >= len(members)
+    health = {
+        "state": "failing" if is_minority else "at risk" if dead else "well",
+        "effect": "requests fail" if is_minority else "a failure could stop keys" * bool(dead),
+        "since_seconds": 5,
+        "causes": [f"{names} {'are' if len(dead) > 1 else 'is'} down"] * bool(dead),
+    }
+    return report(*nodes) | {"node": own * 32, "health": health, "next_step": f"start {names}"}
+
+
+@pytest.fixture
+def gathered(monkeypatch, tmp_path):
+    def gather(members, contact, **dead_for):
+        views = {f"{own}:1": view(own, dead, members) for own, dead in dead_for.items()}
+        monkeypatch.setattr(status, "ask_all", lambda *_: views)
+        first = copy.deepcopy(views[f"{contact}:1"])
+        return status.gather(contact_of(first), DataFolder(str(tmp_path)))
+
+    return gather
+
+
+@pytest.mark.parametrize("contact", "abc")
+def test_the_smaller_side_is_named_whichever_node_is_asked(gathered, contact):
+    joined = gathered("abc", contact, a="c", b="c", c="ab")
+    problem = "node cccccccc is up, but cut off from the other nodes"
+    assert joined["problems"] == joined["health"]["causes"] == [problem]
+    assert joined["health"]["effect"] == (
+        "through node cccccccc, requests fail; through the other nodes, a failure could stop keys"
+    )
+    assert joined["next_step"].startswith("repair the network between node cccccccc and the")
+
+
+def test_a_node_that_answers_nobody_is_still_down(gathered):
+    joined = gathered("abcde", "a", a="de", b="de", c="de", d="abce")
+    assert joined["health"]["causes"] == [
+        "node dddddddd is up, but cut off from the other nodes",
+        "node eeeeeeee is down",
+    ]
+
+
+@pytest.mark.parametrize(
+    "dead_for",
+    [{"a": "c", "b": "c"}, {"a": "c", "b": "c", "c": ""}, {"a": "c", "b": "", "c": "a"}],
+    ids=["dead", "just restarted", "reached through another"],
+)
+def test_there_is_no_partition_unless_two_sides_take_each_other_for_dead(gathered, dead_for):
+    joined = gathered("abc", "a", **dead_for)
+    assert not joined["problems"]
+    assert joined["health"]["causes"] == ["node cccccccc is down"]
