@@ -10,7 +10,14 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any
 
-from anel.cli.admin.status import change_text, gather, is_called, latest_change, named
+from anel.cli.admin.status import (
+    change_text,
+    gather,
+    is_called,
+    latest_change,
+    machines_of,
+    named,
+)
 from anel.cli.contact import Contact, ask_all
 from anel.cli.failures import CommandFailed, NoAnswer
 from anel.cli.node_numbers import numbered, short_name
@@ -86,8 +93,22 @@ def dry_run_without(
     contact: Contact, folder: DataFolder, do: str, names: Sequence[str], *, as_json: bool
 ) -> None:
     """Print how much data would move if the named nodes left or were removed."""
-    nodes = [node["id"] for node in _named(gather(contact, folder), names)]
+    report = gather(contact, folder)
+    nodes = [node["id"] for node in _named(report, names)]
     dry_run(contact, {"do": do, "nodes": nodes}, as_json=as_json)
+    _warn_of_fewer_copies(report, nodes, tell_person)
+
+
+def _warn_of_fewer_copies(report: Node, going: Sequence[str], say: Say) -> None:
+    """Say so if too few machines will be left for the copies that the ring keeps now."""
+    holders = [node for node in report["nodes"] if node["tokens"]]
+    left = len(machines_of([node for node in holders if node["id"] not in going]))
+    most = max((keyspace["replication"] for keyspace in report["keyspaces"]), default=0)
+    if left < (copies := min(most, len(machines_of(holders)))):
+        say(
+            f"warning: this leaves {left} machine{'s' * (left != 1)} for {copies} copies, so the "
+            "ring will survive fewer failures; add a machine to make up for it"
+        )
 
 
 def _announce(contact: Contact, question: Node, say: Say) -> None:
@@ -169,9 +190,7 @@ def remove(contact: Contact, folder: DataFolder, *names: str, as_json: bool) -> 
     for node in nodes:
         if node["id"] in _ids(folder) and folder.is_locked():
             tell(folder, {"do": "forget", "node": node["node"]})
-    whose = "its" if len(nodes) == 1 else "their"
-    text = f"{_subject(names, nodes)} been removed; {whose} data has been re-replicated"
-    _emit_gone(nodes, text, as_json)
+    _emit_gone(nodes, f"{_subject(names, nodes)} been removed from the ring", as_json)
 
 
 def _emit_gone(nodes: Sequence[Node], text: str, as_json: bool) -> None:
@@ -265,6 +284,7 @@ def _have_out(
     first = [] if others[0] in contact.addresses else [contact.answered]
     asked = Contact([*first, *others], "start another node of the ring first")
     _announce(asked, {"do": do, "nodes": ids}, say)
+    _warn_of_fewer_copies(report, ids, say)
     while True:
         try:
             asked.change("POST", "/ring", {"do": do, "nodes": ids})

@@ -260,7 +260,7 @@ decommission = click.Command(
 def remove(
     *, nodes: tuple[str, ...], dry_run: bool, data: str, contact: str | None, as_json: bool
 ) -> None:
-    """Remove dead node NODE for good; its data is re-replicated from the other nodes.
+    """Remove dead node NODE for good; the others restore its copies if enough of them are left.
 
     NODE is a number of `anel up`, an id's beginning, or a machine's name. Several are removed in one
     change.
