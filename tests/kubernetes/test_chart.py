@@ -6,6 +6,7 @@ So in `cluster.sh FOLDER bash`, pytest can run any of them alone.
 
 import json
 import re
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
@@ -44,12 +45,22 @@ def secrets_of(shop):
 def test_one_command_gives_a_ring_and_says_how_to_connect(shop, clients, tmp_path):
     notes = shop.helm("status").stdout
     commands = re.findall(r"^  (\(?(?:umask|kubectl) .*)", notes, re.MULTILINE)
+    (forwarding,) = [each for each in commands if "port-forward" in each]
+    commands.remove(forwarding)
     told = run("sh", "-ec", "\n".join([f"cd {tmp_path}", *commands])).stdout
     assert "3 of 3 nodes" in told
     assert "AWS_SECRET_ACCESS_KEY=" in told
     login = ("--ca", tmp_path / "ca.crt", "--user", "admin", "--password-file")
     outside = (ANEL, *login, tmp_path / "admin.password")
     assert "3 of 3 nodes" in run(*outside, "status", "--contact", f"{shop.host}:8500").stdout
+    with subprocess.Popen(forwarding.split(), stdout=subprocess.PIPE, text=True) as forwarder:
+        try:
+            assert "Forwarding from" in forwarder.stdout.readline()
+            assert (
+                "3 of 3 nodes" in run(*outside, "status", "--contact", "localhost:8500").stdout
+            )
+        finally:
+            forwarder.terminate()
     assert "node ready" in shop.log(1)
     clients.check()
 

@@ -106,7 +106,8 @@ def test_a_node_has_seeds_passwords_tls_and_every_port(default):
     settings = settings_of(default)
     assert settings.seeds == [f"shop-anel-{n}.shop-anel-nodes:7000" for n in range(3)]
     assert settings.passwords == settings.tls.clients == "required"
-    assert settings.listen == {door: f"10.1.2.3:{port}" for door, port in base_ports().items()}
+    everywhere = {door: f"0.0.0.0:{port}" for door, port in base_ports().items()}
+    assert settings.listen == everywhere | {"internode": "10.1.2.3:7000"}
 
 
 def test_a_node_accepts_the_generated_certificate(default, tmp_path):

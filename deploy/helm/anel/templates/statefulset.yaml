@@ -13,8 +13,9 @@
   valueFrom: {fieldRef: {fieldPath: status.podIP}}
 # A pod with an empty volume takes the place of the dead node that had its name.
 - {name: ANEL_PLACE, value: "$(POD_NAME)"}
+# Clients' ports also listen on loopback, which is where `kubectl port-forward` connects.
 {{- range $door, $port := $ports }}
-- {name: ANEL_LISTEN_{{ upper $door }}, value: "$(POD_IP):{{ $port }}"}
+- {name: ANEL_LISTEN_{{ upper $door }}, value: "{{ ternary "$(POD_IP)" "0.0.0.0" (eq $door "internode") }}:{{ $port }}"}
 {{- end }}
 # These clients verify the certificate against the name that they are sent to.
 - {name: ANEL_ADVERTISE_RESP, value: "$(POD_NAME).{{ $name }}-nodes.{{ $namespace }}.svc:{{ $ports.resp }}"}

@@ -211,7 +211,7 @@ class NodeAdmin:
         if self._advice_when_down and any(each.state == "dead" for each in report.nodes):
             machines = {each.machine or each.id for each in report.nodes}
             advice = self._advice_when_down.replace("{nodes}", str(len(machines)))
-            report.next_step = ". ".join(filter(None, (report.next_step, advice)))
+            report.next_step = ".\n".join(filter(None, (report.next_step, advice)))
         _call_by_name(report)
         return report
 
