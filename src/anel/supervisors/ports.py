@@ -166,7 +166,8 @@ def holder(port: int) -> str:
     """Describe the process that listens on a port, as far as permissions allow."""
     if (pid := processes.listener_of(port)) is not None:
         return f"process {pid} ({command_of(pid)})"
-    return f"a process of another user ({processes.command_that_names_listener(port)} names it)"
+    command = processes.command_that_names_listener(port)
+    return f"an outgoing connection, or by a process of another user ({command} names it)"
 
 
 def command_of(pid: int, *, shortened: bool = True) -> str:
