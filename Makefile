@@ -171,6 +171,7 @@ format: $(VENV)/.check  ## Rewrite the code in the house format
 	$(BIN)/ruff format .
 
 bench: $(VENV)/.test  ## Measure beside redis-server; appends bench/history.jsonl, writes bench/README.md
+	@$(BIN)/python -m compileall -q src/anel  # Else the starts may include compiling.
 	@$(BIN)/python -m bench $(ARGS)
 
 docs: $(VENV)/.test  ## Check the documentation: links, error codes, targets, settings
