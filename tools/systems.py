@@ -43,6 +43,8 @@ def as_on_macos() -> dict[str, str]:
 def run_in_wine(arguments: list[str]) -> int:
     """Run the Windows Python, and stop the Wine server of its prefix afterwards."""
     variables = os.environ | WINE
+    # Without cached bytecode, each process that a test starts compiles for many seconds.
+    variables.pop("PYTHONDONTWRITEBYTECODE", None)
     command = ["wine", str(WINDOWS / "venv/Scripts/python.exe"), "-u", *arguments]
     # Under Wine, Python fails to write to a redirected file, so its output passes through here.
     with subprocess.Popen(
