@@ -1,6 +1,6 @@
 """Run the measurements, print each as it comes, and keep them.
 
-    python -m bench                      all of them, some fifty minutes
+    python -m bench                      all of them, about an hour
     python -m bench --only redis cql     these; the page keeps the others as they were
     python -m bench --only cql --dry     keeps nothing
     python -m bench --only counted       lines, messages, entries and fsyncs; needs no quiet machine
