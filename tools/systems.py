@@ -7,6 +7,7 @@
 Further arguments go to pytest; if one of them names a test, only those tests run.
 """
 
+import ctypes
 import os
 import subprocess
 import sys
@@ -26,6 +27,7 @@ TESTS = (
     "tests/clients/sqs/test_functions.py",
 )
 WINDOWS = ROOT / ".venv/windows"
+ADDR_NO_RANDOMIZE = 0x40000
 WINE = {
     "WINEPREFIX": str(WINDOWS / "prefix"),
     "WINEDEBUG": "-all",
@@ -40,8 +42,19 @@ def as_on_macos() -> dict[str, str]:
     return os.environ | {"PYTHONPATH": os.pathsep.join(map(str, folders))}
 
 
+def fix_address_layout() -> None:
+    """Turn off the randomisation of addresses in the programs that this process starts.
+
+    Debian's Wine has no preloader to reserve the addresses that Windows needs. Now and then Linux
+    puts a new process's heap there, and `CreateProcess` fails with error 1359.
+    """
+    if ctypes.CDLL(None).personality(ADDR_NO_RANDOMIZE) == -1:
+        print("Addresses stay random here, so Wine may fail to start a process now and then.")
+
+
 def run_in_wine(arguments: list[str]) -> int:
     """Run the Windows Python, and stop the Wine server of its prefix afterwards."""
+    fix_address_layout()
     variables = os.environ | WINE
     # Without cached bytecode, each process that a test starts compiles for many seconds.
     variables.pop("PYTHONDONTWRITEBYTECODE", None)
