@@ -170,7 +170,7 @@ format: $(VENV)/.check  ## Rewrite the code in the house format
 	$(BIN)/ruff check --quiet --fix-only .
 	$(BIN)/ruff format .
 
-bench: $(VENV)/.test  ## Measure beside redis-server; appends bench/history.jsonl, writes bench/README.md
+bench: $(VENV)/.test  ## Measure beside redis-server; writes bench/history.jsonl and bench/README.md
 	@$(BIN)/python -m compileall -q src/anel  # Else the starts may include compiling.
 	@$(BIN)/python -m bench $(ARGS)
 

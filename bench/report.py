@@ -57,9 +57,17 @@ def setting(cpus: int | None) -> dict[str, Any]:
 
 
 def keep(run: dict[str, Any]) -> None:
-    """Append a run to the history."""
-    with HISTORY.open("a") as history:
-        history.write(json.dumps(run, separators=(",", ":")) + "\n")
+    """Add a run to the history, in place of the earlier results of its parts."""
+    runs = [*map(json.loads, HISTORY.read_text().splitlines())] if HISTORY.exists() else []
+    for earlier in runs:
+        for part in _parts_of(run):
+            earlier.pop(part, None)
+    lines = [json.dumps(it, separators=(",", ":")) for it in (*filter(_parts_of, runs), run)]
+    HISTORY.write_text("\n".join(lines) + "\n")
+
+
+def _parts_of(run: dict[str, Any]) -> list[str]:
+    return [name for name, results in run.items() if isinstance(results, list)]
 
 
 def latest(parts: Iterable[str]) -> dict[str, Any]:

@@ -83,6 +83,15 @@ def kept(run: dict[str, Any]) -> dict[str, Any]:
     return report.latest(report.TABLES)
 
 
+def test_the_history_keeps_only_the_latest_results_of_each_part(page):
+    report.keep({"setting": "first", "redis": [1], "cql": [1]})
+    report.keep({"setting": "second", "redis": [2]})
+    report.keep({"setting": "third", "redis": [3]})
+    assert len(report.HISTORY.read_text().splitlines()) == 2
+    made = {"redis": "third", "cql": "first"}
+    assert report.latest(made) == {"redis": [3], "cql": [1], "made": made}
+
+
 def missed(run: dict[str, Any]) -> list[str]:
     return [what for what, _, _, reached in aims.aims(run) if not reached]
 
