@@ -1,6 +1,7 @@
-"""Judges whether a ring change that no operator has asked for could make things worse.
+"""Judges whether a ring change could make things worse.
 
-Each function returns a reason in words, or "" if there is none.
+Healing begins no such change, and an operator who asks for one is warned of lost redundancy. Each
+function returns a reason in words, or "" if there is none.
 
 Source: CORRECTNESS 32; decision 0117.
 """
@@ -54,23 +55,37 @@ def harm(
 ) -> str:
     """Describe why the view's change would lose writes or copies, or could not finish."""
     token_map = TokenMap(view)
-    members = {member.node: member for member in (*view.members, *view.next_members)}
     for moved, name in {moved: name for name, moved in reversed([*keyspaces])}.items():
-        ranges = token_map.ranges(moved.replication)
-        moves = [*dict.fromkeys(it.sides or Sides(it.replicas, it.replicas) for it in ranges)]
-        for sides in moves:
+        for sides in _moves(token_map, moved.replication):
             if reason := _blocked(sides, moved, token_map, dead, recovering):
                 return reason.format(name)
-        before = _fewest([[members[node] for node in sides.old] for sides in moves])
-        after = _fewest([[members[node] for node in sides.new] for sides in moves])
-        # SimpleStrategy promises nothing about racks and datacenters.
-        kept = 2 if moved.replication.strategy == "SimpleStrategy" else len(_DOMAINS)
-        for domain, had, left in zip(_DOMAINS[:kept], before, after, strict=False):
-            if left < had and domain == "copies":
-                return f"too few nodes are left for {had} copies of keyspace {name}"
-            if left < had:
-                return f"some rows of keyspace {name} would be in {left} {domain}, not in {had}"
+        if reason := lost_redundancy(view, token_map, moved.replication, name):
+            return reason
     return ""
+
+
+def lost_redundancy(
+    view: RingView, token_map: TokenMap, replication: Replication, name: str
+) -> str:
+    """Describe how the view's change would leave a keyspace fewer copies or failure domains."""
+    members = {member.node: member for member in (*view.members, *view.next_members)}
+    moves = _moves(token_map, replication)
+    before = _fewest([[members[node] for node in sides.old] for sides in moves])
+    after = _fewest([[members[node] for node in sides.new] for sides in moves])
+    # SimpleStrategy promises nothing about racks and datacenters.
+    kept = 2 if replication.strategy == "SimpleStrategy" else len(_DOMAINS)
+    for domain, had, left in zip(_DOMAINS[:kept], before, after, strict=False):
+        if left < had and domain == "copies":
+            return f"too few nodes are left for {had} copies of keyspace {name}"
+        if left < had:
+            domains = domain.removesuffix("s") if left == 1 else domain
+            return f"some rows of keyspace {name} would be in {left} {domains}, not in {had}"
+    return ""
+
+
+def _moves(token_map: TokenMap, replication: Replication) -> list[Sides]:
+    ranges = token_map.ranges(replication)
+    return [*dict.fromkeys(it.sides or Sides(it.replicas, it.replicas) for it in ranges)]
 
 
 def _blocked(

@@ -15,7 +15,6 @@ from anel.cli.admin.status import (
     gather,
     is_called,
     latest_change,
-    machines_of,
     named,
 )
 from anel.cli.contact import Contact, ask_all
@@ -87,6 +86,7 @@ def dry_run(contact: Contact, question: Node, *, as_json: bool) -> None:
     """Print how much data a change would move; `question` is the body of POST /ring-plan."""
     plan = contact.change("POST", "/ring-plan", question)
     emit(plan, as_json=as_json, text=lambda: f"this would move {_plan_text(plan)}")
+    _warn(plan, tell_person)
 
 
 def dry_run_without(
@@ -96,25 +96,19 @@ def dry_run_without(
     report = gather(contact, folder)
     nodes = [node["id"] for node in _named(report, names)]
     dry_run(contact, {"do": do, "nodes": nodes}, as_json=as_json)
-    _warn_of_fewer_copies(report, nodes, tell_person)
-
-
-def _warn_of_fewer_copies(report: Node, going: Sequence[str], say: Say) -> None:
-    """Say so if too few machines will be left for the copies that the ring keeps now."""
-    holders = [node for node in report["nodes"] if node["tokens"]]
-    left = len(machines_of([node for node in holders if node["id"] not in going]))
-    most = max((keyspace["replication"] for keyspace in report["keyspaces"]), default=0)
-    if left < (copies := min(most, len(machines_of(holders)))):
-        say(
-            f"warning: this leaves {left} machine{'s' * (left != 1)} for {copies} copies, so the "
-            "ring will survive fewer failures; add a machine to make up for it"
-        )
 
 
 def _announce(contact: Contact, question: Node, say: Say) -> None:
     # The request that follows reports a refusal.
     with suppress(InvalidRequest, NotReady):
-        say(f"this moves {_plan_text(contact.change('POST', '/ring-plan', question))}")
+        plan = contact.change("POST", "/ring-plan", question)
+        say(f"this moves {_plan_text(plan)}")
+        _warn(plan, say)
+
+
+def _warn(plan: Node, say: Say) -> None:
+    if loss := plan.get("lost_redundancy"):  # Release 0.5 does not tell.
+        say(f"warning: {loss}, so the ring will survive fewer failures until you add a machine")
 
 
 def _plan_text(plan: Node) -> str:
@@ -284,7 +278,6 @@ def _have_out(
     first = [] if others[0] in contact.addresses else [contact.answered]
     asked = Contact([*first, *others], "start another node of the ring first")
     _announce(asked, {"do": do, "nodes": ids}, say)
-    _warn_of_fewer_copies(report, ids, say)
     while True:
         try:
             asked.change("POST", "/ring", {"do": do, "nodes": ids})

@@ -452,11 +452,13 @@ class PlanReport(msgspec.Struct):
             highest.
         moved_bytes: The same percentage of the disk space that the nodes' stores use.
         receivers: How many nodes would get rows.
+        lost_redundancy: Names a keyspace that would have fewer copies or failure domains, if any.
     """
 
     moved_percent: float
     moved_bytes: int
     receivers: int
+    lost_redundancy: str = ""
 
 
 Found: TypeAlias = Callable[[LookupReport | RequestFailed], None]

@@ -19,9 +19,11 @@ from anel.metadata.change_draft import Draft
 from anel.metadata.change_requests import Apply
 from anel.metadata.schema_changes import replication_in
 from anel.node.node import Node
+from anel.ring.harm import lost_redundancy
 from anel.ring.layout import moved_share, receivers_of
 from anel.ring.next_members import Newcomer
 from anel.ring.ring_view import Member, RingView
+from anel.ring.token_map import TokenMap
 
 ANSWER_MS = 10_000  # Below the callers' timeout; an earlier change may take long.
 
@@ -102,14 +104,17 @@ def plan_ring(node: Node, question: RingQuestion) -> PlanReport:
             keyspace.replication.factors,
             keyspace.replication.strategy,
             replication_in(view.change.placed, keyspace, drops),
-        )
+        ): keyspace.name
         for keyspace, drops, _ in node.schema.placed()
     }
     share = max(moved_share(view, each) for each in replications)
     receivers = {receiver for each in replications for receiver in receivers_of(view, each)}
     holders = [each for each in node.membership.endpoints() if each.node not in view.out]
     stored = sum(int(each.states.get("disk_bytes", 0)) for each in holders)
-    return PlanReport(round(100 * share, 1), round(share * stored), len(receivers))
+    token_map = TokenMap(view)
+    losses = (lost_redundancy(view, token_map, *each) for each in replications.items())
+    loss = next(filter(None, losses), "")
+    return PlanReport(round(100 * share, 1), round(share * stored), len(receivers), loss)
 
 
 def _newcomers(node: Node, question: RingQuestion) -> list[Newcomer]:

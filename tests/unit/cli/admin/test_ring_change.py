@@ -153,31 +153,9 @@ def test_process_0_does_not_leave_before_the_rest_of_its_machine(
         ring_change.leave(Contact([], ""), ring.folder, "db1/0", as_json=False)
 
 
-@pytest.mark.parametrize(
-    ("machines", "out", "replication", "warning"),
-    [
-        ("abc", "", 3, "leaves 2 machines for 3 copies"),
-        ("ab", "", 3, "leaves 1 machine for 2 copies"),
-        ("abc", "", 2, None),
-        ("abcd", "", 3, None),
-        ("abcd", "a", 3, None),
-        ("aabc", "", 3, None),
-    ],
-)
-def test_a_change_that_leaves_too_few_machines_for_the_copies_is_warned_of(
-    machines, out, replication, warning
-):
-    nodes = [
-        {
-            "id": f"id{at}",
-            "machine": name,
-            "tokens": name != out,
-            "address": "h:1",
-            "state": "up",
-        }
-        for at, name in enumerate(machines)
-    ]
-    report = {"nodes": nodes, "keyspaces": [{"replication": replication}]}
-    said = []
-    ring_change._warn_of_fewer_copies(report, ["id0"], said.append)
-    assert [warning in line for line in said] == [True] * bool(warning)
+@pytest.mark.parametrize("told", [{"lost_redundancy": "too few"}, {"lost_redundancy": ""}, {}])
+def test_a_plan_that_loses_redundancy_is_warned_of(told, capsys):
+    contact = Contact([], "")
+    contact.change = lambda *_: {"receivers": 0, **told}
+    ring_change.dry_run(contact, {"do": "leave"}, as_json=False)
+    assert ("warning: too few, so" in capsys.readouterr().err) == any(told.values())

@@ -2,8 +2,11 @@
 
 import pytest
 
+from anel.data.replication import by_datacenter
+from anel.data.schema.schema_state import KeyspaceDefinition
 from anel.doors.http.backend import PlanReport, RingQuestion
 from anel.errors import AnelError, InvalidRequest
+from anel.ring.ring_view import Location
 from anel.runtime.admin.ring_orders import (
     begin_log_anew,
     change_report,
@@ -92,3 +95,38 @@ def test_a_plan_tells_what_would_move_and_changes_nothing() -> None:
         plan_ring(node, RingQuestion("remove", two))
     town.world.run(1_000)
     assert node.ring.epoch == epoch
+
+
+@pytest.mark.parametrize(
+    ("machines", "replication", "loss"),
+    [
+        ("abc", 3, "too few nodes are left for 3 copies of keyspace"),
+        ("ab", 3, "too few nodes are left for 2 copies of keyspace"),
+        ("abc", 2, ""),
+        ("abcd", 3, ""),
+        ("aabc", 3, ""),
+        ("abbc", 3, "would be in 2 machines, not in 3"),
+    ],
+)
+def test_a_plan_tells_of_lost_copies_and_machines(machines, replication, loss):
+    view = view_of(World(11), len(machines), machines=machines, is_chain=True)
+    town = WholeRing(view=view, replication=replication, rows=0)
+    town.ring.crash(0)
+    assert town.world.run(60_000, lambda: bool(town.node(1).membership.dead))
+    told = plan_ring(town.node(1), RingQuestion("remove", [town.ids[0].hex()])).lost_redundancy
+    assert loss in told
+    assert bool(told) == bool(loss)
+
+
+def test_a_plan_tells_of_a_datacenter_that_falls_short():
+    places = [Location(name, "rack1") for name in ["east"] * 4 + ["west"] * 3]
+    town = WholeRing(view=view_of(World(11), 7, locations=places), rows=0)
+    node, leaving = town.node(0), RingQuestion("leave", [town.ids[5].hex()])
+    assert not plan_ring(node, leaving).lost_redundancy
+    both = KeyspaceDefinition(by_datacenter({"east": 3, "west": 3}))
+    answers = []
+    node.schema.change(
+        "create", lambda schema, at: schema.create_keyspace("shop", both, at), answers.append
+    )
+    assert town.world.run(20_000, lambda: bool(answers))
+    assert plan_ring(node, leaving).lost_redundancy.endswith("6 copies of keyspace shop")
