@@ -9,6 +9,7 @@ import pytest
 import anel.testing
 from anel.testing.cql import cql_session
 from tests.process.kit.redis_wire import answers, ask
+from tests.process.kit.up_process import anel as command
 from tests.process.kit.waiting import wait_until
 
 DAY_MS = 86_400_000
@@ -27,6 +28,11 @@ def status(node):
         return json.load(answer)
 
 
+def joined_status(node):
+    host, port = node.address("http")
+    return json.loads(command("status", "--json", "--contact", f"{host}:{port}").stdout)
+
+
 def all_serve(ring):
     for node in ring.nodes:
         wait_until(lambda node=node: answers(node.address(), b"SET", b"k", b"v", reply=OK))
@@ -40,6 +46,8 @@ def test_a_wrong_clock_is_named_and_its_node_returns_once_it_is_right(ring):
         wait_until(lambda node=node: "24 hours ahead" in "".join(status(node)["problems"]))
         assert "synchronise the clocks" in status(node)["next_step"]
     assert status(ring.nodes[0])["clock_lead_seconds"] < 60
+    wait_until(lambda: "cut off" in "".join(joined_status(ring.nodes[0])["problems"]))
+    assert "synchronise the clocks" in joined_status(ring.nodes[0])["next_step"]
 
     ring.skew(1, 0)
     all_serve(ring)

@@ -4,46 +4,66 @@ A node cannot tell a dead peer from one that it does not reach, so each side tak
 dead. The command can: it has an answer from both.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
-from anel.cli.admin.verdict import Report, trouble_in
+from anel.cli.admin.verdict import Report, cause_of, names_of, numbered_causes, trouble_in
 from anel.cli.node_numbers import by_number
-
-_DOWN = (" is down", " are down")  # The endings of the cause that names dead nodes.
 
 
 def explain_partition(joined: Report, reports: Iterable[Report]) -> None:
     """Correct a joined report if nodes that have answered take each other for dead."""
-    answers = [each for each in reports if each.get("health")]  # Release 0.5 gives no verdict.
+    answers = [each for each in reports if each.get("node")]
     sides = _sides(answers)
-    if len(sides) < 2:
+    if len(sides) < 2 or not joined["health"]:
         return
     nodes, (largest, *cut_off) = joined["nodes"], sides
     apart = [each["node"] for side in cut_off for each in side]
     for node in nodes:
         node["is_cut_off"] = node["id"] in apart
-    problem = by_number(f"{_subject(apart)} up, but cut off from the other nodes", nodes)
-    view = max(largest, key=trouble_in)
-    effects = [
-        f"through {_names(each['node'] for each in side)}, {_effect(side)}" for side in cut_off
-    ]
-    effects.append(f"through the other nodes, {_effect(largest)}")
-    causes = [line for line in view["health"]["causes"] if not line.endswith(_DOWN)]
-    answered = {each["node"] for each in answers}
-    if dead := [node for node in _dead_for(view) if node not in answered]:
-        causes.append(f"{_subject(dead)} down")
+    partition = cause_of(
+        apart,
+        f"{_is_or_are(apart)} up, but cut off from the other nodes",
+        f"repair the network between {names_of(apart)} and the other nodes: check routes and "
+        "firewalls",
+    )
+    named = {names_of(each["node"] for each in side): side for side in cut_off}
+    named["the other nodes"] = largest
+    # Release 0.5 gives no verdict, so a side that runs nothing else is passed over.
+    judges = {
+        name: max(judging, key=trouble_in)
+        for name, side in named.items()
+        if (judging := [each for each in side if each.get("health")])
+    }
+    effects = (f"through {name}, {each['health']['effect']}" for name, each in judges.items())
+    *_, judge = judges.values()
+    causes = _corrected(judge, partition, answered=[each["node"] for each in answers])
     joined["health"] |= {
         "effect": by_number("; ".join(effects), nodes),
-        "causes": [problem, *(by_number(line, nodes) for line in causes)],
+        "causes": numbered_causes(causes, nodes),
     }
-    joined["problems"].insert(0, problem)
+    joined["next_step"] = joined["health"]["causes"][0]["remedy"]
+    joined["problems"].insert(0, by_number(partition["text"], nodes))
+    view = max(largest, key=trouble_in)
     joined["keyspaces"] = view["keyspaces"]
     joined["survives"] = [by_number(line, nodes) for line in view.get("survives", ())]
-    joined["next_step"] = by_number(
-        f"repair the network between {_names(apart)} and the other nodes: check routes and "
-        "firewalls",
-        nodes,
-    )
+
+
+def _corrected(report: Report, partition: Report, answered: Sequence[str]) -> list[Report]:
+    """Return a node's causes, with the partition in place of those that miss running nodes.
+
+    The order stays, so what has split the ring, such as a wrong clock, is seen to first.
+    """
+    running = {node for node in _dead_for(report) if node in answered}
+    causes: list[Report] = []
+    for cause in report["health"]["causes"]:
+        if running.isdisjoint(cause["absent"]):
+            causes.append(cause)
+            continue
+        if partition not in causes:
+            causes.append(partition)
+        if dead := [node for node in cause["absent"] if node not in running]:
+            causes.append(cause_of(dead, f"{_is_or_are(dead)} down"))
+    return causes if partition in causes else [*causes, partition]
 
 
 def _sides(reports: list[Report]) -> list[list[Report]]:
@@ -65,13 +85,5 @@ def _dead_for(report: Report) -> list[str]:
     return [node["id"] for node in report["nodes"] if node["state"] == "dead"]
 
 
-def _effect(side: list[Report]) -> str:
-    return str(max(side, key=trouble_in)["health"]["effect"])
-
-
-def _names(ids: Iterable[str]) -> str:
-    return " and ".join(f"node {each[:8]}" for each in ids)
-
-
-def _subject(ids: list[str]) -> str:
-    return f"{_names(ids)} {'are' if len(ids) > 1 else 'is'}"
+def _is_or_are(ids: Sequence[str]) -> str:
+    return "are" if len(ids) > 1 else "is"

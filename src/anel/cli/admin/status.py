@@ -321,7 +321,7 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
         pairs.insert(0, ("load", "\n".join(report["overloads"])))
     told = (*report.get("problems", ()), *report.get("overloads", ()))
     causes = (report.get("health") or {}).get("causes", ())
-    if others := [line for line in causes if line not in told]:
+    if others := [cause["text"] for cause in causes if cause["text"] not in told]:
         pairs.insert(0, ("cause", "\n".join(others)))
     if report.get("problems"):
         pairs.insert(0, ("problem", "\n".join(report["problems"])))

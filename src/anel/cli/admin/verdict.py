@@ -1,6 +1,6 @@
 """The verdict in `anel status`: the gravest of those that the nodes give, and their measurements."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any, TypeAlias
 
 from anel.cli.node_numbers import Node, by_number
@@ -32,7 +32,7 @@ def joined_verdict(
     # A node that has restarted does not know for how long the ring has been like this.
     since_s = max(each["since_seconds"] for each in alike if each["state"] == health["state"])
     unnoticed = [
-        f"node {node['id'][:8]} {_UNNOTICED[node['state']]}"
+        cause_of([node["id"]], _UNNOTICED[node["state"]])
         for node in nodes
         if node["state"] in _UNNOTICED and node["seen_as"] == "up"
     ]
@@ -42,8 +42,29 @@ def joined_verdict(
     return health | {
         "since_seconds": since_s,
         "effect": by_number(health["effect"], nodes),
-        "causes": [by_number(line, nodes) for line in (*health["causes"], *unnoticed)],
+        "causes": numbered_causes((*health["causes"], *unnoticed), nodes),
     }
+
+
+def cause_of(absent: Sequence[str], predicate: str, remedy: str = "") -> Report:
+    """Return a cause that the command has found itself, in the form of those that nodes report."""
+    names = names_of(absent)
+    return {
+        "text": f"{names} {predicate}",
+        "remedy": remedy or f"start {names} again, or check why the others get no answer",
+        "absent": list(absent),
+    }
+
+
+def numbered_causes(causes: Iterable[Report], nodes: list[Node]) -> list[Report]:
+    return [
+        cause | {part: by_number(cause[part], nodes) for part in ("text", "remedy")}
+        for cause in causes
+    ]
+
+
+def names_of(ids: Iterable[str]) -> str:
+    return " and ".join(f"node {each[:8]}" for each in ids)
 
 
 def effect_lines(health: Report | None) -> list[str]:
@@ -80,6 +101,5 @@ def measurements_text(report: Report, nodes: list[Node]) -> str:
         link, ends = max(lossy, key=lambda each: each[0]["loss"])
         lines.append(f"{percent_text(link['loss'])} of the probes {ends} are lost")
     if older := report["health"]["unmeasured"]:
-        names = " and ".join(f"node {id_[:8]}" for id_ in older)
-        lines.append(f"an earlier release, which measures nothing, runs on {names}")
+        lines.append(f"an earlier release, which measures nothing, runs on {names_of(older)}")
     return by_number("\n".join(lines), nodes)

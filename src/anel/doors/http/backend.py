@@ -179,6 +179,19 @@ class LookupsReport(msgspec.Struct):
     ranges: int
 
 
+class CauseReport(msgspec.Struct):
+    """One thing that is wrong with the ring.
+
+    Attributes:
+        remedy: What an operator should do about it.
+        absent: The ids of the nodes that count in no quorum because of it.
+    """
+
+    text: str
+    remedy: str
+    absent: list[str]
+
+
 class HealthReport(msgspec.Struct):
     """The answering node's verdict on the ring.
 
@@ -186,14 +199,14 @@ class HealthReport(msgspec.Struct):
         state: `well`, `at risk` or `failing`.
         effect: What fails, or what one more failure would stop; empty if the ring is well.
         since_seconds: For how long the node has seen the ring in this state.
-        causes: What is wrong, one sentence each, the most urgent first.
+        causes: What is wrong, the most urgent first.
         unmeasured: The ids of the live nodes that report no measurements, as in release 0.5.
     """
 
     state: str = "well"
     effect: str = ""
     since_seconds: int = 0
-    causes: list[str] = []
+    causes: list[CauseReport] = []
     unmeasured: list[str] = []
 
 

@@ -574,7 +574,8 @@ def _call_by_name(report: StatusReport) -> None:
     report.survives = [said(line) for line in report.survives]
     report.next_step = said(report.next_step)
     report.health.effect = said(report.health.effect)
-    report.health.causes = [said(line) for line in report.health.causes]
+    for cause in report.health.causes:
+        cause.text, cause.remedy = said(cause.text), said(cause.remedy)
     for each in report.nodes:
         each.return_obstacle = said(each.return_obstacle)
     report.healing.obstacle = said(report.healing.obstacle)

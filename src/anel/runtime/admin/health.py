@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from math import inf
 
-from anel.doors.http.backend import HealthReport, LinkReport, MeasurementsReport
+from anel.doors.http.backend import CauseReport, HealthReport, LinkReport, MeasurementsReport
 from anel.node.health.verdict import Verdict
 from anel.node.node import Node
 
@@ -13,7 +13,10 @@ def health_report(verdict: Verdict) -> HealthReport:
         state=str(verdict.state),
         effect=verdict.effect,
         since_seconds=round(verdict.since_s),
-        causes=[finding.text for finding in verdict.findings],
+        causes=[
+            CauseReport(each.text, each.remedy, [node.hex() for node in each.absent])
+            for each in verdict.findings
+        ],
         unmeasured=[node.hex() for node in verdict.unmeasured],
     )
 

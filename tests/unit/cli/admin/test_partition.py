@@ -13,20 +13,33 @@ def view(own, dead, members):
     """Return the report of a node that takes some others for dead."""
     nodes = [node(it, "dead" if it in dead else "up", is_self=it == own) for it in members]
     names = " and ".join(f"node {it * 8}" for it in dead)
+    down = {
+        "text": f"{names} {'are' if len(dead) > 1 else 'is'} down",
+        "remedy": f"start {names}",
+        "absent": [it * 32 for it in dead],
+    }
     is_minority = 2 * len(dead) >= len(members)
     health = {
         "state": "failing" if is_minority else "at risk" if dead else "well",
         "effect": "requests fail" if is_minority else "a failure could stop keys" * bool(dead),
         "since_seconds": 5,
-        "causes": [f"{names} {'are' if len(dead) > 1 else 'is'} down"] * bool(dead),
+        "causes": [down] * bool(dead),
     }
     return report(*nodes) | {"node": own * 32, "health": health, "next_step": f"start {names}"}
 
 
+def causes(joined):
+    return [cause["text"] for cause in joined["health"]["causes"]]
+
+
 @pytest.fixture
 def gathered(monkeypatch, tmp_path):
-    def gather(members, contact, **dead_for):
+    def gather(members, contact, *, old="", urgent=(), **dead_for):
         views = {f"{own}:1": view(own, dead, members) for own, dead in dead_for.items()}
+        for each in views.values():
+            each["health"]["causes"][:0] = urgent
+        for own in old:
+            del views[f"{own}:1"]["health"]
         monkeypatch.setattr(status, "ask_all", lambda *_: views)
         first = copy.deepcopy(views[f"{contact}:1"])
         return status.gather(contact_of(first), DataFolder(str(tmp_path)))
@@ -38,7 +51,7 @@ def gathered(monkeypatch, tmp_path):
 def test_the_smaller_side_is_named_whichever_node_is_asked(gathered, contact):
     joined = gathered("abc", contact, a="c", b="c", c="ab")
     problem = "node cccccccc is up, but cut off from the other nodes"
-    assert joined["problems"] == joined["health"]["causes"] == [problem]
+    assert joined["problems"] == causes(joined) == [problem]
     assert joined["health"]["effect"] == (
         "through node cccccccc, requests fail; through the other nodes, a failure could stop keys"
     )
@@ -47,7 +60,7 @@ def test_the_smaller_side_is_named_whichever_node_is_asked(gathered, contact):
 
 def test_a_node_that_answers_nobody_is_still_down(gathered):
     joined = gathered("abcde", "a", a="de", b="de", c="de", d="abce")
-    assert joined["health"]["causes"] == [
+    assert causes(joined) == [
         "node dddddddd is up, but cut off from the other nodes",
         "node eeeeeeee is down",
     ]
@@ -61,4 +74,18 @@ def test_a_node_that_answers_nobody_is_still_down(gathered):
 def test_there_is_no_partition_unless_two_sides_take_each_other_for_dead(gathered, dead_for):
     joined = gathered("abc", "a", **dead_for)
     assert not joined["problems"]
-    assert joined["health"]["causes"] == ["node cccccccc is down"]
+    assert causes(joined) == ["node cccccccc is down"]
+
+
+def test_what_has_split_the_ring_stays_the_next_step(gathered):
+    clock = {"text": "a clock is ahead", "remedy": "synchronise the clocks", "absent": []}
+    joined = gathered("abc", "a", urgent=[clock], a="c", b="c", c="ab")
+    assert joined["next_step"] == "synchronise the clocks"
+    assert causes(joined) == [clock["text"], *joined["problems"]]
+
+
+@pytest.mark.parametrize("old", ["a", "c", "ab", "bc"])
+def test_nodes_of_the_release_before_count_for_their_side(gathered, old):
+    joined = gathered("abc", "a", old=old, a="c", b="c", c="ab")
+    assert causes(joined) == ["node cccccccc is up, but cut off from the other nodes"]
+    assert joined["next_step"].startswith("repair the network between node cccccccc and the")

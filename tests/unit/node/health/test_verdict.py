@@ -58,7 +58,8 @@ def test_a_disk_that_hangs_is_noticed_and_is_seen_to_return_without_any_client()
     ring.ring.hang_disk(1)
     assert becomes(ring, State.AT_RISK, "the disk of").effect.endswith("stop all keys")
     status = ring.status(0)
-    assert status.problems == status.health.causes
+    assert status.problems == [cause.text for cause in status.health.causes]
+    assert status.health.causes[0].absent == [status.nodes[1].id]
     assert status.next_step.startswith("check the disk of")
     assert [node.disk for node in status.nodes] == ["", "stalled", ""]
     assert status.keyspaces[0].levels["ALL"] == 0

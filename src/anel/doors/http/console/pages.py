@@ -43,6 +43,7 @@ def console_page(status: StatusReport, user: str) -> Response:
         if user
         else ""
     )
+    causes = [cause.text for cause in status.health.causes]
     body = f"""<header class="bar">
 {_BRAND}
 <nav id="pages" aria-label="Pages"></nav>
@@ -57,7 +58,7 @@ def console_page(status: StatusReport, user: str) -> Response:
 <h1>{_text(f"{status.cluster_name} is {status.health.state}")}</h1>
 <p>{_text(status.health.effect)}</p>
 <ul>{"".join(map(_node_item, status.nodes))}</ul>
-<ul>{"".join(f"<li>{_text(line)}</li>" for line in (*status.health.causes, *status.behind))}</ul>
+<ul>{"".join(f"<li>{_text(line)}</li>" for line in (*causes, *status.behind))}</ul>
 <p>{_text(status.next_step)}</p>
 <p>The rest of the console needs JavaScript.</p>
 </noscript>

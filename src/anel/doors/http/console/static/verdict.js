@@ -40,7 +40,7 @@ export function verdictBanner() {
     h(
       "dl",
       line(health.state === "failing" ? "What fails" : "The risk", sentence(health.effect)),
-      line("Why", health.causes.map(sentence)),
+      line("Why", health.causes.map((cause) => sentence(cause.text))),
       healing.notes.length > 0 && line("Healing", healing.notes.map(sentence)),
       line("Next step", sentence(nextStep)),
     ),
