@@ -108,7 +108,7 @@ def _announce(contact: Contact, question: Node, say: Say) -> None:
 
 def _warn(plan: Node, say: Say) -> None:
     if loss := plan.get("lost_redundancy"):  # Release 0.5 does not tell.
-        say(f"warning: {loss}, so the ring will survive fewer failures until you add a machine")
+        say(f"warning: {loss}, so the ring will survive fewer failures")
 
 
 def _plan_text(plan: Node) -> str:

@@ -99,7 +99,21 @@ def plan_ring(node: Node, question: RingQuestion) -> PlanReport:
     view = node.change_requests.preview(requests, is_removal=do == "remove")
     if view.change is None:
         return PlanReport(0.0, 0, 0)
-    replications = {
+    replications = _replications(node, view)
+    share = max(moved_share(view, each) for each in replications)
+    receivers = {receiver for each in replications for receiver in receivers_of(view, each)}
+    holders = [each for each in node.membership.endpoints() if each.node not in view.out]
+    stored = sum(int(each.states.get("disk_bytes", 0)) for each in holders)
+    under_way = _losses(node, node.ring.view)  # The operator has accepted those already.
+    loss = next((each for each in _losses(node, view) if each not in under_way), "")
+    return PlanReport(round(100 * share, 1), round(share * stored), len(receivers), loss)
+
+
+def _replications(node: Node, view: RingView) -> dict[MovingReplication, str]:
+    """Map the replications that the view's change moves to the name of a keyspace of each."""
+    if view.change is None:
+        return {}
+    return {
         MovingReplication(
             keyspace.replication.factors,
             keyspace.replication.strategy,
@@ -107,14 +121,12 @@ def plan_ring(node: Node, question: RingQuestion) -> PlanReport:
         ): keyspace.name
         for keyspace, drops, _ in node.schema.placed()
     }
-    share = max(moved_share(view, each) for each in replications)
-    receivers = {receiver for each in replications for receiver in receivers_of(view, each)}
-    holders = [each for each in node.membership.endpoints() if each.node not in view.out]
-    stored = sum(int(each.states.get("disk_bytes", 0)) for each in holders)
-    token_map = TokenMap(view)
+
+
+def _losses(node: Node, view: RingView) -> list[str]:
+    token_map, replications = TokenMap(view), _replications(node, view)
     losses = (lost_redundancy(view, token_map, *each) for each in replications.items())
-    loss = next(filter(None, losses), "")
-    return PlanReport(round(100 * share, 1), round(share * stored), len(receivers), loss)
+    return [each for each in losses if each]
 
 
 def _newcomers(node: Node, question: RingQuestion) -> list[Newcomer]:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from anel.data.replication import by_datacenter
+from anel.data.replication import by_datacenter, simple
 from anel.data.schema.schema_state import KeyspaceDefinition
 from anel.doors.http.backend import PlanReport, RingQuestion
 from anel.errors import AnelError, InvalidRequest
@@ -130,3 +130,11 @@ def test_a_plan_tells_of_a_datacenter_that_falls_short():
     )
     assert town.world.run(20_000, lambda: bool(answers))
     assert plan_ring(node, leaving).lost_redundancy.endswith("6 copies of keyspace shop")
+
+
+def test_a_plan_is_not_blamed_for_what_the_change_in_progress_loses():
+    town = WholeRing(5)
+    node, answers = town.node(0), []
+    node.change_requests.place("redis", simple(2), answers.append)
+    assert town.world.run(20_000, lambda: node.ring.view.change is not None)
+    assert not plan_ring(node, RingQuestion("join")).lost_redundancy
