@@ -51,19 +51,16 @@ def explain_partition(joined: Report, reports: Iterable[Report]) -> None:
 def _corrected(report: Report, partition: Report, answered: Sequence[str]) -> list[Report]:
     """Return a node's causes, with the partition in place of those that miss running nodes.
 
-    The order stays, so what has split the ring, such as a wrong clock, is seen to first.
+    The partition comes first, unless something else has split the ring, such as a wrong clock.
     """
     running = {node for node in _dead_for(report) if node in answered}
-    causes: list[Report] = []
+    causes = [partition]
     for cause in report["health"]["causes"]:
         if running.isdisjoint(cause["absent"]):
             causes.append(cause)
-            continue
-        if partition not in causes:
-            causes.append(partition)
-        if dead := [node for node in cause["absent"] if node not in running]:
+        elif dead := [node for node in cause["absent"] if node not in running]:
             causes.append(cause_of(dead, f"{_is_or_are(dead)} down"))
-    return causes if partition in causes else [*causes, partition]
+    return sorted(causes, key=lambda cause: not cause["splits_ring"])
 
 
 def _sides(reports: list[Report]) -> list[list[Report]]:

@@ -53,6 +53,7 @@ def cause_of(absent: Sequence[str], predicate: str, remedy: str = "") -> Report:
         "text": f"{names} {predicate}",
         "remedy": remedy or f"start {names} again, or check why the others get no answer",
         "absent": list(absent),
+        "splits_ring": False,
     }
 
 

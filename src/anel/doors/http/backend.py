@@ -185,11 +185,13 @@ class CauseReport(msgspec.Struct):
     Attributes:
         remedy: What an operator should do about it.
         absent: The ids of the nodes that count in no quorum because of it.
+        splits_ring: Nodes refuse each other because of it.
     """
 
     text: str
     remedy: str
     absent: list[str]
+    splits_ring: bool
 
 
 class HealthReport(msgspec.Struct):

@@ -41,6 +41,7 @@ class Finding(NamedTuple):
         failure: What else fails because of it, and for which share; then the ring is failing.
         is_problem: Something does not work although the nodes are up, so `anel status` exits with 1.
         stops_service: This node fails `/readyz` until an operator has acted.
+        splits_ring: Nodes refuse each other because of it, which looks like a network partition.
     """
 
     text: str
@@ -49,6 +50,7 @@ class Finding(NamedTuple):
     failure: str = ""
     is_problem: bool = False
     stops_service: bool = False
+    splits_ring: bool = False
 
 
 class Evidence(NamedTuple):
@@ -84,7 +86,7 @@ def wrong_clocks(evidence: Evidence) -> Iterator[Finding]:
                 f"(at most {CLOCK_DRIFT_MS_MAX} ms are allowed)"
             )
             remedy = "synchronise the clocks (NTP); the nodes then reconnect by themselves"
-        yield Finding(text, remedy, is_problem=True)
+        yield Finding(text, remedy, is_problem=True, splits_ring=True)
 
 
 def old_releases(evidence: Evidence) -> Iterator[Finding]:
@@ -93,7 +95,8 @@ def old_releases(evidence: Evidence) -> Iterator[Finding]:
         if hello.node_id in node.ring.members and is_too_old(hello.release, own):
             name = _name(NodeId(hello.node_id))
             text = f"{name} is refused, because its release {hello.release} is too old"
-            yield Finding(text, f"stop {name}, and start it with {own}", is_problem=True)
+            remedy = f"stop {name}, and start it with {own}"
+            yield Finding(text, remedy, is_problem=True, splits_ring=True)
 
 
 def log_without_majority(evidence: Evidence) -> Iterator[Finding]:

@@ -14,7 +14,9 @@ def health_report(verdict: Verdict) -> HealthReport:
         effect=verdict.effect,
         since_seconds=round(verdict.since_s),
         causes=[
-            CauseReport(each.text, each.remedy, [node.hex() for node in each.absent])
+            CauseReport(
+                each.text, each.remedy, [node.hex() for node in each.absent], each.splits_ring
+            )
             for each in verdict.findings
         ],
         unmeasured=[node.hex() for node in verdict.unmeasured],

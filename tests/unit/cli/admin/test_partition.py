@@ -17,6 +17,7 @@ def view(own, dead, members):
         "text": f"{names} {'are' if len(dead) > 1 else 'is'} down",
         "remedy": f"start {names}",
         "absent": [it * 32 for it in dead],
+        "splits_ring": False,
     }
     is_minority = 2 * len(dead) >= len(members)
     health = {
@@ -77,11 +78,19 @@ def test_there_is_no_partition_unless_two_sides_take_each_other_for_dead(gathere
     assert causes(joined) == ["node cccccccc is down"]
 
 
-def test_what_has_split_the_ring_stays_the_next_step(gathered):
-    clock = {"text": "a clock is ahead", "remedy": "synchronise the clocks", "absent": []}
-    joined = gathered("abc", "a", urgent=[clock], a="c", b="c", c="ab")
-    assert joined["next_step"] == "synchronise the clocks"
-    assert causes(joined) == [clock["text"], *joined["problems"]]
+@pytest.mark.parametrize(
+    ("splits", "step"), [(True, "see to it"), (False, "repair the network")]
+)
+def test_only_what_has_split_the_ring_comes_before_the_network(gathered, splits, step):
+    other = {
+        "text": "more is wrong",
+        "remedy": "see to it",
+        "absent": [],
+        "splits_ring": splits,
+    }
+    joined = gathered("abc", "a", urgent=[other], a="c", b="c", c="ab")
+    assert joined["next_step"].startswith(step)
+    assert set(causes(joined)) == {other["text"], *joined["problems"]}
 
 
 @pytest.mark.parametrize("old", ["a", "c", "ab", "bc"])
