@@ -26,7 +26,7 @@ from anel.data.log_entry import EntryKind
 from anel.data.replication import target_of
 from anel.data.schema.schema_state import Stamp
 from anel.env import Env, NodeId, short
-from anel.errors import InvalidRequest
+from anel.errors import InvalidRequest, NotReady
 from anel.flow import Flow, Signal, pause
 from anel.internode.messages import REPLY, MessageType, body_of, pack_control, request_of
 from anel.internode.poll import Poll, Replies, body
@@ -147,7 +147,9 @@ class RingChanges:
             view = self._ring.view
             if view.has_group_per_set == is_per_set:
                 return None
-            if not view.uses_raft or view.is_switching:
+            if view.is_switching:
+                raise NotReady("the ring is switching to Raft groups")
+            if not view.uses_raft:
                 raise InvalidRequest(
                     "the ring does not use Raft groups yet: run `anel ring --use-groups` first"
                 )

@@ -5,6 +5,7 @@ the membership. In any other ring, `leave` and `remove` are requested at an HTTP
 node joins when it is started with seeds in its settings.
 """
 
+import math
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -31,6 +32,7 @@ from anel.supervisors.failures import NodeFailed
 LOOK_SECONDS = 0.3
 SILENCE_SECONDS_MAX = 30.0  # If no node answers for this long, the ring is gone.
 HEARSAY_SECONDS_MAX = 10.0  # The time that news of a change may take to reach every node.
+SWITCH_SECONDS_MAX = 60.0  # For so long a command waits for the switch to Raft groups.
 
 Node = dict[str, Any]
 
@@ -222,9 +224,27 @@ def lay_out(contact: Contact, folder: DataFolder, layout: str, *, as_json: bool)
 
 def order(contact: Contact, how: str, *, as_json: bool) -> None:
     """Send the ring one of the commands in `ORDERS`."""
-    contact.change("POST", "/ring", {"do": how})
+    # A new layout of groups may come right after `use_groups`, whose switch must end first.
+    patience_s = SWITCH_SECONDS_MAX if how.startswith("groups_per_") else 0
+    _request(contact, {"do": how}, tell_person, patience_s=patience_s)
     text = ORDERS[how]
     emit({"text": text}, as_json=as_json, text=lambda: text)
+
+
+def _request(contact: Contact, wish: Node, say: Say, *, patience_s: float) -> None:
+    """Request a ring change, and repeat that while the ring is not ready; it is idempotent."""
+    deadline, said = time.monotonic() + patience_s, ""
+    while True:
+        try:
+            contact.change("POST", "/ring", wish)
+        except NotReady as reason:
+            if time.monotonic() >= deadline:
+                raise
+            if reason.text != said:
+                say(said := reason.text)
+            time.sleep(LOOK_SECONDS)
+        else:
+            return
 
 
 def begin_log_anew(
@@ -278,14 +298,7 @@ def _have_out(
     first = [] if others[0] in contact.addresses else [contact.answered]
     asked = Contact([*first, *others], "start another node of the ring first")
     _announce(asked, {"do": do, "nodes": ids}, say)
-    while True:
-        try:
-            asked.change("POST", "/ring", {"do": do, "nodes": ids})
-        except NotReady as reason:  # The request is idempotent, so it is safe to retry.
-            looker.say(str(reason))
-            time.sleep(LOOK_SECONDS)
-        else:
-            break
+    _request(asked, {"do": do, "nodes": ids}, say, patience_s=math.inf)
     for node_id in ids:
         looker.until_gone(node_id)
     return nodes

@@ -8,6 +8,7 @@ import pytest
 from anel.cli.admin import ring_change
 from anel.cli.contact import Contact
 from anel.cli.failures import CommandFailed
+from anel.errors import NotReady
 from anel.supervisors.data_folder import DataFolder
 from anel.supervisors.failures import NodeFailed
 
@@ -159,3 +160,20 @@ def test_a_plan_that_loses_redundancy_is_warned_of(told, capsys):
     contact.change = lambda *_: {"receivers": 0, **told}
     ring_change.dry_run(contact, {"do": "leave"}, as_json=False)
     assert ("warning: too few, so" in capsys.readouterr().err) == any(told.values())
+
+
+def test_only_a_layout_of_groups_waits_for_a_ring_that_is_not_ready(monkeypatch, capsys):
+    monkeypatch.setattr(ring_change, "LOOK_SECONDS", 0)
+    refusals = [NotReady("switching")] * 3
+
+    def change(*_):
+        if refusals:
+            raise refusals.pop()
+
+    contact = Contact([], "")
+    contact.change = change
+    with pytest.raises(NotReady):
+        ring_change.order(contact, "give_up", as_json=False)
+    ring_change.order(contact, "groups_per_set", as_json=False)
+    assert not refusals
+    assert capsys.readouterr().err == "switching\n"

@@ -5,7 +5,7 @@ import pytest
 from anel.data.replication import by_datacenter, simple
 from anel.data.schema.schema_state import KeyspaceDefinition
 from anel.doors.http.backend import PlanReport, RingQuestion
-from anel.errors import AnelError, InvalidRequest
+from anel.errors import AnelError, InvalidRequest, NotReady
 from anel.ring.ring_view import Location
 from anel.runtime.admin.ring_orders import (
     begin_log_anew,
@@ -138,3 +138,20 @@ def test_a_plan_is_not_blamed_for_what_the_change_in_progress_loses():
     node.change_requests.place("redis", simple(2), answers.append)
     assert town.world.run(20_000, lambda: node.ring.view.change is not None)
     assert not plan_ring(node, RingQuestion("join")).lost_redundancy
+
+
+def test_a_layout_of_groups_can_be_asked_for_again_during_the_switch_to_them():
+    town = WholeRing(agreement="rounds", rows=0)
+    node = town.node(0)
+
+    def outcome_of(wish):
+        answers = []
+        change_ring(node, wish, "", answers.append)
+        assert town.world.run(20_000, lambda: bool(answers))
+        return answers[0]
+
+    assert "--use-groups" in str(outcome_of("groups_per_set"))
+    assert outcome_of("use_groups") is None
+    assert isinstance(outcome_of("groups_per_set"), NotReady)
+    assert town.world.run(60_000, lambda: not node.ring.view.is_switching)
+    assert outcome_of("groups_per_set") is None
