@@ -262,6 +262,17 @@ class SchemaBook(SchemaChanges):
 
         self._log.propose(EntryKind.SCHEMA, make, decided)
 
+    def settle(self, done: Done) -> None:
+        """Call `done` once every live node has this schema; at once if that is known."""
+        peers = [each for each in self._ring.members if each != self._ring.self_id]
+        if all(
+            self.digest in (self._agreed.get(peer), self._heard.get(peer))
+            for peer in filter(self._is_alive, peers)
+        ):
+            done(None)
+        else:
+            self._spread(done)
+
     def _begins_order(self, schema: Schema, delta: Schema) -> bool:
         """Return whether this change should set `Schema.created_until` for the first time.
 

@@ -219,6 +219,21 @@ def test_one_table_made_on_all_nodes_at_once(nodes: list[Session], keyspace: str
                 assert sorted(row.k for row in node.execute(query)) == list(range(30))
 
 
+def test_a_table_that_another_client_has_just_made_is_on_all_nodes(cql, nodes, keyspace):
+    create = f"CREATE TABLE IF NOT EXISTS {keyspace}.twice (k int PRIMARY KEY)"
+    listed = f"SELECT table_name FROM system_schema.tables WHERE keyspace_name = '{keyspace}'"
+    cql.ring.partition([0], [2])  # So the first client's node cannot tell node 2.
+    with ThreadPoolExecutor(1) as first:
+        try:
+            made = first.submit(nodes[0].execute, create)
+            wait_until(lambda: ("twice",) in list(nodes[1].execute(listed)))
+            nodes[1].execute(create)
+            assert ("twice",) in list(nodes[2].execute(listed))
+        finally:
+            cql.ring.heal()
+        made.result()
+
+
 def test_a_node_that_dies_is_told_of_and_work_goes_on(cql: CqlTarget, keyspace: str) -> None:
     assert cql.ring is not None
     with cql.session(keyspace, node=0) as session:

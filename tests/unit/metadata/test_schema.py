@@ -138,6 +138,18 @@ def test_an_answer_that_cannot_be_read_confirms_nothing(town: Town) -> None:
     assert short(later.id) in str(outcome)
 
 
+def test_settling_spreads_a_change_that_another_node_has_made(town: Town) -> None:
+    maker, second, third = town.nodes
+    maker.away.append(third.id)
+    assert town.ask(town.create(0, "shop")) == [None]
+    assert third.book.keyspace("shop") is None
+    assert town.ask(second.book.settle) == [None]
+    assert third.book.keyspace("shop") is not None
+    at_once: list[Outcome] = []
+    second.book.settle(at_once.append)
+    assert at_once == [None]
+
+
 def test_every_node_makes_the_same_redis_keyspace(town: Town) -> None:
     assert len(town.digests()) == 1
     for node in town.nodes:

@@ -48,6 +48,9 @@ class SchemaPort(Protocol):
         `change` is called again if another change is committed first.
         """
 
+    def settle(self, done: Done) -> None:
+        """Wait until every live node has the changes that this one has, whoever made them."""
+
     def create_keyspace(
         self,
         name: str,

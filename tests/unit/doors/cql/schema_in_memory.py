@@ -70,6 +70,9 @@ class SchemaInMemory:
             done,
         )
 
+    def settle(self, done: Done) -> None:
+        done(None)
+
     def change(self, what: str, change: Change, done: Done) -> None:
         self._clock += 1
         before = self.schema

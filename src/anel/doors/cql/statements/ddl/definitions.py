@@ -56,7 +56,13 @@ def plan_definition(
     Raises:
         InvalidRequest: A name needs a keyspace.
     """
+    plan = _plan(statement, catalog, keyspace)
+    return (
+        plan if isinstance(statement, syntax.Use | syntax.Truncate) else plan.settling(catalog)
+    )
 
+
+def _plan(statement: Definition, catalog: Catalog, keyspace: str | None) -> SchemaPlan:
     def named(run: _Run[_S], statement: _S, written: syntax.TableName) -> SchemaPlan:
         resolved, name = full_name(written, keyspace)
         return SchemaPlan(resolved, partial(run, statement, catalog, resolved, name))

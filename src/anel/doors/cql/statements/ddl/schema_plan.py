@@ -49,6 +49,27 @@ class SchemaPlan:
 
         ring.spawn(partial(self._run, call), answer)
 
+    def settling(self, catalog: Catalog) -> "SchemaPlan":
+        """Return a plan that also waits for all live nodes if it finds its work done.
+
+        Another client may have done it a moment ago, and the change may still be spreading.
+        """
+
+        async def settle(call: Call) -> None:
+            await _confirmed(call, catalog.backend.schema.settle)
+
+        async def run(call: Call) -> Result:
+            try:
+                result = await self._run(call)
+            except AlreadyExists:
+                await settle(call)
+                raise
+            if result is VOID:
+                await settle(call)
+            return result
+
+        return SchemaPlan(self.keyspace, run)
+
 
 def full_name(table: TableName, keyspace: str | None) -> tuple[str, str]:
     """Return the keyspace and the name of a table, using the default keyspace if needed.
@@ -100,13 +121,17 @@ async def commit(
             an error.
     """
     try:
-        await ring.call(lambda done: start(done=done))
-    except Unconfirmed as unconfirmed:
-        # The change is committed. Cassandra also responds before nodes that are down learn of
-        # it.
-        call.warnings.append(unconfirmed.text)
+        await _confirmed(call, start)
     except (AlreadyExists, UnknownTable):
         if is_lenient:
             return VOID
         raise
     return change
+
+
+async def _confirmed(call: Call, start: Callable[..., None]) -> None:
+    try:
+        await ring.call(lambda done: start(done=done))
+    except Unconfirmed as unconfirmed:
+        # The change is committed. Cassandra also responds before nodes that are down learn of it.
+        call.warnings.append(unconfirmed.text)

@@ -13,7 +13,7 @@ from anel.errors import (
     Unconfirmed,
     UnknownTable,
 )
-from tests.unit.doors.cql.statements.definition_bench import SHOP, Bench
+from tests.unit.doors.cql.statements.definition_bench import CART, SHOP, Bench
 
 CHANGE = SchemaChange("CREATED", "TABLE", "shop", "cart")
 
@@ -77,3 +77,21 @@ def test_a_plan_has_no_markers_and_no_rows_and_can_run_again() -> None:
     plan.execute(asked.call)
     plan.execute(asked.call)
     assert asked.outcomes == [VOID, VOID]
+
+
+@pytest.mark.parametrize(
+    ("text", "waits"),
+    [
+        (SHOP, True),
+        (SHOP.replace("KEYSPACE", "KEYSPACE IF NOT EXISTS"), True),
+        (CART.replace("TABLE", "TABLE IF NOT EXISTS"), True),
+        ("DROP TABLE IF EXISTS shop.gone", True),
+        ("USE shop", False),
+    ],
+)
+def test_a_statement_that_finds_its_work_done_waits_for_the_other_nodes(text, waits):
+    bench = Bench()
+    bench.make(SHOP, CART)
+    bench.schema.settle = lambda done: done(Unconfirmed("node 2 is late"))
+    bench.run(text)
+    assert bench.warnings == ["node 2 is late"] * waits
