@@ -22,6 +22,7 @@ class Feature(IntEnum):
     """
 
     RELEASE_0_6 = 34  # The messages and stored forms that release 0.6 adds.
+    RELEASE_0_7 = 35  # The messages and stored forms that release 0.7 adds.
 
 
 PREVIOUS_LEVEL = min(Feature) - 1  # What the previous release gossips.
