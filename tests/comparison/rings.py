@@ -1,0 +1,92 @@
+"""Draws a kind of ring from a seed, and starts it as `anel up` does for a user."""
+
+import json
+import os
+import random
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.comparison import thresholds
+from tests.comparison.launcher import sitecustomize
+from tests.promises.ring import Ring
+
+# Nodes, copies and agreement. Seeds take them in turn, so any five in a row have them all.
+SHAPES = (
+    (1, 1, "groups"),
+    (3, 3, "groups"),
+    (3, 1, "groups"),
+    (5, 3, "groups"),
+    (3, 3, "rounds"),
+)
+
+
+@dataclass(frozen=True)
+class Kind:
+    """The settings of a ring, and the thresholds that are shrunk in its processes."""
+
+    nodes: int
+    copies: int
+    agreement: str
+    durability: str
+    group_layout: str
+    redis_database_0: str
+    resp_consistency: str
+    has_bundles: bool
+    thresholds: Mapping[str, int]
+
+    @property
+    def has_groups(self) -> bool:
+        return self.agreement == "groups"
+
+    @property
+    def options(self) -> list[str]:
+        """The options of `anel up`, apart from the number of nodes."""
+        layout = f"--group-layout {self.group_layout}" * self.has_groups
+        return (
+            f"--replication {self.copies} --agreement {self.agreement} {layout} "
+            f"--durability {self.durability} --redis-database-0 {self.redis_database_0}"
+        ).split()
+
+    @property
+    def variables(self) -> dict[str, str]:
+        """The settings that have no option."""
+        return {
+            "ANEL_RESP_CONSISTENCY": self.resp_consistency,
+            "ANEL_BUNDLES": str(self.has_bundles).lower(),
+        }
+
+    def __str__(self) -> str:
+        variables = " ".join(f"{name}={value}" for name, value in self.variables.items())
+        return f"{variables} anel up --nodes {self.nodes} {' '.join(self.options)}"
+
+
+def draw(seed: int) -> Kind:
+    chance = random.Random(f"ring {seed}")
+    nodes, copies, agreement = SHAPES[seed % len(SHAPES)]
+    if agreement == "rounds" and chance.random() < 0.3:
+        nodes = copies = 1
+    # Reads below QUORUM may be stale, unless there is only one copy.
+    levels = ("QUORUM", "QUORUM", "QUORUM", "ONE" if copies == 1 else "ALL")
+    return Kind(
+        nodes,
+        copies,
+        agreement,
+        durability=chance.choice(("group", "group", "periodic", "none")),
+        group_layout=chance.choice(("per-set", "per-set", "per-primary")),
+        redis_database_0=chance.choice(("spread", "spread", "spread", "single")),
+        resp_consistency=chance.choice(levels),
+        has_bundles=chance.random() < 0.75,
+        thresholds=thresholds.draw(seed),
+    )
+
+
+def ring_of(kind: Kind, data: Path, sources: Path) -> Ring:
+    """Return a ring that runs `sources`; entering it starts it."""
+    launcher = Path(sitecustomize.__file__).parent
+    variables = {
+        **kind.variables,
+        "PYTHONPATH": os.pathsep.join(map(str, (launcher, sources))),
+        sitecustomize.VARIABLE: json.dumps(thresholds.by_module(kind.thresholds)),
+    }
+    return Ring(data, kind.nodes, *kind.options, has_roles=False, **variables)
