@@ -66,6 +66,7 @@ LOADS = {
     "GetItem": Load("GetItem", 3, 480, after="PutItem"),
     "TransactWriteItems of two": Load("TransactWriteItems", 3, 128),
     "SET, one node": Load("SET", 1, 960),
+    "GET, one node": Load("GET", 1, 960, after="SET"),
     "PutItem, one node": Load("PutItem", 1, 480),
     "20 SETs in a MULTI, twelve nodes": Load("MULTI", 12, 64),
 }

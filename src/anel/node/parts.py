@@ -279,7 +279,7 @@ class NodeParts:
         self.groups.has_bundles = settings.bundles
         self._raft_engine = RaftEngine(services, self.groups)
         self.single_copy = single_copy = SingleCopy(
-            services, self._is_settled, self.groups.local_reads.read_row
+            services, self._is_settled, self.groups.unapplied, self.groups.local_reads.read_row
         )
         self.acceptor.is_single_copy = single_copy.is_only_here
         self.programs = ProgramRunner(services, evaluators, self._raft_engine, single_copy)

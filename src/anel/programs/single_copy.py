@@ -6,7 +6,7 @@ and the evaluator. Whenever anything is unusual they decline, and the door runs 
 Source: CORRECTNESS 5, 9 and 15.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from functools import partial
 from typing import NamedTuple
 
@@ -35,6 +35,9 @@ class SingleCopy:
     Args:
         is_settled: Returns whether the store has all that consensus has decided for a
             partition, with nothing in flight.
+        pending: The partitions that a log entry is about to change. A blind write may pass such
+            an entry, since it has a later stamp and is answered after the entry's fsync. A read
+            may not.
         read_replica: The Raft groups' way to read a row that has several replicas.
 
     Attributes:
@@ -45,11 +48,13 @@ class SingleCopy:
         self,
         services: Services,
         is_settled: Callable[[bytes], bool],
+        pending: Container[bytes],
         read_replica: Callable[[bytes, bytes, RowRead], bool],
     ) -> None:
         self._read_replica = read_replica
         self._tracer = services.replica.tracer
         self._is_settled = is_settled
+        self._pending = pending
         self._fenced = services.replica.fences.standing
         self._alone = (services.self_id,)
         self._keyspace = services.schema.keyspace
@@ -95,7 +100,7 @@ class SingleCopy:
         )
 
     def read(self, table: Table, prefix: bytes, suffix: bytes) -> bytes | None:
-        if prefix in self._locked or not self.is_free(table, prefix):
+        if prefix in self._locked or prefix in self._pending or not self.is_free(table, prefix):
             return None
         raw = self._replica.read_now(prefix + suffix)
         self._begun["reads"] += raw is not None

@@ -179,6 +179,7 @@ class Groups(GroupHost):
         self.members.clear()
         self.roles.clear()
         self._behind.clear()
+        self.unapplied.clear()
         self.incarnation = self.clock.now()
         self.batch.put(INCARNATION, self.incarnation.to_bytes(8, "big"))
         self._map_owners()
@@ -349,6 +350,7 @@ class Groups(GroupHost):
         self._steps.update(self.members)
         self.receiver.opened(member.log.ownership.last_opened)
         if member.lead is not None:
+            self.batch.flush()  # A request that is routed again may be answered.
             member.lead.on_ownership_changed()
 
     def has_rows(self, opening: Open) -> bool:
@@ -727,6 +729,8 @@ class Groups(GroupHost):
         try:
             for member in due:
                 member.apply()
+            self.batch.flush()  # Whoever is answered from here on finds the rows in the store.
+            for member in due:
                 if member.lead is not None:
                     member.lead.on_tick_end()
             self._client.single_member.on_tick_end()

@@ -70,6 +70,8 @@ class GroupHost(ABC):
         accepted_losses: For each node, the latest incarnation whose loss an operator accepted.
         due: The members that have work to do at the end of this tick, as an ordered set.
         long_programs: The partitions on which this node's leaders are running long programs.
+        unapplied: The partitions that an entry in flight changes, in groups of one member. Reads
+            that bypass the group must leave them alone, since the entry may be committed already.
         slow_across_partitions: How many cross-partition programs run in slices or run a script.
         unlinked: The peers whose connection is broken, and since when. A killed process is noticed
             this way long before the election timeout.
@@ -115,6 +117,7 @@ class GroupHost(ABC):
         self.accepted_losses: dict[NodeId, int] = {}
         self.due: dict[Member, None] = {}
         self.long_programs: dict[bytes, None] = {}
+        self.unapplied: dict[bytes, Member] = {}
         self.slow_across_partitions = 0
         self.unlinked: dict[NodeId | None, int] = {}
 
@@ -267,7 +270,7 @@ class GroupHost(ABC):
 
     @abstractmethod
     def on_tick_end(self) -> None:
-        """Apply committed entries, let leaders append new ones, and write everything at once."""
+        """Apply committed entries, write their rows, and let leaders answer and append."""
 
 
 class LeaderPort(Protocol):
@@ -465,6 +468,9 @@ class Member:
                 self.wake_later(1)
             elif self.committed > log.applied:
                 self.wake_later()
+            if host.unapplied and log.applied == log.last:
+                for prefix in [key for key, each in host.unapplied.items() if each is self]:
+                    del host.unapplied[prefix]
             if log.ownership is not before:
                 host.on_ownership_changed(self)
 

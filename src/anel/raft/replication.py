@@ -66,6 +66,8 @@ class Replicator:
         log.append(entry, items)
         index = log.last
         host.counters.entries += 1
+        if not member.others:
+            host.unapplied.update({prefix: member for _, _, prefix, _ in items})
         kind = MessageType.GROUP_APPEND
         head = APPEND.pack(
             kind, member.group.id, self._term, prev_index, prev_term, member.committed

@@ -88,7 +88,7 @@ class SingleMemberPath:
         return True
 
     def on_tick_end(self) -> None:
-        """Evaluate the queued writes in order, and add their rows to the batch."""
+        """Evaluate the queued writes in order, and write their rows."""
         if not self._queue:
             return
         host, clock = self._host, self._host.clock
@@ -117,6 +117,7 @@ class SingleMemberPath:
                 host.batch.merge(program.prefix, outcome.records, rows.as_stored)
                 answers.append((request, outcome.answer))
         if answers:
+            host.batch.flush()  # Other requests may be answered before the end of the tick.
             host.counters.logged += len(answers)
             self._answer_later(answers)
         for request in fallbacks:

@@ -1,15 +1,17 @@
-"""Group commit: everything that a node's groups change in one tick is one write and one fsync.
+"""Group commit: everything that a node's groups change in one tick shares one fsync.
 
 ::
 
     during the tick    followers' entries, terms and votes     put(name, value)
     at its end         the rows of committed entries           merge(prefix, records)
+                       an atomic write, before any answer      flush()
                        the leaders' new entries                put(name, value)
-                       one atomic write to the store           write()
+                       an atomic write of the rest             write()
     after the fsync    acknowledgements                        when_synced(callback)
 
-`merge` is a read-modify-write. It must be followed by `write` in the same callback of the event
-loop, so that no other write to the store comes between them.
+`merge` is a read-modify-write, so no other access to the store may come between it and `flush` or
+`write`. In particular no request may be answered in between: its client's next request runs within
+that call, and may read or write the store directly.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -140,7 +142,7 @@ class WriteBatch:
     def merge(
         self, prefix: bytes, records: Iterable[Record], read: Mapping[bytes, bytes] = _NOTHING
     ) -> None:
-        """Merge a partition's records into its rows. Call `write` before returning to the loop.
+        """Merge a partition's records into its rows. Call `flush` or `write` before other work.
 
         Args:
             records: Pairs of suffix and value.
@@ -177,14 +179,30 @@ class WriteBatch:
         (self._forced if forced else self._waiting).append(callback)
         self.wake()
 
+    def flush(self) -> None:
+        """Make the merged rows readable in the store, but leave the fsync to `write`."""
+        if self._rows:
+            self._write_to_store()
+
     def write(self) -> None:
-        """Write the batch to the store; if the store is overloaded, keep it and retry shortly.
+        """Write the batch to the store, and request the fsync that its callbacks wait for."""
+        if not self._write_to_store():
+            return
+        if self._waiting:
+            waiting, self._waiting = self._waiting, []
+            self._store.when_durable(partial(_call, waiting))
+        if self._forced:
+            waiting, self._forced = self._forced, []
+            self._store.when_durable(partial(_call, waiting), forced=True)
+
+    def _write_to_store(self) -> bool:
+        """Return whether the store took the batch. If it is overloaded, retry shortly.
 
         Raises:
             DiskFailed: The write failed, and the node must stop.
         """
         if self.is_broken or self._is_pausing:
-            return
+            return False
         if self.is_held_up:
             self._merge_again()
         if self._rows or self._states:
@@ -196,17 +214,12 @@ class WriteBatch:
                     self._hold(table)
                 self.is_backlogged = self.waiting_bytes > WAITING_BYTES_MAX
                 self.env.set_timer(_RETRY_MS, self._try_again)
-                return
+                return False
             self._rows, self._states = {}, {}
         if self.is_held_up:
             self.is_held_up = self.is_backlogged = False
             self._truncations.clear()
-        if self._waiting:
-            waiting, self._waiting = self._waiting, []
-            self._store.when_durable(partial(_call, waiting))
-        if self._forced:
-            waiting, self._forced = self._forced, []
-            self._store.when_durable(partial(_call, waiting), forced=True)
+        return True
 
     def _try_again(self) -> None:
         self._is_pausing = False

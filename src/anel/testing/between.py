@@ -18,13 +18,20 @@ from anel.doors.http.failure import failure
 from anel.doors.kit.http import Request as HttpRequest
 from anel.doors.kit.http import Respond, Response
 from anel.doors.resp.layout import key_of
-from anel.errors import AnelError
+from anel.errors import AnelError, OutcomeUnknown
 from anel.node.node import Node
 from anel.paxos.batch import Batch
 from anel.paxos.messages import Accept
 from anel.paxos.proposal import Proposal
 from anel.paxos.proposer import Proposer
-from anel.programs.port import ProgramRequest, ProgramRunnerPort, Ran
+from anel.programs.port import (
+    Overwritten,
+    ProgramRequest,
+    ProgramRunnerPort,
+    Ran,
+    RowRead,
+    SingleCopyPort,
+)
 from anel.programs.program import Evaluator, Language, Program
 from anel.programs.transactions.coordinator import Body, Transactions
 from anel.runtime.host.cql_backend import CqlNode
@@ -162,7 +169,9 @@ class WatchedServer(FaultyServer):
             lambda taken: truncate(table, taken),
             done,
         )
-        backend.programs = WatchedPrograms(door, backend.programs, self._run)
+        programs = backend.programs
+        single_copy = WatchedSingleCopy(door, programs.single_copy, self.rules, recording)
+        backend.programs = WatchedPrograms(door, programs, single_copy, self._run)
         backend.transactions = WatchedTransactions(door, backend.transactions, self._run)  # type: ignore[assignment]
         if isinstance(backend, CqlNode):
             self._watch_batches(door, backend)
@@ -199,38 +208,73 @@ class WatchedServer(FaultyServer):
         setattr(endpoints, "answer", watched)  # noqa: B010 - On this one door.
 
 
-class NoShortWay:
-    """Disables the fast path for single rows, so that every request runs as a program."""
+class WatchedSingleCopy:
+    """Records the writes of one door's fast path for single rows.
 
-    def serves(self, _: object) -> bool:
-        return False
+    It declines a request that a rule matches, which then meets that rule as a program.
+    """
 
-    def read(self, *_: object) -> None:
-        """Do nothing, so that the door falls back to a program."""
+    def __init__(
+        self, door: str, port: SingleCopyPort, rules: Rules, recording: Recording
+    ) -> None:
+        self._door = door
+        self._port = port
+        self._rules = rules
+        self._recording = recording
 
-    def read_replica(self, *_: object) -> bool:
-        return False
+    def _has_rule(self, doing: Doing, store_key: bytes) -> bool:
+        return self._rules.find(Request(self._door, doing, keys_in(store_key))) is not None
 
-    def put(self, *_: object) -> bool:
-        return False
+    def serves(self, table: Table) -> bool:
+        return self._port.serves(table)
 
-    def overwrite(self, *_: object) -> bool:
-        return False
+    def read(self, table: Table, prefix: bytes, suffix: bytes) -> bytes | None:
+        if self._has_rule("read", prefix + suffix):
+            return None
+        return self._port.read(table, prefix, suffix)
+
+    def read_replica(self, prefix: bytes, suffix: bytes, done: RowRead) -> bool:
+        if self._has_rule("read", prefix + suffix):
+            return False
+        return self._port.read_replica(prefix, suffix, done)
+
+    def overwrite(
+        self,
+        table: Table,
+        prefix: bytes,
+        suffix: bytes,
+        row_at: Callable[[int], bytes],
+        done: Overwritten,
+    ) -> bool:
+        if self._has_rule("write", prefix + suffix):
+            return False
+        records: list[Record] = []
+
+        def watched_row_at(stamp: int) -> bytes:
+            records.append((suffix, raw := row_at(stamp)))
+            return raw
+
+        def written(outcome: bool | OutcomeUnknown) -> None:
+            if outcome is True:
+                self._recording.applied(prefix, records, table)
+            done(outcome)
+
+        return self._port.overwrite(table, prefix, suffix, watched_row_at, written)
 
 
 class WatchedPrograms:
     """Applies the ring's rules to one door's programs."""
 
-    single_copy = NoShortWay()
-
     def __init__(
         self,
         door: str,
         port: ProgramRunnerPort,
+        single_copy: SingleCopyPort,
         run: Callable[[Request, Callable[[Done], None], Done], None],
     ) -> None:
         self._door = door
         self._port = port
+        self.single_copy = single_copy
         self._run = run
 
     def register_evaluator(self, language: Language, evaluator: Evaluator) -> None:

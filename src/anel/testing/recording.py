@@ -114,7 +114,7 @@ class Recording:
     def applied(
         self, prefix: bytes, records: Iterable[tuple[bytes, bytes]], table: Table | None
     ) -> None:
-        """Record the writes that a Raft member applies, counting each once for all members."""
+        """Record the writes that a replica applies, counting each once for all replicas."""
         if (
             self.is_on
             and table is not None

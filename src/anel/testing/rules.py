@@ -109,6 +109,10 @@ class Rules:
     def clear(self) -> None:
         self._rules.clear()
 
+    def find(self, request: Request) -> Rule | None:
+        """Return the first rule that matches a request."""
+        return next((rule for rule in self._rules if rule.fits(request)), None)
+
     def run(
         self,
         request: Request,
@@ -123,7 +127,7 @@ class Rules:
             done: Receives the outcome that the client should see.
             wait: Calls a function after a delay in milliseconds.
         """
-        rule = next((rule for rule in self._rules if rule.fits(request)), None)
+        rule = self.find(request)
         if rule is None:
             start(done)
             return

@@ -222,7 +222,7 @@ class Node:
         services = self.coordinator.services
         evaluators = {Language.NOTHING: nothing}
         self.proposers = Proposers(services, self.acceptor, evaluators)
-        single_copy = SingleCopy(services, self.proposers.is_settled, lambda *_: False)
+        single_copy = SingleCopy(services, self.proposers.is_settled, (), lambda *_: False)
         self.acceptor.is_single_copy = single_copy.is_only_here
         self.programs = ProgramRunner(services, evaluators, None, single_copy)
         self.programs.engine = self.engine = RoundsEngine(self.proposers, self.programs)

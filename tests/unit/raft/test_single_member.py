@@ -4,6 +4,7 @@ import pytest
 
 from anel.coordinator.fence import Stage, TruncateStep
 from anel.doors.resp.layout import prefix_of_tag
+from anel.doors.resp.protocol.reply import bulks
 from anel.errors import Overloaded
 from anel.raft.member import Member
 from anel.simulation.checkers.sequential import UNKNOWN, Action, Add, Get
@@ -15,6 +16,7 @@ from anel.simulation.workloads.conditional_clients import (
     Workload,
     partition_of,
 )
+from anel.simulation.workloads.conditional_collections import DoorCalls
 from anel.simulation.world import World
 
 
@@ -23,7 +25,7 @@ class OneNode:
 
     def __init__(self) -> None:
         self.world = World(7)
-        self.ring = SimulatedRing(self.world, 1, replication=1)
+        self.ring = SimulatedRing(self.world, 1, replication=1, bundles=True)
         self.ring.start_all()
         self.machine = self.ring.machines[0]
         assert self.world.run(1_000, lambda: self.machine.serves and bool(self.member.lead))
@@ -41,6 +43,24 @@ class OneNode:
 
     def ask(self, action: Action) -> Request:
         return self.clients.ask(self.machine, self.partition, action)
+
+    def skip_fsyncs(self) -> None:
+        """Acknowledge writes as `durability = "none"` does."""
+        store = self.machine.store
+        store.commit.durability = "none"
+        store.commit.tracks = store.waits = False
+
+    def send(self, *commands: bytes) -> bytearray:
+        """Send a pipeline on a new connection; return the buffer that receives its replies."""
+        replies = bytearray()
+        session = DoorCalls().connect(self.machine, replies.extend)
+        session.receive(b"".join(bulks(command.split()) for command in commands))
+        return replies
+
+    def run(self, *commands: bytes) -> list[bytes]:
+        replies = self.send(*commands)
+        self.world.run(100)
+        return bytes(replies).split()
 
 
 def test_programs_of_one_tick_see_each_other_and_no_entry_is_logged() -> None:
@@ -108,3 +128,29 @@ def test_a_program_on_a_table_that_is_being_truncated_waits_for_that() -> None:
     )
     one.world.run(100)
     assert count.answer == 1
+
+
+@pytest.mark.parametrize("syncs", [True, False])
+def test_a_pipelined_get_sees_the_logged_write_before_it(syncs: bool) -> None:
+    one = OneNode()
+    if not syncs:
+        one.skip_fsyncs()
+    assert one.run(b"SET a 1", b"MSET a 2 b 2", b"GET a") == [b"+OK", b"+OK", b"$1", b"2"]
+
+
+def test_a_pipelined_set_outlasts_the_logged_write_before_it() -> None:
+    one = OneNode()
+    one.skip_fsyncs()
+    assert one.run(b"MSET a 1 b 1", b"SET a 2") == [b"+OK", b"+OK"]
+    assert one.run(b"GET a") == [b"$1", b"2"]
+
+
+def test_a_client_that_has_overwritten_part_of_an_entry_sees_the_rest() -> None:
+    one = OneNode()
+    one.skip_fsyncs()
+    last = one.member.log.last
+    one.send(b"MSET a 1 b 1")
+    assert one.world.run(100, lambda: one.member.log.last > last)
+    assert one.member.log.applied == last
+    assert one.run(b"SET a 2", b"GET b", b"GET a") == [b"+OK", b"$1", b"1", b"$1", b"2"]
+    assert not one.member.host.unapplied
