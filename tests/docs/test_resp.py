@@ -35,7 +35,7 @@ def test_the_bounds_are_those_of_the_code() -> None:
         f"| keys in one answer of `SCAN` | {limits.RESP_SCAN_KEYS_MAX:,}",
         f"| members by one negative count | {limits.RESP_RANDOM_MAX:,}",
         f"{limits.RESP_SCAN_DELETED_MAX:,} deleted keys",
-        f"`MSETNX` or `WATCH` | {limits.RESP_PROGRAM_KEYS_MAX:,}",
+        f"such as `MSETNX` | {limits.RESP_PROGRAM_KEYS_MAX:,}",
         f"more than {limits.RESP_PROGRAM_KEYS_MAX:,} keys or {limits.ROW_BYTES_MAX // limits.MIB} MiB",
         f"or count them | {limits.PROGRAM_ROWS_BYTES_MAX // limits.MIB} MiB together",
         f"commands of one transaction; their keys; their words | {limits.RESP_TRANSACTION_COMMANDS_MAX:,}",

@@ -1,7 +1,7 @@
 """Splits a command into programs, one for each hash tag, and merges their replies.
 
-A program's size is limited. A command that needs no atomicity is split further if one tag's part
-exceeds the limit.
+A program's size is limited, so a tag with very many keys gets several parts if the command can be
+split. They still run as one program wherever that is possible (`execution.running`).
 
 ::
 
@@ -20,7 +20,7 @@ from enum import Enum
 from itertools import groupby
 from typing import NamedTuple, TypeAlias
 
-from anel.doors.resp.databases import SPREAD, Database
+from anel.doors.resp.databases import Database
 from anel.doors.resp.layout import SHORT_KEY_BYTES, check_keys
 from anel.doors.resp.protocol.numbers import cursor_of
 from anel.doors.resp.protocol.reply import OK, array, error
@@ -89,6 +89,11 @@ class Plan(NamedTuple):
         """Whether the command needs keys of several hash tags at once, and so a transaction."""
         return self.parts[0].tag == ACROSS_TAGS
 
+    @property
+    def has_one_tag(self) -> bool:
+        """Whether all parts share a partition, as they do in every database that is not spread."""
+        return all(part.tag == self.parts[0].tag for part in self.parts)
+
     def as_whole(self) -> "Plan":
         """Return a plan that runs a `Spread.FIRST` command as one part."""
         words = self.parts[0].words
@@ -138,13 +143,13 @@ def plan_of(
     keys: list[bytes],
     *,
     writes: bool,
+    database: Database,
     spread: Spread = Spread.WHOLE,
-    database: Database = SPREAD,
 ) -> Plan:
     """Plan a command; `words` are its lower-case name and the client's arguments.
 
     Raises:
-        InvalidRequest: A key is too long, or there are too many.
+        InvalidRequest: A key is too long.
     """
     check_keys(keys)
     if len(keys) == 1:
@@ -161,10 +166,8 @@ def plan_of(
         (tag,) = by_tag
         once = list(dict.fromkeys(keys))
         is_small = spread is not Spread.WRITTEN or sum(map(len, words)) <= ROW_BYTES_MAX
-        if len(once) <= RESP_PROGRAM_KEYS_MAX and is_small:
+        if spread is Spread.WHOLE or (len(once) <= RESP_PROGRAM_KEYS_MAX and is_small):
             return Plan((Part(tag, once, words),), writes, spread, keys)
-        if spread is Spread.WHOLE:
-            raise too_many_keys("command", tag)
     parts: list[Part] = []
     for tag, places in by_tag.items():
         parts += _parts(tag, places, words, keys, spread)
@@ -225,11 +228,12 @@ def _parts(
     yield Part(tag, pairs[::2], [words[0], *pairs])
 
 
-def too_many_keys(what: str, tag: bytes) -> InvalidRequest:
-    """Return the error for too many keys with one hash tag."""
+def too_many_keys(what: str, database: Database) -> InvalidRequest:
+    """Return the error for too many keys of one partition on a ring with Paxos rounds."""
+    where = "with the same hash tag" if database.tag is None else "in this database"
     return InvalidRequest(
-        f"one {what} may have at most {RESP_PROGRAM_KEYS_MAX} keys with the same hash tag, "
-        f"but the tag 0x{tag[:64].hex()} has more: split it"
+        f"one {what} may have at most {RESP_PROGRAM_KEYS_MAX} keys {where} "
+        "until the ring agrees by Raft groups: split it"
     )
 
 

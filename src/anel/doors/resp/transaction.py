@@ -12,10 +12,13 @@ The commands of one hash tag are one program, and so are those whose tags share 
 then needs several tags at once, all commands are evaluated together on this node (`across_tags`). WATCH remembers the versions of keys, and each program
 compares them first.
 
+Paxos rounds limit the keys of a program. There, a MULTI without WATCH that exceeds the limit runs as
+several programs, one after another.
+
 Source: CORRECTNESS 19; redis-server 7.0.15's answers.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import filterfalse
 from typing import NamedTuple, TypeAlias
@@ -62,6 +65,7 @@ from anel.limits import (
     RESP_TRANSACTION_COMMANDS_MAX,
     RESP_TRANSACTION_KEYS_MAX,
     RESP_TRANSACTION_WORDS_MAX,
+    ROW_BYTES_MAX,
 )
 
 QUEUED = b"+QUEUED\r\n"
@@ -195,7 +199,9 @@ class Execution(Operation):
             plans = [step for step in self._steps if isinstance(step, Plan)]
             note_read(client, [key for each in plans if not each.writes for key in each.keys])
         self._shares = shares = self._by_tag()
-        if len(shares) <= 1:
+        if not door.has_transactions and any(map(self._has_too_many_keys, shares)):
+            self._run_in_pieces()
+        elif len(shares) <= 1:
             self._run_each()
         elif not door.has_transactions and self._may_split:
             self._run_each("old_ring")
@@ -261,18 +267,20 @@ class Execution(Operation):
             shares.setdefault(tag, _Share(tag, [], [])).watched.append(watched)
         return list(shares.values())
 
-    def _program(self, share: _Share) -> TagProgram:
-        parts = [self._part(place) for place in share.places]
+    def _keys_of(self, share: _Share) -> list[bytes]:
         keys = dict.fromkeys(key for key, _ in share.watched)
-        keys.update(dict.fromkeys(key for part in parts for key in part.keys))
+        keys.update(dict.fromkeys(key for at in share.places for key in self._part(at).keys))
+        return list(keys)
+
+    def _program(self, share: _Share) -> TagProgram:
         writes = any(self._plan(index).writes for index, _ in share.places)
         asked = payload.transaction(
-            [part.words for part in parts],
+            [self._part(place).words for place in share.places],
             share.watched,
             protocol=self.client.protocol,
             is_read=not writes,
         )
-        return TagProgram(share.tag, list(keys), asked, writes)
+        return TagProgram(share.tag, self._keys_of(share), asked, writes)
 
     def _submit(self, share: _Share, program: TagProgram, done: Done) -> None:
         tag, keys, asked, writes = program
@@ -305,24 +313,49 @@ class Execution(Operation):
                 self._take(index, answer)
             self._decided(None)
 
-    def _run_each(self, reason: str = "") -> None:
+    def _has_too_many_keys(self, share: _Share) -> bool:
+        return len(self._keys_of(share)) > RESP_PROGRAM_KEYS_MAX
+
+    def _run_in_pieces(self) -> None:
+        if self._watched:
+            self.fail(too_many_keys("transaction with WATCH", self.client.database))
+            return
+        self._shares = [piece for share in self._shares for piece in self._pieces_of(share)]
+        self._run_each("old_ring", concurrency=1)  # Pieces may share keys.
+
+    def _pieces_of(self, share: _Share) -> Iterator[_Share]:
+        """Cut a tag's commands into runs that each fit a program of Paxos rounds."""
+        places: list[_Place] = []
+        key_count = size_bytes = 0
+        for place in share.places:
+            part = self._part(place)
+            part_bytes = _COMMAND_BYTES + sum(map(len, part.words))
+            key_count, size_bytes = key_count + len(part.keys), size_bytes + part_bytes
+            if places and (key_count > RESP_PROGRAM_KEYS_MAX or size_bytes > ROW_BYTES_MAX):
+                yield _Share(share.tag, places, [])
+                places, key_count, size_bytes = [], len(part.keys), part_bytes
+            places.append(place)
+        yield _Share(share.tag, places, [])
+
+    def _run_each(self, reason: str = "", concurrency: int = FANOUT_MAX) -> None:
         if reason:
             self.client.door.statistics.non_atomic[reason] += 1
-        backend = self.client.backend
-        Fanout(backend, self._shares, self._start, self._take, done=self._decided).start()
+        Fanout(
+            self.client.backend,
+            self._shares,
+            self._start,
+            self._take,
+            done=self._decided,
+            concurrency=concurrency,
+        ).start()
 
     def _start(self, share: _Share, done: Done) -> None:
-        program = self._program(share)
-        if len(program.keys) > RESP_PROGRAM_KEYS_MAX and share.tag != ACROSS_TAGS:
-            done(failure(too_many_keys("transaction", share.tag)))
-            return
-
         def take(answer: bytes | AnelError) -> None:
             # Each tag's program may fail on its own; its commands then get the error as their
             # replies.
             done(failure(answer) if isinstance(answer, AnelError) else answer)
 
-        self._submit(share, program, take)
+        self._submit(share, self._program(share), take)
 
     def _take(self, index: int, answer: bytes) -> AnelError | None:
         places = self._shares[index].places

@@ -5,6 +5,7 @@ import random
 import pytest
 
 from anel.doors.resp.command_table import BY_NAME
+from anel.doors.resp.databases import SPREAD
 from tests.clients.kit.redis_collections import GROUPS
 from tests.clients.kit.redis_compare import generator
 from tests.clients.kit.redis_mistakes import EXTREMES, with_mistake
@@ -79,7 +80,9 @@ def test_numbers_do_not_overflow(client: FakeConnection, command: bytes, reply: 
 @pytest.mark.parametrize("command", [b"BLMPOP 0 2 a b LEFT COUNT 0", b"BLMOVE a b UP LEFT 0"])
 def test_wrong_options_are_refused_before_the_wait(command: bytes) -> None:
     assert (
-        BY_NAME[command.split()[0].decode().lower()].plan(command.split()).startswith(b"-ERR")
+        BY_NAME[command.split()[0].decode().lower()]
+        .plan(command.split(), SPREAD)
+        .startswith(b"-ERR")
     )
 
 

@@ -226,9 +226,9 @@ def test_too_many_keys_of_one_tag_are_refused(client: FakeConnection) -> None:
     answer = client.send([b"MSETNX", *pairs])
     assert answer.startswith(b"-ERR Q3: one command may have at most 4096 keys")
     many = [b"DEL", *pairs[:6_000:2]]
-    client.send(b"MULTI", many, [key.replace(b"}", b"}y") for key in many])
+    client.send(b"WATCH {t}0", b"MULTI", many, [key.replace(b"}", b"}y") for key in many])
     assert client.send(b"EXEC").startswith(
-        b"-ERR Q3: one transaction may have at most 4096 keys"
+        b"-ERR Q3: one transaction with WATCH may have at most 4096 keys"
     )
 
 

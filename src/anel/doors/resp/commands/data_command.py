@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
 
-from anel.doors.resp.databases import SPREAD, Database
+from anel.doors.resp.databases import Database
 from anel.doors.resp.declarations.command import ONE_KEY, PAIRED_KEYS, Command, Keys, Run
 from anel.doors.resp.declarations.subcommand import find_subcommand, help_of, run_subcommand
 from anel.doors.resp.execution.batching import run_batched
@@ -37,7 +37,7 @@ def data_command(
     writes = STEPS[encoded].writes
     refusal = wrong_arity(name)
 
-    def plan(words: list[bytes], database: Database = SPREAD) -> Plan | bytes:
+    def plan(words: list[bytes], database: Database) -> Plan | bytes:
         if keys is ONE_KEY:  # The common case.
             return plan_of_key([encoded, *words[1:]], words[1], writes, database)
         if keys is PAIRED_KEYS and len(words) % 2 == 0:
@@ -103,7 +103,7 @@ def container(
     )
     made = replace(command, flags=(), subcommands=(*subs, *keyless))
 
-    def plan(words: list[bytes], database: Database = SPREAD) -> Plan | bytes:
+    def plan(words: list[bytes], database: Database) -> Plan | bytes:
         sub = find_subcommand(words, made)
         if sub is None:
             return help_of(made)

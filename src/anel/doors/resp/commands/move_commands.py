@@ -10,7 +10,7 @@ from functools import partial
 
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.data_command import data_command
-from anel.doors.resp.databases import DATABASES, SPREAD, Database, program_on
+from anel.doors.resp.databases import DATABASES, Database, program_on
 from anel.doors.resp.declarations.command import FAST_WRITE, ONE_KEY, TWO_KEYS, WRITE, Command
 from anel.doors.resp.execution.running import run_planned
 from anel.doors.resp.layout import check_keys
@@ -111,7 +111,7 @@ def move(client: Client, words: list[bytes]) -> bytes | Operation:
     return _Transfer(client, (words[1], words[1]), target, is_move=True).begin([])
 
 
-def _plan_move(words: list[bytes], database: Database = SPREAD) -> Plan | bytes:
+def _plan_move(words: list[bytes], database: Database) -> Plan | bytes:
     raise NotSupported(f"MOVE {_ALONE}")
 
 
@@ -131,7 +131,7 @@ def _copy_options(words: list[bytes], database: Database) -> tuple[int, list[byt
     return target, options
 
 
-def _plan_copy(words: list[bytes], database: Database = SPREAD) -> Plan | bytes:
+def _plan_copy(words: list[bytes], database: Database) -> Plan | bytes:
     found = _copy_options(words, database)
     if isinstance(found, bytes):
         return found

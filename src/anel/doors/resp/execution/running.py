@@ -18,11 +18,26 @@ from anel.doors.resp.execution.weak_reads import (
     read_level,
     read_weakly,
 )
-from anel.doors.resp.plan import ACROSS_TAGS, MakePlan, Part, Plan, Spread, tags_differ
-from anel.doors.resp.programs.payload import SCRIPT, one_command, replies_of, transaction
+from anel.doors.resp.plan import (
+    ACROSS_TAGS,
+    MakePlan,
+    Part,
+    Plan,
+    Spread,
+    tags_differ,
+    too_many_keys,
+)
+from anel.doors.resp.programs.payload import (
+    SCRIPT,
+    TOO_LARGE,
+    one_command,
+    replies_of,
+    transaction,
+)
 from anel.doors.resp.protocol.failure import failure, too_large
 from anel.doors.resp.protocol.reply import OK, array
 from anel.errors import AnelError, InvalidRequest
+from anel.limits import RESP_PROGRAM_KEYS_MAX
 
 
 def run_planned(make_plan: MakePlan, client: Client, words: list[bytes]) -> bytes | Operation:
@@ -42,12 +57,16 @@ def run_planned(make_plan: MakePlan, client: Client, words: list[bytes]) -> byte
 
 
 def check_plan(client: Client, plan: Plan) -> None:
-    """Refuse a command that needs a transaction, if the ring has none.
+    """Refuse a command that a ring with Paxos rounds cannot run, if this is such a ring.
 
     Raises:
-        InvalidRequest: The keys have several hash tags, and the ring agrees by Paxos rounds.
+        InvalidRequest: The command cannot be split, and has too many keys or several hash tags.
     """
-    if plan.is_across_tags and not client.door.has_transactions:
+    if client.door.has_transactions:
+        return
+    if len(plan.parts[0].keys) > RESP_PROGRAM_KEYS_MAX and not plan.is_across_tags:
+        raise too_many_keys("command", client.database)
+    if plan.is_across_tags:
         name = plan.parts[0].words[0]
         is_script = name in (SCRIPT, b"eval", b"evalsha")
         raise tags_differ("a script, in database 0" if is_script else name.decode().upper())
@@ -61,7 +80,7 @@ class PartRun(Operation):
 
 
 class PartsRun(Operation):
-    """A running command on keys of several hash tags, whose parts run concurrently."""
+    """A running command that has several parts, because of its hash tags or its size."""
 
     def __init__(self, client: Client, plan: Plan) -> None:
         super().__init__(client)
@@ -71,7 +90,7 @@ class PartsRun(Operation):
         self._size = 0
 
     def begin(self) -> None:
-        """Run the parts as one transaction, or else each by itself."""
+        """Run the parts as one program or transaction, or else each by itself."""
         client, plan = self.client, self._plan
         if plan.spread is Spread.PIECEMEAL:
             self._run_each()
@@ -82,24 +101,24 @@ class PartsRun(Operation):
         elif not client.door.has_transactions:
             self._run_each("old_ring")
         elif not self._read_single_copies():
-            commands = [part.words for part in plan.parts]
-            payload = transaction(
-                commands, (), protocol=client.protocol, is_read=not plan.writes
-            )
+            self._run_as_one()
+
+    def _run_as_one(self) -> None:
+        client, plan, done = self.client, self._plan, self._ran_as_one
+        commands = [part.words for part in plan.parts]
+        payload = transaction(commands, (), protocol=client.protocol, is_read=not plan.writes)
+        if plan.has_one_tag:
+            run_program(client, plan.parts[0].tag, plan.keys, payload, done, writes=plan.writes)
+        else:
             run_in_group(
-                client,
-                plan.keys,
-                payload,
-                self._ran_in_group,
-                self._run_with_locks,
-                writes=plan.writes,
+                client, plan.keys, payload, done, self._run_with_locks, writes=plan.writes
             )
 
-    def _ran_in_group(self, answer: bytes | AnelError) -> None:
-        if isinstance(answer, AnelError):
-            self._failed_together(answer)
+    def _ran_as_one(self, answer: bytes | AnelError) -> None:
+        if answer == TOO_LARGE:  # Nothing was done.
+            self._run_each("too_large")
         else:
-            self._ran(replies_of(answer) or [])
+            self._ran(answer if isinstance(answer, AnelError) else replies_of(answer) or [])
 
     def _run_with_locks(self) -> None:
         client, plan = self.client, self._plan

@@ -32,6 +32,7 @@ from anel.doors.resp.programs.payload import (
 from anel.doors.resp.protocol.reply import OK
 from anel.env import Callback
 from anel.errors import AnelError
+from anel.limits import RESP_PROGRAM_KEYS_MAX
 from anel.programs.partitions import REFUSED
 
 SERIAL = ConsistencyLevel.SERIAL
@@ -74,6 +75,8 @@ def run_program(
         )
         take = partial(_widen_if_needed, widen, take)
         payload = with_flag(payload, Flag.ANY_TAGS)
+    if len(keys) > RESP_PROGRAM_KEYS_MAX and client.door.has_transactions:
+        keys = keys[:RESP_PROGRAM_KEYS_MAX]  # The leader reads the others on demand, in slices.
     program = program_on(table.id, client.database, tag, keys, payload, writes=writes)
     client.backend.programs.run(table, program, SERIAL, QUORUM, take)
 
@@ -131,6 +134,8 @@ def _submit_to_group(
     writes: bool,
     is_open: bool,
 ) -> None:
+    # Such a program finds its keys by their hash tags, as does the one that takes locks instead.
+    assert client.database.tag is None, "only the spread database has several partitions"
     transactions, table = client.backend.transactions, client.table
     prefixes = None if is_open else (prefix_of_tag(table.id, tag_of(key)) for key in keys)
     if not transactions.share_a_group(table.id, prefixes):

@@ -10,7 +10,7 @@ from functools import partial
 from anel.coordinator.fault import guarded
 from anel.doors.kit.watches import EXCLUSIVE, LongPoll
 from anel.doors.resp.client import Client, Operation
-from anel.doors.resp.databases import SPREAD, Database
+from anel.doors.resp.databases import Database
 from anel.doors.resp.declarations.command import Run
 from anel.doors.resp.execution.batching import start_batched
 from anel.doors.resp.execution.running import check_plan, run_planned
@@ -199,7 +199,7 @@ def blocking(at: int, make_plan: MakePlan) -> Run:
 
 
 def checked_plan(
-    at: int, make_plan: MakePlan, words: list[bytes], database: Database = SPREAD
+    at: int, make_plan: MakePlan, words: list[bytes], database: Database
 ) -> Plan | bytes:
     """Plan a blocking command, and validate its options before it starts to wait."""
     plan, name = make_plan(words, database), words[0].lower()

@@ -53,6 +53,8 @@ class Execution:
             if words[0] in (SCRIPT, RAN):
                 return True
             view.chance += 1
+            if self.replies:
+                view.step()
             reply = run_step(view, words)
             if tells:
                 if not reply.startswith(b"-"):

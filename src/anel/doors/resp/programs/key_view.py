@@ -400,13 +400,12 @@ class KeyView:
             if self._tag is not None and tag_of(key) != self._tag:
                 raise OtherTagError
             suffix = suffix_of(self._stored(key))
-            row = (
-                self._rows.read(suffix)
-                if isinstance(self._rows, Rows)
-                else self._rows.get(suffix)
-            )
-            if row is None:  # Only a faulty node sends such a program.
-                raise CorruptData("a command uses a key that its program did not declare")
+            row = self._rows.get(suffix)
+            if row is None:
+                if not isinstance(self._rows, Rows):  # Only a faulty node sends such a program.
+                    raise CorruptData("a command uses a key that its program did not declare")
+                self._rows.step()
+                row = self._rows.read(suffix)
             known = self._keys[key] = _Key(row)
         return known
 

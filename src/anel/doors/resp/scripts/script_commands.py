@@ -5,7 +5,7 @@ from functools import partial
 from anel.coordinator.fanout import Done
 from anel.doors.kit.ring import call
 from anel.doors.resp.client import Client, Lane, Operation, Transaction
-from anel.doors.resp.databases import SPREAD, Database
+from anel.doors.resp.databases import Database
 from anel.doors.resp.declarations.command import DELETE, SLOW_READ, Command, Resolve, subcommand
 from anel.doors.resp.declarations.subcommand import run_subcommand
 from anel.doors.resp.execution.flows import in_flow
@@ -155,7 +155,7 @@ def count_refusal(words: list[bytes]) -> bytes | None:
     return _NEGATIVE if count < 0 else None
 
 
-def plan_script(words: list[bytes], database: Database = SPREAD) -> Plan | bytes:
+def plan_script(words: list[bytes], database: Database) -> Plan | bytes:
     """Plan a script command whose words `resolve` has rewritten."""
     keys = keys_of(words)
     if words[0] != RUN_LUA:
