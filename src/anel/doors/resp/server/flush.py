@@ -1,4 +1,10 @@
-"""FLUSHALL and FLUSHDB, which truncate the table where they can, and else delete key by key."""
+"""FLUSHALL, which truncates the table, and FLUSHDB, which deletes key by key.
+
+All databases share the table. FLUSHDB must not truncate it even if the others are empty, since a
+client may write to one of them at any moment.
+
+Source: CORRECTNESS 12.
+"""
 
 from functools import partial
 
@@ -8,46 +14,18 @@ from anel.doors.resp.databases import Database
 from anel.doors.resp.declarations.command import DELETE, Command
 from anel.doors.resp.execution.flows import in_flow, reply_of
 from anel.doors.resp.execution.running import run_planned
+from anel.doors.resp.layout import head_of
 from anel.doors.resp.plan import Plan, Spread, plan_of
 from anel.doors.resp.protocol.failure import SYNTAX
 from anel.doors.resp.protocol.reply import OK
-from anel.doors.resp.server.scan import pages_of
-from anel.flow import gather
-
-
-def _plan_deletion(words: list[bytes], database: Database) -> Plan:
-    return plan_of(words, words[1:], writes=True, spread=Spread.PIECEMEAL, database=database)
+from anel.limits import CLOCK_DRIFT_MS_MAX, RANGE_RECORDS_MAX
 
 
 @in_flow
 async def flushall(client: Client, words: list[bytes]) -> bytes:
     """FLUSHALL [ASYNC | SYNC]."""
-    return await _truncate(client) if _is_right(words) else SYNTAX
-
-
-@in_flow
-async def flushdb(client: Client, words: list[bytes]) -> bytes:
-    """FLUSHDB [ASYNC | SYNC]."""
     if not _is_right(words):
         return SYNTAX
-    others = [each for each in client.door.databases if each is not client.database]
-    # A spread database has no key range of its own to check for emptiness.
-    if all(each.tag is not None for each in others):
-        looks = [partial(_is_empty, client, each) for each in others]
-        if all(await gather(client.backend, looks)):
-            return await _truncate(client)
-    return await _delete_all(client)
-
-
-async def _is_empty(client: Client, database: Database) -> bool:
-    start, end = database.bounds(client.table.id)
-    end += b"\xff"  # Leases count, too.
-    ring = Ring(client.backend)
-    page = await ring.read_page(client.table, start, end, client.door.read_level, rows_max=1)
-    return not page.rows
-
-
-async def _truncate(client: Client) -> bytes:
     await call(partial(client.backend.truncate, client.table))
     door = client.door
     door.events.emptied()
@@ -55,20 +33,46 @@ async def _truncate(client: Client) -> bytes:
     return OK
 
 
-async def _delete_all(client: Client) -> bytes:
+@in_flow
+async def flushdb(client: Client, words: list[bytes]) -> bytes:
+    """FLUSHDB [ASYNC | SYNC]."""
+    if not _is_right(words):
+        return SYNTAX
+    backend, table = client.backend, client.table
     database, leases = client.database, client.door.leases
     if leases is not None and database.tag is not None:
         # End the leases first, or an element could be pushed back behind the scan.
         reply = await leases.flush(database)
         if reply.startswith(b"-"):
             return reply
-    async for page in pages_of(client):
-        found = (database.key_of(store_key) for store_key, _ in page.rows)
-        if keys := [key for key in found if key is not None]:
-            reply = await reply_of(run_planned(_plan_deletion, client, [b"del", *keys]))
-            if reply.startswith(b"-"):
-                return reply
+    # At QUORUM whatever the client's reads use, or the scan could miss acknowledged keys.
+    async for page in Ring(backend).scan(
+        table, *database.bounds(table.id), rows_max=RANGE_RECORDS_MAX, past=database.past
+    ):
+        slowest_clock_ms = backend.now_ms() - CLOCK_DRIFT_MS_MAX
+        keys = [
+            key
+            for store_key, raw in page.rows
+            if (key := database.key_of(store_key)) is not None
+            and head_of(raw, slowest_clock_ms) is not None
+        ]
+        if keys and (reply := await _delete(client, keys)).startswith(b"-"):
+            return reply
+    client.door.events.emptied()
     return OK
+
+
+async def _delete(client: Client, keys: list[bytes]) -> bytes:
+    """Delete keys in one step if one leader has them all, or else tag by tag, without locks."""
+    has_one_leader = client.door.has_transactions and client.backend.transactions.share_a_group(
+        client.table.id, None
+    )
+    spread = Spread.COUNTED if has_one_leader else Spread.PIECEMEAL
+
+    def plan(words: list[bytes], database: Database) -> Plan:
+        return plan_of(words, keys, writes=True, database=database, spread=spread)
+
+    return await reply_of(run_planned(plan, client, [b"del", *keys]))
 
 
 def _is_right(words: list[bytes]) -> bool:
@@ -94,8 +98,7 @@ COMMANDS = tuple(
             "flushdb",
             flushdb,
             "Delete every key of the database.",
-            "If the other databases are empty, it deletes all keys at once and needs every node. "
-            "Otherwise it deletes key by key.",
+            "Deletes page by page, with a `del` event for each key. `FLUSHALL` is much faster.",
         ),
         (
             "flushall",
