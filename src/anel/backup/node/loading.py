@@ -50,6 +50,7 @@ from anel.errors import AnelError, InvalidRequest, NotSupported
 from anel.files.rows import LISTS
 from anel.flow import gather
 from anel.node.node import Node
+from anel.node.own_states import Feature
 from anel.programs import restore as absent_rows
 from anel.programs.partitions import REFUSED
 from anel.programs.program import Language, Program
@@ -114,11 +115,14 @@ class Loader:
         await call(partial(batch, mutations, ConsistencyLevel.QUORUM))
 
     async def _put_rows(self, table: Table, partitions: _Partitions) -> Outcome:
+        # The claim may be released before the programs run, so they check it too.
+        checks_claim = table.claim and self._node.history.all_support(Feature.RELEASE_0_7)
+        claimed = table if checks_claim else None
         parts = [
             Part(
                 prefix,
                 tuple(suffix for suffix, _ in rows),
-                [(Language.RESTORE, absent_rows.payload_of(rows))],
+                [(Language.RESTORE, absent_rows.payload_of(rows, claimed=claimed))],
             )
             for prefix, rows in partitions.items()
         ]
