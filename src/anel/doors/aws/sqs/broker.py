@@ -4,6 +4,8 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 
+from msgspec.structs import replace
+
 from anel.data.schema.schema import AWS
 from anel.doors.aws.sqs import commands
 from anel.doors.aws.sqs.commands import Command, Delivery, Receive, Reply
@@ -26,6 +28,7 @@ from anel.limits import KEY_BATCH_BYTES_MAX, SQS_SLICE_MESSAGES
 
 TOPICS = "topics"
 _MESSAGE_WEIGHT = KEY_BATCH_BYTES_MAX // SQS_SLICE_MESSAGES  # Bounds the messages in a batch.
+_DELETE_QUEUE = commands.Purge(deletes_queue=True)
 _SLICES_MAX = 16  # Of dead letters and gaps that one attempt to receive works through.
 
 
@@ -68,6 +71,8 @@ class Broker:
             raise
         if reply.has_filled:
             self.watches.announce(name.encode())
+        elif command == _DELETE_QUEUE:
+            self.watches.notify([name.encode()])  # Its long polls end.
         return reply
 
     async def receive(
@@ -77,11 +82,15 @@ class Broker:
         wait_s: int | None,
         when_gone: Callable[[Callback], None],
     ) -> list[Delivery]:
-        """Receive messages, waiting for them up to `wait_s` or else the queue's default."""
+        """Receive messages, waiting for them up to `wait_s` or else the queue's default.
+
+        The wait ends with an error if the queue is deleted, even if another takes its name.
+        """
         reply = await self._receive_now(name, command)
         wait_s = reply.wait_s if wait_s is None else wait_s
         if reply.deliveries or not wait_s:
             return reply.deliveries
+        command = replace(command, first_number=reply.first_number)
         gone: Signal[None] = Signal()
         when_gone(partial(gone.fire, None))
 

@@ -147,9 +147,17 @@ class Send(_Record, tag=4):
 
 
 class Receive(_Record, tag=5):
+    """Takes messages.
+
+    Attributes:
+        first_number: If not 0, only from the queue with this `Settings.first_number`, and not from
+            a later one of the same name. Release 0.6 ignores it.
+    """
+
     count: int
     visibility_s: int | None
     attempt_id: str
+    first_number: int = 0
 
 
 class Delete(_Record, tag=6):
@@ -264,6 +272,7 @@ class Reply(msgspec.Struct, omit_defaults=True):
     Attributes:
         results: One for each entry of the command; None is a plain success.
         wait_s: After a receive, the queue's default length of a long poll.
+        first_number: After a receive that found nothing, the queue's `Settings.first_number`.
         moving, parcel, listing: Work that the caller should do now; see `follow_ups`.
         is_unfinished: The command stopped after one slice of its work, and should be repeated.
         has_filled: The command made a message receivable in a queue that had none.
@@ -280,6 +289,7 @@ class Reply(msgspec.Struct, omit_defaults=True):
     is_unfinished: bool = False
     has_filled: bool = False
     oldest: Oldest | None = None
+    first_number: int = 0
 
 
 def too_long(size_max: int) -> Refusal:

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from anel.doors.aws.sqs import moves
 from anel.doors.aws.sqs.commands import (
+    NO_QUEUE,
     NOT_DEDUPLICATED,
     Delivery,
     Entry,
@@ -51,6 +52,8 @@ def send(queue: Queue, entry: Entry) -> Sent | Refusal:
 
 
 def receive(queue: Queue, command: Receive, stamp: int) -> Reply:
+    if command.first_number not in (0, queue.settings.first_number):
+        return Reply(NO_QUEUE)
     reply = Reply(wait_s=queue.setting("ReceiveMessageWaitTimeSeconds"))
     memo = b""
     if command.attempt_id and is_fifo(queue.name):
@@ -69,6 +72,8 @@ def receive(queue: Queue, command: Receive, stamp: int) -> Reply:
     if memo and taken:
         receipts = [delivery.receipt for delivery in reply.deliveries]
         queue.rows.put(memo, receipts, expiry_ms=queue.now_ms + _MEMO_MS)
+    if not taken:
+        reply.first_number = queue.settings.first_number
     reply.is_unfinished = not taken and (queue.has_ready or bool(reply.moving))
     return reply
 
