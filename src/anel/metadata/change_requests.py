@@ -57,6 +57,7 @@ class RingChangeRequests:
 
     Args:
         shortage: Describes a node that has no room for a change (`anel.node.fitting`), if any.
+        record_built_in: Adds the built-in keyspaces to a view (`anel.metadata.built_in_placement`).
     """
 
     def __init__(
@@ -75,6 +76,7 @@ class RingChangeRequests:
         self._log = log
         self._keyspaces = keyspaces
         self._shortage = shortage
+        self.record_built_in: Callable[[RingView], RingView]
         self._requests: dict[str, _Request] = {}
         self._is_gathering = False
 
@@ -120,7 +122,7 @@ class RingChangeRequests:
         change = draft.change()
         if not is_removal and (objection := self._objection(draft, change)):
             raise InvalidRequest(objection)
-        return view.begun(change)
+        return self.record_built_in(view.begun(change))
 
     def _objection(self, draft: Draft, change: Change) -> str:
         """Return why a change would harm the ring, or ""."""
@@ -171,7 +173,9 @@ class RingChangeRequests:
                 raise InvalidRequest("this node has left the ring: use another one")
             view = self._ring.view
             made = self._change(view, taken, outcomes)
-            return None if made is None else (made.what, encode(view.begun(made)))
+            if made is None:
+                return None
+            return made.what, encode(self.record_built_in(view.begun(made)))
 
         def done(outcome: RequestRefused | RequestFailed | None) -> None:
             self._is_gathering = False

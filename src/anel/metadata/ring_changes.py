@@ -32,10 +32,10 @@ from anel.internode.messages import REPLY, MessageType, body_of, pack_control, r
 from anel.internode.poll import Poll, Replies, body
 from anel.internode.requests import Requests
 from anel.membership.membership import Membership
+from anel.metadata.built_in_placement import BUILT_IN
 from anel.metadata.change_draft import Placements
 from anel.metadata.change_requests import Done
 from anel.metadata.log import RingLog
-from anel.metadata.schema_changes import BUILT_IN
 from anel.repair.range_transfer import RangeTransfer
 from anel.ring.change_messages import AskProgress, Progress
 from anel.ring.next_members import given_up_for
@@ -74,6 +74,7 @@ class RingChanges:
     Args:
         transfer: Fetches the rows of the ranges that this node gains.
         will_go_out: Returns whether healing will add to the change that a dead node goes out.
+        record_built_in: Adds the built-in keyspaces to a view (`anel.metadata.built_in_placement`).
 
     Attributes:
         begun, ended, given_up: How many changes this node has seen start, complete and roll back.
@@ -105,6 +106,7 @@ class RingChanges:
         self._keyspaces = keyspaces
         self._groups = groups
         self._will_go_out = will_go_out
+        self.record_built_in: Callable[[RingView], RingView]
         self._flow: Flow | None = None
         self._before: RingView | None = None
         self._dead_since: dict[NodeId, int] = {}
@@ -383,8 +385,9 @@ class RingChanges:
         done: Done,
     ) -> None:
         def make(_: Stamp) -> tuple[str, bytes] | None:
-            is_present = self._ring.view == view and not self._ring.has_left
-            return (what, encode(following(view))) if is_present else None
+            if self._ring.view != view or self._ring.has_left:
+                return None
+            return what, encode(self.record_built_in(following(view)))
 
         self._log.propose(EntryKind.RING, make, done)
 

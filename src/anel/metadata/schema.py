@@ -26,8 +26,17 @@ import msgspec
 from anel.coordinator.disk_wait import DiskWait
 from anel.coordinator.tracing import Tracer
 from anel.data.log_entry import EntryKind
-from anel.data.schema.built_in import RANK_CHOSEN, redis_schema, with_own_tables
-from anel.data.schema.schema import Schema, Stamp, Table, decode, difference, digest_of, encode
+from anel.data.schema.built_in import RANK_CHOSEN, RANK_GUESSED, redis_schema, with_own_tables
+from anel.data.schema.schema import (
+    REDIS,
+    Schema,
+    Stamp,
+    Table,
+    decode,
+    difference,
+    digest_of,
+    encode,
+)
 from anel.data.schema.schema_bytes import StatesEncoder
 from anel.data.schema.schema_state import TableDefinition
 from anel.env import Env, NodeId, short
@@ -42,12 +51,13 @@ from anel.internode.messages import REPLY, MessageType, body_of, pack_control, r
 from anel.internode.poll import Poll, Replies
 from anel.internode.requests import Requests
 from anel.limits import DROPPED_TABLES_REMEMBERED, SCHEMA_BYTES_MAX
+from anel.metadata.built_in_placement import first_placement, with_first_placements
 from anel.metadata.log import Decided, Make
 from anel.metadata.log_gossip import LogReport
 from anel.metadata.schema_changes import Change, Done, Place, SchemaChanges
 from anel.ring.placement import REDIS_COPIES
 from anel.ring.ring import Ring
-from anel.ring.ring_view import RingView, machines_of
+from anel.ring.ring_view import RingView
 from anel.storage.store import Store
 
 _log = logging.getLogger("anel.schema")
@@ -140,7 +150,6 @@ class SchemaBook(SchemaChanges):
         # The digest that each peer is known to have synced.
         self._agreed: dict[NodeId, str] = {}
         self.past: dict[str, bool] = {}  # Digests this node has had, the oldest first.
-        self._chosen_redis: int | None = None
         self._encoder = StatesEncoder()
         self._encoded = encode(self.schema)
         self.digest = digest_of(self._encoded).hex()
@@ -184,14 +193,21 @@ class SchemaBook(SchemaChanges):
             self._index(decode(kept))
 
     def found_redis(self, replication: int | None) -> None:
-        """Create keyspace `redis` locally. Every node creates the same one, without the log.
+        """Create keyspace `redis` locally and without the log, unless this node has it already.
 
         Args:
-            replication: Its replication factor until it is altered. If None, the factor follows
-                the number of nodes, up to three.
+            replication: Its replication factor in a new ring. If None, the factor follows the
+                number of nodes, up to three. In an existing ring it only serves until this node
+                has merged a peer's schema.
         """
-        self._chosen_redis = replication
-        self._follow_ring(self._ring.view)
+        view = self._ring.view
+        if self.keyspace(REDIS) is None:
+            rank = RANK_GUESSED
+            if view.epoch == 1 and not self._store.recovering:
+                rank = view.epoch if replication is None else RANK_CHOSEN
+            copies = replication or min(REDIS_COPIES, len(view.members))
+            self._take(self.schema.merge(redis_schema(copies, rank)))
+        self._follow_ring(view)
         self._ring.listeners.append(self._follow_ring)
 
     def found_tables(self, keyspace: str, tables: Mapping[str, TableDefinition]) -> None:
@@ -200,24 +216,15 @@ class SchemaBook(SchemaChanges):
         This bypasses the log, so it works on both sides of a network partition: both create the
         same tables. The push reaches each peer before any later request for these tables.
         """
-        view, chosen = self._ring.view, self._chosen_redis
-        copies = chosen or min(REDIS_COPIES, len(machines_of(view.next_members)))
-        rank = view.epoch if chosen is None else RANK_CHOSEN
-        copies_at = self._like_redis(copies)
-        self._take(with_own_tables(self.schema, keyspace, tables, copies_at, rank))
+        replication, rank = first_placement(self.schema, self._ring.view, keyspace)
+        self._take(with_own_tables(self.schema, keyspace, tables, replication, rank))
         self._spread(lambda _: None)
 
     def _follow_ring(self, view: RingView) -> None:
-        chosen = self._chosen_redis
-        if chosen is None:
-            given = redis_schema(min(REDIS_COPIES, len(view.members)), view.epoch)
-        else:
-            given = redis_schema(chosen, RANK_CHOSEN)
         before = self.keyspaces()
         self._place()
         if self.keyspaces() != before:
             self._tell()
-        self._take(self.schema.merge(given))
         for told in (self._heard, self._agreed):
             for peer in [peer for peer in told if not view.concerns(peer)]:
                 del told[peer]
@@ -241,6 +248,7 @@ class SchemaBook(SchemaChanges):
             changed = change(self.schema, stamp)
             if changed == self.schema:
                 return None
+            changed = with_first_placements(self.schema, changed, self._ring.view)
             delta = difference(self.schema, changed)
             if self._begins_order(changed, delta):
                 changed, delta = (

@@ -9,11 +9,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Sequence
 from typing import TypeAlias
 
-from anel.data.dynamodb_rows import KEYSPACE as DYNAMODB
 from anel.data.replication import MovingReplication, Replication, simple, target_of
-from anel.data.schema.built_in import RANK_CHOSEN
 from anel.data.schema.schema import (
-    OWNERS,
     Keyspace,
     KeyspaceDefinition,
     Schema,
@@ -21,14 +18,13 @@ from anel.data.schema.schema import (
     check_replication,
 )
 from anel.data.schema.schema_restore import conflict, with_missing
-from anel.errors import InvalidRequest, RequestFailed, RequestRefused
+from anel.errors import InvalidRequest, RequestFailed, RequestRefused, Unconfirmed
+from anel.metadata.built_in_placement import BUILT_IN, grows, with_built_in_recorded
 from anel.metadata.schema_index import SchemaIndex
 from anel.ring.layout import shared_machine, shared_machine_reason
-from anel.ring.placement import REDIS_COPIES, kept, redis_placement, spread
+from anel.ring.placement import REDIS_COPIES, kept, like_redis
 from anel.ring.ring import Ring
-from anel.ring.ring_view import Placed, places_of
-
-BUILT_IN = (*OWNERS, DYNAMODB)  # The keyspaces of the doors.
+from anel.ring.ring_view import Placed, RingView, places_of
 
 Done: TypeAlias = Callable[[RequestRefused | RequestFailed | None], None]
 """Receives None once every live node has the change on disk, or an error."""
@@ -63,7 +59,8 @@ class SchemaChanges(SchemaIndex, ABC):
 
         An integer `replication` must not exceed the number of nodes, and its replicas are spread
         over racks (`anel.ring.placement`). A `Replication` may exceed it, as in Cassandra; the
-        door warns the client.
+        door warns the client. A built-in keyspace begins where any node would have put it, and
+        is then altered.
         """
         placement = self._placement(replication)
         definition = KeyspaceDefinition(placement, first_copy, durable_writes)
@@ -77,7 +74,13 @@ class SchemaChanges(SchemaIndex, ABC):
             self._check_machines(name, placement)
             return created
 
-        self.change(f"create keyspace {name}", change, done)
+        def place(outcome: RequestRefused | RequestFailed | None) -> None:
+            if outcome is None or isinstance(outcome, Unconfirmed):
+                self.alter_keyspace(name, placement, done=done)
+            else:
+                done(outcome)
+
+        self.change(f"create keyspace {name}", change, place if name in BUILT_IN else done)
 
     def _check_machines(self, name: str, replication: Replication) -> None:
         """Refuse a new keyspace that would needlessly put two copies of a row on one machine."""
@@ -185,10 +188,11 @@ class SchemaChanges(SchemaIndex, ABC):
         Built-in keyspaces grow, until a setting or an ALTER fixes their replication factor.
         """
         for keyspace in self.keyspaces():
-            state = self.schema.states[keyspace.name]
-            ranked = state.replication
-            grows = ranked is not None and ranked[0].at < RANK_CHOSEN
-            yield keyspace, state.drops, grows and keyspace.name in BUILT_IN
+            yield keyspace, self.drops_of(keyspace.name), grows(self.schema, keyspace.name)
+
+    def record_built_in(self, following: RingView) -> RingView:
+        """Add the built-in keyspaces to a view that is about to be proposed as the next one."""
+        return with_built_in_recorded(self.schema, self._ring.view, following)
 
     def _placement(
         self, replication: Replication | int, present: Keyspace | None = None
@@ -200,23 +204,14 @@ class SchemaChanges(SchemaIndex, ABC):
             return simple(replication)  # `change` refuses the request anyway.
         before = None if present is None else target_of(present.replication)
         if before is None or before.strategy == "SimpleStrategy":
-            return self._like_redis(replication)
+            return like_redis(replication, self._ring.view)
         return kept(before, replication, places_of(self._ring.view.next_members, replication))
-
-    def _like_redis(self, copies: int) -> Replication:
-        """Spread so many copies over the ring, preferring the datacenters of keyspace `redis`."""
-        view = self._ring.view
-        redis = redis_placement((view.change or view).placed)
-        like = dict(redis.factors) if self._ring.follows_datacenters else None
-        return spread(copies, places_of(view.next_members, copies), like)
 
     def _grows(self, name: str) -> bool:
         """Return whether the ring still chooses a keyspace's replication."""
         view = self._ring.view
         recorded = (each for each in (view.change or view).placed if each.keyspace == name)
-        return all(each.grows for each in recorded) and any(
-            grows for each, _, grows in self.placed() if each.name == name
-        )
+        return all(each.grows for each in recorded) and grows(self.schema, name)
 
     def _too_many_copies(self, replication: Replication | int) -> RequestRefused | None:
         nodes = len(self._ring.members) - len(self._ring.token_map.out)

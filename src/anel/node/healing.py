@@ -28,11 +28,12 @@ from anel.env import Env, NodeId, short
 from anel.errors import InvalidRequest, NotReady, RequestFailed, RequestRefused
 from anel.limits import HEAL_AFTER_S
 from anel.membership.membership import Membership
+from anel.metadata.built_in_placement import BUILT_IN
 from anel.metadata.change_draft import Draft
 from anel.metadata.change_requests import Apply, Done, RingChangeRequests
 from anel.metadata.log import RingLog
 from anel.metadata.schema import SchemaBook
-from anel.metadata.schema_changes import BUILT_IN, replication_in
+from anel.metadata.schema_changes import replication_in
 from anel.node.own_states import Feature
 from anel.node.ring_history import RingHistory
 from anel.node.settings import NodeSettings

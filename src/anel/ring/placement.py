@@ -20,7 +20,7 @@ import msgspec
 from anel.data.replication import Replication, by_datacenter, simple
 from anel.data.schema.schema import REDIS
 from anel.limits import NODES_MAX
-from anel.ring.ring_view import Member, Placed, machines_of, places_of
+from anel.ring.ring_view import Member, Placed, RingView, machines_of, places_of
 
 REDIS_COPIES = 3  # Unless a setting or an ALTER says how many.
 
@@ -86,6 +86,12 @@ def redis_placement(placed: Sequence[Placed]) -> Replication:
     """
     recorded = (each.replication for each in placed if each.keyspace == REDIS)
     return next(recorded, simple(REDIS_COPIES))
+
+
+def like_redis(copies: int, view: RingView) -> Replication:
+    """Spread so many copies over the ring, preferring the datacenters of keyspace `redis`."""
+    redis = redis_placement((view.change or view).placed)
+    return spread(copies, places_of(view.next_members, copies), dict(redis.factors))
 
 
 def grown(

@@ -79,7 +79,7 @@ class SchemaNode(RingNode):
 class Town:
     """Some nodes in one world, and the outcomes of what their clients asked."""
 
-    def __init__(self, count: int) -> None:
+    def __init__(self, count: int, replication: int | None = None) -> None:
         self.world = World(seed=1)
         entries: list[bytes] = []
         self.nodes = [SchemaNode(self.world, k, entries=entries) for k in range(count)]
@@ -88,7 +88,7 @@ class Town:
             for other in self.nodes:
                 node.env.learn(other.id, other.env.address)
             node.ring.adopt(view_of(count))
-            node.book.found_redis(None)
+            node.book.found_redis(replication)
         self.world.run(100)
 
     def ask(self, *questions: Callable[..., None]) -> list[Outcome]:
@@ -160,9 +160,7 @@ def test_every_node_makes_the_same_redis_keyspace(town: Town) -> None:
 
 
 def test_a_chosen_factor_of_redis_holds_whatever_the_number_of_nodes() -> None:
-    town = Town(3)
-    for node in town.nodes:
-        node.book.found_redis(2)
+    town = Town(3, replication=2)
     keyspace = town.nodes[0].book.keyspace("redis")
     assert keyspace is not None
     assert keyspace.replication_factor == 2

@@ -16,15 +16,17 @@ from anel.data.schema.schema_state import (
     TableState,
 )
 
+RANK_GUESSED = 0  # Below every epoch.
 RANK_CHOSEN = 1 << 40  # Above every epoch, below every clock: see `redis_schema`.
 
 
-def redis_schema(replication: int, rank: int = 0) -> Schema:
+def redis_schema(replication: int, rank: int = RANK_GUESSED) -> Schema:
     """Return the schema of the Redis door's keyspace, which every node creates by itself.
 
     Args:
         rank: The priority of the replication factor in merges: the ring's epoch if it follows
-            the number of nodes, or RANK_CHOSEN if it was configured. An ALTER beats both.
+            the number of nodes, or RANK_CHOSEN if it was configured. A node that has yet to
+            learn it from its peers gives RANK_GUESSED.
     """
     columns = (
         Column("tag", "blob", "partition"),
