@@ -5,7 +5,8 @@
 Each `samples-NAME.tar.xz` holds
 
     data/       the folder of a stopped `anel up` with three nodes, one of which had been killed
-                and lacks the last change of every sample
+                and lacks the last change of every sample; where asked for, that is a fourth
+                node, which is out
     backup/     where asked for, that release's backup of the ring at the same moment
     target/     where asked for, an encrypted target with a backup of the same data, and its `key`
     read.json   what that release's clients read of each sample, by name
@@ -23,6 +24,7 @@ from typing import NamedTuple
 
 from tests.formats.make_ring import HERE, NODES, NOT_DATA
 from tests.kit.targets import KEY
+from tests.process.kit.waiting import wait_until
 from tests.promises.old_release import sources
 from tests.promises.ring import Ring
 from tests.promises.sample import Sample, samples
@@ -37,6 +39,7 @@ class Release(NamedTuple):
     Attributes:
         lacks: What the names of the samples start with that it could not hold.
         gained: Likewise of the samples that it holds beyond those of release 0.2.
+        has_healed: The killed node is out, and a node has a place, so the ring is in format 5.
     """
 
     commit: str
@@ -45,6 +48,16 @@ class Release(NamedTuple):
     gained: tuple[str, ...] = ()
     has_backup: bool = False
     has_target: bool = False
+    has_healed: bool = False
+
+    @property
+    def nodes(self) -> int:
+        return NODES + self.has_healed
+
+    @property
+    def variables(self) -> dict[str, str]:
+        """The settings with which a node soon goes out, and soon has its share again."""
+        return {"ANEL_HEAL_AFTER_S": "5"} if self.has_healed else {}
 
     @property
     def has_roles(self) -> bool:
@@ -61,7 +74,7 @@ class Release(NamedTuple):
 
 
 # Streams, queues and most of Kafka's data expire within days, and would be gone by the time of a
-# test. tests/promises/test_upgrade.py has releases 0.3 to 0.5 write them anew.
+# test. tests/promises/test_upgrade.py has releases 0.3 to 0.6 write them anew.
 _OF_DYNAMODB = tuple(
     f"dynamodb-{kind}"
     for kind in ("items", "indexes", "transactions", "ttl", "after-many-drops")
@@ -69,6 +82,10 @@ _OF_DYNAMODB = tuple(
 _AFTER_DYNAMODB = (
     *("cql-viewed", "cql-vectors", "redis-leaderboard", "redis-functions"),
     *("sns-topics", "kafka-compacted-topic"),
+)
+_SINCE_0_5 = (
+    *(*_OF_DYNAMODB, *_AFTER_DYNAMODB, "aws-unenforced-settings"),
+    *("s3-objects", "s3-public", "kafka-long-log"),
 )
 RELEASES = {
     "060e0a0": Release(
@@ -96,15 +113,8 @@ RELEASES = {
         gained=(*_OF_DYNAMODB, *_AFTER_DYNAMODB, "s3-objects", "kafka-long-log"),
         has_backup=True,
     ),
-    "3cace46c": Release(
-        "3cace46c",
-        gained=(
-            *(*_OF_DYNAMODB, *_AFTER_DYNAMODB, "aws-unenforced-settings"),
-            *("s3-objects", "s3-public", "kafka-long-log"),
-        ),
-        has_backup=True,
-        has_target=True,
-    ),
+    "3cace46c": Release("3cace46c", gained=_SINCE_0_5, has_backup=True, has_target=True),
+    "be06431f": Release("be06431f", gained=_SINCE_0_5, has_backup=True, has_healed=True),
 }
 
 
@@ -124,10 +134,17 @@ def make(name: str, folder: Path) -> None:
     chosen = release.samples()
     code = sources(folder, release.commit)
     with Ring(
-        folder / "data", NODES, *release.options, sources=code, has_roles=release.has_roles
+        folder / "data",
+        release.nodes,
+        *release.options,
+        sources=code,
+        has_roles=release.has_roles,
+        **release.variables,
     ) as ring:
+        if release.has_healed:
+            _give_place(ring, 0)
         ring.write(chosen)
-        ring.kill(NODES - 1)
+        (ring.lose if release.has_healed else ring.kill)(release.nodes - 1)
         with ring.clients() as clients:
             for sample in chosen:
                 sample.change(clients, 0)  # Tests go on with 1.
@@ -135,16 +152,23 @@ def make(name: str, folder: Path) -> None:
         if release.has_backup:
             ring.anel("backup", "--to", kept / "backup")
     shutil.copytree(ring.data, kept / "data", ignore=shutil.ignore_patterns(*NOT_DATA))
-    if (
-        release.has_target
-    ):  # After a restart the logs are flushed; encrypted, they would be large.
+    if release.has_target:
         (kept / "key").write_text(KEY)
-        with Ring(ring.data, NODES, *release.options, sources=code) as ring:
+        # After a restart the logs are flushed; encrypted, they would be large.
+        with Ring(ring.data, release.nodes, *release.options, sources=code) as ring:
             ring.anel("backup", "--target", kept / "target", "--key-file", kept / "key")
     (kept / "read.json").write_text(json.dumps(read, indent=1) + "\n")
     with tarfile.open(archive_of(name), "w:xz") as archive:
         for path in sorted(kept.rglob("*")):
             archive.add(path, path.relative_to(kept), recursive=False, filter=_anonymous)
+
+
+def _give_place(ring: Ring, node: int) -> None:
+    settings = ring.data / f"node{node}" / "anel.toml"
+    settings.write_text(f'place = "db{node}"\n{settings.read_text()}')
+    ring.anel("stop", node)
+    ring.start(node)
+    wait_until(lambda: any(each["place"] for each in ring.status(node)["nodes"]))
 
 
 def _anonymous(member: tarfile.TarInfo) -> tarfile.TarInfo:

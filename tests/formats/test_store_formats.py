@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from anel.ring import ring_view
+from anel.ring.ring import META
 from anel.storage.folder import FORMAT
 from tests.formats.make_samples import RELEASES, archive_of, unpack
 from tests.formats.make_store import HERE, content, open_store
@@ -28,11 +30,23 @@ def test_each_format_has_a_store() -> None:
     assert {f"store-{number}" for number in range(1, FORMAT + 1)} <= set(STORES)
 
 
+def test_the_sample_of_0_6_has_a_place_and_a_node_that_is_out(tmp_path: Path) -> None:
+    unpack("be06431f", tmp_path)
+    store = open_store(tmp_path / "data/node0/store")
+    stored = store.get_meta(META)
+    store.close()
+    view = ring_view.decode(stored)
+    assert stored[0] == ring_view.HEALING_FORMAT
+    assert len(view.out) == 1
+    assert any(member.place for member in view.members)
+
+
 def test_the_folders_are_of_kilobytes_and_name_no_machine(tmp_path: Path) -> None:
     files = [file for file in HERE.glob("*-*/**/*") if file.is_file()]
     assert sum(file.stat().st_size for file in files) < 256 * 1024
     for name, release in RELEASES.items():
-        kib_max = 1024 if release.has_target else 192  # Ciphertext does not compress.
+        # Ciphertext does not compress, and a ring that has healed keeps the rows that moved.
+        kib_max = 1024 if release.has_target or release.has_healed else 192
         assert archive_of(name).stat().st_size < kib_max * 1024
         unpack(name, tmp_path / name)
     files += [file for file in tmp_path.rglob("*") if file.is_file()]

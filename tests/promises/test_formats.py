@@ -2,7 +2,6 @@
 
 import pytest
 
-from tests.formats.make_ring import NODES
 from tests.formats.make_samples import RELEASES, unpack
 from tests.promises.ring import Ring
 
@@ -17,7 +16,9 @@ def check(ring, release, written):
 @pytest.mark.parametrize("name", RELEASES)
 def test_the_folder_of_an_earlier_release_opens_whole(name, tmp_path):
     release, written = RELEASES[name], unpack(name, tmp_path)
-    with Ring(tmp_path / "data", NODES, has_roles=release.has_roles) as ring:
+    with Ring(
+        tmp_path / "data", release.nodes, has_roles=release.has_roles, **release.variables
+    ) as ring:
         check(ring, release, written)
 
 

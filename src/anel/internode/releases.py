@@ -31,5 +31,5 @@ def upgrade_advice(name: str, peer: str, own: str) -> str:
     return (
         f"release too old: {name} runs {peer}, and {own} links only with {floor} or later; "
         "upgrade that node if it is the last, and otherwise upgrade the ring with all nodes "
-        f"stopped, or node by node through {floor}"
+        f"stopped, or node by node through each release up to {floor}"
     )

@@ -120,6 +120,6 @@ def test_the_previous_release_and_later_ones_are_welcome(release: str) -> None:
 @pytest.mark.parametrize("release", ["0.1.0", "0.4.0", "0.4.99"])
 def test_an_older_release_is_refused_by_name_with_the_way_to_upgrade(release: str) -> None:
     own = msgspec.structs.replace(OWN, release="0.6.0")
-    named = rf"node 62626262 at 127.0.0.1:7000 runs {release}, .* through 0\.5"
+    named = rf"node 62626262 at 127.0.0.1:7000 runs {release}, .* each release up to 0\.5"
     with pytest.raises(PeerRefused, match=named):
         check_hello(own, msgspec.structs.replace(OWN, node_id=b"b" * 16, release=release))

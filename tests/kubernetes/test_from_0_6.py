@@ -1,4 +1,4 @@
-"""Rings that run the image of release 0.5 are updated: one of the chart, one of the manifest."""
+"""Rings that run the image of release 0.6 are updated: one of the chart, one of the manifest."""
 
 import os
 import re
@@ -12,7 +12,7 @@ def test_a_release_is_updated_and_then_heals_a_lost_volume():
     release = Release("former", "anel", "anel")
     try:
         release.install(image=OLD)
-        assert "0.5" in release.anel("version").stdout
+        assert "0.6" in release.anel("version").stdout
         with Clients(release, release.access()) as clients:
             clients.check()
             release.upgrade(image=NEW)
