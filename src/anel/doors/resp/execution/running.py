@@ -36,7 +36,7 @@ from anel.doors.resp.programs.payload import (
 )
 from anel.doors.resp.protocol.failure import failure, too_large
 from anel.doors.resp.protocol.reply import OK, array
-from anel.errors import AnelError, InvalidRequest
+from anel.errors import AnelError, InvalidRequest, OutcomeUnknown
 from anel.limits import RESP_PROGRAM_KEYS_MAX
 
 
@@ -215,6 +215,13 @@ def start_part(client: Client, plan: Plan, part: Part, done: Done) -> None:
     Nearly every part of MGET or MSET has one key, and then takes the fast path of GET or SET.
     """
     run = partial(start_program, client, plan, part, done)
+
+    def written(is_written: bool | OutcomeUnknown) -> None:
+        if is_written is False:
+            run()
+        else:
+            done(OK if is_written is True else is_written)
+
     if len(part.keys) > 1:
         run()
     elif part.words[0] == b"mget":
@@ -224,10 +231,7 @@ def start_part(client: Client, plan: Plan, part: Part, done: Done) -> None:
         else:
             done(array([reply]))
     elif part.words[0] != b"mset" or not write_string(
-        client,
-        part.words[-2],
-        part.words[-1],
-        lambda is_written: done(OK) if is_written else run(),
+        client, part.words[-2], part.words[-1], written
     ):
         run()
 

@@ -134,3 +134,15 @@ def test_after_a_failure_no_other_tag_is_written(slow: FakeConnection) -> None:
         asked += 1
     assert asked == FANOUT_MAX
     assert slow.take().startswith(b"-ERR X3: ")
+
+
+def test_a_split_mset_is_not_acknowledged_while_its_only_copy_is_not_on_disk() -> None:
+    client = FakeConnection()
+
+    def time_out(*arguments) -> bool:
+        arguments[-1](OutcomeUnknown(ConsistencyLevel.SERIAL, 1, 0))
+        return True
+
+    programs(client).single_copy.overwrite = time_out
+    assert client.send(b"MSET a 1 b 2").startswith(b"-UNKNOWN X12: ")
+    assert programs(client).programs == []  # It may still be written, so it is not repeated.
