@@ -110,7 +110,14 @@ class ProgramPort(Protocol):
 
 
 class ProgramRunnerPort(ProgramPort, Protocol):
-    """`ProgramPort`, plus the barrier that serial range reads need."""
+    """`ProgramPort`, plus stale reads and the barrier that serial range reads need."""
+
+    def read_own_copy(self, program: Program) -> bytes | None:
+        """Evaluate a read of a serial table on this node's replica, which may be stale.
+
+        The result is what the partition held at some moment. It is None if this node has no such
+        state at hand, or if the program fails or is long: the caller then uses `run`.
+        """
 
     @property
     def has_local_serial(self) -> bool:
@@ -147,6 +154,9 @@ class Engine(Protocol):
 
     def submit(self, table: Table, request: ProgramRequest) -> None:
         """Run a program, and call `request.done` once with its result."""
+
+    def read_own_copy(self, program: Program) -> bytes | None:
+        """Implement `ProgramRunnerPort.read_own_copy`."""
 
     def finish_pending(
         self,

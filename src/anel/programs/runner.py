@@ -110,6 +110,9 @@ class ProgramRunner:
                 return
         self.engine.submit(table, request)
 
+    def read_own_copy(self, program: Program) -> bytes | None:
+        return self.engine.read_own_copy(program)
+
     def finish_pending(
         self,
         table: Table,

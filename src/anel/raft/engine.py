@@ -11,12 +11,13 @@ from collections.abc import Callable
 
 from anel.coordinator.services import Services
 from anel.data.consistency import ConsistencyLevel
-from anel.data.mutation import PREFIX_HEAD_SIZE, token_of_key
+from anel.data.mutation import PREFIX_HEAD_SIZE, TABLE_SIZE, token_of_key
 from anel.data.schema.keyspace import Keyspace, Table
 from anel.errors import AnelError, ReadTimeout, RequestFailed, RequestRefused, UnknownTable
 from anel.limits import LEAVES
 from anel.programs.port import ProgramRequest, RangeFinished
 from anel.programs.program import Language, Program
+from anel.raft.evaluation import Evaluation
 from anel.raft.groups import Groups
 from anel.raft.member import LeaderPort, Member
 from anel.raft.ranges.ownership import Span
@@ -37,6 +38,24 @@ class RaftEngine:
     def submit(self, table: Table, request: ProgramRequest) -> None:
         if not self._groups.run(table, request):
             request.done(UnknownTable("the table is gone"))
+
+    def read_own_copy(self, program: Program) -> bytes | None:
+        groups, prefix = self._groups, program.prefix
+        member = groups.owner_of(prefix)
+        if (
+            member is None
+            or not member.others  # It needs no majority, and its rows may not be on disk yet.
+            or groups.store.recovering
+            or groups.fences.is_fenced(prefix[:TABLE_SIZE])
+        ):
+            return None
+        try:
+            outcome, rows = Evaluation(groups, 0).read(program)
+        except Exception:  # noqa: BLE001 - The leader will wait for the lock, or report the error.
+            return None
+        # Repairs, snapshots and half-applied entries bring some rows ahead of the others.
+        is_torn = rows.newest > member.log.stamp_at(member.log.applied)
+        return None if is_torn else outcome.answer
 
     def finish_pending(
         self,

@@ -28,6 +28,7 @@ from anel.paxos.proposer import Proposer
 from anel.paxos.proposers import Proposers
 from anel.paxos.round import Scope
 from anel.programs.port import ProgramRequest, RangeFinished
+from anel.programs.program import Program
 from anel.programs.runner import ProgramRunner
 from anel.rounds.partition_finish import PartitionFinish
 from anel.rounds.plain_proposer import PlainProposer
@@ -108,6 +109,10 @@ class RoundsEngine:
                 for side in quorum.sides
             )
         return Scope(ring.epoch, acceptors, quorum.required, table.truncated_at, others, sides)
+
+    def read_own_copy(self, program: Program) -> bytes | None:
+        """Return None: without a log, an acceptor's rows need not be those of one moment."""
+        return None
 
     def finish_pending(
         self,

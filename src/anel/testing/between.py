@@ -297,6 +297,10 @@ class WatchedPrograms:
             done,
         )
 
+    def read_own_copy(self, program: Program) -> bytes | None:
+        """Read this node's replica. Rules have applied to the read of the rows before it."""
+        return self._port.read_own_copy(program)
+
     @property
     def has_local_serial(self) -> bool:
         """Whether LOCAL_SERIAL involves only one datacenter."""

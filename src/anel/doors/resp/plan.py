@@ -77,12 +77,14 @@ class Plan(NamedTuple):
         writes: Whether the command may write.
         spread: How the parts' replies are merged.
         keys: All its keys, in order.
+        may_be_stale: Whether a read may use a weak level (`execution.weak_reads`).
     """
 
     parts: Sequence[Part]
     writes: bool
     spread: Spread
     keys: Sequence[bytes]
+    may_be_stale: bool = True
 
     @property
     def is_across_tags(self) -> bool:
@@ -93,6 +95,13 @@ class Plan(NamedTuple):
     def has_one_tag(self) -> bool:
         """Whether all parts share a partition, as they do in every database that is not spread."""
         return all(part.tag == self.parts[0].tag for part in self.parts)
+
+    def fresh(self) -> "Plan":
+        """Return a plan that sees every acknowledged write, whatever the level of reads.
+
+        A command that waits needs one: it is woken only once, and must then find its data.
+        """
+        return self._replace(may_be_stale=False)
 
     def as_whole(self) -> "Plan":
         """Return a plan that runs a `Spread.FIRST` command as one part."""

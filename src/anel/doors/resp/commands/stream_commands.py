@@ -94,7 +94,7 @@ class _Tailing(Operation):
 
 
 def _plan_last(words: list[bytes], database: Database) -> Plan:
-    return plan_of(words, words[1:2], writes=False, database=database)
+    return plan_of(words, words[1:2], writes=False, database=database).fresh()
 
 
 def _reading(make_plan: MakePlan) -> Run:

@@ -241,8 +241,9 @@ def start_program(client: Client, plan: Plan, part: Part, done: Done) -> None:
     is_read = not plan.writes
     payload = one_command(part.words, protocol=client.protocol, is_read=is_read)
     if is_read and part.tag != ACROSS_TAGS:
-        if (level := read_level(client, part.tag)) in WEAK_LEVELS:
-            read_weakly(client, part, payload, level, done)
+        if plan.may_be_stale and (level := read_level(client, part.tag)) in WEAK_LEVELS:
+            fresh = partial(start_program, client, plan.fresh(), part, done)
+            read_weakly(client, part, payload, level, done, otherwise=fresh)
             return
         if client.is_readonly:
             done = partial(_retry_at_one, client, part, payload, done)
@@ -255,7 +256,8 @@ def _retry_at_one(
     client: Client, part: Part, payload: bytes, done: Done, answer: bytes | AnelError
 ) -> None:
     if may_retry_at_one(client, part.tag, answer):
-        read_weakly(client, part, payload, ConsistencyLevel.ONE, done)
+        fail = partial(done, answer)
+        read_weakly(client, part, payload, ConsistencyLevel.ONE, done, otherwise=fail)
     else:
         done(answer)
 

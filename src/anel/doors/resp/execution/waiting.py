@@ -58,7 +58,7 @@ class Blocked(Operation):
         client.door.statistics.non_atomic["blocking_pop"] += len(plan.parts) > 1
         client.blocked = self
         self._command = words
-        self._plan = plan
+        self._plan = plan.fresh()
         self._empty_reply = NULL_ARRAYS[client.protocol]
         self._is_retry = False
         # A move waits only on its source. In the queue of its destination, it would take
@@ -173,7 +173,8 @@ class LeasedPop(Blocked):
 
 
 def _plan_exists(words: list[bytes], database: Database) -> Plan:
-    return plan_of(words, words[1:], writes=False, spread=Spread.PIECEMEAL, database=database)
+    plan = plan_of(words, words[1:], writes=False, spread=Spread.PIECEMEAL, database=database)
+    return plan.fresh()
 
 
 def blocking(at: int, make_plan: MakePlan) -> Run:

@@ -3,7 +3,9 @@
 A READONLY connection also reads at ONE, but only while its node lacks a majority of the key's
 replicas. Clients send READONLY to what they take for replicas, and expect to see their writes.
 
-The rows are fetched at that level, and the command's program runs on them here.
+The keys' heads are fetched at that level, and the command's program runs on them here. That is not
+enough for a collection, whose head and elements must come from one moment. It is read from this
+node's own replica if one copy will do, and otherwise as it is at QUORUM.
 """
 
 from collections.abc import Collection, Mapping
@@ -13,22 +15,17 @@ from anel.coordinator.fault import fault
 from anel.data.consistency import ConsistencyLevel
 from anel.data.token import murmur3_token
 from anel.doors.resp.client import Client
-from anel.doors.resp.layout import prefix_of_tag
+from anel.doors.resp.databases import program_on
 from anel.doors.resp.plan import Part
 from anel.doors.resp.programs.evaluator import evaluate
-from anel.doors.resp.programs.payload import Flag, with_flag
+from anel.doors.resp.programs.payload import OTHER_TAGS, Flag, with_flag
 from anel.doors.resp.protocol.failure import too_large
-from anel.env import NodeId
-from anel.errors import AnelError, RequestFailed
-from anel.programs.program import Moment
+from anel.env import Callback, NodeId
+from anel.errors import AnelError, NotSupported, RequestFailed
+from anel.programs.program import Moment, Program
 
-WEAK_LEVELS = (
-    ConsistencyLevel.ANY,
-    ConsistencyLevel.ONE,
-    ConsistencyLevel.TWO,
-    ConsistencyLevel.THREE,
-    ConsistencyLevel.LOCAL_ONE,
-)
+_ONE_COPY = (ConsistencyLevel.ANY, ConsistencyLevel.ONE, ConsistencyLevel.LOCAL_ONE)
+WEAK_LEVELS = (*_ONE_COPY, ConsistencyLevel.TWO, ConsistencyLevel.THREE)
 
 
 def may_read_weakly(client: Client) -> bool:
@@ -65,30 +62,45 @@ def _lacks_majority(client: Client, tag: bytes | None, absent: Collection[NodeId
 
 
 def read_weakly(
-    client: Client, part: Part, payload: bytes, level: ConsistencyLevel, done: Done
+    client: Client,
+    part: Part,
+    payload: bytes,
+    level: ConsistencyLevel,
+    done: Done,
+    *,
+    otherwise: Callback,
 ) -> None:
-    backend, table = client.backend, client.table
-    prefix = prefix_of_tag(table.id, part.tag)
-    suffix_of = client.database.suffix_of
-    if client.database.tag is not None:
-        payload = with_flag(payload, Flag.ORDERED)
-    rows: dict[bytes, bytes] = {}
+    """Run a read without a leader, or call `otherwise` instead of `done` if it needs one."""
+    backend, table, database = client.backend, client.table, client.database
+    if part.is_open and database.tag is None and client.door.has_transactions:
+        payload = with_flag(payload, Flag.ANY_TAGS)
+    program = program_on(table.id, database, part.tag, part.keys, payload, writes=False)
+    heads: dict[bytes, bytes] = {}
+    size_bytes = 0
 
-    def start(key: bytes, took: Done) -> None:
-        backend.read_row(table, prefix + suffix_of(key), level, took)
+    def start(suffix: bytes, took: Done) -> None:
+        backend.read_row(table, program.prefix + suffix, level, took)
 
     def take(index: int, raw: bytes) -> AnelError | None:
-        rows[suffix_of(part.keys[index])] = raw
-        return too_large(sum(map(len, rows.values()))) if len(rows) > 1 else None
+        nonlocal size_bytes
+        heads[program.suffixes[index]] = raw
+        size_bytes += len(raw)
+        return too_large(size_bytes)
 
     def end(reason: AnelError | None) -> None:
-        done(_answer(payload, rows, backend.now_ms()) if reason is None else reason)
+        answer: bytes | AnelError | None = reason or _answer(program, heads, backend.now_ms())
+        if isinstance(answer, NotSupported) and client.door.has_transactions:  # A collection.
+            answer = backend.programs.read_own_copy(program) if level in _ONE_COPY else None
+        if answer is None or answer == OTHER_TAGS:
+            otherwise()
+        else:
+            done(answer)
 
-    Fanout(backend, part.keys, start, take, done=end).start()
+    Fanout(backend, program.suffixes, start, take, done=end).start()
 
 
-def _answer(payload: bytes, rows: Mapping[bytes, bytes], now_ms: int) -> bytes | AnelError:
+def _answer(program: Program, heads: Mapping[bytes, bytes], now_ms: int) -> bytes | AnelError:
     try:
-        return evaluate(payload, rows, Moment(0, now_ms, 0)).answer
+        return evaluate(program.payload, heads, Moment(0, now_ms, 0)).answer
     except Exception as error:  # noqa: BLE001 - It fails this command, nothing else.
         return fault(error)
