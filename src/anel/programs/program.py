@@ -144,12 +144,15 @@ class Moment(NamedTuple):
         skew_ms: The possible skew against the clock that set the rows' expiry times; 0 if this
             node set them itself.
         is_full: The partition's replicas have no room for new data (`anel.programs.growth`).
+        relied_on: Collects the expiry times that `has_passed` has found to lie ahead. Until the
+            program's writes are applied, no read may find that one of them has passed.
     """
 
     timestamp: int
     now_ms: int
     skew_ms: int
     is_full: bool = False
+    relied_on: list[int] | None = None
 
     def has_passed(self, expire_at_ms: int) -> bool:
         """Return whether an expiry time has passed on every node's clock (CORRECTNESS 18).
@@ -157,9 +160,13 @@ class Moment(NamedTuple):
         Raises:
             UnsureError: It may have passed on some clocks and not on others.
         """
-        if self.now_ms - self.skew_ms < expire_at_ms <= self.now_ms:
+        if expire_at_ms > self.now_ms:
+            if self.relied_on is not None:
+                self.relied_on.append(expire_at_ms)
+            return False
+        if expire_at_ms > self.now_ms - self.skew_ms:
             raise UnsureError(expire_at_ms + self.skew_ms)
-        return expire_at_ms <= self.now_ms
+        return True
 
 
 class Outcome(NamedTuple):

@@ -66,8 +66,14 @@ class GroupEvaluation(Evaluation):
 
     unapplied: Container[object] = ()
 
-    def __init__(self, member: Member, own_since: int, pause: Callback = too_long) -> None:
-        super().__init__(member.host, own_since, pause=pause)
+    def __init__(
+        self,
+        member: Member,
+        own_since: int,
+        pause: Callback = too_long,
+        now_ms: int | None = None,
+    ) -> None:
+        super().__init__(member.host, own_since, now_ms, pause)
         self._member = member
 
     def fork(self) -> "GroupEvaluation":
@@ -131,7 +137,7 @@ class GroupEvaluation(Evaluation):
                     evaluator,
                     program.payload,
                     partitions,
-                    Moment(stamp, self._now_ms, skew_ms, is_full),
+                    Moment(stamp, self._now_ms, skew_ms, is_full, self.relied_on),
                 )
             except (UnsureError, UnreadyError):
                 if skew_ms and not self._has_older_rows(partitions):

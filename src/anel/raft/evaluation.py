@@ -232,8 +232,11 @@ class Evaluation:
     Args:
         own_since: Rows stamped from here on got their expiry times from this leader's clock. For
             older rows, a write must allow for clock skew before it treats them as expired.
-        now_ms: The leader's wall clock, if this node is not the leader.
+        now_ms: The time by which expiry is judged, if not by this node's wall clock.
         pause: Called between the slices of a long evaluation; see `Rows.step`.
+
+    Attributes:
+        relied_on: The `Moment.relied_on` of all its programs.
     """
 
     def __init__(
@@ -249,6 +252,7 @@ class Evaluation:
         self._read_us = host.env.wall_us()
         self._now_ms = self._read_us // 1000 if now_ms is None else now_ms
         self._written: dict[bytes, bytes] = {}  # By store key.
+        self.relied_on: list[int] = []
 
     def run(self, program: Program, stamp: int) -> tuple[Outcome, AppliedRows | OneRow]:
         """Evaluate a program; return its outcome and the rows that it read.
@@ -285,10 +289,9 @@ class Evaluation:
             # A row may be stamped in the future, by a restore or by a client's own timestamp.
             if rows.newest >= stamp:
                 stamp = rows.newest + 1
+            moment = Moment(stamp, self._now_ms, skew_ms, is_full, self.relied_on)
             try:
-                outcome = judged(
-                    evaluator, payload, rows, Moment(stamp, self._now_ms, skew_ms, is_full)
-                )
+                outcome = judged(evaluator, payload, rows, moment)
             except UnreadyError:  # A script goes on with these rows, and cannot be suspended.
                 rows.pause = host.keep_alive
                 raise

@@ -47,7 +47,7 @@ from anel.raft.cross_partition import GroupDraft, GroupEvaluation
 from anel.raft.election import QUIET_HEARTBEAT_MS
 from anel.raft.evaluation import FEW_ROWS, AppliedRows
 from anel.raft.heartbeat import Heartbeats
-from anel.raft.leading.in_flight import Entry, InFlight, Response
+from anel.raft.leading.in_flight import NEVER_MS, Entry, InFlight, Response
 from anel.raft.leading.succession import Succession
 from anel.raft.long_program import LongProgram
 from anel.raft.member import Member
@@ -94,7 +94,9 @@ class Leader:
         self.in_flight.round_trip_ns = self.tracker.round_trip_ns()
         self.heartbeats = Heartbeats(member, self.tracker)
         self.replicator = Replicator(member, self.tracker, self.heartbeats)
-        self.reads = ReadIndex(self.replicator, self.heartbeats, lambda: self.own_since)
+        self.reads = ReadIndex(
+            self.replicator, self.heartbeats, self.in_flight, lambda: self.own_since
+        )
         self.handover = Handover(member, self.propose, self.tracker.count_alive)
         self.succession = Succession(member, self.tracker)
         if member.followed is not None:
@@ -324,7 +326,9 @@ class Leader:
             parts[0] = ENTRY.pack(self._term, stamp)
             ahead_bytes = in_flight.size_bytes if holders else 0
             self.replicator.append(b"".join(parts), items, ahead_bytes)
-            in_flight.entries.append(Entry(member.log.last, now_ns, size, items, responses))
+            expiry_ms = min(evaluation.relied_on, default=NEVER_MS)
+            entry = Entry(member.log.last, now_ns, size, items, responses, expiry_ms)
+            in_flight.entries.append(entry)
         if fenced:
             queue.extend(fenced)
             member.wake_later()

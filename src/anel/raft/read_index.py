@@ -7,11 +7,15 @@ applied its first entry. Most reads only get their confirmation here (`local_rea
 
 One heartbeat confirms a whole batch. Reads that arrive meanwhile wait for the next one.
 
+An entry in flight may rely on a value that expires before the entry is committed, as the renewal of
+a lease does. Reads come before that entry, so they must not see the value expire: one that arrives
+after the expiry waits for the entry, and an earlier one is judged at a time before the expiry.
+
 An empty program (`Language.NOTHING`) is a barrier for scans, which read from a quorum of replicas
 and bypass the leader. It also waits until a majority has synced the rows that the leader had
 applied, so that every quorum includes a replica that has them.
 
-Source: Ongaro (2014), section 6.4.
+Source: Ongaro (2014), section 6.4; CORRECTNESS 18; decision 0124.
 """
 
 from collections import deque
@@ -30,6 +34,7 @@ from anel.programs.rows import TooLongError
 from anel.programs.transactions.locks import LockedError
 from anel.raft.cross_partition import GroupEvaluation
 from anel.raft.heartbeat import Heartbeats
+from anel.raft.leading.in_flight import InFlight
 from anel.raft.messages import ClientRequest, ReadPoint, Reply
 from anel.raft.plain_tables import WriteBack
 from anel.raft.progress import Progress
@@ -53,6 +58,14 @@ class Read(NamedTuple):
     write_back: WriteBack | None = None
 
 
+class _Confirming(NamedTuple):
+    """A member's request for a read point, and the heartbeat that it waits for."""
+
+    sequence: int
+    asked_ms: int
+    done: Callable[[ReadPoint | None], None]
+
+
 class ReadIndex:
     """The pending reads of one leader.
 
@@ -68,65 +81,88 @@ class ReadIndex:
     """
 
     def __init__(
-        self, replicator: Replicator, heartbeats: Heartbeats, own_since: Callable[[], int]
+        self,
+        replicator: Replicator,
+        heartbeats: Heartbeats,
+        entries: InFlight,
+        own_since: Callable[[], int],
     ) -> None:
         self._member = replicator.member
         self._host = replicator.member.host
         self._tracker = replicator.tracker
         self._replicator = replicator
         self._heartbeats = heartbeats
+        self._expiry_after = entries.expiry_after
         self._own_since = own_since
         self._sequence = 0  # Of the heartbeat that `in_flight` waits for.
+        self._asked_ms = 0  # When that heartbeat was sent.
         self.changing: bytes | None = None
         self.queued: list[Read] = []
         self.in_flight: list[Read] = []
         self._barriers: list[tuple[int, Read]] = []  # With the index that must become durable.
-        self._confirming: deque[tuple[int, Callable[[ReadPoint | None], None]]] = deque()
+        self._confirming: deque[_Confirming] = deque()
 
     def confirm(self, voter: NodeId, done: Callable[[ReadPoint | None], None]) -> None:
         """Call `done` with a read point once leadership is confirmed; see `LeaderPort.confirm`.
 
         In a group of three, the leader and the follower that asks are already a majority.
         """
+        member, now_ms = self._member, self._host.env.wall_us() // 1000
         if self.changing is not None:  # The follower then sends its reads to the leader.
             done(None)
-        elif voter in self._member.others and self._member.majority <= 2:
+        elif voter in member.others and member.majority <= 2 and self._may_serve(now_ms):
             done(self._point())
         else:
-            self._confirming.append((self._heartbeats.send_to_quorum(), done))
+            sequence = self._heartbeats.send_to_quorum()
+            self._confirming.append(_Confirming(sequence, now_ms, done))
 
     def refuse_unconfirmed(self) -> None:
         """Pass None to each waiting callback of `confirm`: this node has stopped leading."""
         while self._confirming:
-            self._confirming.popleft()[1](None)
+            self._confirming.popleft().done(None)
+
+    def _may_serve(self, asked_ms: int) -> bool:
+        """Return whether no uncommitted entry relies on a value that had expired at `asked_ms`."""
+        return asked_ms < self._expiry_after(self._member.committed)
+
+    def _now_ms(self, index: int) -> int:
+        """Return the time by which reads of the rows as of entry `index` judge expiry."""
+        return min(self._host.env.wall_us() // 1000, self._expiry_after(index) - 1)
 
     def _point(self) -> ReadPoint:
         host, index = self._host, self._member.committed
-        stamp, now_ms = self._member.log.stamp_at(index), host.env.wall_us() // 1000
+        stamp, now_ms = self._member.log.stamp_at(index), self._now_ms(index)
         has_locks = bool(host.locked) or host.batch.is_held_up
         return ReadPoint(index, stamp, now_ms, has_locks, host.schema_digest())
 
     def confirm_queued(self) -> None:
         """Send a heartbeat for the queued reads, unless an earlier batch is still in flight."""
-        if not self._member.others:
-            self._answer(self.drain())
-        elif self.queued and not self.in_flight:
+        if not self.queued or self.in_flight:
+            return
+        now_ms = self._host.env.wall_us() // 1000
+        if self._member.others:
             self.in_flight, self.queued = self.queued, []
-            self._sequence = self._heartbeats.send_to_quorum()
+            self._sequence, self._asked_ms = self._heartbeats.send_to_quorum(), now_ms
+        elif now_ms < self._expiry_after(self._member.log.applied):
+            self._answer(self.drain())
 
     def answer_confirmed(self) -> None:
         """Answer the batch in flight if a majority has acknowledged its heartbeat."""
         if not self.in_flight and not self._confirming:
             return
         sequence, member = self._heartbeats.confirmed(), self._member
-        while self._confirming and self._confirming[0][0] <= sequence:
-            self._confirming.popleft()[1](self._point())
+        waiting = self._confirming
+        while (
+            waiting and waiting[0].sequence <= sequence and self._may_serve(waiting[0].asked_ms)
+        ):
+            waiting.popleft().done(self._point())
         # A follower may already have served a read from an entry that is committed. The
         # partitions of a half-applied entry are left out in `_answer`.
         if (
             self.in_flight
             and sequence >= self._sequence
             and member.log.applied + member.log.is_half_applied >= member.committed
+            and self._may_serve(self._asked_ms)
         ):
             confirmed, self.in_flight = self.in_flight, []
             self._answer(confirmed)
@@ -142,7 +178,8 @@ class ReadIndex:
             return
         host, member = self._host, self._member
         host.counters.reads += len(reads)
-        evaluation = GroupEvaluation(member, self._own_since())
+        now_ms = self._now_ms(member.log.applied)
+        evaluation = GroupEvaluation(member, self._own_since(), now_ms=now_ms)
         barriers_before = len(self._barriers)
         for read in reads:
             peer, request, result, write_back = read

@@ -154,3 +154,14 @@ def test_a_client_that_has_overwritten_part_of_an_entry_sees_the_rest() -> None:
     assert one.member.log.applied == last
     assert one.run(b"SET a 2", b"GET b", b"GET a") == [b"+OK", b"$1", b"1", b"$1", b"2"]
     assert not one.member.host.unapplied
+
+
+def test_a_get_waits_for_a_logged_renewal_of_a_key_that_has_expired_meanwhile() -> None:
+    one = OneNode()
+    one.run(b"SET lease mine PX 150")
+    one.machine.sync_ms = 200
+    one.send(b"MULTI", b"PEXPIRE lease 60000", b"SET other 1", b"EXEC")
+    one.world.run(100)
+    replies = one.send(b"GET lease")
+    one.world.run(1_000)
+    assert replies.split() == [b"$4", b"mine"]

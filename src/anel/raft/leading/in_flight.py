@@ -21,6 +21,7 @@ from anel.limits import GROUP_ENTRY_BYTES_MAX, GROUP_ENTRY_PROGRAMS_MAX
 from anel.raft.messages import ClientRequest, Item, ProgramId, Reply
 from anel.raft.plain_tables import WriteBack
 
+NEVER_MS = 1 << 63
 _ENTRIES_PER_ROUND_TRIP = 8  # A write then waits a sixteenth of it for its entry, on average.
 _ENTRIES_MAX = 32  # Full entries do not wait for their interval.
 _BYTES_MAX = 4 * GROUP_ENTRY_BYTES_MAX  # What Linux lets one connection have in flight.
@@ -41,6 +42,7 @@ class Entry:
     """An entry in flight.
 
     Attributes:
+        expiry_ms: When the first value expires that its programs have taken for live.
         waiting: The requests that cannot be evaluated before it is applied.
     """
 
@@ -49,6 +51,7 @@ class Entry:
     size_bytes: int
     items: Sequence[Item]
     responses: list[Response]
+    expiry_ms: int = NEVER_MS
     waiting: list[tuple[NodeId, ClientRequest]] = field(default_factory=list)
 
 
@@ -81,6 +84,14 @@ class InFlight:
             for id_, _, prefix, _ in entry.items
             for key in (id_, prefix)
         }
+
+    def expiry_after(self, index: int) -> int:
+        """Return the earliest `expiry_ms` of the entries after `index`."""
+        expiry_ms = NEVER_MS
+        for entry in self.entries:
+            if entry.expiry_ms < expiry_ms and entry.index > index:
+                expiry_ms = entry.expiry_ms
+        return expiry_ms
 
     def wait_ns(self, queued: int, now_ns: int) -> int | None:
         """Return how long `queued` programs must wait for an entry; None for a commit."""

@@ -40,7 +40,7 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
         return Outcome(encode_answer(ProgramResult(Status.APPLIED, rows=found)))
     present = moment
     if asked.now_ms is not None:
-        moment = moment._replace(now_ms=asked.now_ms, skew_ms=0)
+        moment = moment._replace(now_ms=asked.now_ms, skew_ms=0, relied_on=None)
     judge = Judge(asked, rows, moment)
     if not all(judge.holds(check) for check in asked.checks):
         suffixes = sorted({check.suffix for check in asked.checks} | (rows.keys() & {STATIC}))

@@ -113,10 +113,10 @@ class Judge:
         entries = row.decode(raw)
         if suffix == STATIC:  # It may hold the outbox of a change topic.
             entries = [entry for entry in entries if not entry.name.startswith(b"\0")]
-        if self._moment.skew_ms:
-            for entry in entries:
-                if entry.kind in _EXPIRING:
-                    self._moment.has_passed(entry.expiry_ms)  # Raises if within the clock skew.
+        for entry in entries:
+            if entry.kind in _EXPIRING:
+                # Raises if it is within the clock skew, and tells the engine if it lies ahead.
+                self._moment.has_passed(entry.expiry_ms)
         dropped = self._dropped
         if dropped:
             entries = [

@@ -216,3 +216,20 @@ def test_a_damaged_row_fails_the_walk(client: FakeConnection) -> None:
     client.send(b"SET a 1")
     client.node.rows[client.node.sorted_keys[0]] = b"\xff" * 20
     assert client.send(b"DBSIZE").startswith(b"-ERR internal S2: ")
+
+
+@pytest.mark.parametrize("command", [b"KEYS *", b"SCAN 0", b"RANDOMKEY"])
+def test_a_key_that_was_live_when_its_page_was_read_is_listed(
+    client: FakeConnection, monkeypatch: pytest.MonkeyPatch, command: bytes
+) -> None:
+    """It may have been renewed while the page was on its way."""
+    client.send(b"SET lease mine PX 100")
+    read_page = client.node._page
+
+    def late(*bounds):
+        page = read_page(*bounds)
+        client.node.pass_ms(200)
+        return page
+
+    monkeypatch.setattr(client.node, "_page", late)
+    assert b"lease" in client.send(command)
