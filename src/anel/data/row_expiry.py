@@ -101,6 +101,11 @@ def may_end(raw: bytes) -> bool:
     return raw.find(EXPIRY, HEADER_SIZE, FIRST_CELLS_END) >= 0
 
 
+def has_expiring_cells(raw: bytes) -> bool:
+    """Return whether a row has cells with a CQL TTL, which an expiry cell cannot override."""
+    return raw[1] != row.SIMPLE and any(entry.kind is Kind.EXPIRING for entry in decode(raw))
+
+
 def _unpack(form: Struct, value: bytes) -> tuple[int, ...]:
     if len(value) != form.size:
         raise CorruptData("an expiry cell has the wrong size")

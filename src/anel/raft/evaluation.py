@@ -8,6 +8,7 @@ from typing import Any
 from anel.data import row
 from anel.data.covers import Covers
 from anel.data.mutation import FIRST_ROW_KIND, STATIC, TABLE_SIZE, decode_deletion, merge_record
+from anel.data.row_expiry import has_expiring_cells, may_end
 from anel.derived.tally import Keys, Tally
 from anel.env import Callback
 from anel.errors import InvalidRequest
@@ -277,7 +278,7 @@ class Evaluation:
         rows = AppliedRows(host, program, self._written, self._pause)
         # Any node writes to a plain table.
         own_since = self._own_since if quorum_read is None else _NEVER
-        skew_ms = 0
+        skew_ms, named_count = 0, len(rows)
         if writes:
             for value in rows.values():
                 if value:
@@ -295,7 +296,15 @@ class Evaluation:
             except UnreadyError:  # A script goes on with these rows, and cannot be suspended.
                 rows.pause = host.keep_alive
                 raise
-            if rows.newest < stamp or not outcome.records:
+            # It may have read further rows, such as the keys that a script computes.
+            if (
+                writes
+                and not skew_ms
+                and len(rows) > named_count
+                and _has_older_expiry(islice(rows.values(), named_count, None), own_since)
+            ):
+                skew_ms = CLOCK_DRIFT_MS_MAX
+            elif rows.newest < stamp or not outcome.records:
                 break
         if outcome.records:
             check_sizes(outcome.records, rows)
@@ -357,6 +366,13 @@ class Evaluation:
             )
             if suffix[0] < FIRST_ROW_KIND:
                 self._host.store.expect_tombstones(prefix[:TABLE_SIZE])
+
+
+def _has_older_expiry(rows: Iterable[bytes], own_since: int) -> bool:
+    """Return whether one of the rows has an expiry that another node's clock may have set."""
+    expiring = (raw for raw in rows if raw and (may_end(raw) or has_expiring_cells(raw)))
+    stamps = map(row.oldest_stamp_of, expiring)
+    return any(stamp is not None and stamp < own_since for stamp in stamps)
 
 
 def check_sizes(records: Sequence[Record], rows: Mapping[bytes, bytes]) -> None:

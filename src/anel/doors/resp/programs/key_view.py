@@ -21,7 +21,7 @@ from anel.data import row
 from anel.data.clustering import decode_bytes
 from anel.data.mutation import ROW, STATIC
 from anel.data.redis_rows import tag_of
-from anel.data.row_expiry import EXPIRY, LATER_EXPIRY
+from anel.data.row_expiry import EXPIRY, LATER_EXPIRY, has_expiring_cells
 from anel.derived.due_index import DOOR_DUE, due_cell
 from anel.derived.tally import Keys
 from anel.doors.resp.element_rows import escaped
@@ -256,6 +256,7 @@ class KeyView:
                 key = stored[KEY_HASH_SIZE:]
                 if key not in self._keys:
                     self._keys[key] = _Key(raw)
+                    self._rows[suffix] = raw  # The engine allows for clock skew by these rows.
                 head = self.find(key)
                 if head is not None:
                     yield int.from_bytes(stored[:KEY_HASH_SIZE], "big"), key, head
@@ -299,7 +300,7 @@ class KeyView:
             return
         self.touches.append(Touch(key, True, True, expire_at_ms))
         if known.change is _Change.NONE:
-            ends_by_itself = _has_cells_that_end(known.raw)
+            ends_by_itself = has_expiring_cells(known.raw)
             known.change = _Change.ALL if ends_by_itself else _Change.EXPIRY
 
     def delete(self, key: bytes) -> bool:
@@ -485,10 +486,3 @@ def _expiry_row(head: Head, value_stamp: int, timestamp: int) -> bytes:
         return later_expiry_row(value_stamp, timestamp, head.expire_at_ms)
     gone = (row.tombstone(name, timestamp, timestamp) for name in (EXPIRY, LATER_EXPIRY))
     return row.encode(gone)
-
-
-def _has_cells_that_end(raw: bytes) -> bool:
-    """Return whether a row has cells with a CQL TTL, which an expiry cell cannot override."""
-    if raw[1] == row.SIMPLE:
-        return False
-    return any(entry.kind is row.Kind.EXPIRING for entry in row.decode(raw))
