@@ -182,3 +182,13 @@ def test_a_batch_message_is_a_program_too(client: ProgramsClient) -> None:
 
     assert sent() == [["true"]]
     assert sent() == [["false", "1", "1"]]
+
+
+def test_one_batch_can_replace_a_partition_of_a_serial_table(client: ProgramsClient) -> None:
+    client.run("CREATE TABLE wide (k int, c int, PRIMARY KEY (k, c)) WITH serial = true")
+    client.run("INSERT INTO wide (k, c) VALUES (1, 1)")
+    client.run(
+        "BEGIN BATCH INSERT INTO wide (k, c) VALUES (1, 2); "
+        "DELETE FROM wide WHERE k = 1; APPLY BATCH"
+    )
+    assert literals(client.run("SELECT c FROM wide WHERE k = 1")) == [["2"]]  # type: ignore[arg-type]
