@@ -84,9 +84,10 @@ def draw(seed: int) -> Kind:
 def ring_of(kind: Kind, data: Path, sources: Path) -> Ring:
     """Return a ring that runs `sources`; entering it starts it."""
     launcher = Path(sitecustomize.__file__).parent
+    paths = [str(launcher), str(sources), *filter(None, [os.environ.get("PYTHONPATH")])]
     variables = {
         **kind.variables,
-        "PYTHONPATH": os.pathsep.join(map(str, (launcher, sources))),
+        "PYTHONPATH": os.pathsep.join(paths),
         sitecustomize.VARIABLE: json.dumps(thresholds.by_module(kind.thresholds)),
     }
     return Ring(data, kind.nodes, *kind.options, has_roles=False, **variables)

@@ -6,7 +6,7 @@ one or none.
 """
 
 import random
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from tests.clients.kit.redis_fuzz import CONNECTIONS, Said, turns
 from tests.clients.kit.redis_scripts import CALLING, DIGESTS, KEEPING, VALUES
@@ -34,7 +34,7 @@ def is_unordered(words: list[bytes]) -> bool:
 TIMED = frozenset((b"XPENDING", b"XINFO"))
 """Commands that tell how long ago something was."""
 
-_WHOLE = frozenset((b"KEYS", b"SCAN", b"DBSIZE", b"WATCH"))  # Not allowed there.
+_WHOLE = frozenset((b"KEYS", b"SCAN", b"DBSIZE", b"WATCH", b"MOVE"))  # Not allowed there.
 _ALONE = UNORDERED | TIMED | _SEARCHES | _WHOLE
 """Commands that are not in transactions, whose replies are compared whole."""
 _WORDS: dict[str, str] = {
@@ -313,15 +313,31 @@ ZPOPMIN key 1 2|ZADD key NX XX 1 a|ZADD key INCR 1 a 2 b
 
 
 class CollectionGenerator:
-    """Makes the commands of one group and seed."""
+    """Makes the commands of one group and seed.
 
-    def __init__(self, group: str, seed: int) -> None:
+    Args:
+        templates: Further ones, beside those of the group.
+        words: Further words, or other choices for the usual ones.
+        stretch: A word with a star stands for up to so many times as many words.
+    """
+
+    def __init__(
+        self,
+        group: str,
+        seed: int,
+        *,
+        templates: str = "",
+        words: Mapping[str, Sequence[str]] | None = None,
+        stretch: int = 1,
+    ) -> None:
         self._random = random.Random(f"{group} {seed}")
-        self._own = _templates(GROUPS[group])
+        self._stretch = stretch
+        self._own = _templates(GROUPS[group] + templates)
         self._shared = _templates(_SHARED)
         self._words: dict[str, Sequence[str]] = {
             **{name: words.split() for name, words in _WORDS.items()},
             **_SCRIPTS,
+            **(words or {}),
         }
         self._left_in_multi = [0] * CONNECTIONS
 
@@ -348,7 +364,7 @@ class CollectionGenerator:
 
     def _filled(self, part: str) -> list[bytes]:
         if part in _PAIRS:
-            count = self._random.randint(1, 3)
+            count = self._random.randint(1, 3 * self._stretch)
             return [
                 word
                 for _ in range(count)
@@ -361,7 +377,10 @@ class CollectionGenerator:
         choices = self._words.get(part.rstrip("*?"))
         if choices is None:
             return [part.encode()]
-        count = {"*": self._random.randint(1, 4), "?": self._random.randint(0, 1)}
+        count = {
+            "*": self._random.randint(1, 4 * self._stretch),
+            "?": self._random.randint(0, 1),
+        }
         return [_bytes_of(self._random.choice(choices)) for _ in range(count.get(part[-1], 1))]
 
 

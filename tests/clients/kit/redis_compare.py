@@ -1,16 +1,17 @@
 """Random commands, sent to Anel and to a real redis-server, whose answers must be the same.
 
     python -m tests.clients.kit.redis_compare [--group list] [--commands 100000] [--seed 1]
-                                           [--anel ring | HOST:PORT] [--spread] [--mistakes]
+                                           [--anel HOST:PORT] [--spread] [--mistakes]
 
 The reference is the server that ANEL_REDIS names, as host:port, whose database 0 is emptied;
 else a redis-server is started. Anel is its Redis port on rows in memory, unless --anel names
-running nodes, separated by commas, or `ring`: three nodes of our own, asked by two of them. Every difference is
-printed, and how many answers said something: neither errors nor empty.
+running nodes, separated by commas. Every difference is printed, and how many answers said something:
+neither errors nor empty. `tests.comparison` sends the same commands to every kind of ring.
 """
 
 import argparse
 import contextlib
+import math
 import os
 import re
 import socket
@@ -19,11 +20,11 @@ import time
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple, Protocol, TypeAlias
 
-from anel import testing
 from tests.clients.kit.redis_collections import GROUPS, TIMED, CollectionGenerator, is_unordered
-from tests.clients.kit.redis_fuzz import BRIEF_MS, CONNECTIONS, SECOND, CommandGenerator, Said
+from tests.clients.kit.redis_fuzz import CONNECTIONS, SECOND, CommandGenerator, Said, is_brief
 from tests.clients.kit.redis_mistakes import mistaken, spread
 from tests.clients.kit.redis_server import RedisServer
+from tests.process.kit.waiting import PATIENCE_MS
 from tests.unit.doors.resp.fake_lua import Interpreters, serve_scripts
 from tests.unit.doors.resp.fake_node import FakeConnection, FakeNode, open_door
 from tests.vectors.conversations import array, mask
@@ -34,6 +35,7 @@ Address: TypeAlias = tuple[str, int]
 SHOWN_MAX = 40
 # Idle times of XINFO CONSUMERS and of XPENDING's entries, and times of day.
 _AGO = re.compile(rb"(?<=idle\r\n:)\d+|(?<=:)\d+(?=\r\n:\d)|(?<=:)1\d{12}")
+_CACHED_COUNT = re.compile(rb"(?<=\r\nHYLL.\0\0\0).{8}", re.DOTALL)  # Anel's PFCOUNT has none.
 _WALKS = {b"KEYS": 0, b"SCAN": 1, b"HSCAN": 2, b"SSCAN": 2, b"ZSCAN": 2}
 """Commands on many keys or members, and where their cursor stands."""
 _ID_OVERFLOW = b"-ERR Elements are too large to be stored\r\n"  # Redis 7.0 says so by mistake.
@@ -60,7 +62,7 @@ class Connections:
 
     def __init__(self, addresses: list[Address]) -> None:
         self._sockets = [
-            socket.create_connection(addresses[at % len(addresses)])
+            socket.create_connection(addresses[at % len(addresses)], PATIENCE_MS / 1000)
             for at in range(CONNECTIONS)
         ]
 
@@ -72,7 +74,8 @@ class Connections:
         replies: list[bytes] = []
         while len(replies) < len(commands):
             chunk = connection.recv(1 << 18)
-            assert chunk
+            if not chunk:
+                raise ConnectionError(f"closed after {len(replies)} replies")
             data += chunk
             while end := end_of_reply(data):
                 replies.append(data[:end])
@@ -122,22 +125,41 @@ def compare(theirs: Server, ours: Server, commands: Iterable[Said]) -> Compared:
     began = time.monotonic()
     telling = number = 0
     differences = []
-    for pipeline in _pipelines(commands):
-        replies = zip(*(_answers(server, pipeline) for server in (theirs, ours)), strict=True)
-        # Each command reaches one later than the other; how much later, a stall decides.
-        seconds = time.monotonic() - began + 2
-        for said, (expected, got) in zip(pipeline, replies, strict=True):
+    for pipeline in pipelines(commands):
+        for said, expected, got, is_same in exchange(theirs, ours, pipeline, began):
             number += 1
             telling += not expected.startswith(b"-") and expected not in _EMPTY
-            if not same(said.words, expected, got, seconds=seconds):
+            if not is_same:
                 differences.append((number, said, expected, got))
-        if BRIEF_MS in pipeline[-1].words:
-            time.sleep(0.01)
     return Compared(number, telling, differences)
 
 
-def _pipelines(commands: Iterable[Said]) -> Iterator[list[Said]]:
-    """Group the commands that one connection sends in a row.
+class Answered(NamedTuple):
+    """A command, the answers of both servers, and whether they say the same."""
+
+    said: Said
+    expected: bytes
+    got: bytes
+    is_same: bool
+
+
+def exchange(
+    theirs: Server, ours: Server, pipeline: list[Said], began: float
+) -> list[Answered]:
+    """Send a pipeline to both, which were empty at the monotonic second `began`."""
+    replies = zip(*(_answers(server, pipeline) for server in (theirs, ours)), strict=True)
+    # Each command reaches one later than the other; how much later, a stall decides.
+    seconds = time.monotonic() - began + 2
+    if is_brief(pipeline[-1].words):
+        time.sleep(0.01)
+    return [
+        Answered(said, expected, got, same(said.words, expected, got, seconds=seconds))
+        for said, (expected, got) in zip(pipeline, replies, strict=True)
+    ]
+
+
+def pipelines(commands: Iterable[Said], depth: float = math.inf) -> Iterator[list[Said]]:
+    """Group the commands that one connection sends in a row, at most `depth` of them.
 
     What is looked at before the next command ends a pipeline: walks, and keys that soon expire.
     """
@@ -147,7 +169,7 @@ def _pipelines(commands: Iterable[Said]) -> Iterator[list[Said]]:
             yield pipeline
             pipeline = []
         pipeline.append(said)
-        if BRIEF_MS in said.words or said.words[0].upper() in _WALKS:
+        if len(pipeline) >= depth or is_brief(said.words) or said.words[0].upper() in _WALKS:
             yield pipeline
             pipeline = []
     if pipeline:
@@ -213,7 +235,7 @@ def same(words: Words, theirs: bytes, ours: bytes, *, seconds: float) -> bool:
         ours: The other.
         seconds: How far two times may differ: one was asked after the other.
     """
-    if theirs == ours or mask(theirs) == mask(ours):
+    if theirs == ours or _masked(theirs) == _masked(ours):
         return True
     name = words[0].upper()
     if is_unordered(words) and sorted(strings_of(theirs)) == sorted(strings_of(ours)):
@@ -228,6 +250,10 @@ def same(words: Words, theirs: bytes, ours: bytes, *, seconds: float) -> bool:
     if name.startswith(b"EVAL") or name == b"EXEC":
         return _same_lines(theirs.split(b"\r\n"), ours.split(b"\r\n"), 1_000 * seconds)
     return second is not None and _near(theirs, ours, second * seconds)
+
+
+def _masked(reply: bytes) -> bytes:
+    return _CACHED_COUNT.sub(b"", mask(reply))
 
 
 def _shape(reply: bytes) -> bytes:
@@ -288,16 +314,9 @@ def reference() -> Iterator[Address]:
         yield server.address
 
 
-@contextlib.contextmanager
-def anel(named: str) -> Iterator[Server]:
-    """Yield the server that --anel names."""
-    if not named:
-        yield InMemory()
-    elif named != "ring":
-        yield Connections([_address(each) for each in named.split(",")])
-    else:
-        with testing.cluster(3, agreement="groups") as started:
-            yield Connections([node.address("resp") for node in started.nodes])
+def anel(named: str) -> Connections | InMemory:
+    """Return the server that --anel names."""
+    return Connections([_address(each) for each in named.split(",")]) if named else InMemory()
 
 
 def _address(text: str) -> Address:
@@ -311,7 +330,7 @@ def main() -> int:
     parser.add_argument("--commands", type=int, default=100_000, help="of each group")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--group", choices=["string", *GROUPS], help="all, unless one is named")
-    parser.add_argument("--anel", default="", metavar="ring|HOST:PORT")
+    parser.add_argument("--anel", default="", metavar="HOST:PORT")
     parser.add_argument("--spread", action="store_true", help="keys have different hash tags")
     parser.add_argument("--mistakes", action="store_true", help="with wrong and extreme words")
     options = parser.parse_args()
@@ -320,7 +339,7 @@ def main() -> int:
     differ = 0
     with reference() as address:
         for group in [options.group] if options.group else ["string", *GROUPS]:
-            with anel(options.anel) as ours:
+            with contextlib.closing(anel(options.anel)) as ours:
                 theirs = Connections([address])
                 for server in (theirs, ours):
                     empty(server)

@@ -6,6 +6,7 @@ from Redis on purpose is listed in docs/reference/resp.md and is not made here.
 
 import random
 from collections.abc import Callable, Iterator
+from itertools import pairwise
 from typing import NamedTuple, TypeAlias
 
 from redis.lock import Lock
@@ -63,6 +64,13 @@ class Said(NamedTuple):
     words: Words
 
 
+def is_brief(words: Words) -> bool:
+    """Return whether a command makes its key expire within milliseconds."""
+    if words[0] in (b"PEXPIRE", b"PSETEX"):
+        return words[2:3] == [BRIEF_MS]
+    return (b"PX", BRIEF_MS) in pairwise(words)
+
+
 def turns(chance: random.Random, count: int) -> Iterator[int]:
     """Return which connection sends each command: some in a row, which go as a pipeline."""
     connection = 0
@@ -78,6 +86,7 @@ class CommandGenerator:
     def __init__(self, seed: int) -> None:
         self._random = random.Random(seed)
         self._pick = self._random.choice
+        self._thousands: set[int] = set()  # Of the times that count from now.
         self._is_watching = [False] * CONNECTIONS
         self._left_in_multi = [0] * CONNECTIONS
 
@@ -177,7 +186,11 @@ class CommandGenerator:
 
     def _time(self, kind: bytes, first: bytes) -> bytes:
         # Two that count from now never mean nearly the same: it would hang on milliseconds.
-        fresh = b"%d" % (1_000 * self._random.randint(1, 900))
+        thousands = self._random.randint(1, 900)
+        while thousands in self._thousands:
+            thousands += 900
+        self._thousands.add(thousands)
+        fresh = b"%d" % (1_000 * thousands)
         if kind.endswith(b"AT"):
             word = self._usually(INSTANTS, WRONG_INSTANTS)
         else:

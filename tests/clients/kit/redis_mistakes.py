@@ -8,7 +8,7 @@ import random
 import re
 from collections.abc import Iterable, Iterator
 
-from tests.clients.kit.redis_fuzz import BRIEF_MS, Said, Words
+from tests.clients.kit.redis_fuzz import Said, Words, is_brief
 from tests.clients.kit.redis_scripts import KEEPING, VALUES
 
 EXTREMES = (
@@ -53,7 +53,7 @@ def mistaken(
         words = said.words
         if chance.random() < share and len(words) > 1 and words[0].upper() not in _AS_THEY_ARE:
             changed = with_mistake(words, chance)
-            words = changed if _is_comparable(changed) and BRIEF_MS not in words else words
+            words = changed if _is_comparable(changed) and not is_brief(words) else words
         yield said._replace(words=words)
 
 

@@ -1,7 +1,46 @@
-"""Redis's commands, compared with redis-server."""
+"""Redis's commands, compared with redis-server.
 
+A seed has some rounds, each of which begins with an empty ring. Two clients work at the same time,
+in different databases, and send each pipeline to both servers. Then all 16 databases are compared.
+"""
+
+import re
+import time
+from collections.abc import Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+
+from tests.clients.kit.redis_compare import (
+    Address,
+    Answered,
+    Connections,
+    answer,
+    exchange,
+    pipelines,
+    strings_of,
+)
+from tests.clients.kit.redis_fuzz import CONNECTIONS, Said, Words
+from tests.clients.kit.redis_scripts import CALLING, KEEPING, VALUES
+from tests.clients.kit.redis_server import RedisServer
+from tests.comparison import redis_workloads
+from tests.comparison.redis_workloads import DATABASES, Workload
 from tests.comparison.rings import Kind
-from tests.comparison.run import Run
+from tests.comparison.run import Difference, Disturbed, Run
+
+_ROUNDS = 12
+_IDLE_SHARE = 0.2  # Of the rounds; they pause in their middle.
+_STORY_COMMANDS = 8
+_SHOWN_CHARS = 240
+# Too few replicas, overload, a node that is not ready, and timeouts: see docs/reference/errors.md.
+_NO_ANSWER = re.compile(rb"\b[A-Z]+ X([2-7]|1[24-6]): [^\r]*")
+_CONTENTS = {
+    b"+string\r\n": b"GET",
+    b"+list\r\n": b"LRANGE 0 -1",
+    b"+hash\r\n": b"HGETALL",
+    b"+set\r\n": b"SMEMBERS",
+    b"+zset\r\n": b"ZRANGE 0 -1 WITHSCORES",
+    b"+stream\r\n": b"XRANGE - +",
+}
 
 
 def runs_on(kind: Kind) -> bool:
@@ -9,5 +48,115 @@ def runs_on(kind: Kind) -> bool:
 
 
 def compare(run: Run) -> int:
-    with run.clients(0) as clients:
-        return int(clients.redis().ping())
+    # At its usual 10 Hz, redis-server ends each blocking command a tenth of a second late.
+    with RedisServer("--hz", "200") as reference:
+        if run.kind.has_groups:  # Else one client's EVAL decides what the other's EVALSHA gets.
+            with _Client(run, reference.address) as client:
+                texts = (*CALLING, *VALUES, *KEEPING)
+                client.say([b"SCRIPT", b"LOAD", text.encode()] for text in texts)
+        return sum(_play_round(run, reference.address) for _ in range(_ROUNDS))
+
+
+class _Client(ExitStack):
+    """Connections to redis-server and to some nodes, and the pipelines that they have sent."""
+
+    def __init__(self, run: Run, reference: Address) -> None:
+        super().__init__()
+        nodes = [run.address("resp", run.random.randrange(60)) for _ in range(CONNECTIONS)]
+        self.theirs = self.enter_context(closing(Connections([reference])))
+        self._ours = self.enter_context(closing(Connections(nodes)))
+        self._began = time.monotonic()
+        self.history: list[list[Answered]] = []
+
+    def say(self, commands: Iterable[Words]) -> None:
+        self.send(pipelines(Said(0, words) for words in commands))
+
+    def send(self, some: Iterable[list[Said]]) -> None:
+        """Send pipelines; stop with `_Mismatch` at the first answer that differs."""
+        for pipeline in some:
+            try:
+                answers = exchange(self.theirs, self._ours, pipeline, self._began)
+            except OSError as error:
+                raise Disturbed(f"{error!r} for {_shown(pipeline[0].words)}") from error
+            for each in answers:
+                if found := _NO_ANSWER.search(each.got):
+                    raise Disturbed(f"{found[0].decode()} for {_shown(each.said.words)}")
+            for at, each in enumerate(answers):
+                if not each.is_same:
+                    self.history.append(answers[:at])
+                    raise _Mismatch(self, each)
+            self.history.append(answers)
+
+
+class _Mismatch(Exception):  # noqa: N818 - It is a verdict.
+    def __init__(self, client: _Client, answered: Answered) -> None:
+        self.client, self.answered = client, answered
+
+
+def _play_round(run: Run, reference: Address) -> int:
+    workloads = redis_workloads.draw(run.random, run.kind)
+    is_idle = run.random.random() < _IDLE_SHARE
+    with ExitStack() as stack:
+        keeper, *workers = (stack.enter_context(_Client(run, reference)) for _ in range(3))
+        clients = dict(zip(("first", "second", "keeper"), (*workers, keeper), strict=True))
+        try:
+            keeper.say([[b"FLUSHALL"]])
+            for half, parts in enumerate(zip(*map(_halves, workloads), strict=True)):
+                if half and is_idle:
+                    run.idle()
+                with ThreadPoolExecutor() as threads:
+                    list(threads.map(_Client.send, workers, parts))
+            _compare_databases(keeper)
+        except _Mismatch as mismatch:
+            said, expected, got, _ = mismatch.answered
+            name = next(name for name, each in clients.items() if each is mismatch.client)
+            what = (
+                f"{name}, connection {said.connection}, pipeline {len(mismatch.client.history)}: "
+                f"{_shown(said.words)}\n"
+                f"  redis-server: {_shown([expected])}\n  anel:         {_shown([got])}"
+            )
+            intro = [f"first: {workloads[0]}", f"second: {workloads[1]}"]
+            raise Difference(what, [*intro, *_story(clients, mismatch)]) from None
+    return sum(len(answers) for client in clients.values() for answers in client.history)
+
+
+def _halves(workload: Workload) -> tuple[list[list[Said]], list[list[Said]]]:
+    whole = list(pipelines(workload.commands(), workload.depth))
+    return whole[: len(whole) // 2], whole[len(whole) // 2 :]
+
+
+def _compare_databases(keeper: _Client) -> None:
+    for database in range(DATABASES):
+        keeper.say([[b"SELECT", b"%d" % database], [b"KEYS", b"*"]])
+        for key in (keys := strings_of(keeper.history[-1][-1].expected)):
+            name, *rest = _CONTENTS[answer(keeper.theirs, Said(0, [b"TYPE", key]))].split()
+            keeper.say([[name, key, *rest], [b"PTTL", key]])
+        keeper.say([[b"DBSIZE"]])
+        # Redis may count expired keys, so the count is compared with the list.
+        counted = keeper.history[-1][-1]._replace(expected=b":%d\r\n" % len(keys))
+        if counted.got != counted.expected:
+            raise _Mismatch(keeper, counted)
+
+
+def _story(clients: dict[str, _Client], mismatch: _Mismatch) -> Iterator[str]:
+    """Yield each client's last commands that have a word of the wrong one, or affect all keys."""
+    name, *rest = mismatch.answered.said.words
+    words = set(rest[2:3] if name.startswith((b"EVAL", b"FCALL")) else rest[:2])
+    for name, client in sorted(clients.items(), key=lambda item: item[1] is mismatch.client):
+        lines = [
+            f"{name}, connection {said.connection}, pipeline {number}: "
+            f"{_shown(said.words)} -> {_shown([got])}"
+            for number, answers in enumerate(client.history, 1)
+            for said, _, got, _ in answers
+            if said.words[0].upper() in (b"FLUSHDB", b"SELECT")
+            or not words.isdisjoint(said.words[1:])
+            or (client is mismatch.client and number == len(client.history) and not words)
+        ]
+        yield from lines[-(_STORY_COMMANDS if client is mismatch.client else 2) :]
+
+
+def _shown(words: Words) -> str:
+    text = " ".join(repr(word)[2:-1] or "''" for word in words)
+    return (
+        text if len(text) <= _SHOWN_CHARS else f"{text[:_SHOWN_CHARS]}... ({len(words)} words)"
+    )
