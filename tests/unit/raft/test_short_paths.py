@@ -10,7 +10,7 @@ import pytest
 
 from anel.doors.resp.execution import running, short_paths
 from anel.doors.resp.layout import place, string_row
-from anel.doors.resp.plan import plan_of_key
+from anel.doors.resp.plan import plan_of
 from anel.raft.evaluation import Evaluation
 from anel.simulation.workloads.aws_sdk import Sdk
 from tests.kit.redis_doors import Doors
@@ -34,7 +34,7 @@ TABLE = {
 
 
 def planned_set(operation, key, value):
-    plan = plan_of_key([b"set", key, value], key, True, operation.client.database)
+    plan = plan_of([b"set", key, value], [key], writes=True, database=operation.client.database)
     running.start_program(operation.client, plan, plan.parts[0], operation.done)
 
 

@@ -21,7 +21,7 @@ from itertools import groupby
 from typing import NamedTuple, TypeAlias
 
 from anel.doors.resp.databases import Database
-from anel.doors.resp.layout import SHORT_KEY_BYTES, check_keys
+from anel.doors.resp.layout import check_keys
 from anel.doors.resp.protocol.numbers import cursor_of
 from anel.doors.resp.protocol.reply import OK, array, error
 from anel.errors import InvalidRequest
@@ -181,14 +181,6 @@ def plan_of(
     for tag, places in by_tag.items():
         parts += _parts(tag, places, words, keys, spread)
     return Plan(parts, writes, spread, keys)
-
-
-def plan_of_key(words: list[bytes], key: bytes, writes: bool, database: Database) -> Plan:
-    """Plan a command on one key; see `plan_of`."""
-    keys = [key]
-    if len(key) > SHORT_KEY_BYTES:
-        check_keys(keys)
-    return Plan((Part(database.tag_of(key), keys, words),), writes, Spread.WHOLE, keys)
 
 
 def plan_of_database(words: list[bytes], database: Database) -> Plan:

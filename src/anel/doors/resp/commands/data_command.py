@@ -9,7 +9,7 @@ from anel.doors.resp.declarations.command import ONE_KEY, PAIRED_KEYS, Command, 
 from anel.doors.resp.declarations.subcommand import find_subcommand, help_of, run_subcommand
 from anel.doors.resp.execution.batching import run_batched
 from anel.doors.resp.execution.short_paths import runner
-from anel.doors.resp.plan import MakePlan, Plan, Spread, plan_of, plan_of_key
+from anel.doors.resp.plan import MakePlan, Plan, Spread, plan_of
 from anel.doors.resp.programs.steps import STEPS
 from anel.doors.resp.protocol.failure import wrong_arity
 from anel.errors import NotSupported
@@ -38,8 +38,6 @@ def data_command(
     refusal = wrong_arity(name)
 
     def plan(words: list[bytes], database: Database) -> Plan | bytes:
-        if keys is ONE_KEY:  # The common case.
-            return plan_of_key([encoded, *words[1:]], words[1], writes, database)
         if keys is PAIRED_KEYS and len(words) % 2 == 0:
             return refusal
         wrong = keys.refusal(words)

@@ -20,7 +20,7 @@ from anel.doors.resp.programs.types.sorted_set import (
 )
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
 from anel.doors.resp.protocol.numbers import double_of, integer_of
-from anel.doors.resp.protocol.reply import ONE, ZERO, array, bulk, bulks, error
+from anel.doors.resp.protocol.reply import ZERO, array, bulk, bulks, error
 
 NOT_A_FLOAT = error("ERR value is not a valid float")
 _NAN = error("ERR resulting score is not a number (NaN)")
@@ -59,8 +59,6 @@ def nested_reply(view: KeyView, found: Sequence[Scored]) -> bytes:
 
 def zadd(view: KeyView, words: list[bytes]) -> bytes:
     """ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]."""
-    if len(words) == 4 and (score := double_of(words[2])) is not None:  # The common case.
-        return _add_one(SortedSet.open(view, words[1]), words[3], score)
     options = set()
     at = 2
     while at < len(words) and words[at].upper() in _ADD_OPTIONS:
@@ -99,13 +97,6 @@ def zadd(view: KeyView, words: list[bytes]) -> bytes:
     if b"INCR" in options:
         return view.null if result is None else score_reply(view, written(result))
     return b":%d\r\n" % (changed if b"CH" in options else added)
-
-
-def _add_one(found: SortedSet, member: bytes, score: float) -> bytes:
-    before = found.add(member, score)
-    if score != before:
-        found.save()
-    return ONE if before is None else ZERO
 
 
 def _is_wanted(options: set[bytes], before: float | None, score: float) -> bool:
