@@ -43,7 +43,7 @@ WAITING := -n 3 $(BY_FILE) --no-loadscope-reorder
 # Followed by names: puts those of the programs that this machine lacks into .venv/bin.
 PROGRAMS := sh tools/install_programs.sh $(VENV)
 
-.PHONY: help run tools demo example test test-all pythons process steady promises clients failover objects ledger orders retries races shop-up shop shop-test sim hosts image containers kubernetes files soak soak-tests browser pictures check format bench docs readmes howtos wheel windows macos ci clean
+.PHONY: help run tools demo example test test-all pythons process steady promises compare clients failover objects ledger orders retries races shop-up shop shop-test sim hosts image containers kubernetes files soak soak-tests browser pictures check format bench docs readmes howtos wheel windows macos ci clean
 
 help:  ## List these targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -83,6 +83,9 @@ steady: process  ## The same as make process
 
 promises: $(VENV)/.test  ## Every kind of data through backups, faults, ring changes and an upgrade
 	$(PYTEST) $(WAITING) tests/promises
+
+compare: $(VENV)/.test  ## Every door beside its reference, on every kind of ring; ARGS="--cpu-minutes 30" plays more seeds
+	@$(BIN)/python -m tests.comparison $(ARGS)
 
 clients: $(VENV)/.test  ## Real clients as judges: of Redis and CQL, in Python, Go and JavaScript
 	-@$(PROGRAMS) traefik  # Without it its tests are skipped, which fails CI.
@@ -194,7 +197,7 @@ windows: $(VENV)/.test  ## The fixtures' tests on a Windows Python under Wine; n
 macos: $(VENV)/.test  ## The fixtures' tests and anel up on Linux, without the facilities that macOS lacks
 	$(BIN)/python -m tools.systems macos $(ARGS)
 
-ci: $(VENV)/.check  ## What .ci/run runs: check, test-all, the other Pythons, process, promises, clients, browser, sim
+ci: $(VENV)/.check  ## What .ci/run runs: check, test-all, the other Pythons, process, promises, compare, clients, browser, sim
 	@$(BIN)/python -m tools.ci $(PARTS)
 
 clean:  ## Remove the environments, the caches and what was built; never ./data

@@ -66,6 +66,7 @@ PARTS = (
     Part("pythons", 90),
     Part("process", 480),
     Part("promises", 240),
+    Part("compare", 300, is_pytest=False),
     Part("clients", 480),
     Part("ledger", 30, is_pytest=False),
     Part("shop-test", 20, is_pytest=False),

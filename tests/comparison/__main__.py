@@ -6,6 +6,7 @@ The exit status is 1 if an answer differed, and 2 if a seed was disturbed at eve
 import argparse
 import itertools
 import os
+import signal
 import sys
 import tempfile
 from collections.abc import Iterable
@@ -18,6 +19,9 @@ from tests.promises.old_release import sources
 
 def main() -> int:
     options = _parser().parse_args()
+    signal.signal(
+        signal.SIGTERM, signal.default_int_handler
+    )  # So that all servers are stopped.
     seeds = options.seeds or (itertools.count() if options.cpu_minutes else range(len(SHAPES)))
     outcomes: list[Outcome] = []
     with tempfile.TemporaryDirectory(prefix="anel-commit-") as folder:

@@ -4,6 +4,7 @@ import dataclasses
 import pkgutil
 import random
 import tempfile
+from contextlib import ExitStack
 from importlib import import_module
 from pathlib import Path
 from types import ModuleType
@@ -81,7 +82,11 @@ def play(door: str, seed: int, sources: Path = SOURCES) -> Outcome | None:
 def _attempt(module: ModuleType, outcome: Outcome, sources: Path) -> int:
     door, seed, kind = outcome.door, outcome.seed, outcome.kind
     with tempfile.TemporaryDirectory(prefix="anel-comparison-") as folder:
-        with rings.ring_of(kind, Path(folder) / "ring", sources) as ring:
+        with ExitStack() as stack:
+            try:
+                ring = stack.enter_context(rings.ring_of(kind, Path(folder) / "ring", sources))
+            except AssertionError as error:  # Another program may have taken a port.
+                raise Disturbed(f"the ring did not start: {error}") from error
             run = Run(seed, kind, ring, random.Random(f"{door} {seed}"))
             try:
                 with bystanders.unchanged(run, door):

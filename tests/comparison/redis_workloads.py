@@ -20,15 +20,53 @@ from tests.comparison.rings import Kind
 DATABASES = 16
 COMMANDS = 200
 _STRING_GROUPS = ("string", "string", "many-keys", "scratch")
+# Sorted sets have the most thresholds, and scripts the most paths.
+_COLLECTION_GROUPS = (*GROUPS, "sorted-set", "sorted-set", "script")
+_SPARE = "<spare>"  # Stands for the client's second database.
+_WORDS = {
+    "spare": [_SPARE],
+    # No two places are equally far from a third, since Anel would order them in its own way.
+    "longitude": [f"{2 + number**3 / 1e10:.6f}" for number in range(300, 4_000)],
+    "latitude": [f"{48 + number**3 / 1e10:.6f}" for number in range(300, 3_000)],
+    "copying": [
+        "return redis.call('RESTORE', KEYS[2], 0, redis.call('DUMP', KEYS[1]) or '', 'REPLACE')"
+    ],
+    "surveying": [
+        "local keys = redis.call('KEYS', '*') table.sort(keys) return keys",
+        "redis.call('SET', KEYS[1], 'x') return redis.call('DBSIZE')",
+        "return {redis.call('RANDOMKEY') ~= false, #redis.call('TIME')}",
+        "local keys = redis.call('SCAN', 0, 'COUNT', 1000)[2] table.sort(keys) return keys",
+        "redis.call('SET', KEYS[1], 'x') return redis.call('PUBLISH', 'news', 'x')",
+        "redis.call('FLUSHDB') return redis.call('SET', KEYS[1], 'x')",
+        "redis.call('PUBLISH', 'news', 'x') return redis.call('EXISTS', KEYS[1])",
+        "for n = 1, 10 do redis.call('INCR', '{t}n' .. n % 5) end return redis.call('GET', '{t}n1')",
+        "local all = {} for n = 1, 300 do all[n] = n % 7 end redis.call('DEL', KEYS[1]) "
+        "return redis.call('SADD', KEYS[1], unpack(all))",
+    ],
+}
 # Collections of dozens of elements. With 100, SPOP and its like would not return all of them.
-_WIDE = {
+_WIDE_WORDS = {
     "element": [*"abc123", *(f"element:{number}" for number in range(60))],
     "field": ["number", *(f"f{number}" for number in range(60))],
-    "index": "0 0 1 3 5 8 13 21 34 -1 -1 -2 -5 -9 -17 -30 100".split(),
-    "count": "0 1 2 3 5 9 20 100".split(),
-    "plain": [str(number) for number in range(-2, 12)],
-    "bound": "-inf -inf +inf +inf 0 1 (1 3 5 (7 9 10".split(),
+    "index": [*map(str, (0, 0, 1, 3, 5, 8, 13, 21, 34, -1, -1, -2, -5, -9, -17, -30, 100))],
+    "count": [*map(str, (0, 1, 2, 3, 5, 9, 20, 100))],
+    "plain": [*map(str, range(-2, 12))],
+    "bound": ["-inf", "-inf", "+inf", "+inf", "0", "1", "(1", "3", "5", "(7", "9", "10"],
 }
+# What only a whole ring can run, or tells something only of large collections.
+_TEMPLATES = {
+    "sorted-set": "ZADD key scored* scored*|ZADD key scored* scored*|ZRANGE key index index"
+    "|ZRANGEBYSCORE key bound bound LIMIT count count|ZREVRANGEBYSCORE key +inf bound LIMIT count count",
+    "key": "MOVE held spare|MOVE held spare|COPY held held DB spare REPLACE|COPY held held DB spare"
+    "|EVAL copying 2 held held|EVAL copying 2 held held|EVAL copying 2 held held"
+    "|EVAL surveying 1 held|EVAL surveying 1 held",
+    "script": "EVAL surveying 1 any|EVAL surveying 1 any|EVAL surveying 1 any|EVAL copying 2 any any"
+    "|FCALL call 1 key RPUSH element*|FCALL call 1 any TYPE|FCALL_RO call 1 key LLEN",
+}
+LIBRARY = (
+    b"#!lua name=comparison\nredis.register_function('call', function(keys, args) "
+    b"return redis.pcall(args[1], keys[1], unpack(args, 2)) end)"
+)
 _READS = (b"GET", b"GET", b"GET", b"MGET", b"MGET", b"EXISTS", b"TYPE", b"PTTL")
 
 
@@ -39,6 +77,7 @@ class Workload:
     Attributes:
         databases: Its own, and one that it copies and moves keys to. No other client uses them.
         depth: The most commands in one pipeline.
+        is_wide: Its collections have dozens of elements, and its transactions may list keys.
         stays: It sends all commands through one connection.
         read_share: How many of its commands are followed by a read of one of their keys.
     """
@@ -71,25 +110,30 @@ class Workload:
             case "many-keys":
                 return _on_many_keys(chance)
             case "scratch":
-                return _on_scratch_data(chance)
+                return _on_scratch_data(chance, has_transactions=self.is_wide)
         return CollectionGenerator(
             self.group,
             self.seed,
-            words=_WIDE if self.is_wide else None,
+            templates=_TEMPLATES.get(self.group, ""),
+            words=_WORDS | _WIDE_WORDS if self.is_wide else _WORDS,
             stretch=6 if self.is_wide else 1,
         ).commands(COMMANDS)
 
     def _in_database(self, commands: Iterable[Said]) -> Iterator[Said]:
         """Move commands that were made for database 0 and RESP2."""
-        own = b"%d" % self.databases[0]
+        own, spare = (b"%d" % number for number in self.databases)
+        is_in_multi = [False] * CONNECTIONS  # Where no key may go to another database.
         greeting = ([b"HELLO", b"%d" % self.protocol], [b"SELECT", own])
         for connection in range(CONNECTIONS):
             yield from (Said(connection, words) for words in greeting)
         for connection, words in commands:
-            if words[0] in (b"SELECT", b"COPY"):
-                yield Said(connection, [own if _is_database(word) else word for word in words])
-            else:
-                yield Said(connection, words)
+            if words[0] in (b"MULTI", b"EXEC"):
+                is_in_multi[connection] = words[0] == b"MULTI"
+            numbers = {}
+            if words[0] in (b"SELECT", b"COPY", b"MOVE"):
+                numbers = {b"%d" % number: own for number in range(DATABASES)}
+                numbers[_SPARE.encode()] = own if is_in_multi[connection] else spare
+            yield Said(connection, [numbers.get(word, word) for word in words])
             if words == [b"RESET"]:
                 yield from (Said(connection, words) for words in greeting)
 
@@ -100,7 +144,10 @@ def draw(chance: random.Random, kind: Kind) -> tuple[Workload, Workload]:
     if chance.random() < 0.8:
         databases[0] = 0
     groups = [_group(chance, kind) for _ in range(2)]
-    if chance.random() < 0.3:  # Two instances of one application.
+    # SORT of Redis 7.0 fails if an earlier command, of any client, has read a number out of range.
+    if "sort" in groups:
+        groups = ["sort", "sort"]
+    elif chance.random() < 0.3:  # Two instances of one application.
         groups[1] = groups[0]
     first, second = (
         _workload(chance, kind, group, (databases[at], databases[at + 2]))
@@ -109,9 +156,30 @@ def draw(chance: random.Random, kind: Kind) -> tuple[Workload, Workload]:
     return first, second
 
 
+def contended(chance: random.Random, kind: Kind) -> list[Words]:
+    """Return a request that many clients repeat at once. Any order gives the same set of replies."""
+    first, second = (b"a", b"b") if kind.has_groups else (b"{t}a", b"{t}b")
+    both = b"return {redis.call('INCR', KEYS[1]), redis.call('INCR', KEYS[2])}"
+    requests = [
+        [[b"INCR", first]],
+        [[b"MULTI"], [b"INCR", first], [b"APPEND", second, b"x"], [b"EXEC"]],
+        [[b"MULTI"], [b"INCR", first], [b"MGET", first, second], [b"INCR", second], [b"EXEC"]],
+        [[b"EVAL", both, b"2", first, second]],
+        [[b"EVAL", both, b"2", b"{t}a", b"{t}b"]],
+        [
+            [b"MULTI"],
+            [b"RPUSH", first, b"x", b"y"],
+            [b"LMOVE", first, second, b"LEFT", b"LEFT"],
+            [b"LLEN", second],
+            [b"EXEC"],
+        ],
+    ]
+    return chance.choice(requests if kind.has_groups else requests[:3])
+
+
 def _group(chance: random.Random, kind: Kind) -> str:
     has_collections = kind.has_groups and chance.random() < 0.6
-    return chance.choice(list(GROUPS) if has_collections else _STRING_GROUPS)
+    return chance.choice(_COLLECTION_GROUPS if has_collections else _STRING_GROUPS)
 
 
 def _workload(
@@ -127,9 +195,9 @@ def _workload(
         depth=chance.choice((1, 3, 20, 1_000, 1_000)),
         stays=chance.random() < 0.3,
         read_share=chance.choice((0, 0.2, 0.6)),
-        is_wide=chance.random() < 0.5,
+        is_wide=kind.has_groups and chance.random() < 0.6,
         is_spread=takes_any_keys and chance.random() < 0.6,
-        has_mistakes=kind.has_groups and chance.random() < 0.25,
+        has_mistakes=kind.has_groups and group != "sort" and chance.random() < 0.25,
     )
 
 
@@ -138,31 +206,39 @@ def _on_many_keys(chance: random.Random) -> Iterator[Said]:
     tags = chance.choice((1, 3, 100))
     keys = [b"{%d}%d" % (number % tags, number) for number in range(100)]
 
-    def command(count: int) -> Words:
+    def command(count: int, *sizes: int) -> Words:
         name = chance.choice(b"MSET MSET MSET MGET MGET DEL UNLINK EXISTS TOUCH".split())
         chosen = chance.choices(keys, k=count)
         if name != b"MSET":
             return [name, *chosen]
-        size = chance.choice((1, 1, 10, 200))
+        size = chance.choice(sizes)
         return [name, *(word for key in chosen for word in (key, chance.randbytes(size)))]
 
     for connection in turns(chance, COMMANDS // 8):
         count = chance.choice((2, 10, 40, 100))
         if chance.random() < 0.75:
-            commands = [command(count)]
+            commands = [command(count, 1, 10, 200, 4_000)]
         else:
             each = chance.choice((1, 2, count // 2))
-            commands = [[b"MULTI"], *(command(each) for _ in range(count // each)), [b"EXEC"]]
+            commands = [
+                [b"MULTI"],
+                *(command(each, 1, 10, 200) for _ in range(count // each)),
+                [b"EXEC"],
+            ]
         yield from (Said(connection, words) for words in commands)
 
 
-def _on_scratch_data(chance: random.Random) -> Iterator[Said]:
+def _on_scratch_data(chance: random.Random, *, has_transactions: bool) -> Iterator[Said]:
     """Yield what a suite of tests sends: each test has a few commands and an empty database."""
     for connection in turns(chance, COMMANDS // 6):
         keys = chance.sample(KEYS, chance.randint(1, 2))
         writes = ([b"SET", key, chance.randbytes(2)] for key in keys)
         reads = ([chance.choice(_READS), key] for key in keys * chance.randint(1, 2))
-        yield from (Said(connection, words) for words in ([b"FLUSHDB"], *writes, *reads))
+        listing = [b"DBSIZE"] if len(keys) > 1 else [b"RANDOMKEY"]
+        commands = [[b"FLUSHDB"], *writes, *reads, listing]
+        if has_transactions and chance.random() < 0.3:
+            commands = [[b"MULTI"], *commands, [b"EXEC"]]
+        yield from (Said(connection, words) for words in commands)
 
 
 def _with_reads(
@@ -173,7 +249,3 @@ def _with_reads(
         keys = [word for word in said.words[1:] if word in KEYS or word.startswith(b"{")]
         if keys and not is_brief(said.words) and chance.random() < share:
             yield said._replace(words=[chance.choice(_READS), chance.choice(keys)])
-
-
-def _is_database(word: bytes) -> bool:
-    return word in [b"%d" % number for number in range(DATABASES)]

@@ -16,6 +16,7 @@ from tests.comparison.launcher.sitecustomize import bindings
 THRESHOLDS: dict[str, tuple[int, ...]] = {
     # What all doors share.
     "limits:KEY_BATCH_REQUESTS_MAX": (1, 3),
+    "limits:KEY_BATCH_BYTES_MAX": (500, 5_000),
     "limits:FANOUT_MAX": (1, 3),
     "limits:FANOUT_PER_SLICE": (2, 5),
     "limits:RANGE_RECORDS_MAX": (3, 8),
@@ -25,15 +26,24 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "limits:PROGRAM_STEPS_MAX": (4, 30),
     "limits:PROGRAM_SLICE_STEPS": (4, 30),
     "limits:PROGRAM_SHARING_MS": (0, 1),
+    "limits:BUNDLE_BYTES_MAX": (200, 2_000),
+    "limits:BUNDLE_ANSWER_BYTES_MAX": (20, 200),
+    "limits:LOCK_WAIT_MS": (5,),
+    "programs.read_set:PROGRAM_ROWS_BYTES_MAX": (50,),
     "programs.rows:_RECORDS_FIRST": (1,),
     "programs.rows:_RECORDS_MAX": (4, 8),
     "programs.rows:_PAGE_BYTES": (100,),
     "programs.rows:_READ_AT_ONCE": (1, 2),
+    "programs.single_copy:_WRITTEN_AT_ONCE": (50,),
     "programs.transactions.coordinator:_WAVE": (1, 3),
     # Raft.
     "limits:GROUP_ENTRY_BYTES_MAX": (200, 2_000),
     "limits:GROUP_ENTRY_PROGRAMS_MAX": (1, 3),
     "limits:GROUP_RUNNING_MAX": (4, 16),
+    "limits:GROUP_LOG_BYTES_MAX": (20_000,),
+    "limits:GROUP_PAGE_BYTES": (500,),
+    "limits:GROUP_RUN_BYTES": (2_000,),
+    "raft.cross_partition:PROGRAM_CHANGE_BYTES_MAX": (300, 3_000),
     "raft.evaluation:FEW_ROWS": (2,),
     "raft.log:PROGRAM_ROWS_MAX": (2, 8),
     "raft.messages:_ROWS_AT_ONCE": (2, 5),
@@ -46,6 +56,7 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "limits:RESP_INPUT_BYTES_PER_SLICE": (50, 500),
     "limits:RESP_OUTPUT_BYTES_PER_SLICE": (20, 200),
     "limits:RESP_PROGRAM_KEYS_MAX": (24, 32),  # More than a random transaction with WATCH has.
+    "limits:TRANSACTION_PARTITIONS_MAX": (40,),  # Only commands that may be split have more.
     "limits:RESP_SCAN_BYTES_MAX": (100,),
     "limits:RESP_SCAN_KEYS_MAX": (2, 20),
     "limits:RESP_SCAN_DELETED_MAX": (2, 20),
@@ -53,6 +64,7 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "limits:RESP_SCRIPT_COMPILED_BYTES_MAX": (2_000,),
     "doors.resp.layout:SHORT_KEY_BYTES": (0, 3),
     "doors.resp.plan:ROW_BYTES_MAX": (200, 2_000),
+    "doors.resp.programs.key_view:PROGRAM_CHANGE_BYTES_MAX": (120_000,),  # Only MSET has more.
     "doors.resp.execution.shared_pipelines:_TAG_BYTES": (300_000,),
     "doors.resp.scripts.runs:_UNHASHED_BYTES_MAX": (20,),
     "runtime.lua.child:_DEFERRED_MAX": (0, 2),
@@ -82,6 +94,10 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     # DynamoDB, S3, SQS and SNS.
     # Kafka.
 }
+# Each key is shrunk only together with its value, which cuts requests into parts that fit.
+_NEEDS = {
+    "doors.resp.programs.key_view:PROGRAM_CHANGE_BYTES_MAX": "doors.resp.plan:ROW_BYTES_MAX"
+}
 _SHARES = (0.0, 0.2, 0.5, 0.8, 1.0)  # One small threshold can hide the path behind another.
 
 
@@ -89,11 +105,12 @@ def draw(seed: int) -> dict[str, int]:
     """Return the thresholds that a seed shrinks. A new row does not change what the others get."""
     share = random.Random(f"thresholds {seed}").choice(_SHARES)
     chances = {name: random.Random(f"{name} {seed}") for name in THRESHOLDS}
-    return {
+    drawn = {
         name: chance.choice(THRESHOLDS[name])
         for name, chance in chances.items()
         if chance.random() < share
     }
+    return {name: value for name, value in drawn.items() if _NEEDS.get(name, name) in drawn}
 
 
 def missing(names: Iterable[str], sources: Path) -> list[str]:

@@ -2,13 +2,18 @@
 
 A seed has some rounds, each of which begins with an empty ring. Two clients work at the same time,
 in different databases, and send each pipeline to both servers. Then all 16 databases are compared.
+In some rounds a subscriber or a blocked client looks on, since writes then take other paths. Between
+rounds, many clients contend for the same keys.
 """
 
 import re
+import socket
 import time
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
+from itertools import chain
 
 from tests.clients.kit.redis_compare import (
     Address,
@@ -23,12 +28,15 @@ from tests.clients.kit.redis_fuzz import CONNECTIONS, Said, Words
 from tests.clients.kit.redis_scripts import CALLING, KEEPING, VALUES
 from tests.clients.kit.redis_server import RedisServer
 from tests.comparison import redis_workloads
-from tests.comparison.redis_workloads import DATABASES, Workload
+from tests.comparison.redis_workloads import DATABASES, LIBRARY, Workload
 from tests.comparison.rings import Kind
 from tests.comparison.run import Difference, Disturbed, Run
+from tests.vectors.conversations import array
 
-_ROUNDS = 12
+_ROUNDS = 8
+_CONTENDERS, _CONTENDED_REQUESTS = 6, 5
 _IDLE_SHARE = 0.2  # Of the rounds; they pause in their middle.
+_ONLOOKERS = (b"", b"", b"", b"", b"PSUBSCRIBE __key*", b"BLPOP never-filled 0")
 _STORY_COMMANDS = 8
 _SHOWN_CHARS = 240
 # Too few replicas, overload, a node that is not ready, and timeouts: see docs/reference/errors.md.
@@ -50,11 +58,26 @@ def runs_on(kind: Kind) -> bool:
 def compare(run: Run) -> int:
     # At its usual 10 Hz, redis-server ends each blocking command a tenth of a second late.
     with RedisServer("--hz", "200") as reference:
-        if run.kind.has_groups:  # Else one client's EVAL decides what the other's EVALSHA gets.
-            with _Client(run, reference.address) as client:
-                texts = (*CALLING, *VALUES, *KEEPING)
-                client.say([b"SCRIPT", b"LOAD", text.encode()] for text in texts)
-        return sum(_play_round(run, reference.address) for _ in range(_ROUNDS))
+        answers = 0
+        for number in range(_ROUNDS):
+            answers += _play_round(run, reference.address, is_first=number == 0)
+            if number % 4 == 0:
+                answers += _contend(run, reference.address)
+        return answers
+
+
+class _Nodes(Connections):
+    """Connections to a ring, on which a request without an outcome raises `Disturbed`."""
+
+    def answers(self, commands: list[Said]) -> list[bytes]:
+        try:
+            replies = super().answers(commands)
+        except OSError as error:
+            raise Disturbed(f"{error!r} for {_shown(commands[0].words)}") from error
+        for said, reply in zip(commands, replies, strict=True):
+            if found := _NO_ANSWER.search(reply):
+                raise Disturbed(f"{_shown([found[0]])} for {_shown(said.words)}")
+        return replies
 
 
 class _Client(ExitStack):
@@ -64,7 +87,7 @@ class _Client(ExitStack):
         super().__init__()
         nodes = [run.address("resp", run.random.randrange(60)) for _ in range(CONNECTIONS)]
         self.theirs = self.enter_context(closing(Connections([reference])))
-        self._ours = self.enter_context(closing(Connections(nodes)))
+        self.ours = self.enter_context(closing(_Nodes(nodes)))
         self._began = time.monotonic()
         self.history: list[list[Answered]] = []
 
@@ -74,13 +97,7 @@ class _Client(ExitStack):
     def send(self, some: Iterable[list[Said]]) -> None:
         """Send pipelines; stop with `_Mismatch` at the first answer that differs."""
         for pipeline in some:
-            try:
-                answers = exchange(self.theirs, self._ours, pipeline, self._began)
-            except OSError as error:
-                raise Disturbed(f"{error!r} for {_shown(pipeline[0].words)}") from error
-            for each in answers:
-                if found := _NO_ANSWER.search(each.got):
-                    raise Disturbed(f"{found[0].decode()} for {_shown(each.said.words)}")
+            answers = exchange(self.theirs, self.ours, pipeline, self._began)
             for at, each in enumerate(answers):
                 if not each.is_same:
                     self.history.append(answers[:at])
@@ -93,14 +110,20 @@ class _Mismatch(Exception):  # noqa: N818 - It is a verdict.
         self.client, self.answered = client, answered
 
 
-def _play_round(run: Run, reference: Address) -> int:
+def _play_round(run: Run, reference: Address, *, is_first: bool) -> int:
     workloads = redis_workloads.draw(run.random, run.kind)
     is_idle = run.random.random() < _IDLE_SHARE
+    onlooker = run.random.choice(_ONLOOKERS)
     with ExitStack() as stack:
         keeper, *workers = (stack.enter_context(_Client(run, reference)) for _ in range(3))
         clients = dict(zip(("first", "second", "keeper"), (*workers, keeper), strict=True))
         try:
+            if is_first:
+                keeper.say(_preparations(run.kind))
             keeper.say([[b"FLUSHALL"]])
+            for node in range(run.kind.nodes if onlooker else 0):
+                link = stack.enter_context(socket.create_connection(run.address("resp", node)))
+                link.sendall(array(onlooker.split()))
             for half, parts in enumerate(zip(*map(_halves, workloads), strict=True)):
                 if half and is_idle:
                     run.idle()
@@ -116,8 +139,49 @@ def _play_round(run: Run, reference: Address) -> int:
                 f"  redis-server: {_shown([expected])}\n  anel:         {_shown([got])}"
             )
             intro = [f"first: {workloads[0]}", f"second: {workloads[1]}"]
+            intro += [f"a third client has sent {onlooker.decode()}"] * bool(onlooker)
             raise Difference(what, [*intro, *_story(clients, mismatch)]) from None
     return sum(len(answers) for client in clients.values() for answers in client.history)
+
+
+def _preparations(kind: Kind) -> Iterator[Words]:
+    yield [b"CONFIG", b"SET", b"notify-keyspace-events", b"KEA"]
+    if kind.has_groups:
+        yield [b"FUNCTION", b"LOAD", LIBRARY]
+        # Otherwise one client's EVAL would decide what the other's EVALSHA gets.
+        yield from (
+            [b"SCRIPT", b"LOAD", text.encode()] for text in (*CALLING, *VALUES, *KEEPING)
+        )
+
+
+def _contend(run: Run, reference: Address) -> int:
+    """Let many clients repeat one request at the same time, and compare the sorted replies."""
+    request = [Said(0, words) for words in redis_workloads.contended(run.random, run.kind)]
+    select = Said(0, [b"SELECT", b"%d" % run.random.choice((0, 0, 0, 1))])
+
+    def repeat(server: Connections) -> list[bytes]:
+        answer(server, select)
+        return [server.answers(request)[-1] for _ in range(_CONTENDED_REQUESTS)]
+
+    def replies(servers: list[Connections]) -> list[bytes]:
+        answer(servers[0], Said(0, [b"FLUSHALL"]))
+        with ThreadPoolExecutor(len(servers)) as threads:
+            return sorted(chain.from_iterable(threads.map(repeat, servers)))
+
+    with ExitStack() as stack:
+        clients = [stack.enter_context(_Client(run, reference)) for _ in range(_CONTENDERS)]
+        expected = replies([client.theirs for client in clients])
+        got = replies([client.ours for client in clients])
+    if got != expected:
+        raise Difference(
+            f"  only redis-server: {_shown(list(Counter(expected) - Counter(got)))}\n"
+            f"  only anel:         {_shown(list(Counter(got) - Counter(expected)))}",
+            [
+                "many clients sent at once:",
+                *(_shown(said.words) for said in (select, *request)),
+            ],
+        )
+    return len(got)
 
 
 def _halves(workload: Workload) -> tuple[list[list[Said]], list[list[Said]]]:
