@@ -169,6 +169,16 @@ class RequestFailed(AnelError, code="X1"):
     is_clients_fault = False  # A healthy ring would have failed this request too.
 
 
+def partly_done(
+    done: str, cause: AnelError, advice: str = "repeat the request"
+) -> RequestFailed:
+    """Return the error for a request whose later step failed, after it has done `done`.
+
+    The step's own error must not reach the client, since it may promise that nothing was done.
+    """
+    return RequestFailed(f"{done}, but the next step failed with {cause.code}; {advice}")
+
+
 class Unavailable(RequestFailed, code="X2"):
     """Too few replicas are alive. Nothing was sent: a retry is safe."""
 

@@ -6,6 +6,8 @@
                  decided     apply it and report success
                  behind      read and apply the missing entries, then build the entry again
                  no reply    retry until LOG_PROPOSE_MS; then the outcome is unknown
+                 no entry    a change of schema or roles is needless or invalid in the local state:
+                             read the log, and judge it again if there were missing entries
     apply      pass entry n to the applier of its kind, only after n - 1; then store the position
     install    take a snapshot from another node, if this one is too far behind for entries
 
@@ -13,7 +15,7 @@ Any node may propose, one entry at a time. An entry is rebuilt whenever another 
 of two conflicting changes the second fails its validation. `log_gossip` spreads the log to all
 nodes, and `log_voters` chooses the voters.
 
-Source: CORRECTNESS 20; decision 0017; Lamport, "Paxos Made Simple" (2001), section 3.
+Source: CORRECTNESS 13 and 20; decisions 0017 and 0122; Lamport, "Paxos Made Simple" (2001), section 3.
 """
 
 import logging
@@ -74,6 +76,8 @@ PAUSE_MS = 20  # The backoff before retrying a proposal; it doubles each time.
 PAUSE_DOUBLINGS_MAX = 4
 # Release 0.5 leaves these states out of a snapshot while they are empty.
 _UNTOLD_WHILE_EMPTY: dict[int, bytes] = {EntryKind.ROLES: b"", EntryKind.GROUPS: b""}
+# A client is told of these changes once. Nodes ask for the others again until they see them done.
+_CLIENTS_KINDS = (EntryKind.SCHEMA, EntryKind.ROLES)
 
 Make: TypeAlias = Callable[[Stamp], tuple[str, bytes] | None]
 """Builds an entry's summary and body from the current state, or returns None if nothing needs to
@@ -105,9 +109,11 @@ class _Proposal:
     make: Make
     done: Decided
     deadline_ns: int
+    reads_before: int  # The number of reads of the log that had begun when it was proposed.
     known: int = -1  # The index of the last entry when this one was built.
     jumps: int = 0  # The number of snapshots installed by then.
     entry: LogEntry | None = None
+    refusal: RequestRefused | NotReady | None = None  # Why there is no entry, unless needless.
     data: bytes = b""
     brings_snapshot: bool = False
     may_have_happened: bool = False
@@ -150,7 +156,10 @@ class RingLog:
         self._now = now
         self._queue: deque[_Proposal] = deque()
         self._current: _Proposal | None = None
+        self._is_starting = False
         self._jumps = 0
+        self._reads_begun = 0
+        self._last_complete_read = 0  # The number of the last read that reached the log's end.
         self._when_read: list[Callable[[bool], None]] = []
         self.store = store
         self.voters = voters
@@ -208,6 +217,8 @@ class RingLog:
             make: Builds the entry, given a stamp later than all earlier entries. It is called
                 again whenever other entries were decided first.
             done: Receives None once the entry is decided and applied here (but not yet synced).
+                If `make` builds no entry for the schema or the roles, that verdict is passed on
+                only once this node has all entries that were decided before this call.
                 `LogUnavailable` and `NotReady` mean that nothing was done. After
                 `ChangeUnknown` the entry may still be decided.
         """
@@ -223,13 +234,20 @@ class RingLog:
             return
         self.proposed += 1
         deadline_ns = self._env.now_ns() + LOG_PROPOSE_MS * _NS
-        self._queue.append(_Proposal(kind, make, done, deadline_ns))
+        self._queue.append(_Proposal(kind, make, done, deadline_ns, self._reads_begun))
         self._next()
 
     def _next(self) -> None:
-        if self._current is None and self._queue:
-            self._current = self._queue.popleft()
-            self._attempt(self._current)
+        # One read may end the whole queue at once, which must not overflow the stack.
+        if self._is_starting:
+            return
+        self._is_starting = True
+        try:
+            while self._current is None and self._queue:
+                self._current = self._queue.popleft()
+                self._attempt(self._current)
+        finally:
+            self._is_starting = False
 
     def _attempt(self, proposal: _Proposal) -> None:
         position = self.position
@@ -245,10 +263,14 @@ class RingLog:
             self._give_up(proposal, position.configuration)
             return
         if proposal.known != position.index:
-            refusal = self._make(proposal, position)
-            if refusal is not None or proposal.entry is None:
-                self._end(proposal, refusal)
-                return
+            proposal.refusal = self._make(proposal, position)
+        if proposal.entry is None:
+            has_caught_up = self._last_complete_read > proposal.reads_before
+            if has_caught_up or proposal.kind not in _CLIENTS_KINDS:
+                self._end(proposal, proposal.refusal)
+            else:
+                self.catch_up(partial(self._judge_again, proposal))
+            return
         snapshot = encode_snapshot(self.snapshot()) if proposal.brings_snapshot else b""
         self._run(
             log_program.append(position, proposal.data, snapshot),
@@ -305,6 +327,12 @@ class RingLog:
         else:
             self._attempt(proposal)
 
+    def _judge_again(self, proposal: _Proposal, is_read: bool) -> None:
+        if is_read:
+            self._attempt(proposal)
+        else:
+            self._failed(proposal, Overloaded("the ring's log could not be read"))
+
     def _failed(self, proposal: _Proposal, error: AnelError) -> None:
         if isinstance(error, WriteTimeout):
             proposal.may_have_happened = True
@@ -350,6 +378,7 @@ class RingLog:
     def _read(self) -> None:
         position = self.position
         assert position is not None
+        self._reads_begun += 1
         program = log_program.read_entries(position.configuration, position.index, LOG_READ_MAX)
         self._run(program, partial(self._entries_read, position))
 
@@ -365,6 +394,8 @@ class RingLog:
         after = self.position
         assert after is not None
         if after.index >= told.head.last or self.halted:
+            if not told.head.is_sealed:  # Otherwise the log goes on under the next voters.
+                self._last_complete_read = self._reads_begun
             self._read_ends(is_read=not self.halted)
         elif after.index > position.index:
             self._read()

@@ -6,6 +6,7 @@ is rebuilt whenever another entry came first, so the second of two conflicting c
 Source: decisions 0028 and 0078.
 """
 
+from collections.abc import Callable
 from functools import partial
 
 import msgspec
@@ -31,16 +32,26 @@ _state_decoder = msgspec.msgpack.Decoder(list[Role])
 
 
 class RoleBook(Roles):
-    """This node's copy of the roles, and the applier of ROLES entries."""
+    """This node's copy of the roles, and the applier of ROLES entries.
+
+    Args:
+        spread: Pushes this node's state of the log to all live nodes, and waits for them.
+    """
 
     def __init__(
-        self, store: Store, log: RingLog, gossip: LogGossip, requests: Requests
+        self,
+        store: Store,
+        log: RingLog,
+        gossip: LogGossip,
+        requests: Requests,
+        spread: Callable[[Done], None],
     ) -> None:
         super().__init__()
         self._store = store
         self._log = log
         self._gossip = gossip
         self._requests = requests
+        self._spread = spread
         self._encoded = b""  # Empty until there has been an entry.
 
     def load(self) -> None:
@@ -66,10 +77,16 @@ class RoleBook(Roles):
 
         self._log.listeners.append(look)
 
+    def catch_up(self, done: Done) -> None:
+        self._log.propose(EntryKind.ROLES, lambda _: None, done)
+
     def _decide(self, summary: str, make: Make, done: Done) -> None:
         """Change roles. `done` receives None once the change is durable here and sent to peers."""
+        has_entry = False
 
         def entry(_: Stamp) -> tuple[str, bytes] | None:
+            nonlocal has_entry
+            has_entry = False
             changes = make()
             if not changes:
                 return None
@@ -80,10 +97,14 @@ class RoleBook(Roles):
                     "are allowed: drop roles, or grant permissions on keyspaces and prefixes "
                     "instead of tables and names"
                 )
+            has_entry = True
             return summary, body
 
         def decided(outcome: RequestRefused | RequestFailed | None) -> None:
-            if outcome is None:
+            if not (has_entry or isinstance(outcome, RequestFailed)):
+                # The verdict may rest on another node's change, which is still on its way.
+                self._spread(lambda _: done(outcome))
+            elif outcome is None:
                 self._gossip.tell_all()
                 # The voters have it on disk, so a hung disk here only delays the answer.
                 end = partial(done, None)

@@ -4,6 +4,8 @@
 
     change      validated here and decided by the ring's log (`anel.metadata.log`); then pushed to
                 all live nodes, and acknowledged when all have synced it or the push times out
+    no change   if it is needless or refused, the log first makes sure that this node has caught
+                up; the schema is pushed too, unless all live nodes are known to have it
     push, pull  carry the whole schema, which the receiver merges; a push also carries the log's
                 position, and its reply returns anything that the sender lacked
     agreed      tells all live nodes who has synced a change. CQL drivers ask one node about the
@@ -51,7 +53,7 @@ from anel.internode.messages import REPLY, MessageType, body_of, pack_control, r
 from anel.internode.poll import Poll, Replies
 from anel.internode.requests import Requests
 from anel.limits import DROPPED_TABLES_REMEMBERED, SCHEMA_BYTES_MAX
-from anel.metadata.built_in_placement import first_placement, with_first_placements
+from anel.metadata.built_in_placement import BUILT_IN, first_placement, with_first_placements
 from anel.metadata.log import Decided, Make
 from anel.metadata.log_gossip import LogReport
 from anel.metadata.schema_changes import Change, Done, Place, SchemaChanges
@@ -218,7 +220,7 @@ class SchemaBook(SchemaChanges):
         """
         replication, rank = first_placement(self.schema, self._ring.view, keyspace)
         self._take(with_own_tables(self.schema, keyspace, tables, replication, rank))
-        self._spread(lambda _: None)
+        self.spread(lambda _: None)
 
     def _follow_ring(self, view: RingView) -> None:
         before = self.keyspaces()
@@ -242,14 +244,16 @@ class SchemaBook(SchemaChanges):
             done(NotReady("the node has no ring yet"))
             return
 
-        began_ns = self._env.now_ns()
+        began_ns, has_entry = self._env.now_ns(), False
 
         def make(stamp: Stamp) -> tuple[str, bytes] | None:
+            nonlocal has_entry
+            has_entry = False
             changed = change(self.schema, stamp)
             if changed == self.schema:
                 return None
             changed = with_first_placements(self.schema, changed, self._ring.view)
-            delta = difference(self.schema, changed)
+            delta = _with_foundations(difference(self.schema, changed), changed)
             if self._begins_order(changed, delta):
                 changed, delta = (
                     Schema(changed.states, stamp.at),
@@ -257,29 +261,34 @@ class SchemaBook(SchemaChanges):
                 )
             body = encode(delta)
             self._check_size(changed, len(body))
+            has_entry = True
             return what, body
 
         def decided(outcome: RequestRefused | RequestFailed | None) -> None:
             tracer = self.tracer
             steps = tracer.local_step("Agree on the change in the ring's log", began_ns)
             spread = partial(tracer.local_step, "Wait until all nodes have it", tracer.now_ns())
-            if outcome is None:
-                self._spread(partial(tracer.answer, lambda: steps + spread(), done))
-            else:
+            answer = partial(tracer.answer, lambda: steps + spread(), done)
+            if isinstance(outcome, RequestFailed):
                 tracer.answer(steps.copy, done, outcome)
+            elif has_entry or not self._is_everywhere():
+                # Without an entry, the verdict may rest on a change that is still spreading.
+                self.spread(lambda unconfirmed: answer(outcome or unconfirmed))
+            else:
+                answer(outcome)
 
         self._log.propose(EntryKind.SCHEMA, make, decided)
 
-    def settle(self, done: Done) -> None:
-        """Call `done` once every live node has this schema; at once if that is known."""
+    def catch_up(self, done: Done) -> None:
+        self._log.propose(EntryKind.SCHEMA, lambda _: None, done)
+
+    def _is_everywhere(self) -> bool:
+        """Return whether every live node is known to have this schema."""
         peers = [each for each in self._ring.members if each != self._ring.self_id]
-        if all(
+        return all(
             self.digest in (self._agreed.get(peer), self._heard.get(peer))
             for peer in filter(self._is_alive, peers)
-        ):
-            done(None)
-        else:
-            self._spread(done)
+        )
 
     def _begins_order(self, schema: Schema, delta: Schema) -> bool:
         """Return whether this change should set `Schema.created_until` for the first time.
@@ -311,10 +320,11 @@ class SchemaBook(SchemaChanges):
                 f"most {SCHEMA_BYTES_MAX} are allowed: drop unused tables"
             )
 
-    def _spread(self, done: Done) -> None:
+    def spread(self, done: Done) -> None:
         """Sync the schema here and push it to all live nodes in parallel; then call `done`.
 
-        A stalled node is not waited for. It has the change in memory at once, but cannot confirm it.
+        The push carries the log's position, and with it the roles. A stalled node is not waited for.
+        It has the change in memory at once, but cannot confirm it.
         """
         own = self._ring.self_id
         living = [node for node in self._ring.members if node != own and self._is_alive(node)]
@@ -500,6 +510,20 @@ class SchemaBook(SchemaChanges):
         while len(self.past) > PAST_MAX:
             del self.past[next(iter(self.past))]
         return self._show(schema)
+
+
+def _with_foundations(delta: Schema, whole: Schema) -> Schema:
+    """Add to a delta the definitions of the built-in keyspaces that it changes.
+
+    They may have been created outside the log, and a node that catches up by the log needs them.
+    """
+    states = dict(delta.states)
+    for name in filter(states.__contains__, BUILT_IN):
+        known = whole.states[name]
+        states[name] = msgspec.structs.replace(
+            states[name], creation=known.creation, replication=known.replication
+        )
+    return Schema(states, delta.created_until)
 
 
 def _known_schema(reply: bytes) -> Schema | None:

@@ -7,6 +7,7 @@ validated again, so a client whose change conflicts gets an error at once.
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import TypeAlias
 
 from anel.data.replication import MovingReplication, Replication, simple, target_of
@@ -18,7 +19,14 @@ from anel.data.schema.schema import (
     check_replication,
 )
 from anel.data.schema.schema_restore import conflict, with_missing
-from anel.errors import InvalidRequest, RequestFailed, RequestRefused, Unconfirmed
+from anel.errors import (
+    InvalidRequest,
+    LogUnavailable,
+    RequestFailed,
+    RequestRefused,
+    Unconfirmed,
+    partly_done,
+)
 from anel.metadata.built_in_placement import BUILT_IN, grows, with_built_in_recorded
 from anel.metadata.schema_index import SchemaIndex
 from anel.ring.layout import shared_machine, shared_machine_reason
@@ -45,6 +53,10 @@ class SchemaChanges(SchemaIndex, ABC):
     @abstractmethod
     def change(self, what: str, change: Change, done: Done) -> None:
         """Decide a change in the log, apply it and spread it; `what` is the entry's summary."""
+
+    @abstractmethod
+    def catch_up(self, done: Done) -> None:
+        """Call `done` once this node has applied all entries that the log has decided by now."""
 
     def create_keyspace(
         self,
@@ -76,7 +88,7 @@ class SchemaChanges(SchemaIndex, ABC):
 
         def place(outcome: RequestRefused | RequestFailed | None) -> None:
             if outcome is None or isinstance(outcome, Unconfirmed):
-                self.alter_keyspace(name, placement, done=done)
+                self.alter_keyspace(name, placement, done=_after(f"{name} was created", done))
             else:
                 done(outcome)
 
@@ -108,8 +120,33 @@ class SchemaChanges(SchemaIndex, ABC):
         A new replication is a ring change: `done` is called once it is decided, and the rows move
         in the background. An integer equal to the current total keeps the factors by datacenter.
         """
+        alter = partial(
+            self._alter_keyspace, name, replication, durable_writes, first_copy, done
+        )
+        if replication is None or self._new_placement(name, replication) is not None:
+            alter()
+        else:  # This node may have missed a change of the replication.
+            self.catch_up(lambda failure: done(failure) if failure else alter())
+
+    def _new_placement(self, name: str, replication: Replication | int) -> Replication | None:
+        """Return where a keyspace's copies must move; None if they stay, or if it is unknown."""
         present = self.keyspace(name)
-        placement = None if replication is None else self._placement(replication, present)
+        if present is None:
+            return None
+        placement = self._placement(replication, present)
+        # A keyspace that grows with the ring stops doing so, even if its replication stays.
+        stays = placement == target_of(present.replication) and not self._grows(name)
+        return None if stays else placement
+
+    def _alter_keyspace(
+        self,
+        name: str,
+        replication: Replication | int | None,
+        durable_writes: bool | None,
+        first_copy: bool | None,
+        done: Done,
+    ) -> None:
+        placement = None if replication is None else self._new_placement(name, replication)
         refusal = None if replication is None else self._too_many_copies(replication)
         if refusal is not None:
             done(refusal)
@@ -122,16 +159,12 @@ class SchemaChanges(SchemaIndex, ABC):
 
         def go_on(outcome: RequestRefused | RequestFailed | None) -> None:
             if outcome is None and not (first_copy is durable_writes is None):
-                self.change(f"alter keyspace {name}", change, done)
+                moved = f"the replication of {name} was changed"
+                self.change(f"alter keyspace {name}", change, _after(moved, done))
             else:
                 done(outcome)
 
-        # A keyspace that grows with the ring stops doing so, even if its replication stays.
-        if (
-            present is None
-            or placement is None
-            or (placement == target_of(present.replication) and not self._grows(name))
-        ):
+        if placement is None:
             self.change(f"alter keyspace {name}", change, done)
             return
         try:
@@ -222,6 +255,14 @@ class SchemaChanges(SchemaIndex, ABC):
             f"replication {copies} needs {copies} nodes and the ring has {nodes}: "
             "choose fewer copies or add nodes first"
         )
+
+
+def _after(step: str, done: Done) -> Done:
+    """Return the callback for a change that follows a committed `step`."""
+    advice = "alter the keyspace once most nodes are up (anel status)"
+    return lambda outcome: done(
+        partly_done(step, outcome, advice) if isinstance(outcome, LogUnavailable) else outcome
+    )
 
 
 def replication_in(placed: Sequence[Placed], keyspace: Keyspace, drops: int) -> Replication:

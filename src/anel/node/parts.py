@@ -402,7 +402,9 @@ class NodeParts:
             log=self.log,
             unfinished=self._unfinished_log,
         )
-        self.roles = RoleBook(store, self.log, self.log_gossip, self.requests)
+        self.roles = RoleBook(
+            store, self.log, self.log_gossip, self.requests, self.schema.spread
+        )
         self.log_recovery = LogRecovery(
             env=env,
             store=store,

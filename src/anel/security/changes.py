@@ -86,8 +86,11 @@ def revoke(roles: Roles, name: str, permissions: Iterable[str], resource: str) -
 def assign_owner(
     roles: Roles, resource: str, owner: str, done: Done, *, by: Actor = THE_NODE
 ) -> None:
-    """Make the creator of a keyspace or table its owner; an empty `owner` clears all grants."""
-    if any(roles):
+    """Make the creator of a keyspace or table its owner; an empty `owner` clears all grants.
+
+    Call it right after the change of the schema, with which this node has caught up.
+    """
+    if own(roles, resource, owner):
         what = f"{shown(resource)} belongs to {owner or 'nobody'}"
         roles.change(what, partial(own, roles, resource, owner), done, by=by)
     else:

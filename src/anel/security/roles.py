@@ -53,8 +53,15 @@ class Roles:
         """Call back once this node knows the roles; a joining node must receive them first."""
         callback()
 
+    def catch_up(self, done: Done) -> None:
+        """Wait until this node has all changes that are committed by now."""
+        done(None)
+
     def change(self, summary: str, make: Make, done: Done, *, by: Actor = THE_NODE) -> None:
         """Change roles and log the change; `done` is called once, with None on success.
+
+        If `make` changes nothing or raises a refusal, the answer waits until this node has caught
+        up with the ring. So every check of the present roles belongs into `make`.
 
         Args:
             summary: A description of the change, for the log.

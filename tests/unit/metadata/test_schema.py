@@ -138,16 +138,14 @@ def test_an_answer_that_cannot_be_read_confirms_nothing(town: Town) -> None:
     assert short(later.id) in str(outcome)
 
 
-def test_settling_spreads_a_change_that_another_node_has_made(town: Town) -> None:
-    maker, second, third = town.nodes
+def test_a_refusal_spreads_the_change_of_another_node_that_it_rests_on(town: Town) -> None:
+    maker, _, third = town.nodes
     maker.away.append(third.id)
     assert town.ask(town.create(0, "shop")) == [None]
     assert third.book.keyspace("shop") is None
-    assert town.ask(second.book.settle) == [None]
+    (outcome,) = town.ask(town.create(1, "shop"))
+    assert isinstance(outcome, AlreadyExists)
     assert third.book.keyspace("shop") is not None
-    at_once: list[Outcome] = []
-    second.book.settle(at_once.append)
-    assert at_once == [None]
 
 
 def test_every_node_makes_the_same_redis_keyspace(town: Town) -> None:

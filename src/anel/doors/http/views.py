@@ -61,6 +61,8 @@ async def browse_buckets(door: StatusDoor, request: Browse) -> Sheet:
 
 
 async def _siblings(door: StatusDoor, request: Browse) -> Sheet:
+    if request.ring.backend.table(BUCKETS, BUCKETS_TABLE) is None:  # Looking creates no tables.
+        raise request.not_found()
     bucket, _, key = request.path[0].partition("/")
     found = await door.backend.buckets.read(Place(bucket, key))
     if not found.versions or request.path[1:]:

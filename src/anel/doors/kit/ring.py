@@ -12,7 +12,14 @@ from anel.derived.sorted_index import SortedPage, SortedRange
 from anel.doors.kit.backend import Backend, Page, Table
 from anel.doors.kit.schema_port import Change
 from anel.env import Callback
-from anel.errors import AnelError, InvalidRequest, NotReady
+from anel.errors import (
+    AlreadyExists,
+    AnelError,
+    InvalidRequest,
+    NotReady,
+    Unconfirmed,
+    UnknownTable,
+)
 from anel.flow import Flow, Scheduler, Signal, next_turn
 from anel.programs.port import Ran
 from anel.programs.program import Program
@@ -137,6 +144,40 @@ class Ring:
             await call(partial(self.backend.schema.change, what, attempt))
         except InvalidRequest as refusal:
             raise (failures[-1] if failures else refusal) from None
+
+    async def judge_change(
+        self, attempt: Callable[[], Awaitable[T]], needless: T, warnings: list[str]
+    ) -> T:
+        """Run a request that looks at the local schema before it commits a change.
+
+        If it returns `needless` or is refused, that verdict gets the same treatment as one from
+        within `SchemaPort.change`, and the request runs again if this node was behind.
+
+        Args:
+            warnings: Those of the request. It receives the nodes that did not confirm in time.
+        """
+        schema, earlier = self.backend.schema, len(warnings)
+        verdict: T | AnelError = needless
+        for _ in range(2):  # The second attempt sees all that was committed before the request.
+            judged = schema.digest
+            del warnings[earlier:]
+            try:
+                verdict = await attempt()
+                if verdict is not needless:
+                    break
+            except (AlreadyExists, InvalidRequest, UnknownTable) as refusal:
+                verdict = refusal
+            try:
+                await call(partial(schema.change, "change nothing", lambda same, _: same))
+            except Unconfirmed as unconfirmed:
+                warnings.append(unconfirmed.text)
+            if schema.digest == judged:
+                break
+        return _checked(verdict)
+
+    async def catch_up(self) -> None:
+        """Wait until this node has all changes of schema and roles that are committed by now."""
+        await call(self.backend.schema.catch_up)
 
     async def let_others_run(self) -> None:
         """Go back to the event loop between two slices of a long job (CORRECTNESS 23)."""

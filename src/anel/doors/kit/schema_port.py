@@ -15,7 +15,11 @@ Change: TypeAlias = Callable[[Schema, Stamp], Schema]
 
 
 class SchemaPort(Protocol):
-    """Reads are local and immediate; changes are ordered by the ring's log."""
+    """Reads are local and immediate; changes are ordered by the ring's log.
+
+    The local schema may be behind the log. So a door judges a change inside `change`, or under
+    `anel.doors.kit.ring.Ring.judge_change` (CORRECTNESS 13).
+    """
 
     @property
     def digest(self) -> str:
@@ -45,11 +49,13 @@ class SchemaPort(Protocol):
     def change(self, what: str, change: Change, done: Done) -> None:
         """Commit a change through the ring's log, where `what` describes it.
 
-        `change` is called again if another change is committed first.
+        `change` is called again if another change is committed first. If it changes nothing or
+        raises a refusal, `done` waits until this node has caught up and every live node has the
+        schema that led to this verdict.
         """
 
-    def settle(self, done: Done) -> None:
-        """Wait until every live node has the changes that this one has, whoever made them."""
+    def catch_up(self, done: Done) -> None:
+        """Wait until this node has all changes of schema and roles that are committed by now."""
 
     def create_keyspace(
         self,

@@ -23,7 +23,7 @@ import msgspec
 
 from anel.config import OPERATOR_SOCKET, Tls
 from anel.env import short
-from anel.errors import AnelError, InvalidRequest, RequestFailed, RequestRefused
+from anel.errors import AnelError, InvalidRequest, RequestFailed, RequestRefused, partly_done
 from anel.node.node import Node
 from anel.node.own_states import nodes_without_key
 from anel.runtime.net import local_socket
@@ -180,8 +180,9 @@ class RoleOrders:
                 "copy the file encryption_keys to all nodes and restart them"
             )
         told = {"text": f"all secrets are encrypted with the key {newest}"}
+        has_begun = False
 
-        def go_on(outcome: RequestRefused | RequestFailed | None = None) -> None:
+        def go_on(outcome: RequestRefused | RequestFailed | None) -> None:
             try:
                 is_done = not access_keys.encrypted_anew(roles, keys, newest)
             except InvalidRequest as error:
@@ -190,9 +191,18 @@ class RoleOrders:
                 _tell(answer, told, outcome)
             else:
                 make = partial(access_keys.encrypted_anew, roles, keys, newest)
-                roles.change(f"secrets are encrypted with the key {newest}", make, go_on, by=by)
+                roles.change(
+                    f"secrets are encrypted with the key {newest}", make, changed, by=by
+                )
 
-        go_on()
+        def changed(outcome: RequestRefused | RequestFailed | None) -> None:
+            nonlocal has_begun
+            if outcome is not None and has_begun:
+                outcome = partly_done("some secrets were encrypted anew", outcome)
+            has_begun = True
+            go_on(outcome)
+
+        roles.catch_up(go_on)
 
     def _shared_key(self) -> str:
         """Return the fingerprint of the newest encryption key that every node has.

@@ -70,7 +70,7 @@ class SchemaInMemory:
             done,
         )
 
-    def settle(self, done: Done) -> None:
+    def catch_up(self, done: Done) -> None:
         done(None)
 
     def change(self, what: str, change: Change, done: Done) -> None:

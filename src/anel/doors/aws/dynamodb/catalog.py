@@ -36,10 +36,14 @@ def table_name(name_or_arn: str) -> str:
     return arn[1] if arn else name_or_arn
 
 
-def not_found(name: str = "") -> AwsError:
+class UnknownHereError(AwsError):
+    """This node's schema lacks a table that a request names, so the request has not begun."""
+
+
+def not_found(name: str = "", kind: type[AwsError] = AwsError) -> AwsError:
     """Return the error for a missing table; only operations on tables pass its `name`."""
     detail = name and f": Table: {shown(name)} not found"
-    return AwsError("ResourceNotFoundException", f"Requested resource not found{detail}")
+    return kind("ResourceNotFoundException", f"Requested resource not found{detail}")
 
 
 class Catalog:

@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
 from anel.data.dynamodb_rows import KEYSPACE
-from anel.doors.aws.dynamodb.catalog import Catalog, not_found, table_name
+from anel.doors.aws.dynamodb.catalog import Catalog, UnknownHereError, not_found, table_name
 from anel.doors.aws.dynamodb.statistics import Statistics
 from anel.doors.aws.dynamodb.table import ItemTable, stored_name
 from anel.doors.aws.errors import AwsError
@@ -53,7 +53,7 @@ class Context(NamedTuple):
         for permission in permissions:
             self.caller.require(permission, resource)
         if table is None:
-            raise not_found(name if is_named else "")
+            raise not_found(name if is_named else "", UnknownHereError)
         return table
 
 

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from anel.data.dynamodb_rows import KEYSPACE
 from anel.doors.aws.dynamodb import time_to_live
-from anel.doors.aws.dynamodb.catalog import Catalog
+from anel.doors.aws.dynamodb.catalog import Catalog, UnknownHereError
 from anel.doors.aws.dynamodb.context import Context, Operation
 from anel.doors.aws.dynamodb.operations import (
     batches,
@@ -56,6 +56,11 @@ class DynamoDb:
         has_tables = self._ring.backend.schema.keyspace(KEYSPACE) is not None
         self._ring.require_groups("DynamoDB", has_tables=has_tables)
         known.shape.validate(request)
-        return await known.run(
-            Context(self._ring, self.catalog, self._statistics, self._relay, caller), request
-        )
+        context = Context(self._ring, self.catalog, self._statistics, self._relay, caller)
+        try:
+            return await known.run(context, request)
+        except (
+            UnknownHereError
+        ):  # Another node may have said that the table exists (CORRECTNESS 13).
+            await self._ring.catch_up()
+        return await known.run(context, request)

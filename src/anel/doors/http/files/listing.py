@@ -7,7 +7,7 @@ import msgspec
 from anel.data.mutation import PREFIX_HEAD_SIZE, prefix_of_key
 from anel.doors.http.files.store import FileStore
 from anel.errors import InvalidRequest
-from anel.files.rows import NAMES, read_file
+from anel.files.rows import read_file
 from anel.limits import FILES_LISTED_MAX
 from anel.storage.summary import after
 
@@ -34,9 +34,7 @@ async def list_files(store: FileStore, folder: str, begin: str) -> Listing:
 
     `begin` is empty, or the `next` of the previous page.
     """
-    table = store.table(NAMES)
-    if table is None:
-        return Listing([])
+    table = store.names()
     try:
         start = table.id + binascii.unhexlify(begin)
     except ValueError as error:

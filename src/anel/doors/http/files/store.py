@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from anel.data.schema.schema import FILES
 from anel.doors.http.files.naming import Change, encode, read_answer
-from anel.doors.kit.backend import Backend
+from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.parts.store import PartStore, VersionFilter
 from anel.errors import NotReady
 from anel.files.rows import NAMES, ONLY_ROW, TABLES, File, prefix_of, read_file
@@ -26,6 +26,11 @@ class FileStore(PartStore):
         if any(self.table(name) is None for name in TABLES):
             raise NotReady("the tables of files have not been made yet; nothing was done")
 
+    def names(self) -> Table:
+        """Return the table of paths. A read creates it too, since other nodes may have files."""
+        self.make_tables()
+        return self.ring.own_table(FILES, NAMES, TABLES[NAMES])
+
     async def find(self, path: str) -> File | None:
         _, file = await self._run(path, b"")
         return file
@@ -46,9 +51,7 @@ class FileStore(PartStore):
         return named
 
     async def _run(self, path: str, payload: bytes) -> tuple[bool, File | None]:
-        table = self.table(NAMES)
-        if table is None:
-            return False, None
+        table = self.names()
         prefix = prefix_of(table, path.encode())
         program = Program(Language.FILES, prefix, (ONLY_ROW,), payload, writes=bool(payload))
         return read_answer(await self.ring.run(table, program), self.backend.now_ms())

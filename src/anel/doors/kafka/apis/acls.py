@@ -169,6 +169,7 @@ async def describe_acls(call: Call, request: Message) -> Message:
 
 async def create_acls(call: Call, request: Message) -> Message:
     roles = _roles(call)
+    await awaited(roles.catch_up)
     parsed: list[_Acl | KafkaError] = []
     for creation in request["creations"]:
         try:
@@ -187,6 +188,7 @@ async def create_acls(call: Call, request: Message) -> Message:
 
 
 async def delete_acls(call: Call, request: Message) -> Message:
+    await awaited(_roles(call).catch_up)  # The filters must match what the ring has now.
     remaining = await _visible(call)
     answers: list[Message] = []
     deleted: dict[_Acl, Message] = {}

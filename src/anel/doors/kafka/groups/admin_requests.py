@@ -8,6 +8,8 @@ from anel.doors.kafka.errors import Code, KafkaError, kafka_error
 from anel.doors.kafka.groups import apis, commands
 from anel.doors.kafka.groups.commands import State
 from anel.doors.kafka.groups.member_requests import RETRY
+from anel.doors.kafka.groups.store import GROUPS
+from anel.doors.kafka.tables import own_table
 from anel.security.permissions import Kind, Permission
 
 _NOT_FOUND_SINCE = 6  # Earlier versions of DescribeGroups only call a missing group dead.
@@ -18,6 +20,7 @@ _OPERATIONS = {Permission.SELECT: 1 << 3, Permission.DROP: 1 << 6, Permission.DE
 async def list_groups(call: Call, request: Message) -> Message:
     """List the groups whose coordinator this node is; clients ask every broker."""
     call.require_some(Permission.DESCRIBE, Kind.GROUP, Code.GROUP_AUTHORIZATION_FAILED)
+    own_table(call.broker.backend, GROUPS)  # Other nodes may have groups already.
     cluster = call.broker.cluster()
     states = [state.strip().lower() for state in request["states_filter"]]
     types = [each.lower() for each in request["types_filter"]]

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 
-from anel.data.schema.schema import KAFKA
 from anel.doors.kafka.apis.partitions import READ_AGAIN, for_each_partition, with_indexes
 from anel.doors.kafka.broker import Call, Handler
 from anel.doors.kafka.codec import Api, Message
@@ -14,7 +13,7 @@ from anel.doors.kafka.logs.producers import (
     scan_producers,
 )
 from anel.doors.kafka.patterns import matching
-from anel.doors.kafka.tables import partition_key
+from anel.doors.kafka.tables import own_table, partition_key
 from anel.doors.kafka.topics.topic import Topic, log_place
 from anel.doors.kafka.transactions.coordinator import RETRY, TRANSACTIONS
 from anel.doors.kafka.transactions.record import Record, State
@@ -131,11 +130,11 @@ async def list_transactions(call: Call, request: Message) -> Message:
     found: list[Message] = []
     unknown = [each for each in request["state_filters"] if each not in _STATES]
     response = {"unknown_state_filters": unknown, "transactions": found}
-    table = broker.backend.table(KAFKA, TRANSACTIONS)
-    if table is None or not any(
+    if not any(
         call.principal.may_on_some(each, Kind.TRANSACTIONAL_ID) for each in _TO_DESCRIBE
     ):
         return response
+    table = own_table(broker.backend, TRANSACTIONS)
     cluster, is_wanted = broker.cluster(), _filter_of(request)
     pages = broker.ring.scan(table, table.id, after(table.id), rows_max=KAFKA_SLICE_BATCHES)
     async for page in pages:

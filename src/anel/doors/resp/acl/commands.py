@@ -12,7 +12,7 @@ from anel.doors.resp.declarations.subcommand import run_subcommand
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, failure, wrong_arity
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Value, encode, error
-from anel.errors import InvalidRequest, RequestFailed, RequestRefused
+from anel.errors import InvalidRequest, RequestFailed, RequestRefused, partly_done
 from anel.security.audit import Actor, Origin
 from anel.security.changes import drop
 from anel.security.role import NAME_BYTES_MAX, PASSWORDS_MAX, Role
@@ -135,6 +135,19 @@ class UserChange(Operation):
         self._digests = list(digests(words).items())
 
     def begin(self) -> None:
+        """Start the change. Passwords are looked up among the role's, which must be current."""
+        if self._digests:
+            self._users.logins.roles.catch_up(self._caught_up)
+        else:
+            self._go_on()
+
+    def _caught_up(self, reason: RequestRefused | RequestFailed | None) -> None:
+        if reason is None:
+            self._go_on()
+        else:
+            self._done(reason)
+
+    def _go_on(self) -> None:
         """Process the next password, or change the role if none is left."""
         if not self._digests:
             roles = self._users.logins.roles
@@ -160,7 +173,7 @@ class UserChange(Operation):
             self.fail(stored)
             return
         self._stored[digest] = stored
-        self.begin()
+        self._go_on()
 
     def _changes(self) -> Changes:
         users = self._users
@@ -220,11 +233,21 @@ class UserRemoval(Operation):
     def __init__(self, client: Client, names: list[str]) -> None:
         super().__init__(client)
         self._roles = _users(client).logins.roles
-        self._names = [name for name in names if self._roles.get(name) is not None]
+        self._names = names
         self._count = 0
 
     def begin(self) -> None:
-        """Drop the next user, or finish."""
+        """Start by finding out which of the users exist."""
+        self._roles.catch_up(self._caught_up)
+
+    def _caught_up(self, reason: RequestRefused | RequestFailed | None) -> None:
+        if reason is not None:
+            self.finish(_answer(reason))
+            return
+        self._names = [name for name in self._names if self._roles.get(name) is not None]
+        self._drop_next()
+
+    def _drop_next(self) -> None:
         if not self._names:
             self.finish(b":%d\r\n" % self._count)
             return
@@ -234,10 +257,12 @@ class UserRemoval(Operation):
 
     def _done(self, reason: RequestRefused | RequestFailed | None) -> None:
         if reason is not None:
+            if self._count:
+                reason = partly_done(f"{self._count} of the users were deleted", reason)
             self.finish(_answer(reason))
             return
         self._count += 1
-        self.begin()
+        self._drop_next()
 
 
 def deluser(client: Client, words: list[bytes]) -> bytes | Operation:

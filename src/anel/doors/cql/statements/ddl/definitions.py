@@ -57,9 +57,31 @@ def plan_definition(
         InvalidRequest: A name needs a keyspace.
     """
     plan = _plan(statement, catalog, keyspace)
-    return (
-        plan if isinstance(statement, syntax.Use | syntax.Truncate) else plan.settling(catalog)
-    )
+    if isinstance(statement, syntax.Use | syntax.Truncate):
+        return plan
+
+    async def run(call: Call) -> Result:
+        node = ring.Ring(catalog.backend)
+        if _builds_on_schema(statement):
+            await node.catch_up()
+        return await node.judge_change(partial(plan.run, call), VOID, call.warnings)
+
+    return SchemaPlan(plan.keyspace, run)
+
+
+def _builds_on_schema(statement: Definition) -> bool:
+    """Return whether an outdated schema could make a statement commit only part of its work."""
+    if not isinstance(statement, syntax.AlterTable | syntax.AlterType):
+        return isinstance(
+            statement, syntax.AlterKeyspace
+        )  # It keeps the factors that it omits.
+    match statement.change:
+        case syntax.AddColumns() as change:
+            return change.if_not_exists
+        case syntax.DropColumns() | syntax.RenameColumns() as change:
+            return change.if_exists
+        case _:
+            return False
 
 
 def _plan(statement: Definition, catalog: Catalog, keyspace: str | None) -> SchemaPlan:

@@ -42,7 +42,7 @@ from anel.security.permissions import (
     table_path,
 )
 from anel.security.role import Role
-from anel.security.roles import ANYONE, Make, Principal, Roles
+from anel.security.roles import ANYONE, Changes, Make, Principal, Roles
 
 
 def _columns(table: str, *columns: str) -> tuple[ColumnSpec, ...]:
@@ -176,11 +176,13 @@ class RolePlan:
             )
         needed = [Permission.AUTHORIZE, *wanted]
         check(call.principal, tuple((each, resource) for each in needed))
-        if roles.get(statement.grantee) is None:
-            raise InvalidRequest(f"Role {statement.grantee} doesn't exist")
-        self._check_exists(resource, roles)
         do = changes.revoke if statement.is_revoked else changes.grant
-        make = partial(do, roles, statement.grantee, wanted, resource)
+
+        def make() -> Changes:
+            changed = do(roles, statement.grantee, wanted, resource)
+            self._check_exists(resource, roles)
+            return changed
+
         verb = "revoke" if statement.is_revoked else "grant"
         what = f"{verb} {', '.join(wanted)} on {shown(resource)}, {statement.grantee}"
         _change(call, roles, what, make)

@@ -30,7 +30,7 @@ Run: TypeAlias = Callable[[Call], Awaitable[Result]]
 class SchemaPlan:
     """The plan of a statement without markers or result rows; `run` executes it."""
 
-    __slots__ = ("_run", "keyspace")
+    __slots__ = ("keyspace", "run")
 
     markers: tuple[ColumnSpec, ...] = ()
     partition_key_markers: tuple[int, ...] = ()
@@ -38,7 +38,7 @@ class SchemaPlan:
 
     def __init__(self, keyspace: str, run: Run) -> None:
         self.keyspace = keyspace
-        self._run = run
+        self.run = run
 
     def execute(self, call: Call) -> None:
         def answer(outcome: Outcome) -> None:
@@ -47,28 +47,7 @@ class SchemaPlan:
             else:
                 call.done(outcome)
 
-        ring.spawn(partial(self._run, call), answer)
-
-    def settling(self, catalog: Catalog) -> "SchemaPlan":
-        """Return a plan that also waits for all live nodes if it finds its work done.
-
-        Another client may have done it a moment ago, and the change may still be spreading.
-        """
-
-        async def settle(call: Call) -> None:
-            await _confirmed(call, catalog.backend.schema.settle)
-
-        async def run(call: Call) -> Result:
-            try:
-                result = await self._run(call)
-            except AlreadyExists:
-                await settle(call)
-                raise
-            if result is VOID:
-                await settle(call)
-            return result
-
-        return SchemaPlan(self.keyspace, run)
+        ring.spawn(partial(self.run, call), answer)
 
 
 def full_name(table: TableName, keyspace: str | None) -> tuple[str, str]:
@@ -121,17 +100,12 @@ async def commit(
             an error.
     """
     try:
-        await _confirmed(call, start)
+        await ring.call(lambda done: start(done=done))
+    except Unconfirmed as unconfirmed:
+        # The change is committed. Cassandra also responds before nodes that are down learn of it.
+        call.warnings.append(unconfirmed.text)
     except (AlreadyExists, UnknownTable):
         if is_lenient:
             return VOID
         raise
     return change
-
-
-async def _confirmed(call: Call, start: Callable[..., None]) -> None:
-    try:
-        await ring.call(lambda done: start(done=done))
-    except Unconfirmed as unconfirmed:
-        # The change is committed. Cassandra also responds before nodes that are down learn of it.
-        call.warnings.append(unconfirmed.text)

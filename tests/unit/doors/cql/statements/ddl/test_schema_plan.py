@@ -92,6 +92,6 @@ def test_a_plan_has_no_markers_and_no_rows_and_can_run_again() -> None:
 def test_a_statement_that_finds_its_work_done_waits_for_the_other_nodes(text, waits):
     bench = Bench()
     bench.make(SHOP, CART)
-    bench.schema.settle = lambda done: done(Unconfirmed("node 2 is late"))
+    bench.schema.change = lambda _, __, done: done(Unconfirmed("node 2 is late"))
     bench.run(text)
     assert bench.warnings == ["node 2 is late"] * waits
