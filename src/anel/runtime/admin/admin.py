@@ -43,7 +43,14 @@ from anel.doors.kit.parts.store import PartStore, VersionFilter
 from anel.doors.kit.parts.sweeper import Sweeper
 from anel.doors.resp.databases import SINGLE
 from anel.env import NodeId, address_text, short
-from anel.errors import InvalidRequest, NotReady, RequestFailed, RequestRefused, UnknownTable
+from anel.errors import (
+    InvalidRequest,
+    NotReady,
+    RequestFailed,
+    RequestRefused,
+    UnknownTable,
+    partly_done,
+)
 from anel.internode.handshake import ClockConflict
 from anel.membership.endpoint import Endpoint, Standing
 from anel.node.cut_off import is_cut_off
@@ -348,9 +355,16 @@ class NodeAdmin:
     def _revoking_grants(self, keyspace: str, by: Actor, done: Answer) -> Answer:
         """Wrap `done` so that a successful change also revokes all grants on the keyspace."""
 
+        def revoked(outcome: RequestRefused | RequestFailed | None) -> None:
+            advice = "roles may still have permissions on it (anel role list)"
+            done(
+                outcome
+                and partly_done(f"the change of {keyspace} was committed", outcome, advice)
+            )
+
         def changed(outcome: RequestRefused | RequestFailed | None) -> None:
             if outcome is None:
-                assign_owner(self._node.roles, keyspace_path(keyspace), "", done, by=by)
+                assign_owner(self._node.roles, keyspace_path(keyspace), "", revoked, by=by)
             else:
                 done(outcome)
 

@@ -5,6 +5,7 @@ can store it, as a hint if necessary (ANY). Retrying a write at ANY writes the s
 """
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from anel.data import mutation
@@ -28,7 +29,7 @@ from anel.data.token import murmur3_token
 from anel.doors.http.buckets.context import Context
 from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.ring import Ring
-from anel.errors import AlreadyExists, AnelError, Failed, NotReady, Timeout, Unavailable
+from anel.errors import AlreadyExists, AnelError, Failed, Timeout, Unavailable
 from anel.limits import BUCKET_ANSWER_BYTES_MAX, SIBLINGS_MAX
 
 _NO_QUORUM = (Unavailable, Timeout, Failed)
@@ -77,8 +78,6 @@ class Buckets:
 
     async def read(self, place: Place) -> Found:
         table = self._table()
-        if table is None:
-            return Found(())  # Nothing was ever written to a bucket.
         try:
             return await self._read(table, place, ConsistencyLevel.QUORUM)
         except _NO_QUORUM:
@@ -89,11 +88,7 @@ class Buckets:
 
         Return the context of a client that has seen this write.
         """
-        if self._table() is None:
-            self._backend.schema.found_tables(BUCKETS, TABLES)
         table = self._table()
-        if table is None:
-            raise NotReady("the buckets table has not been created yet; nothing was done")
         if content is not None:
             await self._check_siblings(table, place, seen)
         backend = self._backend
@@ -111,17 +106,25 @@ class Buckets:
             known = Context([dot], vector)
         if records:
             change = mutation.encode(now, _prefix(table, place), sorted(records))
-            # The coordinator must not stamp it again: its timestamp is part of its dot.
-            try:
-                await self._ring.write(table, change, server_stamped=False)
-            except _NO_QUORUM:
-                await self._ring.write(
-                    table, change, ConsistencyLevel.ANY, server_stamped=False
-                )
+            await self._store(table, change)
         return known
 
-    def _table(self) -> Table | None:
-        return self._backend.table(BUCKETS, BUCKETS_TABLE)
+    async def _store(self, table: Table, change: bytes) -> None:
+        # The coordinator must not stamp it again: its timestamp is part of its dot.
+        write = partial(self._ring.write, table, change, server_stamped=False)
+        try:
+            await write(ConsistencyLevel.QUORUM)
+        except Unavailable:
+            await write(ConsistencyLevel.ANY)
+        except (Timeout, Failed) as unknown:
+            try:
+                await write(ConsistencyLevel.ANY)
+            except AnelError as error:  # It may say that nothing was done, which is not known.
+                raise unknown from error
+
+    def _table(self) -> Table:
+        """Return the table. A read creates it too, since other nodes may have values already."""
+        return self._ring.own_table(BUCKETS, BUCKETS_TABLE, TABLES[BUCKETS_TABLE])
 
     async def _check_siblings(self, table: Table, place: Place, seen: Context) -> None:
         try:

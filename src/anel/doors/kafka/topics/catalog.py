@@ -25,7 +25,7 @@ from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.object_rows import object_in
 from anel.doors.kit.ring import Ring
 from anel.env import Callback
-from anel.errors import AnelError, Overloaded
+from anel.errors import AnelError, Overloaded, partly_done
 from anel.flow import Flow
 from anel.limits import (
     FANOUT_MAX,
@@ -162,7 +162,11 @@ class Catalog:
                 "partitions in all",
             )
         if not reply.code and evaluator.concerns_logs(old, new):
-            await _tell_logs(self._ring, new, self._news.notify)
+            try:
+                await _tell_logs(self._ring, new, self._news.notify)
+            except AnelError as error:
+                done = f"the change of topic {new.name} was committed"
+                raise partly_done(done, error, "the ring completes it by itself") from error
         return not reply.code
 
     async def _read(self, names: list[str] | None) -> dict[str, Topic]:

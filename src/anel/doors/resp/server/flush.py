@@ -8,6 +8,7 @@ Source: CORRECTNESS 12.
 
 from functools import partial
 
+from anel.doors.kit.backend import Page
 from anel.doors.kit.ring import Ring, call
 from anel.doors.resp.client import Client
 from anel.doors.resp.databases import Database
@@ -17,8 +18,13 @@ from anel.doors.resp.execution.running import run_planned
 from anel.doors.resp.layout import head_of
 from anel.doors.resp.plan import Plan, Spread, plan_of
 from anel.doors.resp.protocol.failure import SYNTAX
-from anel.doors.resp.protocol.reply import OK
+from anel.doors.resp.protocol.reply import OK, error
+from anel.errors import RequestFailed
 from anel.limits import CLOCK_DRIFT_MS_MAX, RANGE_RECORDS_MAX
+
+_PARTLY_DONE = error(
+    "UNKNOWN X12: some keys were deleted and others may remain (anel status): send FLUSHDB again"
+)
 
 
 @in_flow
@@ -46,20 +52,32 @@ async def flushdb(client: Client, words: list[bytes]) -> bytes:
         if reply.startswith(b"-"):
             return reply
     # At QUORUM whatever the client's reads use, or the scan could miss acknowledged keys.
-    async for page in Ring(backend).scan(
+    pages = Ring(backend).scan(
         table, *database.bounds(table.id), rows_max=RANGE_RECORDS_MAX, past=database.past
-    ):
-        slowest_clock_ms = backend.now_ms() - CLOCK_DRIFT_MS_MAX
-        keys = [
-            key
-            for store_key, raw in page.rows
-            if (key := database.key_of(store_key)) is not None
-            and head_of(raw, slowest_clock_ms) is not None
-        ]
-        if keys and (reply := await _delete(client, keys)).startswith(b"-"):
-            return reply
+    )
+    has_deleted = False
+    try:
+        async for page in pages:
+            if keys := _live_keys(client, page):
+                if (reply := await _delete(client, keys)).startswith(b"-"):
+                    return _PARTLY_DONE if has_deleted else reply
+                has_deleted = True
+    except RequestFailed:
+        if has_deleted:  # The scan's error may say that nothing was done.
+            return _PARTLY_DONE
+        raise
     client.door.events.emptied()
     return OK
+
+
+def _live_keys(client: Client, page: Page) -> list[bytes]:
+    slowest_clock_ms = client.backend.now_ms() - CLOCK_DRIFT_MS_MAX
+    return [
+        key
+        for store_key, raw in page.rows
+        if (key := client.database.key_of(store_key)) is not None
+        and head_of(raw, slowest_clock_ms) is not None
+    ]
 
 
 async def _delete(client: Client, keys: list[bytes]) -> bytes:
