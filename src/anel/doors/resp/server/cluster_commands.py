@@ -60,6 +60,11 @@ def _places(client: Client) -> list[NodePlace]:
     return sorted(places, key=lambda place: place.is_self)
 
 
+def is_primary_for(client: Client) -> bool:
+    """Return whether this node is the one that a client is told is the primary."""
+    return any(place.is_self for place in _places(client)[:1])
+
+
 def slots(client: Client, words: list[bytes]) -> bytes:
     """CLUSTER SLOTS."""
     nodes: list[Value] = [

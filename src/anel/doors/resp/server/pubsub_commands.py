@@ -24,9 +24,11 @@ from anel.doors.resp.pubsub.subscriptions import (
     Kind,
     may_hear_events,
 )
+from anel.doors.resp.server.cluster_commands import is_primary_for
 from anel.doors.resp.state.sentinel import SWITCH_MASTER
 from anel.env import NodeId
 
+_GLIDE_CLUSTER_NAME = b"glide_management_connection"
 _PREFIXES = {Kind.CHANNEL: "", Kind.PATTERN: "p", Kind.SHARD: "s"}
 
 
@@ -59,12 +61,28 @@ def _count(
 ) -> bytes | Operation:
     """Ask all nodes about subscribers, unless the client treats this node as a replica.
 
-    Clients like ioredis add up the answers of the primary and its replicas, so a client that
-    has sent READONLY gets the empty answer `nothing`.
+    Cluster clients add up the answers of the primary and its replicas, so a replica gives them
+    the empty answer `nothing`.
     """
-    if client.is_readonly:
+    if _asks_replicas(client) and not is_primary_for(client):
         return encode(reply([nothing]), client.protocol)
     return _ask(client, reply, name, *asked)
+
+
+def _asks_replicas(client: Client) -> bool:
+    """Return whether a connection belongs to a cluster client that also asks replicas.
+
+    Most of them send READONLY. Valkey GLIDE need not, but its cluster client, unlike its
+    standalone one, keeps a second connection with a fixed name to each node.
+    """
+    return client.is_readonly or (
+        bool(client.library)
+        and any(
+            other.name == _GLIDE_CLUSTER_NAME
+            and (other.host, other.library) == (client.host, client.library)
+            for other in client.door.clients.values()
+        )
+    )
 
 
 def _publish(kind: Kind, client: Client, words: list[bytes]) -> bytes | Operation:
@@ -231,7 +249,7 @@ PUBSUB = Command(
         ),
     ),
     complexity="Depends on the subcommand",
-    note="Covers all nodes. A `READONLY` connection gets empty results, because cluster clients add up the replies of all nodes.",
+    note="Covers all nodes. Cluster clients add up the replies of all nodes, so only the primary gives them results. They are recognised by `READONLY`, or as Valkey GLIDE's cluster client.",
 )
 
 

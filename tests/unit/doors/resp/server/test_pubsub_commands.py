@@ -1,5 +1,7 @@
 """Under test: subscribers hear what is published on any node, as from redis-server 7.0.15."""
 
+import re
+
 import pytest
 
 from anel import limits
@@ -61,14 +63,46 @@ def test_pubsub_tells_of_all_nodes(ring: list[FakeConnection]) -> None:
     )
 
 
+COUNTS = (b"PUBSUB NUMSUB a", b"PUBSUB SHARDNUMSUB a", b"PUBSUB NUMPAT", b"PUBSUB CHANNELS")
+ONE = b"*2\r\n$1\r\na\r\n:1\r\n" * 2 + b":1\r\n*1\r\n$1\r\na\r\n"
+NONE = b"*2\r\n$1\r\na\r\n:0\r\n" * 2 + b":0\r\n*0\r\n"
+GLIDE = b"CLIENT SETINFO LIB-NAME GlidePy"
+
+
+@pytest.fixture
+def subscribed(ring: list[FakeConnection]) -> list[FakeConnection]:
+    """Give a connection to each of three nodes, which know their places and have one subscriber."""
+    places = ring[0].node.places("resp")
+    for client, own in zip(ring, places, strict=True):
+        seen = [place._replace(is_self=place is own) for place in places]
+        client.node.places = lambda _, seen=seen: seen
+    FakeConnection(ring[0].node, ring[0].door).send(
+        b"SUBSCRIBE a", b"SSUBSCRIBE a", b"PSUBSCRIBE *a"
+    )
+    return ring
+
+
 def test_a_client_that_asks_primary_and_replicas_counts_once(
-    ring: list[FakeConnection],
+    subscribed: list[FakeConnection],
 ) -> None:
-    ring[0].send(b"SUBSCRIBE a")
-    assert ring[1].send(b"PUBSUB NUMSUB a") == b"*2\r\n$1\r\na\r\n:1\r\n"
-    assert ring[2].send(
-        b"READONLY", b"PUBSUB NUMSUB a", b"PUBSUB NUMPAT", b"PUBSUB CHANNELS"
-    ) == (b"+OK\r\n*2\r\n$1\r\na\r\n:0\r\n:0\r\n*0\r\n")
+    for client in subscribed:
+        client.send(b"READONLY")
+    primary = int(re.findall(rb"10\.0\.0\.(\d)", subscribed[0].send(b"CLUSTER SLOTS"))[0])
+    expected = [ONE if at == primary else NONE for at in (1, 2, 3)]
+    assert [client.send(*COUNTS) for client in subscribed] == expected
+
+
+def test_glide_counts_once_as_a_client_of_one_node_and_of_a_cluster(
+    subscribed: list[FakeConnection],
+) -> None:
+    for client in subscribed:
+        client.send(GLIDE)
+    assert [client.send(*COUNTS) for client in subscribed] == [ONE] * 3
+    for client in subscribed:
+        management = FakeConnection(client.node, client.door)
+        management.send(GLIDE, b"CLIENT SETNAME glide_management_connection")
+        assert FakeConnection(client.node, client.door).send(*COUNTS) == ONE
+    assert sorted(client.send(*COUNTS) for client in subscribed) == [NONE, NONE, ONE]
 
 
 def test_in_version_2_a_subscriber_may_run_few_commands(client: FakeConnection) -> None:
