@@ -299,7 +299,8 @@ RESP_UNREAD_BYTES_MAX = (
     32 * MIB
 )  # A subscriber that reads no faster is cut off: Redis's default.
 RESP_TRACKED_KEYS_MAX = 1_000_000  # That clients cache: Redis's default. The oldest is let go.
-RESP_EXPIRIES_MAX = 1_000_000  # Keys whose end is told: 200 MB. Of more, it is not.
+RESP_EXPIRIES_MAX = 1_000_000  # Cached keys whose end is told: 200 MB. Of more, it is not.
+RESP_EXPIRY_EVENTS_MAX = 250_000  # Keys that await `expired`: 50 MB. A scan finds later ones.
 RESP_SCRIPT_BYTES_MAX = 64 * MIB  # Of memory of one script.
 RESP_SCRIPT_COMPILED_BYTES_MAX = MIB  # Of source, in one interpreter: 30 of BullMQ's scripts.
 RESP_SCRIPT_QUESTION_ROUNDS_MAX = 16  # Runs of a script that each ask the server something new.

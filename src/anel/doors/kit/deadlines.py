@@ -4,11 +4,13 @@ They live in this node's memory only. A deadline that must survive a restart bel
 """
 
 from collections.abc import Callable
-from heapq import heappop, heappush
+from heapq import heapify, heappop, heappush
+from statistics import median_high
 from typing import Generic, Protocol, TypeVar
 
 from anel.env import Callback, Timer
 
+_SAMPLE_SIZE = 1_000
 _DELAY_MS_MAX = 3_600_000  # Timers of weeks overflow in some event loops.
 
 K = TypeVar("K")
@@ -42,6 +44,26 @@ class Deadlines(Generic[K]):
         # Each key has an entry at or before its deadline, so postponing one leaves the heap alone.
         self._heap: list[tuple[int, K]] = []
         self._timer: tuple[int, Timer] | None = None
+
+    def __len__(self) -> int:
+        return len(self._deadlines)
+
+    def get(self, key: K) -> int | None:
+        return self._deadlines.get(key)
+
+    def median_ms(self) -> int:
+        """Estimate the median of the deadlines from a sample; return 0 if there are none."""
+        step = 1 + len(self._deadlines) // _SAMPLE_SIZE
+        return median_high(list(self._deadlines.values())[::step] or [0])
+
+    def drop_after(self, last_ms: int) -> None:
+        """Forget the deadlines that are later than `last_ms`."""
+        self._deadlines = {key: ms for key, ms in self._deadlines.items() if ms <= last_ms}
+        self._heap = [(ms, key) for key, ms in self._deadlines.items()]
+        heapify(self._heap)
+        if not self._heap and self._timer is not None:
+            self._timer[1].cancel()
+            self._timer = None
 
     def set(self, key: K, deadline_ms: int) -> bool:
         """Set or move a key's deadline; return False if there is no room for another key."""

@@ -134,6 +134,9 @@ class FakeProgramRunner:
         assert len(set(program.suffixes)) == len(program.suffixes)
         self._node.do(lambda: self._run(program, done))
 
+    def finish_pending(self, table, prefix, level, done) -> None:
+        done(None)
+
     def _run(self, program: Program, done: Ran) -> None:
         node = self._node
         if node.failure is not None:

@@ -88,7 +88,8 @@ class _Transfer(Operation):
                 events.expires(target.number, key, self._expire_at_ms)
             door.watches.notify([target.name(key), source.name(self._source_key)])
         elif isinstance(result, WriteTimeout) and door.events.are_wanted:
-            door.events.may_have_changed([self._source_key, self._target_key])
+            door.events.may_have_changed(source.number, [self._source_key])
+            door.events.may_have_changed(target.number, [self._target_key])
         self.finish(failure(result) if isinstance(result, AnelError) else result[0])
 
 

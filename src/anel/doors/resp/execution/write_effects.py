@@ -86,4 +86,4 @@ class WriteEffects:
         if self._has_script:
             events.emptied()
         else:
-            events.may_have_changed(self._keys)
+            events.may_have_changed(self._client.database.number, self._keys)

@@ -9,26 +9,25 @@ to all.
 Notifications can be lost when a link or a node fails. Each node counts those that it has sent to
 a listener, and reports the count at each renewal. If it differs from the number received, the
 listener tells its clients to drop their whole caches.
+
+No write causes the event `expired`. Each listening node finds it out for its own clients
+(`expiries`), and writers tell it the expiries that they set. These messages are numbered, so that
+it can scan the keys again if one is lost. Until all nodes run release 0.7, a writer instead watches
+its own keys and sends the event to all listeners.
 """
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import IntFlag
 
-from anel.coordinator.fault import guarded
-from anel.data.consistency import ConsistencyLevel
-from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.kit.backend import Backend
-from anel.doors.kit.deadlines import Deadlines
 from anel.doors.kit.peer_calls import SELF, PeerCalls
 from anel.doors.resp.databases import Database
-from anel.doors.resp.layout import lasting_head_of
 from anel.doors.resp.pubsub.event_classes import is_wanted
+from anel.doors.resp.pubsub.expiries import UNKNOWN, Expiries
 from anel.doors.resp.pubsub.subscriptions import Kind, Subscriptions
 from anel.doors.resp.pubsub.tracking import Client, Tracking
 from anel.env import Callback, NodeId, Timer
-from anel.errors import AnelError
-from anel.limits import RESP_EXPIRIES_MAX
 
 RENEWAL_MS = 5_000
 _LEASE_NS = 3 * RENEWAL_MS * 1_000_000
@@ -49,12 +48,14 @@ class _Listener:
         until_ns: When the registration expires unless it is renewed.
         since: When the registration began.
         told: How many notifications were sent to the node since then.
+        told_expiries: How many messages about expiries were sent to it.
     """
 
     wants: Wants
     until_ns: int
     since: int
     told: int = 0
+    told_expiries: int = 0
 
 
 class KeyspaceEvents:
@@ -79,7 +80,10 @@ class KeyspaceEvents:
         self._tracking = tracking
         self._backend = backend
         self._databases = databases
-        self._expiries = Deadlines(backend, self._ended, capacity=RESP_EXPIRIES_MAX)
+        self._expiries: Expiries | None = None  # While this node watches any.
+        self._has_scanned = False  # For the present subscribers of `expired`.
+        self._heard_expiries: dict[NodeId, int] = {}  # The number of each peer's last message.
+        self._registered = Wants(0)  # What the other nodes know to be wanted here.
         self._wants = Wants(0)  # What local clients want; reduced only at a renewal.
         self._listeners: dict[NodeId, _Listener] = {}
         # By peer: its `since`, and the number of notifications received.
@@ -90,6 +94,7 @@ class KeyspaceEvents:
         self.classes = classes
         calls.functions["listening"] = self._on_listening
         calls.functions["changed"] = self._on_changed
+        calls.functions["expiries"] = self._on_expiries
 
     # Called by writes.
 
@@ -115,15 +120,18 @@ class KeyspaceEvents:
         """Invalidate all keys in client-side caches."""
         self.changed(0, b"", b"")
 
-    def may_have_changed(self, keys: Iterable[bytes]) -> None:
-        """Invalidate some keys in client-side caches, without an event."""
+    def may_have_changed(self, database: int, keys: Iterable[bytes]) -> None:
+        """Invalidate some keys in client-side caches, and look up their expiries."""
         for key in keys:
             self.changed(0, b"", key)
+            self.expires(database, key, UNKNOWN)
 
     def expires(self, database: int, key: bytes, ends_ms: int) -> None:
         """Publish `expired` when a key expires, unless it is written before that."""
-        if self.are_wanted:
-            self._expiries.set((database, key), ends_ms)
+        if self._expiries is not None:
+            self._expiries.watch(database, key, ends_ms)
+        for peer, listener in self._listeners.items():
+            self._tell_expiries(peer, listener, [(database, key, ends_ms)])
 
     # Called by local clients.
 
@@ -143,6 +151,8 @@ class KeyspaceEvents:
     # Between nodes.
 
     def _tell(self, done: Callback) -> None:
+        wants = self._wants
+
         def take(answers: dict[NodeId, tuple[int, str, int, int]]) -> None:
             del answers[SELF]
             for set_at, classes, *_ in answers.values():
@@ -150,10 +160,13 @@ class KeyspaceEvents:
             heard = {peer: (since, told) for peer, (_, _, since, told) in answers.items()}
             if heard != self._heard:  # A node that was silent may have written, too.
                 self._tracking.forget_all()
-            self._heard = heard
+            if not self._heard.keys() <= heard.keys():  # It may have died before it could tell.
+                self._scan_again()
+            self._heard, self._registered = heard, wants
+            self._look()
             done()
 
-        self._calls.ask(take, "listening", int(self._wants), self._set_at, self.classes)
+        self._calls.ask(take, "listening", int(wants), self._set_at, self.classes)
 
     def _on_listening(
         self, peer: NodeId, wants: int, set_at: int, classes: str
@@ -170,6 +183,8 @@ class KeyspaceEvents:
         else:
             self._listeners.pop(peer, None)
         self._adopt(set_at, classes)
+        if peer in self._listeners:  # An empty message reveals the loss of the last one.
+            self._tell_expiries(peer, self._listeners[peer], [])
         return self._set_at, self.classes, since, told
 
     def _adopt(self, set_at: int, classes: str) -> None:
@@ -185,6 +200,7 @@ class KeyspaceEvents:
         self.are_wanted = bool(wants & Wants.KEYS) or (bool(wants) and bool(self.classes))
         if wants and self._timer is None:
             self._timer = self._backend.set_timer(RENEWAL_MS, self._renew)
+        self._watch_expiries()
 
     def _renew(self) -> None:
         self._timer = None
@@ -200,11 +216,68 @@ class KeyspaceEvents:
                 self._wants |= Wants.KEYS
             self._tell(lambda: None)
         self._look()
+        if self._expiries is not None:
+            self._expiries.on_timer()
 
     def _on_changed(self, peer: NodeId, database: int, event: bytes, key: bytes) -> None:
         since, count = self._heard.get(peer, (0, 0))
         self._heard[peer] = (since, count + 1)
         self._deliver(database, event, key, None)
+
+    # Expiries.
+
+    @property
+    def _listeners_watch(self) -> bool:
+        """Whether expiries are watched by the nodes that listen, rather than those that write."""
+        return self._backend.all_nodes_support("RELEASE_0_7")
+
+    def _needs_expiries(self, wants: Wants) -> bool:
+        return bool(wants & Wants.KEYS) or (bool(wants) and is_wanted(b"expired", self.classes))
+
+    def _watch_expiries(self) -> None:
+        """Begin or end watching; scan the keys once all writers know of a subscriber here."""
+        listeners_watch = self._listeners_watch
+        if not (self._needs_expiries(self._wants) if listeners_watch else self.are_wanted):
+            if self._expiries is not None:
+                self._expiries.close()
+            self._expiries, self._has_scanned = None, False
+            self._heard_expiries.clear()
+            return
+        if self._expiries is None:
+            self._expiries = Expiries(self._backend, self._databases, self._on_expired)
+        subscribed = self._registered & self._wants & Wants.EVENTS
+        had_scanned = self._has_scanned
+        self._has_scanned = listeners_watch and self._needs_expiries(subscribed)
+        if not had_scanned:
+            self._scan_again()
+
+    def _scan_again(self) -> None:
+        if self._expiries is not None and self._has_scanned:
+            self._expiries.scan()
+
+    def _tell_expiries(
+        self, peer: NodeId, listener: _Listener, expiries: list[tuple[int, bytes, int]]
+    ) -> None:
+        if self._needs_expiries(listener.wants) and self._listeners_watch:
+            listener.told_expiries += 1
+            self._calls.tell([peer], "expiries", listener.told_expiries, expiries)
+
+    def _on_expiries(
+        self, peer: NodeId, number: int, expiries: list[tuple[int, bytes, int]]
+    ) -> None:
+        if self._expiries is None:
+            return
+        for database, key, ends_ms in expiries:
+            self._expiries.watch(database, key, ends_ms)
+        if self._heard_expiries.get(peer) != number - 1:
+            self._scan_again()
+        self._heard_expiries[peer] = number
+
+    def _on_expired(self, database: int, key: bytes) -> None:
+        if self._listeners_watch:
+            self._deliver(database, b"expired", key, None)
+        else:
+            self.changed(database, b"expired", key)
 
     # Delivery to local clients.
 
@@ -225,21 +298,3 @@ class KeyspaceEvents:
         if "E" in self.classes:
             channel = b"__keyevent@%d__:%b" % (database, event)
             self._subscriptions.deliver(Kind.CHANNEL, channel, key, key)
-
-    def _ended(self, named: tuple[int, bytes], ends_ms: int) -> None:
-        """Publish `expired` for a key, unless a write has changed its expiry in the meantime."""
-        table = self._backend.table_by_id(REDIS_TABLE_ID)
-        if table is None or not self.are_wanted:
-            return
-        database, key = named
-
-        def take(raw: bytes | AnelError) -> None:
-            if isinstance(raw, bytes):
-                head = lasting_head_of(raw)
-                if head is not None and head.expire_at_ms == ends_ms:
-                    self.changed(database, b"expired", key)
-
-        prefix, suffix = self._databases[database].place(table.id, key)
-        self._backend.read_row(
-            table, prefix + suffix, ConsistencyLevel.QUORUM, guarded(take, take)
-        )
