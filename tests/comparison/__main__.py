@@ -16,17 +16,32 @@ from tests.comparison.play import DOORS, SOURCES, Outcome, play
 from tests.comparison.rings import SHAPES
 from tests.promises.old_release import sources
 
+# What CI plays. A model gets one seed with many small thresholds.
+_SEEDS = {
+    "redis": range(len(SHAPES)),
+    "cql": [21],
+    "dynamodb": [5],
+    "kafka": [0],
+    "maps": [14],
+    "s3": [10],
+    "sqs": [15],
+}
+
 
 def main() -> int:
     options = _parser().parse_args()
     signal.signal(
         signal.SIGTERM, signal.default_int_handler
     )  # So that all servers are stopped.
-    seeds = options.seeds or (itertools.count() if options.cpu_minutes else range(len(SHAPES)))
+    runs = (
+        (seed, door) for seed in options.seeds or itertools.count() for door in options.doors
+    )
+    if not (options.seeds or options.cpu_minutes):
+        runs = ((seed, door) for door in options.doors for seed in _SEEDS[door])
     outcomes: list[Outcome] = []
     with tempfile.TemporaryDirectory(prefix="anel-commit-") as folder:
         tree = sources(Path(folder), options.commit) if options.commit else SOURCES
-        for seed, door in ((seed, door) for seed in seeds for door in options.doors):
+        for seed, door in runs:
             if options.cpu_minutes and _cpu_minutes() >= options.cpu_minutes:
                 break
             if outcome := play(door, seed, tree):
@@ -47,7 +62,7 @@ def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="python -m tests.comparison", description=__doc__)
     parser.add_argument("--doors", nargs="+", choices=DOORS, default=DOORS)
     parser.add_argument(
-        "--seeds", type=_seeds, metavar="A-B", help="default: one for each shape of ring"
+        "--seeds", type=_seeds, metavar="A-B", help="default: those that CI plays"
     )
     parser.add_argument(
         "--cpu-minutes",

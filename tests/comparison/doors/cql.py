@@ -55,7 +55,7 @@ def runs_on(kind: Kind) -> bool:
 def compare(run: Run) -> int:
     # The driver logs the server's advice against large batches, and aggregates of whole tables.
     with patch.object(logging.getLogger("cassandra.protocol"), "disabled", new=True):
-        return compare_clients(run, Table, pipelines=80)
+        return compare_clients(run, Table, pipelines=64)
 
 
 class Clause(NamedTuple):

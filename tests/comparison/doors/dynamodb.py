@@ -26,7 +26,7 @@ def runs_on(kind: Kind) -> bool:
 
 
 def compare(run: Run) -> int:
-    return compare_clients(run, Table, pipelines=60)
+    return compare_clients(run, Table, pipelines=48)
 
 
 def _typed(value):

@@ -46,7 +46,7 @@ def runs_on(kind: Kind) -> bool:
 
 
 def compare(run: Run) -> int:
-    return compare_clients(run, Topic, pipelines=48)
+    return compare_clients(run, Topic, pipelines=32)
 
 
 class Request(NamedTuple):

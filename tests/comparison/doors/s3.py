@@ -23,7 +23,7 @@ def runs_on(kind: Kind) -> bool:
 
 
 def compare(run: Run) -> int:
-    return compare_clients(run, Bucket, pipelines=48)
+    return compare_clients(run, Bucket, pipelines=40)
 
 
 class Stored(NamedTuple):

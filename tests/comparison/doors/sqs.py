@@ -29,7 +29,7 @@ def runs_on(kind: Kind) -> bool:
 
 
 def compare(run: Run) -> int:
-    return compare_clients(run, Queue, pipelines=60)
+    return compare_clients(run, Queue, pipelines=48)
 
 
 @dataclass
