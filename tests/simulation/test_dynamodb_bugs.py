@@ -16,6 +16,7 @@ from anel.doors.kit.changes import shards
 from anel.doors.kit.changes.relay import Relay
 from anel.doors.kit.changes.shards import Append, Clear
 from anel.errors import AnelError, OutcomeUnknown
+from anel.metadata.schema import SchemaBook
 from anel.programs.transactions import coordinator, steps
 from anel.programs.transactions.coordinator import Transactions
 from anel.programs.transactions.locks import LockQueue
@@ -498,6 +499,7 @@ def index_misses_updates(patch):
 @caught(node_returns_with_an_empty_disk, "got ")
 def empty_node_denies_its_tables(patch):
     patch.setattr(DoorBackend, "is_recovering", False)
+    patch.setattr(SchemaBook, "catch_up", lambda _, done: done(None))
 
 
 # These keep every answer true, but let requests wait for too long.
