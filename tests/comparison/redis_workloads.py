@@ -3,6 +3,7 @@
 import random
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from itertools import chain, islice
 
 from tests.clients.kit.redis_collections import GROUPS, CollectionGenerator
 from tests.clients.kit.redis_fuzz import (
@@ -78,6 +79,7 @@ class Workload:
         databases: Its own, and one that it copies and moves keys to. No other client uses them.
         depth: The most commands in one pipeline.
         is_wide: Its collections have dozens of elements, and its transactions may list keys.
+        length: How many of its commands it sends; None for all.
         stays: It sends all commands through one connection.
         read_share: How many of its commands are followed by a read of one of their keys.
     """
@@ -87,6 +89,8 @@ class Workload:
     databases: tuple[int, int]
     protocol: int
     depth: int
+    length: int | None
+    begins_with_flush: bool
     stays: bool
     read_share: float
     is_wide: bool
@@ -100,7 +104,9 @@ class Workload:
             commands = mistaken(commands, self.seed, has_scripts=False)
         if self.stays:  # Each connection's transactions stay whole.
             commands = (Said(0, words) for _, words in sorted(commands, key=lambda s: s[0]))
-        commands = _with_reads(commands, chance, self.read_share)
+        commands = islice(_with_reads(commands, chance, self.read_share), self.length)
+        if self.begins_with_flush:
+            commands = chain([Said(0, [b"FLUSHDB"])], commands)
         return self._in_database(spread(commands) if self.is_spread else commands)
 
     def _of_group(self, chance: random.Random) -> Iterator[Said]:
@@ -138,7 +144,7 @@ class Workload:
                 yield from (Said(connection, words) for words in greeting)
 
 
-def draw(chance: random.Random, kind: Kind) -> tuple[Workload, Workload]:
+def draw(chance: random.Random, kind: Kind, *, is_short: bool) -> tuple[Workload, Workload]:
     """Return the workloads of two clients that work at the same time."""
     databases = chance.sample(range(1, DATABASES), 4)
     if chance.random() < 0.8:
@@ -150,7 +156,7 @@ def draw(chance: random.Random, kind: Kind) -> tuple[Workload, Workload]:
     elif chance.random() < 0.3:  # Two instances of one application.
         groups[1] = groups[0]
     first, second = (
-        _workload(chance, kind, group, (databases[at], databases[at + 2]))
+        _workload(chance, kind, group, (databases[at], databases[at + 2]), is_short=is_short)
         for at, group in enumerate(groups)
     )
     return first, second
@@ -183,7 +189,7 @@ def _group(chance: random.Random, kind: Kind) -> str:
 
 
 def _workload(
-    chance: random.Random, kind: Kind, group: str, databases: tuple[int, int]
+    chance: random.Random, kind: Kind, group: str, databases: tuple[int, int], *, is_short: bool
 ) -> Workload:
     # With rounds, most commands refuse keys of several hash tags.
     takes_any_keys = kind.has_groups or databases[0] != 0 or kind.redis_database_0 == "single"
@@ -193,6 +199,8 @@ def _workload(
         databases=databases,
         protocol=chance.choice((2, 3)),
         depth=chance.choice((1, 3, 20, 1_000, 1_000)),
+        length=chance.randint(2, 8) if is_short else None,
+        begins_with_flush=chance.random() < 0.5,
         stays=chance.random() < 0.3,
         read_share=chance.choice((0, 0.2, 0.6)),
         is_wide=kind.has_groups and chance.random() < 0.6,

@@ -33,11 +33,14 @@ from tests.comparison.rings import Kind
 from tests.comparison.run import Difference, Disturbed, Run
 from tests.vectors.conversations import array
 
-_ROUNDS = 8
+# By the number of nodes, since larger rings cost more. Short rounds try what happens only while
+# databases are new, such as a first write.
+_SHORT_ROUNDS = {1: 30, 3: 20, 5: 6}
+_LONG_ROUNDS = {1: 8, 3: 6, 5: 3}
 _CONTENDERS, _CONTENDED_REQUESTS = 6, 5
 _IDLE_SHARE = 0.2  # Of the rounds; they pause in their middle.
 _ONLOOKERS = (b"", b"", b"", b"", b"PSUBSCRIBE __key*", b"BLPOP never-filled 0")
-_STORY_COMMANDS = 8
+_STORY_COMMANDS = 6
 _SHOWN_CHARS = 240
 # Too few replicas, overload, a node that is not ready, and timeouts: see docs/reference/errors.md.
 _NO_ANSWER = re.compile(rb"\b[A-Z]+ X([2-7]|1[24-6]): [^\r]*")
@@ -58,10 +61,13 @@ def runs_on(kind: Kind) -> bool:
 def compare(run: Run) -> int:
     # At its usual 10 Hz, redis-server ends each blocking command a tenth of a second late.
     with RedisServer("--hz", "200") as reference:
-        answers = 0
-        for number in range(_ROUNDS):
-            answers += _play_round(run, reference.address, is_first=number == 0)
-            if number % 4 == 0:
+        answers = sum(
+            _play_round(run, reference.address, is_short=True, is_first=number == 0)
+            for number in range(_SHORT_ROUNDS[run.kind.nodes])
+        )
+        for number in range(_LONG_ROUNDS[run.kind.nodes]):
+            answers += _play_round(run, reference.address)
+            if number % 2 == 0:
                 answers += _contend(run, reference.address)
         return answers
 
@@ -110,9 +116,11 @@ class _Mismatch(Exception):  # noqa: N818 - It is a verdict.
         self.client, self.answered = client, answered
 
 
-def _play_round(run: Run, reference: Address, *, is_first: bool) -> int:
-    workloads = redis_workloads.draw(run.random, run.kind)
-    is_idle = run.random.random() < _IDLE_SHARE
+def _play_round(
+    run: Run, reference: Address, *, is_short: bool = False, is_first: bool = False
+) -> int:
+    workloads = redis_workloads.draw(run.random, run.kind, is_short=is_short)
+    is_idle = not is_short and run.random.random() < _IDLE_SHARE
     onlooker = run.random.choice(_ONLOOKERS)
     with ExitStack() as stack:
         keeper, *workers = (stack.enter_context(_Client(run, reference)) for _ in range(3))
@@ -140,7 +148,8 @@ def _play_round(run: Run, reference: Address, *, is_first: bool) -> int:
             )
             intro = [f"first: {workloads[0]}", f"second: {workloads[1]}"]
             intro += [f"a third client has sent {onlooker.decode()}"] * bool(onlooker)
-            raise Difference(what, [*intro, *_story(clients, mismatch)]) from None
+            story = _story({"first": workers[0], "second": workers[1]}, mismatch.answered)
+            raise Difference(what, [*intro, *story]) from None
     return sum(len(answers) for client in clients.values() for answers in client.history)
 
 
@@ -202,21 +211,21 @@ def _compare_databases(keeper: _Client) -> None:
             raise _Mismatch(keeper, counted)
 
 
-def _story(clients: dict[str, _Client], mismatch: _Mismatch) -> Iterator[str]:
-    """Yield each client's last commands that have a word of the wrong one, or affect all keys."""
-    name, *rest = mismatch.answered.said.words
-    words = set(rest[2:3] if name.startswith((b"EVAL", b"FCALL")) else rest[:2])
-    for name, client in sorted(clients.items(), key=lambda item: item[1] is mismatch.client):
+def _story(workers: dict[str, _Client], wrong: Answered) -> Iterator[str]:
+    """Yield each client's last commands that concern the keys of a wrong answer, or all keys."""
+    name, *rest = wrong.said.words
+    keys = set(rest[2:3] if name.startswith((b"EVAL", b"FCALL")) else rest[:2])
+    if name == b"KEYS":
+        keys = set(strings_of(wrong.expected)) ^ set(strings_of(wrong.got))
+    for worker, client in workers.items():
         lines = [
-            f"{name}, connection {said.connection}, pipeline {number}: "
+            f"{worker}, connection {said.connection}, pipeline {number}: "
             f"{_shown(said.words)} -> {_shown([got])}"
             for number, answers in enumerate(client.history, 1)
             for said, _, got, _ in answers
-            if said.words[0].upper() in (b"FLUSHDB", b"SELECT")
-            or not words.isdisjoint(said.words[1:])
-            or (client is mismatch.client and number == len(client.history) and not words)
+            if not keys or said.words[0].upper() == b"FLUSHDB" or keys.intersection(said.words)
         ]
-        yield from lines[-(_STORY_COMMANDS if client is mismatch.client else 2) :]
+        yield from lines[-_STORY_COMMANDS:]
 
 
 def _shown(words: Words) -> str:
