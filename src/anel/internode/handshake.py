@@ -10,6 +10,7 @@ The eight bytes before the msgpack never change, so that any release can read an
 
 from enum import IntEnum
 from struct import Struct
+from typing import Annotated
 
 import msgspec
 
@@ -20,7 +21,7 @@ from anel.limits import CLOCK_DRIFT_MS_MAX, CLOCK_LEAD_DAYS_MAX
 
 MAGIC = b"ANEL"
 FORMAT = 1  # Of frames, messages and hellos. On the wire between nodes.
-GREETING_BYTES_MAX = 2048  # A hello has some 150 bytes; names are bounded by the configuration.
+GREETING_BYTES_MAX = 2048  # A hello has some 200 bytes; the configuration bounds what it lists.
 _HEAD = Struct(">4sBBH")
 _REASON_CHARACTERS_MAX = 500
 _DAY_MS = 86_400_000
@@ -56,6 +57,8 @@ class Hello(msgspec.Struct, frozen=True):
         wall_us: Its wall clock; 0 from releases that do not send it.
         epoch_without_asker: In the answer to a `QUESTION`, the epoch of its ring view if that lacks
             the asking node, and otherwise 0.
+        first_disks: The marks of the founders' disks (`anel.ring.first_disks`); None from release
+            0.6, which ignores them.
     """
 
     cluster_name: str
@@ -70,6 +73,7 @@ class Hello(msgspec.Struct, frozen=True):
     wall_us: int = 0
     lane: Lane = Lane.ONLY
     epoch_without_asker: int = 0
+    first_disks: tuple[Annotated[int, msgspec.Meta(ge=-1, lt=2**32)], ...] | None = None
 
     @property
     def address(self) -> Address:

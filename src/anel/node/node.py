@@ -99,6 +99,7 @@ class Node(NodeParts):
         """
         self.clock.now()  # The first reading writes the first ceiling.
         formed = self.ring.load()
+        self.first_disks.load()
         self.history.load(is_new=not formed)
         self.schema.load()
         self.indexes.load()
@@ -121,7 +122,8 @@ class Node(NodeParts):
             self.ring.adopt(self._as_configured(settings.initial_ring))
         elif self.store.recovering or any(s != settings.address for s in settings.seeds):
             # A damaged store has lost its ring view too; founding a new ring would split the old one.
-            self.admission.join(settings.seeds, self._joined)
+            is_new = settings.generation == 1
+            self.admission.join(settings.seeds, self._joined, is_first_start=is_new)
         else:
             view = self.admission.first_view(is_chain=settings.token_layout == "chain")
             self.ring.adopt(self._as_configured(view))

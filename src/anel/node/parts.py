@@ -79,6 +79,7 @@ from anel.repair.range_transfer import RangeTransfer
 from anel.repair.refill import Refill
 from anel.repair.services import RepairServices
 from anel.ring.admission import Joining
+from anel.ring.first_disks import FirstDisks
 from anel.ring.next_members import Newcomer
 from anel.ring.ring import Ring
 from anel.storage.store import Store
@@ -197,6 +198,7 @@ class NodeParts:
         self.clock = durable_clock(env, store)
         self.requests = Requests(env)
         self.ring = Ring(env, store, settings.node, self.requests)
+        self.first_disks = FirstDisks(env, store, self.ring, settings.initial_ring)
         self.membership = Membership(
             env,
             self.requests,

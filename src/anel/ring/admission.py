@@ -86,6 +86,7 @@ class Joining:
         self._met: dict[NodeId, Address] = {}
         self._flow: Flow | None = None
         self._said_at = -SAY_EVERY_NS
+        self._may_have_asked = True
         self.waiting_for = ""
         self._learn_schema = learn_schema
         self._learn_fence = learn_fence
@@ -106,13 +107,21 @@ class Joining:
         return msgspec.structs.replace(view, is_chain=is_chain)
 
     def join(
-        self, seeds: Sequence[Address], done: Callable[[ConfigurationError | None], None]
+        self,
+        seeds: Sequence[Address],
+        done: Callable[[ConfigurationError | None], None],
+        *,
+        is_first_start: bool = False,
     ) -> None:
         """Join the seeds' ring; `done` receives None once the membership is durable here.
 
         It keeps trying while seeds or members are silent or busy. A seed that is this node
         itself is skipped.
+
+        Args:
+            is_first_start: No earlier process can have asked to join with this store.
         """
+        self._may_have_asked = not is_first_start
         others = [seed for seed in seeds if seed != self._newcomer.address]
         self._flow = Flow(self._env, partial(self._attempts, others, done))
 
@@ -159,9 +168,16 @@ class Joining:
             return view
         own = self._newcomer
         known = next((each for each in view.everyone if each.node == own.node), None)
+        is_here = known is not None and known.address == own.address
+        if is_here and not (self._may_have_asked or self._store.recovering):
+            # It must not vote as the member that it was. The node restarts, and is refilled.
+            self._store.distrust(
+                "the store was lost: the ring has a member with this node's id"
+            )
+            return "its store has to be set aside first"
         # It was decided before a crash or a lost reply. Or the store was damaged, and the view
         # with it: a member is one wherever it listens by now.
-        if known is not None and (known.address == own.address or self._store.recovering):
+        if is_here or (known is not None and self._store.recovering):
             return await self._enter(view)
         for member in view.members:
             self._env.learn(member.node, member.address)
@@ -214,6 +230,7 @@ class Joining:
             room_bytes=self._room_bytes(),
             place=own.place,
         )
+        self._may_have_asked = True
         reason = "no member of the ring answers"
         for member in view.members:
             await self._pull_schema(member.node)  # A replica refuses rows of unknown tables.

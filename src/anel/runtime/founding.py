@@ -1,83 +1,77 @@
-"""Finds out whether the ring of an `initial_ring` with `agreement = "auto"` has groups or rounds.
+"""Finds out whether the ring of an `initial_ring` exists already, and has groups or rounds.
 
-Such a ring has Raft groups if release 0.6 or a later one founded it, and Paxos rounds otherwise.
-The two have different ring ids, so their nodes never link. A node with an empty store cannot tell
-whether its ring is new or it has lost its disk. It takes rounds if a running member has that id,
-and otherwise guesses groups. The guess is final once a majority shares it. Until then, a member of
-the ring with rounds makes the node set its store aside, as any node does that finds it has lost one.
-A member that joined that ring later does so for some seconds more, since in a grown ring a majority of
-the listed nodes may lose their disks while the others serve.
+A node with an empty folder cannot tell whether its ring is new or it has lost its disk, so it asks
+the running members. If one knows an earlier disk of it (`anel.ring.first_disks`), it is refilled.
 
-Source: decision 0102.
+With `agreement = "auto"`, the ring has Raft groups if release 0.6 or a later one founded it, and
+Paxos rounds otherwise. The two have different ring ids, so their nodes never link. The node takes
+rounds if a running member has that id, and otherwise guesses groups. A member of the ring with
+rounds corrects the guess for as long as the node would give way to any other survivor.
+
+Source: decisions 0102 and 0121.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 import msgspec
 
 from anel.config import NodeConfig
+from anel.env import NodeId
 from anel.internode.handshake import Hello
 from anel.node.node import Node
-from anel.ring.ring import META
+from anel.ring.first_disks import Marks, has_disk, is_established, marks_of, position_of
 from anel.runtime.born import initial_ring
-from anel.runtime.net.transport import Transport
-from anel.storage.records import RecordStore
-
-_IS_GUESSED = b"agreement-guessed"  # On disk: never change.
-_LATE_CORRECTION_NS = 15 * 10**9  # A running member dials a missing one every second.
 
 
 class Founding:
-    """Chooses the agreement of one node's first ring view, and corrects a wrong guess."""
+    """Chooses how one node with an empty store begins, and corrects a wrong guess.
+
+    Attributes:
+        has_served: The settings or a running member say that the node has had a store.
+    """
 
     def __init__(self, config: NodeConfig) -> None:
         self._config = config
         self._with_rounds = msgspec.structs.replace(config, agreement="rounds")
+        self._first = initial_ring(config)
         is_open = config.agreement == "auto" and config.new_agreement == "groups"
-        self._id_with_groups = _ring_id(config) if is_open else None
-        self._id_with_rounds = _ring_id(self._with_rounds) if is_open else None
-        self._has_rounds = self._is_guessed = False
-        self._correctable_until_ns: int | None = None
+        with_rounds = initial_ring(self._with_rounds) if is_open else None
+        self._id_with_rounds = None if with_rounds is None else with_rounds.ring_id
+        self._has_rounds = False
+        self.has_served = config.has_served
 
-    def hear(self, hellos: Iterable[Hello]) -> None:
-        """Learn from the hellos of other nodes which of the two rings is running."""
-        ids = [hello.ring_id for hello in hellos]
-        self._has_rounds |= self._id_with_rounds in ids and self._id_with_groups not in ids
-
-    def config_for(self, store: RecordStore) -> NodeConfig:
-        """Return the settings from which a store without a ring view gets its first one."""
-        if self._id_with_groups and not self._has_rounds and store.get_meta(META) is None:
-            store.put_meta(_IS_GUESSED, b"")
-        self._is_guessed = store.get_meta(_IS_GUESSED) is not None
+    @property
+    def config(self) -> NodeConfig:
+        """The settings from which a store without a ring view gets its first one."""
         return self._with_rounds if self._has_rounds else self._config
 
-    def look(self, node: Node, store: RecordStore, transport: Transport) -> None:
-        """Confirm the guess or correct it, if the peers allow either."""
-        if not node.is_ready or not (self._is_guessed or self._correctable_until_ns):
+    def hear(self, hellos: Sequence[Hello]) -> None:
+        """Learn from the running nodes which ring exists, and whether this node has been in it."""
+        position = position_of(self._config.id or b"", self._first)
+        if self._first is None or position is None:
             return
-        links, now_ns = transport.links_up, node.env.now_ns()
-        # Nodes that are being refilled have all guessed, so they confirm nothing to each other.
-        is_shared = links and 2 * (links + 1) > len(node.ring.members) and not store.recovering
-        if self._is_guessed and is_shared:
-            self._is_guessed = False
-            self._correctable_until_ns = now_ns + _LATE_CORRECTION_NS
-            store.put_meta(_IS_GUESSED, None)
-        refused = transport.refused_peers()
-        if self._correctable_until_ns is not None:
-            if now_ns > self._correctable_until_ns:
-                self._correctable_until_ns = None
-                return
-            # A listed node with rounds may be an empty one that runs release 0.5 by mistake.
-            listed = [member.id for member in self._config.initial_ring]
-            refused = [hello for hello in refused if hello.node_id not in listed]
-        self.hear(refused)
-        if self._has_rounds:
-            self._is_guessed, self._correctable_until_ns = False, None
-            store.distrust(
+        known = self._marks_in(self._first.ring_id, hellos)
+        with_rounds = self._marks_in(self._id_with_rounds, hellos)
+        # Another empty founder may have guessed groups just now, which proves nothing.
+        if with_rounds and not any(map(is_established, known)):
+            self._has_rounds, known = True, with_rounds
+        self.has_served |= any(has_disk(marks, position) for marks in known)
+
+    def _marks_in(self, ring_id: bytes | None, hellos: Sequence[Hello]) -> list[Marks]:
+        return [
+            marks_of(hello.first_disks, position_of(hello.node_id, self._first))
+            for hello in hellos
+            if hello.ring_id == ring_id
+        ]
+
+    def correct(self, node: Node, refused: Iterable[Hello]) -> None:
+        """Set the store aside if a peer that the node has refused shows its guess to be wrong."""
+        if not node.ring.is_formed or node.ring.view.ring_id == self._id_with_rounds:
+            return
+        gives_way_to = node.first_disks.gives_way_to
+        with_rounds = (hello for hello in refused if hello.ring_id == self._id_with_rounds)
+        if any(gives_way_to(NodeId(hello.node_id), hello.first_disks) for hello in with_rounds):
+            self._has_rounds = True
+            node.store.distrust(
                 "the store was lost: the ring of initial_ring exists, and uses rounds"
             )
-
-
-def _ring_id(config: NodeConfig) -> bytes | None:
-    view = initial_ring(config)
-    return None if view is None else view.ring_id

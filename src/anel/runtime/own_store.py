@@ -62,8 +62,11 @@ class OwnStore:
         self.is_new = False
         self.log_buffer: LogBuffer | None = None
 
-    def open(self, env: RuntimeEnv, identity: Identity) -> RecordStore:
+    def open(self, env: RuntimeEnv, identity: Identity, *, has_served: bool) -> RecordStore:
         """Open the store, creating it at the node's first start.
+
+        Args:
+            has_served: The node is known to have had a store, so a missing one counts as lost.
 
         Raises:
             StorageError: The store cannot be opened.
@@ -72,7 +75,7 @@ class OwnStore:
         self._open = store = (
             self._open_memory(env)
             if self._kind == "memory"
-            else self._open_rocks(env, identity)
+            else self._open_rocks(env, identity, has_served=has_served)
         )
         return store
 
@@ -90,7 +93,9 @@ class OwnStore:
             fatal=self._fatal,
         )
 
-    def _open_rocks(self, env: RuntimeEnv, identity: Identity) -> RocksStore:
+    def _open_rocks(
+        self, env: RuntimeEnv, identity: Identity, *, has_served: bool
+    ) -> RocksStore:
         folder = Path(self._config.data)
         self.is_new = not (folder / STORE / "FORMAT").exists()
         self._syncer = syncer = SyncThread(self._loop)
@@ -103,7 +108,7 @@ class OwnStore:
             durability=self._config.durability,
             gather=self._loop.call_soon,
             compactor=self._compactor,
-            must_exist=identity.has_store or self._config.has_served,
+            must_exist=identity.has_store or has_served,
             buffers_log=True,
             cache_bytes=self._config.limits.cache_bytes,
         )

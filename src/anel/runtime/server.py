@@ -25,7 +25,7 @@ from anel.doors.http.functions import report_starting
 from anel.doors.kit.activity import Activity
 from anel.doors.kit.door import OpenDoor
 from anel.doors.resp.scripts.texts import ScriptTexts
-from anel.env import Address, address_text, short
+from anel.env import Address, NodeId, address_text, short
 from anel.errors import ConfigurationError, CorruptData
 from anel.internode.handshake import Hello
 from anel.node.node import Node
@@ -341,7 +341,9 @@ class NodeServer:
         self.env = env = RuntimeEnv(loop, self.transport, machine)
         self._password_threads = ThreadPool(env, PASSWORD_THREADS, "anel-password")
         self._vector_thread = ThreadPool(env, 1, "anel-vectors")
-        self.store = store = self._disk.open(env, identity)
+        self.store = store = self._disk.open(
+            env, identity, has_served=self._founding.has_served
+        )
         self._keep_reserve()  # Before the first write is acknowledged.
         if store.damage:
             log.error("store damaged: %s", store.damage)
@@ -350,7 +352,7 @@ class NodeServer:
         )
         self._encryption = read_encryption_keys(config.encryption_keys)
         settings = settings_of(
-            self._founding.config_for(store),
+            self._founding.config,
             identity,
             self.reached[INTERNODE],
             doors,
@@ -385,6 +387,7 @@ class NodeServer:
         node.when_refused.append(lambda refusal: loop.call_soon(self._fatal, refusal))
         node.health.refused_peers = self.transport.refused_peers
         self.transport.epoch_without = partial(epoch_without, node)
+        self.transport.admits = self._admits
         node.ring.when_left.append(partial(leave, self, loop))
         self._upkeep = Upkeep(loop, store.work, self._look, now_ns=machine.now_ns)
         self._upkeep.start()
@@ -406,7 +409,11 @@ class NodeServer:
         if self._store_kind == "memory":
             return next_life(self._identity, config.cluster_name, config.id, draw)
         return begin_life(
-            self._data, config.cluster_name, config.id, draw, has_served=self.config.has_served
+            self._data,
+            config.cluster_name,
+            config.id,
+            draw,
+            has_served=self._founding.has_served,
         )
 
     def _guard_of_nodes(self) -> NodeGuard | None:
@@ -445,7 +452,12 @@ class NodeServer:
             clock_us=max(node.clock.last_us, self.env.wall_us()),
             release=__version__,
             wall_us=self.env.wall_us(),
+            first_disks=node.first_disks.marks,
         )
+
+    def _admits(self, hello: Hello) -> bool:
+        peer = NodeId(hello.node_id)
+        return self.node.first_disks.admits(peer, hello.ring_id, hello.first_disks)
 
     def _prepare_doors(
         self, node: Node, env: RuntimeEnv, upkeep: Upkeep, readiness: Readiness
@@ -644,7 +656,7 @@ class NodeServer:
             self._node.disk_space.look()
         store, links = self.store, self.transport
         if self._node is not None and store is not None and links is not None:
-            self._founding.look(self._node, store, links)
+            self._founding.correct(self._node, links.refused_peers())
         if store is not None and store.found_corrupt and self._restarting is None:
             log.error(
                 "store damaged: %s; restarting, then recovering from the other replicas",

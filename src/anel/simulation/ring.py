@@ -253,6 +253,7 @@ class SimulatedRing:
         env.when_failed = partial(self._cannot_go_on, index)
         machine.env, machine.doors = env, {}
         machine.node = env.node = Node(env, machine.store, settings)
+        env.admits = partial(_admits, machine.node)
         teach(machine.node.programs.register_evaluator)
         logins = Logins(
             env, machine.node.roles, ImmediateSyncer(), draw=Random(index).randbytes
@@ -549,6 +550,16 @@ class SimulatedRing:
     def hints(self) -> int:
         """Count the hints that all nodes keep."""
         return sum(m.node.hints.count for m in self.machines if m.node is not None)
+
+
+def _admits(node: Node, peer: SimEnv) -> bool:
+    """Compare the founders' first disks, as the handshake of a real link does."""
+    other = peer.node
+    if not isinstance(other, Node) or not other.ring.is_formed:
+        return True
+    return node.first_disks.admits(
+        peer.node_id, other.ring.view.ring_id, other.first_disks.marks
+    )
 
 
 def table_of(node: Node, keyspace: str = REDIS) -> Table:

@@ -252,7 +252,8 @@ class World:
             other = self._envs.get(peer)
             if other is None or peer in env.links:
                 return
-            if self.cuts.get((env.node_id, peer)) or self.cuts.get((peer, env.node_id)):
+            is_cut = self.cuts.get((env.node_id, peer)) or self.cuts.get((peer, env.node_id))
+            if is_cut or not (other.admits(env) and env.admits(other)):
                 self._retry(env, peer)
                 return
             env.links[peer] = other
@@ -334,6 +335,10 @@ class World:
         return backlog_ns + DRAIN_NS
 
 
+def _admits_all(_: "SimEnv") -> bool:
+    return True
+
+
 class SimEnv:
     """One node's environment in a world.
 
@@ -346,6 +351,7 @@ class SimEnv:
         busy_until_ns: Callbacks are queued until this time; 0 if the node is not busy.
         when_failed: Called with the storage error that a callback raised; if None, the error
             propagates.
+        admits: Its part in a handshake, which returns whether it links with a peer.
     """
 
     def __init__(
@@ -364,6 +370,7 @@ class SimEnv:
         self.is_alive = True
         self.busy_until_ns = 0
         self.when_failed: Callable[[StorageError], None] | None = None
+        self.admits: Callable[[SimEnv], bool] = _admits_all
         self.slow_ns = 0
         self._queue: deque[Event] = deque()
         self.known: dict[NodeId, Address] = {}

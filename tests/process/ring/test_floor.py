@@ -10,12 +10,12 @@ import redis
 
 from anel.data.token import leaf_end
 from anel.limits import LEAVES
-from tests.hosts.machines import SOURCES, Machine
+from tests.hosts.machines import SOURCES, Machine, anel
 from tests.process.kit.counting import client_of
 from tests.process.kit.node_process import free_ports
 from tests.process.kit.waiting import wait_until
 from tests.promises.clients import NO_LOGIN, Clients
-from tests.promises.old_release import RELEASE_0_5, sources
+from tests.promises.old_release import RELEASE_0_5, RELEASE_0_6, sources
 from tests.promises.sample import SECRET, samples
 
 DOORS = ("resp", "http", "cql", "aws", "kafka", "internode")
@@ -193,6 +193,32 @@ def test_a_ring_of_0_5_keeps_its_rounds_on_a_node_that_has_lost_its_disk(
     assert ask(lost, "GET", "key") == b"of 0.5"
     with pytest.raises(redis.ResponseError, match="Raft groups"):
         ask(lost, "LPUSH", "list", "element")
+
+
+@pytest.mark.parametrize("first_release", [RELEASE_0_6, None], ids=["0.6", "this one"])
+def test_two_listed_nodes_that_have_lost_their_disks_go_on_with_the_third_one_s_copy(
+    machines, tmp_path, first_release
+):
+    list_members(machines)
+    start(machines, sources(tmp_path, first_release) if first_release else SOURCES)
+    *lost, survivor = machines
+    assert ask(survivor, "INCRBY", "counter", 10) == 10
+    wait_until(lambda: is_at_rest(survivor))
+    for machine in lost:
+        machine.lose()
+        shutil.rmtree(machine.folder / "anel-node")
+    for machine in lost:
+        machine.sources = SOURCES
+        machine.launch()
+    wait_until(lambda: "--begin-log-anew" in str(status(survivor)["health"]))
+    assert all(log_lines(each, "store damaged") for each in lost)
+
+    at = "{}:{}".format(*survivor.addresses["http"])
+    anel("ring", "--begin-log-anew", "--contact", at, folder=tmp_path)
+    for machine in lost:
+        anel("accept-loss", machine.node_id, "--yes", "--contact", at, folder=tmp_path)
+    wait_until(lambda: is_at_rest(survivor))
+    assert ask(lost[0], "INCRBY", "counter", 1) == 11
 
 
 def log_lines(machine, words):

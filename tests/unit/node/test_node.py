@@ -195,7 +195,8 @@ def test_a_member_that_comes_back_through_seeds_is_told_of_its_former_life(count
     former.stop()
     assert isinstance(former.env, SimEnv)
     world.detach(former.env)
-    again = single(world, count, seeds=(("node", 7001),))  # With its id, and an empty disk.
+    # With its id and an empty store, at the second start, so it may have asked to join before.
+    again = single(world, count, generation=2, seeds=(("node", 7001),))
     told: list[int] = []
     again.membership.when_outlived.append(told.append)
     again.start()

@@ -1,6 +1,4 @@
-"""Under test: anel.runtime.founding, once a majority of the listed nodes shares a wrong guess."""
-
-from types import SimpleNamespace
+"""Under test: anel.runtime.founding, on a founder with an empty store."""
 
 import pytest
 from msgspec.structs import replace
@@ -8,45 +6,76 @@ from msgspec.structs import replace
 from anel.config import InitialMember, NodeConfig
 from anel.data.token import leaf_end
 from anel.internode.handshake import QUESTION
+from anel.ring.first_disks import UNMARKED
 from anel.runtime.born import initial_ring
 from anel.runtime.founding import Founding
+from anel.simulation.ring import SimulatedRing
+from anel.simulation.world import World
 
 LISTED = [InitialMember(f"{n:02}" * 16, f"127.0.0.1:700{n}", [leaf_end(n)]) for n in (1, 2, 3)]
-CONFIG = NodeConfig(initial_ring=LISTED)
-JOINED_LATER = b"\x04" * 16
+CONFIG = NodeConfig(initial_ring=LISTED, node_id=LISTED[0].node_id)
+SECOND, THIRD, JOINED_LATER = LISTED[1].id, LISTED[2].id, b"\x04" * 16
+OF_0_6 = None
 
 
-class Store:
-    recovering = False
-
-    def __init__(self):
-        self.meta, self.damage = {}, ""
-        self.get_meta, self.put_meta = self.meta.get, self.meta.__setitem__
-
-    def distrust(self, why):
-        self.damage = why
+def hello(sender, agreement, marks):
+    ring_id = initial_ring(replace(CONFIG, agreement=agreement)).ring_id
+    return replace(QUESTION, ring_id=ring_id, node_id=sender, first_disks=marks)
 
 
 @pytest.mark.parametrize(
-    ("sender", "after_s", "agreement"),
-    [(JOINED_LATER, 2, "rounds"), (LISTED[2].id, 2, "auto"), (JOINED_LATER, 60, "auto")],
+    ("hellos", "agreement", "has_served"),
+    [
+        ([], "auto", False),
+        ([hello(SECOND, "groups", (0, 7, 8))], "auto", False),
+        ([hello(SECOND, "groups", (6, 7, 8))], "auto", True),
+        ([hello(SECOND, "groups", OF_0_6)], "auto", True),
+        ([hello(SECOND, "groups", (0, 7, 0)), hello(THIRD, "rounds", OF_0_6)], "rounds", True),
+        ([hello(SECOND, "groups", ()), hello(THIRD, "rounds", UNMARKED)], "rounds", True),
+        ([hello(SECOND, "groups", (6, 7, 0)), hello(THIRD, "rounds", OF_0_6)], "auto", True),
+    ],
 )
-def test_only_an_early_hello_from_a_grown_ring_corrects_two_empty_founders(
-    sender, after_s, agreement
+def test_the_running_members_tell_which_ring_exists_and_whether_the_node_was_in_it(
+    hellos, agreement, has_served
 ):
-    founding, store, refused, clock = Founding(CONFIG), Store(), [], SimpleNamespace(ns=1)
-    node = SimpleNamespace(
-        is_ready=True,
-        ring=SimpleNamespace(members=LISTED),
-        env=SimpleNamespace(now_ns=lambda: clock.ns),
-    )
-    transport = SimpleNamespace(links_up=1, refused_peers=lambda: refused)
-    founding.config_for(store)
-    founding.look(node, store, transport)
+    founding = Founding(CONFIG)
+    founding.hear(hellos)
+    assert (founding.config.agreement, founding.has_served) == (agreement, has_served)
 
-    clock.ns += after_s * 10**9
-    ring_id = initial_ring(replace(CONFIG, agreement="rounds")).ring_id
-    refused.append(replace(QUESTION, ring_id=ring_id, node_id=sender))
-    founding.look(node, store, transport)
-    assert bool(store.damage) == (agreement == "rounds")
-    assert founding.config_for(store).agreement == agreement
+
+def started(founders, after_s):
+    """Return the first node of a new ring with groups, in which so many founders have met."""
+    ring = SimulatedRing(World(1), 3, view=initial_ring(CONFIG))
+    for index in range(founders):
+        ring.start(index)
+    ring.world.run(1_000 * after_s)
+    return ring.machines[0].node
+
+
+@pytest.mark.parametrize(
+    ("founders", "after_s", "sender", "marks", "agreement"),
+    [
+        (1, 20, THIRD, OF_0_6, "rounds"),
+        (2, 2, THIRD, UNMARKED, "rounds"),
+        (2, 2, JOINED_LATER, OF_0_6, "rounds"),
+        (2, 2, THIRD, OF_0_6, "auto"),
+        (2, 2, THIRD, (0, 0, 9), "auto"),
+        (2, 20, JOINED_LATER, UNMARKED, "auto"),
+    ],
+)
+def test_a_survivor_with_rounds_corrects_a_guess_that_is_new_or_not_shared(
+    founders, after_s, sender, marks, agreement
+):
+    founding, node = Founding(CONFIG), started(founders, after_s)
+    founding.correct(node, [hello(sender, "rounds", marks)])
+    assert bool(node.store.damage) == (agreement == "rounds")
+    assert founding.config.agreement == agreement
+
+
+def test_a_founder_with_release_0_6_is_admitted_only_if_its_disk_is_known():
+    node = started(2, 2)
+    ring_id = node.ring.view.ring_id
+    assert node.first_disks.admits(SECOND, ring_id, OF_0_6)
+    assert node.first_disks.admits(JOINED_LATER, ring_id, OF_0_6)
+    assert not node.first_disks.admits(THIRD, ring_id, OF_0_6)
+    assert not node.store.damage

@@ -358,7 +358,7 @@ def test_a_member_that_comes_back_with_an_empty_disk_is_refilled_before_it_count
 
     with caplog.at_level(logging.INFO):
         ring.loop.run_until_complete(story())
-    assert "the store was lost" in caplog.text
+    assert "the store is gone" in caplog.text
 
 
 def test_a_store_is_kept_though_its_node_forgot_how_often_it_has_started(

@@ -99,6 +99,22 @@ def old_releases(evidence: Evidence) -> Iterator[Finding]:
             yield Finding(text, remedy, is_problem=True, splits_ring=True)
 
 
+def separate_rings(evidence: Evidence) -> Iterator[Finding]:
+    node = evidence.node
+    for hello in evidence.refused:
+        peer = NodeId(hello.node_id)
+        if peer not in node.ring.members or is_too_old(hello.release, node.settings.release):
+            continue
+        if node.first_disks.is_apart_from(peer, hello.ring_id, hello.first_disks):
+            yield Finding(
+                f"{_name(peer)} is refused, because its ring began separately from this one",
+                "choose the ring whose data is to stay. Stop the nodes of the other one, move their "
+                "data folders away, and start them with `has_served = true`",
+                is_problem=True,
+                splits_ring=True,
+            )
+
+
 def log_without_majority(evidence: Evidence) -> Iterator[Finding]:
     node = evidence.node
     if not (lost := node.log.voters.lost_for_good()):
@@ -367,6 +383,7 @@ def failed_requests(evidence: Evidence) -> Iterator[Finding]:
 CAUSES: list[Callable[[Evidence], Iterable[Finding]]] = [
     wrong_clocks,
     old_releases,
+    separate_rings,
     log_without_majority,
     lack_of_space,
     lack_of_inodes,

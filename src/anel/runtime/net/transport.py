@@ -171,6 +171,8 @@ class Transport:
         self.intercept: Callable[[NodeId, bytes], None] | None = None
         # Returns the epoch of the node's ring view if that lacks a given node, and otherwise 0.
         self.epoch_without: Callable[[NodeId], int] = lambda _: 0
+        # Returns whether a peer knows the same first disks as the node (`anel.ring.first_disks`).
+        self.admits: Callable[[Hello], bool] = lambda _: True
         self.frames_sent = 0
         self.messages_sent = 0
         self.bytes_sent = 0
@@ -471,6 +473,11 @@ class Transport:
         self._refused.pop(hello.node_id, None)
         try:
             check_hello(own, hello)
+            if not self.admits(hello):
+                raise PeerRefused(
+                    f"another disk: {hello.name} and this node know different disks of a node "
+                    "that initial_ring lists; if this lasts, see anel status"
+                )
         except PeerRefused:
             self._refused[hello.node_id] = hello, self._loop.time()
             if len(self._refused) > NODES_MAX:
