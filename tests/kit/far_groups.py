@@ -3,7 +3,6 @@
 from dataclasses import dataclass
 
 from anel.doors.resp.programs.payload import one_command
-from anel.node.own_states import PREVIOUS_LEVEL
 from anel.simulation.workloads.conditional_clients import Partition, Workload
 from anel.simulation.world import MS
 from tests.kit.groups import GroupRing
@@ -21,14 +20,9 @@ class Call:
 class FarRing(GroupRing):
     """Three nodes with one group."""
 
-    def __init__(self, round_trip_ms=0, seed=7, *, previous_release=False):
+    def __init__(self, round_trip_ms=0, seed=7):
         super().__init__(seed, group_layout="per-set")
-        if previous_release:
-            self.ring.own_settings = lambda _: {"feature_level": PREVIOUS_LEVEL}
-            self.ring.crash(self.indexes[2])
-            self.start(2)
         self.world.run(3_000)
-        assert self.groups(0).has_release_0_6 != previous_release
         if round_trip_ms:
             self.place(*[round_trip_ms] * 3)
             self.world.run(6_000)

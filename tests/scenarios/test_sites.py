@@ -6,8 +6,8 @@ import pytest
 
 from anel.data.replication import by_datacenter, simple
 from anel.data.schema.schema import KAFKA, REDIS, S3
-from anel.errors import NotReady
-from anel.node.own_states import PREVIOUS_LEVEL
+from anel.metadata import change_draft
+from anel.ring.placement import grown
 from anel.ring.ring_view import Location, Member, ring_view
 from anel.runtime.admin.sites import datacenter_warnings, survivals
 from tests.kit.ring import WAIT_MS, WholeRing
@@ -112,13 +112,13 @@ def test_a_replication_that_the_operator_has_set_stays(chosen):
     assert datacenter_warnings(ring.node(0)) == []
 
 
-def test_an_upgraded_ring_is_told_the_command_and_moves_only_then():
-    ring = Sites("aaabc", feature_level=PREVIOUS_LEVEL)
+def test_an_upgraded_ring_is_told_the_command_and_moves_only_then(monkeypatch):
+    with monkeypatch.context() as release_0_5:  # Its copies did not follow new datacenters.
+        release_0_5.setattr(
+            change_draft, "grown", lambda placed, members, _: grown(placed, members)
+        )
+        ring = Sites("aaabc")
     assert ring.placements() == {simple(3)}
-    ring.restart(0)
-    assert "upgrade all nodes, then run" in datacenter_warnings(ring.node(0))[0]
-    assert isinstance(ring.spread(), NotReady)
-    ring.restart(1, 2, 3, 4)
     ring.join("b")
     assert ring.placements() == {simple(3)}
     assert datacenter_warnings(ring.node(0)) == [

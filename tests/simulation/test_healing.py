@@ -296,16 +296,6 @@ def test_nothing_moves_where_it_would_do_harm(nodes, more, dead, reason):
     town.stays(reason)
 
 
-def test_nothing_moves_while_a_member_runs_the_previous_release():
-    town = HealingRing(5)
-    town.ring.own_settings = lambda machine: {"feature_level": PREVIOUS_LEVEL}
-    town.ring.crash(1)
-    town.ring.start(1)
-    town.world.run(3_000)
-    town.ring.crash(4)
-    town.stays("some nodes run an earlier release")
-
-
 def test_one_copy_in_each_site_heals_only_without_local_writes():
     town = HealingRing(6, layout=in_sites("aabbcc"))
     everywhere = by_datacenter({"a": 1, "b": 1, "c": 1})
@@ -422,7 +412,7 @@ def test_a_leaver_of_the_previous_release_holds_new_forms_back_until_it_has_left
     town.leave(3)
     assert town.world.run(WAIT_MS, lambda: not town.first.ring.view.member(town.ids[3]).tokens)
     town.world.run(3_000)
-    assert not town.first.history.all_support(Feature.RELEASE_0_6)
+    assert not town.first.history.all_support(Feature.RELEASE_0_7)
     monkeypatch.undo()
     town.becomes(0, 1, 2)
-    assert town.first.history.all_support(Feature.RELEASE_0_6)
+    assert town.first.history.all_support(Feature.RELEASE_0_7)

@@ -4,8 +4,6 @@ from dataclasses import replace
 
 import pytest
 
-from anel.node.own_states import PREVIOUS_LEVEL
-from anel.ring.ring_view import HEALING_FORMAT, encode
 from anel.simulation.ring import view_of
 from anel.simulation.world import World
 from tests.kit.ring import WAIT_MS, WholeRing, hold_up_changes
@@ -134,23 +132,6 @@ def test_a_member_does_not_take_a_place_that_another_has_and_can_change_its_own(
     epoch = ring.node(0).ring.epoch
     ring.world.run(10_000)
     assert ring.node(0).ring.epoch == epoch
-
-
-def test_no_place_is_recorded_while_a_member_runs_release_0_5():
-    ring = WholeRing(3, rows=0)
-    restart(ring, 1, feature_level=PREVIOUS_LEVEL)
-    ring.world.run(5_000)
-    restart(ring, 0, place="p0")
-    formats = set()
-    ring.ring.watchers.append(lambda node: formats.add(encode(node.ring.view)[0]))
-    ring.world.run(5_000)
-    newcomer = ring.ring.add(place="p3")
-    ring.becomes(0, 1, 2, newcomer)
-    ring.world.run(5_000)
-    assert formats
-    assert HEALING_FORMAT not in formats
-    restart(ring, 1, feature_level=None)
-    until(ring, lambda: places(ring) == {0: "p0", 1: "", 2: "", newcomer: "p3"})
 
 
 def test_a_newcomer_cannot_have_the_place_of_one_node_and_replace_another():

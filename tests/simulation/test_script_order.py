@@ -9,7 +9,6 @@ from anel.doors.resp.pubsub.script_messages import MessageReceiver, MessageSende
 from anel.doors.resp.scripts.clock import ScriptClock
 from anel.doors.resp.scripts.rehearsal import Rehearsed
 from anel.internode.messages import MessageType
-from anel.node.own_states import Feature
 from anel.raft.leader import Leader
 from anel.simulation.workloads.redis_logs import ANNOUNCE, STAMP, parse
 from anel.simulation.world import MS, Weather
@@ -31,7 +30,7 @@ def open_ring(layout=ONE_TAG, seed=7):
     ring.world.weather = Weather(delay_ms_min=0.5, delay_ms_max=0.5)  # Links keep their order.
     assert ring.world.run(
         60_000,
-        lambda: all(door.backend.all_nodes_support("RELEASE_0_6") for door in ring.doors),
+        lambda: all(door.backend.all_nodes_support("RELEASE_0_7") for door in ring.doors),
     )
     ring.ask(0, ["EVAL", ANNOUNCE, 1, "other", "nobody"])  # The leader learns the text.
     ring.listeners = [ring.connect(node) for node in range(3)]
@@ -164,17 +163,3 @@ def test_a_cached_key_is_invalidated_before_the_message_about_it():
     ring.ask(1, ring.script)
     pushed = reader.take()
     assert pushed.index(b"invalidate") < pushed.index(b"message")
-
-
-@pytest.mark.parametrize("layout", [ONE_TAG, LOCKS])
-def test_beside_a_node_of_the_previous_release_every_message_is_heard(layout):
-    ring = open_ring(layout)
-    ring.stop(2)
-    ring.ring.own_settings = lambda _: {"feature_level": Feature.RELEASE_0_6 - 1}
-    ring.start(2)
-    del ring.doors[2].calls.functions["announce"]
-    ring.ask(listener := ring.connect(2), "SUBSCRIBE news")
-    ring.world.run(3_000)
-    crowd(ring)
-    ring.world.run(100)
-    assert sorted(heard(listener)) == list(range(1, COUNT + 1))

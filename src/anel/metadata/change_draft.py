@@ -42,28 +42,17 @@ class Draft:
 
     It starts from the change in progress if there is one, and otherwise from the current ring.
 
-    Args:
-        follows_datacenters: As in `Ring`.
-
     Attributes:
         what: A description of each request that has altered the draft.
         rooms: How many bytes each node that asks to join can hold, if it has said so.
     """
 
-    def __init__(
-        self,
-        view: RingView,
-        membership: Membership,
-        keyspaces: Placements,
-        *,
-        follows_datacenters: bool,
-    ) -> None:
+    def __init__(self, view: RingView, membership: Membership, keyspaces: Placements) -> None:
         self._view = view
         self._membership = membership
         self._keyspaces = keyspaces
         present = view if view.change is None else view.change
-        self._members = self._with_machines(present.members)
-        self._former = self._members if follows_datacenters else ()
+        self._members = self._former = self._with_machines(present.members)
         self._placed = self._placed_now(present.placed)
         self._is_chain = present.is_chain
         self._out = list(present.out)
@@ -152,8 +141,6 @@ class Draft:
         """Spread the keyspaces that grow with the ring over its datacenters."""
         if not (moves := self.moves_to_spread(preferred)):
             return
-        if not self._former:
-            raise NotReady("some nodes run an earlier release: upgrade all of them first")
         self._placed = tuple(moves.get(each.keyspace, each) for each in self._placed)
         self.what.append("the built-in keyspaces spread over the datacenters")
 

@@ -131,8 +131,7 @@ class RingChangeRequests:
         return self._shortage(self._ring.view, change, draft.rooms)
 
     def _draft(self) -> Draft:
-        view, follows = self._ring.view, self._ring.follows_datacenters
-        return Draft(view, self._membership, self._keyspaces, follows_datacenters=follows)
+        return Draft(self._ring.view, self._membership, self._keyspaces)
 
     def _enqueue(self, name: str, apply: Apply, done: Done) -> None:
         if not self._ring.is_formed:
@@ -251,7 +250,6 @@ class RingChangeRequests:
                 asked.machine,
                 asked.replaces_machine,
                 asked.room_bytes,
-                # Release 0.5 cannot read a view with places. The node records its own later.
-                asked.place if self._ring.follows_datacenters else "",
+                asked.place,
             )
             self.join(newcomer, answer)

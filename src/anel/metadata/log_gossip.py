@@ -311,9 +311,7 @@ class LogGossip:
 
     def _next_voters(self, made: Configuration) -> list[Voter] | None:
         ring, stores = self._ring, self._log.voters.stores()
-        return next_voters(
-            made, ring.view, stores, follows_datacenters=ring.follows_datacenters
-        )
+        return next_voters(made, ring.view, stores)
 
 
 def _readable(reply: bytes) -> LogReport:

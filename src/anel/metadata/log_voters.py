@@ -42,11 +42,7 @@ def first_voters(view: RingView) -> list[Voter]:
 
 
 def next_voters(
-    made: Configuration,
-    view: RingView,
-    stores: Mapping[NodeId, bytes],
-    *,
-    follows_datacenters: bool = True,
+    made: Configuration, view: RingView, stores: Mapping[NodeId, bytes]
 ) -> list[Voter] | None:
     """Choose the voters of the next configuration.
 
@@ -56,7 +52,6 @@ def next_voters(
     Args:
         made: The current configuration.
         stores: The store incarnation of each live member.
-        follows_datacenters: As in `Ring`.
 
     Returns:
         None if the voters need no change, or cannot be improved now.
@@ -68,7 +63,7 @@ def next_voters(
     apart = list({staying[voter.node].domain: voter for voter in kept}.values())
     wanted = _wanted_of(staying.values())
     living = [member for member in staying.values() if member.node in stores]
-    if follows_datacenters and (seats := _seats(view, wanted)):
+    if seats := _seats(view, wanted):
         wanted = seats.total
         chosen = _seated(apart, living, seats, stores, staying)
     else:

@@ -25,7 +25,7 @@ from anel.data.log_entry import EntryKind
 from anel.data.replication import MovingReplication
 from anel.data.schema.schema_state import Stamp
 from anel.env import Env, NodeId, short
-from anel.errors import InvalidRequest, NotReady, RequestFailed, RequestRefused
+from anel.errors import NotReady, RequestFailed, RequestRefused
 from anel.limits import HEAL_AFTER_S
 from anel.membership.membership import Membership
 from anel.metadata.built_in_placement import BUILT_IN
@@ -34,8 +34,6 @@ from anel.metadata.change_requests import Apply, Done, RingChangeRequests
 from anel.metadata.log import RingLog
 from anel.metadata.schema import SchemaBook
 from anel.metadata.schema_changes import replication_in
-from anel.node.own_states import Feature
-from anel.node.ring_history import RingHistory
 from anel.node.settings import NodeSettings
 from anel.raft.groups import Groups
 from anel.ring.harm import Moved, harm, outage
@@ -53,7 +51,6 @@ RECENT = 288  # A return is recent for so many times `heal_after_s`: two days by
 
 _META = b"healing-returns"  # On disk: never change.
 _RETURNS = Struct(">BQ")  # How often this node has returned lately, and the last wall second.
-_OLD_RELEASE = "some nodes run an earlier release: upgrade all of them"
 
 _log = logging.getLogger("anel.ring")
 
@@ -67,7 +64,6 @@ class Host(Protocol):
     newcomer: Newcomer
     ring: Ring
     membership: Membership
-    history: RingHistory
     schema: SchemaBook
     groups: Groups
     log: RingLog
@@ -120,8 +116,6 @@ class Healing:
             view = node.ring.view
             if view.heals_from_ms == until_ms:
                 return None
-            if not node.history.all_support(Feature.RELEASE_0_6):
-                raise InvalidRequest(f"the ring does not heal yet, because {_OLD_RELEASE}")
             what = "healing is suspended" if until_ms else "healing is resumed"
             return what, encode(view.healing_from(until_ms))
 
@@ -290,7 +284,7 @@ class Healing:
             return "healing is suspended"
         if not view.uses_raft or view.is_switching:
             return "the ring agrees by Paxos rounds: run `anel ring --use-groups`"
-        return "" if node.history.all_support(Feature.RELEASE_0_6) else _OLD_RELEASE
+        return ""
 
     def _keyspaces(self, view: RingView) -> list[tuple[str, Moved]]:
         node, placed = self._node, (view.change or view).placed

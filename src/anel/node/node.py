@@ -26,7 +26,7 @@ from anel.metadata.change_requests import Done
 from anel.node import door_calls
 from anel.node.health.verdict import Health
 from anel.node.health.vitals import leader_datacenter_of
-from anel.node.own_states import Feature, rows_in, states_of
+from anel.node.own_states import rows_in, states_of
 from anel.node.parts import NodeParts
 from anel.node.ring_history import UPGRADED
 from anel.node.settings import NodeSettings
@@ -355,8 +355,7 @@ class Node(NodeParts):
         if self.loaded_rounds is not None:
             self.loaded_rounds.switch.beat()
         self.healing.beat()
-        if self.history.all_support(Feature.RELEASE_0_6):
-            self.place.record()
+        self.place.record()
         self.ring_changes.retire_if(self._holds_nothing, self.hints.close)
 
     def _holds_nothing(self) -> bool:
@@ -366,8 +365,6 @@ class Node(NodeParts):
 
     def _follow_releases(self) -> None:
         self.history.update()
-        has_release_0_6 = self.history.all_support(Feature.RELEASE_0_6)
-        self.groups.has_release_0_6 = self.ring.follows_datacenters = has_release_0_6
         if self.history.is_upgraded and UPGRADED not in self.membership.own.states:
             self.membership.update(**{UPGRADED: 1})
 

@@ -75,7 +75,6 @@ class GroupHost(ABC):
         slow_across_partitions: How many cross-partition programs run in slices or run a script.
         unlinked: The peers whose connection is broken, and since when. A killed process is noticed
             this way long before the election timeout.
-        has_release_0_6: Every member of the ring takes pages in a stream, and tells its distance.
         leader_datacenter: Where leaders should be, or "" for anywhere.
         lapses: The nodes from which this one has lately taken over as a leader.
         lag_ns: How late the timer fires on average, which shows how busy this node is.
@@ -112,7 +111,7 @@ class GroupHost(ABC):
         self.leader_datacenter = ""
         self.lapses = Lapses()
         self.lag_ns = 0
-        self.has_release_0_6 = self.has_bundles = self.is_slow = False
+        self.has_bundles = self.is_slow = False
         self.stretch = 1
         self.accepted_losses: dict[NodeId, int] = {}
         self.due: dict[Member, None] = {}

@@ -57,8 +57,6 @@ class Ring:
         token_map: The present view's token map; set only while `is_formed`.
         members: All members, and those that are about to be, in order of node id.
         is_confirmed: Some member has answered with its view since the node's start.
-        follows_datacenters: Copies and voters go to new datacenters by themselves. The node sets
-            this once every member runs release 0.6, since an earlier one would choose otherwise.
         has_left: A later view does not name this node.
         view_without_self: That view, or None while the node is in its ring.
         when_left: Called once, when `has_left` becomes true.
@@ -75,7 +73,7 @@ class Ring:
         self._pulling: dict[NodeId, bool] = {}
         self._heard: dict[NodeId, int] = {}
         self.epoch = 0
-        self.is_confirmed = self.follows_datacenters = False
+        self.is_confirmed = False
         self.has_left = False
         self.view_without_self: RingView | None = None
         self.when_left: list[Callable[[], None]] = []

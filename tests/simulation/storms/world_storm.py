@@ -1,4 +1,4 @@
-"""Other storms, played across the world: long round trips, thin links, and nodes of release 0.5.
+"""Other storms, played across the world: long round trips, thin links, and nodes of the previous release.
 
 In turn by seed: conditional writes to many partitions through Redis and through CQL, a door's
 service, plain writes, and a backup. Three rings in seven change meanwhile.

@@ -87,7 +87,6 @@ def test_no_one_of_three_datacenters_keeps_a_majority_of_the_voters() -> None:
     view, all_five = ring(*["a/r"] * 3, "b/r", "c/r"), configuration(1, 2, 3, 4, 5)
     assert numbers(next_voters(all_five, view, living(1, 2, 3, 4, 5))) == [1, 4, 5]
     assert numbers(next_voters(all_five, view, living(2, 3, 4, 5))) == [2, 4, 5]
-    assert next_voters(all_five, view, living(1, 2, 3, 4, 5), follows_datacenters=False) is None
 
 
 def test_a_datacenter_that_is_down_neither_gains_nor_loses_voters() -> None:

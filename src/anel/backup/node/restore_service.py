@@ -51,10 +51,9 @@ from anel.doors.kit.peer_calls import SELF
 from anel.doors.kit.ring import call
 from anel.doors.resp.programs.known_scripts import digest_of
 from anel.errors import InvalidRequest, NotReady, NotSupported, Unconfirmed, UnknownTable
-from anel.flow import gather, pause
+from anel.flow import gather
 from anel.limits import PROGRAM_ROWS_MAX, RANGE_RECORDS_MAX
 from anel.node.node import Node
-from anel.node.own_states import Feature
 from anel.programs.claims import Swap, Swapped
 from anel.programs.program import Language, Program
 from anel.security.audit import Actor
@@ -62,9 +61,6 @@ from anel.security.role import Role
 from anel.security.roles import Changes
 from anel.storage.store import Record
 from anel.storage.summary import after
-
-# Nodes that have just started announce their release within a second.
-_RELEASE_CHECKS, _RELEASE_PAUSE_MS = 20, 100
 
 
 class Restoring:
@@ -121,7 +117,6 @@ class Restoring:
     async def _begin(self, order: Begin) -> Begun:
         """Check that the backup's tables are empty, then create what the ring's schema lacks."""
         wanted = decode(order.schema)
-        await self._learn_releases(order.claim)
         for table in list(self._tables_of(wanted)):
             if not (table.claim or "*" in order.may_hold or name_of(table) in order.may_hold):
                 await self._require_empty(table)
@@ -129,23 +124,7 @@ class Restoring:
             await call(partial(self._node.schema.restore, wanted, claim=order.claim))
         return self._begun(self._tables_of(wanted))
 
-    async def _learn_releases(self, claim: str) -> None:
-        """Wait briefly until the peers' releases are known; refuse a claim that one would ignore."""
-        node = self._node
-        for _ in range(_RELEASE_CHECKS):
-            peers = map(node.membership.endpoint, node.membership.live_peers())
-            if self._claims_tables or all(each and "release" in each.states for each in peers):
-                break
-            await pause(node.env, _RELEASE_PAUSE_MS)
-        if claim and not self._claims_tables:
-            raise NotReady("tables can be claimed once all nodes are known to run release 0.6")
-
-    @property
-    def _claims_tables(self) -> bool:
-        return self._node.history.all_support(Feature.RELEASE_0_6)
-
     async def _change_claims(self, order: ChangeClaims) -> Begun:
-        await self._learn_releases(order.claim)
         if any(name.partition(".")[0] in OWNERS for name in order.lives):
             raise NotSupported("built-in tables cannot be claimed")
 
@@ -178,12 +157,7 @@ class Restoring:
             name_of(table): TableFacts(life_of(table), table.is_serial, table.claim)
             for table in tables
         }
-        return Begun(
-            view.ring_id.hex(),
-            facts,
-            view.is_database_0_single,
-            claims_tables=self._claims_tables,
-        )
+        return Begun(view.ring_id.hex(), facts, view.is_database_0_single)
 
     def _find(self, name: str) -> Table | None:
         keyspace, _, table = name.partition(".")

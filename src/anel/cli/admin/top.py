@@ -21,12 +21,8 @@ def _hottest(report: dict[str, Any]) -> str:
     period = "the last minute" if minutes == 1 else f"the last {minutes} minutes"
     title = f"Hottest keys of {period}, estimated from one request in {report['one_in']}"
     if silent:
-        nodes = (
-            "1 node, which is down or runs"
-            if silent == 1
-            else f"{silent} nodes, which are down or run"
-        )
-        title += f"\nThis leaves out the clients of {nodes} an earlier release."
+        nodes = "1 node" if silent == 1 else f"{silent} nodes"
+        title += f"\nThis leaves out the clients of {nodes}, which did not answer."
     rows = [
         (
             each["kind"],

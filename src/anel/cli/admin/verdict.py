@@ -80,7 +80,7 @@ def effect_lines(health: Report | None) -> list[str]:
 
 
 def measurements_text(report: Report, nodes: list[Node]) -> str:
-    """Describe the worst disk and the worst link, and name the nodes that measure nothing."""
+    """Describe the worst disk and the worst link."""
     if not report.get("health"):
         return (
             "nothing, and there is no verdict: the nodes that answered run an earlier release"
@@ -101,6 +101,4 @@ def measurements_text(report: Report, nodes: list[Node]) -> str:
     if lossy := [each for each in links if each[0]["loss"] >= _LOSS_SHOWN]:
         link, ends = max(lossy, key=lambda each: each[0]["loss"])
         lines.append(f"{percent_text(link['loss'])} of the probes {ends} are lost")
-    if older := report["health"]["unmeasured"]:
-        lines.append(f"an earlier release, which measures nothing, runs on {names_of(older)}")
     return by_number("\n".join(lines), nodes)

@@ -202,7 +202,7 @@ class HealthReport(msgspec.Struct):
         effect: What fails, or what one more failure would stop; empty if the ring is well.
         since_seconds: For how long the node has seen the ring in this state.
         causes: What is wrong, the most urgent first.
-        unmeasured: The ids of the live nodes that report no measurements, as in release 0.5.
+        unmeasured: Always empty, since all linked nodes measure. Release 0.6's command reads it.
     """
 
     state: str = "well"

@@ -155,15 +155,15 @@ class TableFacts(msgspec.Struct, omit_defaults=True):
 class Begun(msgspec.Struct):
     """The reply to `begin`: the ring's id, its tables by full name, and database 0's mode.
 
-    The command of release 0.5 uses swaps only if it reads `has_claims`. `claims_tables` says that
-    all nodes respect the claim of a table.
+    The commands of earlier releases use swaps only if they read `has_claims`, and claim tables only
+    if they read `claims_tables`.
     """
 
     ring_id: str
     tables: dict[str, TableFacts]
     is_database_0_single: bool = False
     has_claims: bool = True
-    claims_tables: bool = False
+    claims_tables: bool = True
 
 
 class Outcome(msgspec.Struct):

@@ -182,7 +182,7 @@ class Activity:
             protocols.append(series)
         return Stats(steps[0] * step_ms, step_ms, list(memory), protocols, memory)
 
-    # Hot keys and rows. Nodes of release 0.5 do not answer these calls.
+    # Hot keys and rows.
 
     def hot_keys(
         self, minutes: int, done: Callable[[list[dict[str, list[HotKey]]]], None]

@@ -20,7 +20,7 @@ from anel.node.health.monitor import Monitor
 from anel.node.health.vitals import Disk
 from anel.node.parts import NodeParts
 
-_CALL = "handicap"  # Between nodes: never change. Release 0.5 answers with nothing.
+_CALL = "handicap"  # Between nodes: never change.
 
 _log = logging.getLogger("anel.node")
 

@@ -4,7 +4,6 @@ from anel.env import NodeId
 from anel.limits import INODES_FREE_MIN
 from anel.node.health.gauges import DiskGauge, FailureGauge, LeaderGauge
 from anel.node.health.vitals import HEALTHY, PEERS_NAMED_MAX, STATE, Disk, Vitals, vitals_of
-from anel.node.own_states import Feature, level_of
 from anel.node.parts import NodeParts
 
 _LOSSY_PROBES = 3  # Of the last eight.
@@ -23,7 +22,6 @@ class Monitor:
         self._membership = node.membership
         self._services = node.coordinator.services
         self._links = node.membership.detector.links
-        self._gossips = level_of(node.settings) >= Feature.RELEASE_0_6
         self._ailing: dict[NodeId, Vitals] = {}  # Dead nodes too.
         self._leaders = LeaderGauge(node.env, node.groups, node.membership)
         self.disk = DiskGauge(node.env, node.store)
@@ -52,10 +50,7 @@ class Monitor:
 
     def start(self) -> None:
         self.free_inodes = self._node.store.free_inodes()
-        if self._gossips:
-            self._membership.update(
-                **{STATE: self.own.encode(self._node.settings.leader_datacenter)}
-            )
+        self._gossip()
 
     def measure(self, *, is_detoured: bool) -> None:
         """Read all gauges, and gossip the vitals if they have changed."""
@@ -83,12 +78,13 @@ class Monitor:
 
     def _publish(self, vitals: Vitals) -> None:
         former, self.own = self.own, vitals
-        if self._gossips:
-            self._membership.update(
-                **{STATE: vitals.encode(self._node.settings.leader_datacenter)}
-            )
-            if HEALTHY in (former, vitals) or former.is_detoured != vitals.is_detoured:
-                self._membership.gossip_with_all()
+        self._gossip()
+        if HEALTHY in (former, vitals) or former.is_detoured != vitals.is_detoured:
+            self._membership.gossip_with_all()
+
+    def _gossip(self) -> None:
+        told = self.own.encode(self._node.settings.leader_datacenter)
+        self._membership.update(**{STATE: told})
 
     def _on_gossip(self, node: NodeId, names: list[str]) -> None:
         endpoint = self._membership.endpoint(node)

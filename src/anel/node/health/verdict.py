@@ -18,7 +18,6 @@ from anel.node.health.availability import Availability, Margin
 from anel.node.health.causes import CAUSES, Evidence, Finding, keys_text
 from anel.node.health.detour import Detour
 from anel.node.health.monitor import Monitor
-from anel.node.health.vitals import STATE
 from anel.node.parts import NodeParts
 
 _JUDGE_BEATS = 10  # For the log and for `since_s`, while nobody asks.
@@ -45,14 +44,12 @@ class Verdict(NamedTuple):
         effect: What fails, or what one more failure would stop; empty if the ring is well.
         since_s: For how long this node has seen the ring in this state.
         findings: What is wrong, the most urgent first.
-        unmeasured: The live nodes that report no measurements, because they run release 0.5.
     """
 
     state: State
     effect: str
     since_s: float
     findings: Sequence[Finding]
-    unmeasured: Sequence[NodeId]
 
     @property
     def absent(self) -> list[NodeId]:
@@ -113,10 +110,7 @@ class Health:
             self._state, self._since_ns = state, now_ns
             reasons = "".join(f"; {finding.text}" for finding in findings)
             _log.info("the ring is %s%s%s", state, effect and f": {effect}", reasons)
-        members = self._node.membership.endpoints()
-        # A node that has gossiped nothing yet may be of any release.
-        unmeasured = [it.node for it in members if _is_unmeasured(it.states) and it.is_alive]
-        return Verdict(state, effect, (now_ns - self._since_ns) / 1e9, findings, unmeasured)
+        return Verdict(state, effect, (now_ns - self._since_ns) / 1e9, findings)
 
     def _weigh(self, findings: Sequence[Finding]) -> tuple[State, str]:
         node, absent = self._node, _absent(findings)
@@ -138,10 +132,6 @@ class Health:
             State.AT_RISK,
             "something needs attention, although all keys still have a spare copy",
         )
-
-
-def _is_unmeasured(states: dict[str, str | int]) -> bool:
-    return "release" in states and STATE not in states
 
 
 def _absent(findings: Sequence[Finding]) -> list[NodeId]:

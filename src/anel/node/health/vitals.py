@@ -60,7 +60,7 @@ HEALTHY = Vitals()
 
 
 def leader_datacenter_of(endpoint: Endpoint) -> str:
-    """Return a member's setting `leader_datacenter`; release 0.5 has none."""
+    """Return a member's setting `leader_datacenter`, or "" until it has gossiped that."""
     try:
         told = msgspec.json.decode(str(endpoint.states.get(STATE, "")), type=_State)
     except msgspec.DecodeError:
@@ -69,7 +69,7 @@ def leader_datacenter_of(endpoint: Endpoint) -> str:
 
 
 def vitals_of(endpoint: Endpoint) -> Vitals | None:
-    """Return a member's vitals; None if it gossips none, like release 0.5, or unreadable ones."""
+    """Return a member's vitals; None if it has gossiped none yet, or unreadable ones."""
     try:
         return msgspec.json.decode(str(endpoint.states.get(STATE, "")), type=Vitals)
     except msgspec.DecodeError:

@@ -56,8 +56,8 @@ class PageStream:
 
     @property
     def has_room(self) -> bool:
-        """Whether to add a page now. Release 0.5 takes one at a time."""
-        return not self._pages or (self._window.has_room and self._host.has_release_0_6)
+        """Whether to add a page now."""
+        return not self._pages or self._window.has_room
 
     def add(self, kind: int, body: bytes) -> None:
         if not self._pages:

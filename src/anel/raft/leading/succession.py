@@ -155,8 +155,6 @@ class Succession:
         if home == own and self._own_distance_ns() < 2 * FAR_MS * _MS:
             self._better_since_ns.clear()
             return own
-        if not host.has_release_0_6:
-            return home
         self._ask_distances(eligible, now_ns)
         convincing = [
             node

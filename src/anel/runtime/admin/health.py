@@ -19,7 +19,6 @@ def health_report(verdict: Verdict) -> HealthReport:
             )
             for each in verdict.findings
         ],
-        unmeasured=[node.hex() for node in verdict.unmeasured],
     )
 
 

@@ -109,10 +109,9 @@ def _of_copies(node: Node) -> Iterator[str]:
     if moves := node.change_requests.moves_to_spread(node.groups.leader_datacenter):
         factors = next(iter(moves.values())).replication.factors
         target = _listed([f"{count} in {name}" for name, count in factors], "and")
-        when = "" if node.ring.follows_datacenters else "upgrade all nodes, then "
         yield (
             f"the copies of {_listed(list(moves), 'and')} do not follow the ring's datacenters: "
-            f"{when}run `anel ring --spread`, which puts {target}"
+            f"run `anel ring --spread`, which puts {target}"
         )
     blind = [
         each

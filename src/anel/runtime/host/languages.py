@@ -22,7 +22,6 @@ from anel.doors.resp.scripts.runner import Interpreters, ScriptRunner
 from anel.doors.resp.scripts.texts import ScriptTexts
 from anel.env import Callback
 from anel.node.node import Node
-from anel.node.own_states import Feature
 from anel.programs import claims, restore, restore_keys
 from anel.programs.program import Evaluator, Language, Moment, Outcome, WithShortPath
 from anel.registry import DOORS
@@ -69,9 +68,7 @@ def teach_scripts(
     """Install the Redis door's Lua script runner on a node; call this after `teach`."""
     clock = ScriptClock(node.env.wall_us, node.clock.now)
     runner = ScriptRunner(interpreters, BY_NAME, node.env.now_ns, clock, loaded)
-    sender = MessageSender(
-        node.door_calls, lambda: node.history.all_support(Feature.RELEASE_0_6)
-    )
+    sender = MessageSender(node.door_calls)
     run = full_disks.with_exemptions(partial(run_commands, runner), settings)
     for language, evaluate in (
         (Language.RESP, resp.evaluate),

@@ -1,8 +1,8 @@
 """The second connection of a link, which carries its bulk data (`anel.internode.lanes`).
 
 It is dialled to the same port when the first bulk message is queued, and ends with the link. If it
-breaks, it breaks the link, so that the node learns that messages were lost. If the peer's release
-has no such lane, or the dial fails, bulk messages go on the main connection after all others.
+breaks, it breaks the link, so that the node learns that messages were lost. If the dial fails,
+bulk messages go on the main connection after all others.
 """
 
 from collections import deque
@@ -49,10 +49,7 @@ class BulkLane:
         """Return the connection for bulk messages, or None while it is being dialled."""
         if self._main is None:
             self._main = main
-            if main.has_bulk_lane:
-                self._dial = self._owner.dial_for(self, main)
-            else:
-                self._outlet = main
+            self._dial = self._owner.dial_for(self, main)
         return self._outlet
 
     def take_frame(self) -> list[bytes]:

@@ -65,7 +65,6 @@ class Dialled(asyncio.Protocol):
         self.address = address
         self.peer: NodeId | None = None
         self.process = b""
-        self.has_bulk_lane = False  # Whether the peer's release accepts one.
         self.transport: asyncio.Transport | None = None
         self._is_writable = True
         self._is_over = False

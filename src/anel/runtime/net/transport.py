@@ -454,7 +454,6 @@ class Transport:
             return
         connection.peer = peer_id
         connection.process = hello.process
-        connection.has_bulk_lane = hello.lane is not Lane.ONLY
         self._clock_conflicts.pop(peer_id, None)
         peer.cancel_retry()
         peer.connection = connection

@@ -7,7 +7,6 @@ from anel.data.replication import by_datacenter
 from anel.errors import Overloaded, Unavailable
 from anel.node.health.availability import Availability
 from anel.node.health.verdict import State
-from anel.node.own_states import PREVIOUS_LEVEL
 from anel.ring.ring_view import Location
 from anel.ring.token_map import TokenMap
 from anel.runtime.admin.ring_orders import change_ring
@@ -134,15 +133,6 @@ def test_a_level_that_no_ring_of_this_size_can_give_is_the_clients_fault():
         ring.world.run(1_000)
     assert [type(each) for each in outcomes] == [Unavailable] * 10
     assert verdicts(ring)[0].state is State.WELL
-
-
-def test_a_node_of_the_previous_release_is_named_as_unmeasured():
-    ring = ObservedRing()
-    ring.ring.own_settings = lambda _: {"feature_level": PREVIOUS_LEVEL}
-    ring.ring.crash(2)
-    ring.ring.start(2)
-    ring.world.run(5_000)
-    assert becomes(ring, State.WELL).unmeasured == [ring.ids[2]]
 
 
 def test_levels_count_the_old_replicas_while_a_removal_waits(monkeypatch):

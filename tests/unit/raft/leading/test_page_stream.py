@@ -7,8 +7,6 @@ import pytest
 from anel.coordinator.room import Room
 from anel.internode.messages import MessageType
 from anel.limits import GROUP_LOG_MS, KIB, MIB
-from anel.raft.leading.page_stream import AHEAD
-from anel.raft.messages import SNAPSHOT
 from anel.simulation.world import MS
 from tests.kit.far_groups import FarRing
 
@@ -95,13 +93,6 @@ def test_a_large_entry_that_is_lost_is_sent_again():
     )
     assert town.finish(town.call(0, b"set", b"k", bytes(MIB))) == [b"+OK\r\n"]
     assert sorted(lost) == [1, 2]
-
-
-def test_a_member_of_the_previous_release_gets_one_page_at_a_time():
-    _, messages = catch_up(FarRing(previous_release=True))
-    pages = [each for each in messages if each[0] == MessageType.GROUP_SNAPSHOT]
-    assert pages
-    assert not any(SNAPSHOT.unpack_from(page)[-1] & AHEAD for page in pages)
 
 
 def test_a_follower_that_had_no_room_for_a_large_entry_gets_it_later(monkeypatch):

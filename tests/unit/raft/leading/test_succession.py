@@ -1,6 +1,5 @@
 """Leaders sit where they serve best, and stay there."""
 
-from anel.internode.messages import MessageType
 from tests.kit.far_groups import FarRing
 
 
@@ -66,16 +65,6 @@ def test_the_preferred_datacenter_leads_whatever_the_distances():
     town.stop(2)
     assert town.finish(town.call(0, b"set", b"k", b"v")) or town.leaders()
     assert town.world.run(10_000, lambda: town.leaders() == [0])
-
-
-def test_nodes_of_the_previous_release_are_asked_for_no_distance():
-    town = FarRing(previous_release=True)
-    kinds = set()
-    town.loses = lambda _, __, message: kinds.add(message[0])
-    town.place(150, 150, 2)
-    town.writers(1, 1, 15_000)
-    assert MessageType.GROUP_DISTANCE not in kinds
-    assert town.leaders() == [0]
 
 
 def test_reads_are_confirmed_by_the_nearest_majority():

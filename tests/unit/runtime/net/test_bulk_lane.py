@@ -1,7 +1,5 @@
 """A link's second connection over real sockets: what takes it, and what its failures do."""
 
-from msgspec.structs import replace
-
 from anel.internode.handshake import Lane
 from anel.internode.lanes import BULK_BYTES, Bulk
 from anel.internode.messages import MessageType
@@ -58,20 +56,6 @@ def test_a_broken_lane_is_reported_as_a_lost_link_and_dialled_anew(loop, make_pe
         assert one.down == [two.id]
         assert one.env.send(two.id, LARGE)
         await until(lambda: len(two.received) == 2)
-
-    loop.run_until_complete(story())
-
-
-def test_a_peer_of_the_previous_release_gets_bulk_data_on_its_one_connection(loop, make_peer):
-    async def story():
-        one, two = await make_peer(1), await make_peer(2)
-        two.transport.own_hello = lambda: replace(two.hello, lane=Lane.ONLY)
-        one.env.learn(two.id, two.address)
-        assert one.env.send(two.id, LARGE)
-        assert one.env.send(two.id, MESSAGE)
-        await until(lambda: len(two.received) == 2)
-        assert [message for _, message in two.received] == [MESSAGE, LARGE]
-        assert list(lanes_into(two)) == [Lane.MAIN]
 
     loop.run_until_complete(story())
 

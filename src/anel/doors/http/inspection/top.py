@@ -36,7 +36,7 @@ class TopReport(msgspec.Struct):
 
     Attributes:
         one_in: One of so many requests is sampled, so the counts are multiples of this.
-        silent: How many nodes gave no counts, because they are down or run release 0.5.
+        silent: How many nodes gave no counts, because they did not answer.
     """
 
     minutes: int

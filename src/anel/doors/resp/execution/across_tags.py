@@ -99,7 +99,7 @@ async def _attempt(
             continue
         writes = _by_partition(table, result.records)
         answer, announcement = take_messages(result.answer)
-        if announcement is None or not backend.all_nodes_support("RELEASE_0_6"):
+        if announcement is None:
             return Decision([result.answer], bool(writes), writes)
         announce = partial(announcement.send, backend.door_calls, ())
         return Decision([answer], bool(writes), writes, announce)

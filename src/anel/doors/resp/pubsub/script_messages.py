@@ -57,24 +57,18 @@ def take_messages(result: bytes) -> tuple[bytes, Announcement | None]:
 
 
 class MessageSender:
-    """Implements `anel.programs.program.Announcer`, even on a node whose Redis door is off.
-
-    Args:
-        is_understood: Returns whether all nodes take announcements. Until they do, the messages
-            stay in the result, and the client's node publishes them (`WriteEffects`).
-    """
+    """Implements `anel.programs.program.Announcer`, even on a node whose Redis door is off."""
 
     head = TOLD
 
-    def __init__(self, calls: DoorCalls, is_understood: Callable[[], bool]) -> None:
+    def __init__(self, calls: DoorCalls) -> None:
         self._calls = calls
-        self._is_understood = is_understood
 
     def announce(
         self, id_: Sequence[int], result: bytes, respond: Callable[[bytes], None]
     ) -> None:
         rest, announcement = take_messages(result)
-        if announcement is not None and self._is_understood():
+        if announcement is not None:
             announcement.send(self._calls, id_, partial(respond, rest))
         else:
             respond(result)

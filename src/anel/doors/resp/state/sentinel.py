@@ -88,8 +88,7 @@ class Sentinel:
 
     def announce_replicas(self, host: str) -> None:
         """Notify all nodes that a host has received the list of replicas."""
-        if self._backend.all_nodes_support("RELEASE_0_6"):
-            self._calls.ask(lambda _: None, "sentinel_replicas", host)
+        self._calls.ask(lambda _: None, "sentinel_replicas", host)
 
     def primary_above(self, host: str) -> Address | None:
         """Return a host's primary if the host has just been told that this node is a replica."""

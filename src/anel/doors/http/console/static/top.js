@@ -40,7 +40,7 @@ function hottest({ hottest: keys, one_in: oneIn, silent }) {
     { title: "Writes", class: "number optional", cell: (key) => number(key.writes) },
     { title: "Requests", cell: (key) => [meter(total(key) / total(keys[0])), number(total(key))] },
   ];
-  const missing = `The clients of ${plural(silent, "node")} are left out: down, or on an earlier release.`;
+  const missing = `The clients of ${plural(silent, "node")}, which did not answer, are left out.`;
   return [
     keys.length
       ? table("Hottest keys", columns, keys.slice(0, ROWS_MAX))

@@ -1,8 +1,8 @@
 // The verdict on the ring's health, at the top of every page. The node judges; this only shows it.
 
-import { cluster, nodeById } from "./cluster.js";
+import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
-import { capitalized, duration, listed, plural } from "./format.js";
+import { capitalized, duration, plural } from "./format.js";
 import { stateBadge, withCode } from "./widgets.js";
 
 const LOOKS = {
@@ -26,11 +26,8 @@ export function healthBadges() {
 export function verdictBanner() {
   if (cluster.error) return null;
   const { health, healing, next_step: nextStep } = cluster.status;
-  const older = health.unmeasured.map((id) => nodeById(id).name);
-  const note =
-    older.length > 0 && h("p.note", `An earlier release, which measures nothing, runs on ${listed(older)}.`);
   const sentence = (text) => h("p", withCode(`${capitalized(text)}.`));
-  if (health.state === "well") return healing.notes.length ? h("div.note", healing.notes.map(sentence), note) : note;
+  if (health.state === "well") return healing.notes.length ? h("div.note", healing.notes.map(sentence)) : null;
   const since = health.since_seconds > 1 && h("span.note", ` for ${duration(health.since_seconds)}`);
   const line = (title, content) => h("div", h("dt", title), h("dd", content));
   return h(
@@ -44,6 +41,5 @@ export function verdictBanner() {
       healing.notes.length > 0 && line("Healing", healing.notes.map(sentence)),
       line("Next step", sentence(nextStep)),
     ),
-    note,
   );
 }
