@@ -36,6 +36,7 @@ SHOWN_MAX = 40
 # Idle times of XINFO CONSUMERS and of XPENDING's entries, and times of day.
 _AGO = re.compile(rb"(?<=idle\r\n:)\d+|(?<=:)\d+(?=\r\n:\d)|(?<=:)1\d{12}")
 _CACHED_COUNT = re.compile(rb"(?<=\r\nHYLL.\0\0\0).{8}", re.DOTALL)  # Anel's PFCOUNT has none.
+_PROGRESS = re.compile(rb"entries-read\r\n(?::(\d+)|\S+)\r\n\$3\r\nlag\r\n(?::(-?\d+)|\S+)\r\n")
 _WALKS = {b"KEYS": 0, b"SCAN": 1, b"HSCAN": 2, b"SSCAN": 2, b"ZSCAN": 2}
 """Commands on many keys or members, and where their cursor stands."""
 _ID_OVERFLOW = b"-ERR Elements are too large to be stored\r\n"  # Redis 7.0 says so by mistake.
@@ -235,6 +236,8 @@ def same(words: Words, theirs: bytes, ours: bytes, *, seconds: float) -> bool:
         ours: The other.
         seconds: How far two times may differ: one was asked after the other.
     """
+    if b"entries-read" in ours:
+        ours = _with_lag_of_7_0(theirs, ours)
     if theirs == ours or _masked(theirs) == _masked(ours):
         return True
     name = words[0].upper()
@@ -250,6 +253,26 @@ def same(words: Words, theirs: bytes, ours: bytes, *, seconds: float) -> bool:
     if name.startswith(b"EVAL") or name == b"EXEC":
         return _same_lines(theirs.split(b"\r\n"), ours.split(b"\r\n"), 1_000 * seconds)
     return second is not None and _near(theirs, ours, second * seconds)
+
+
+def _with_lag_of_7_0(theirs: bytes, ours: bytes) -> bytes:
+    """Give each group in our reply Redis's progress, if Redis 7.0's known fault explains it.
+
+    That release does not count the entries that were removed before a group read them. Where it
+    gives a number, Anel's `entries-read` may thus be higher, and its `lag` lower or unknown.
+    """
+    groups = _PROGRESS.finditer(theirs)
+
+    def replaced(own: re.Match[bytes]) -> bytes:
+        other = next(groups, own)
+        (read, lag), (their_read, their_lag) = own.groups(), other.groups()
+        if read != their_read and not (read and their_read and int(read) > int(their_read)):
+            return own[0]
+        if lag != their_lag and not (their_lag and (not lag or int(lag) < int(their_lag))):
+            return own[0]
+        return other[0]
+
+    return _PROGRESS.sub(replaced, ours)
 
 
 def _masked(reply: bytes) -> bytes:

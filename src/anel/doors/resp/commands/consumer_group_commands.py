@@ -143,7 +143,10 @@ COMMANDS = (
             "5.0.0",
             "A container for stream introspection commands.",
             _SECOND,
-            "Numbers of radix tree nodes are those of a stream that was never trimmed.",
+            "Numbers of radix tree nodes are those of a stream that was never trimmed. "
+            "Unlike in Redis 7.0, a group's `lag` leaves out entries that were trimmed before it "
+            "read them, and `entries-read` includes them. Entries that `XDEL` took from the middle "
+            "may count as lag until the group reaches the first or last entry.",
             "O(N) for N entries, groups and consumers returned",
         ),
         (

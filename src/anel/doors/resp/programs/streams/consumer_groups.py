@@ -225,7 +225,8 @@ def _deliver(
 ) -> None:
     for id_, _ in entries:
         if group.read != NOT_KNOWN and not stream.has_gaps_after(id_):
-            group.read = min(group.read + 1, INTEGER_MAX)
+            # The count at the first or last entry includes those that were removed unread.
+            group.read = max(min(group.read + 1, INTEGER_MAX), stream.count_up_to(id_))
         else:
             group.read = stream.count_up_to(id_)
         group.last = id_

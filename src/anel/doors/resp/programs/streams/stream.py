@@ -148,6 +148,10 @@ class Stream(Collection):
         """Return whether an entry at or after `id_` may have been deleted."""
         return bool(self.length) and self.deleted >= max(id_, self.begin)
 
+    def has_removed_unread(self, read: int) -> bool:
+        """Return whether more entries are gone than a group has read, so that it skips some."""
+        return read < self.added - self.length
+
     def count_up_to(self, id_: Id) -> int:
         """Return how many entries were ever added up to an id, or `NOT_KNOWN`."""
         if not self.added:

@@ -92,7 +92,11 @@ def _group(stream: Stream, group: Group) -> Value:
 
 def _progress(stream: Stream, group: Group) -> dict[str, Value]:
     read = group.read
-    if read == NOT_KNOWN or stream.has_gaps_after(group.last):
+    if (
+        read == NOT_KNOWN
+        or stream.has_gaps_after(group.last)
+        or stream.has_removed_unread(read)
+    ):
         read = stream.count_up_to(group.last)
     return {
         "last-delivered-id": bytes(group.last),

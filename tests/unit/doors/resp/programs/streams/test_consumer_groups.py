@@ -1,5 +1,7 @@
 """Consumer groups: each entry to one consumer, at a cost that neither length nor past changes."""
 
+import re
+
 import pytest
 
 from tests.unit.doors.resp.fake_node import FakeConnection
@@ -118,3 +120,26 @@ def test_a_group_is_set_to_either_end_but_not_created_there(client: FakeConnecti
     assert client.send(b"XGROUP SETID s g -") == b"+OK\r\n"
     assert b"1-0" in client.send(read)
     assert client.send(b"XGROUP CREATE s h -").startswith(b"-ERR Invalid stream ID")
+
+
+@pytest.mark.parametrize(
+    ("removal", "lags"),
+    [
+        (b"XTRIM s MAXLEN 1", [1, 0]),
+        (b"XTRIM s MAXLEN 0", [0]),
+        (b"XTRIM s MINID 4", [2, 1, 0]),
+        (b"XDEL s 1 2", [3, 2, 1, 0]),
+        (b"XDEL s 1", [4, 3, 2, 1, 0]),
+        (b"XDEL s 2 3", [None, 3, 0]),  # The gap counts until the end is reached.
+    ],
+)
+def test_a_groups_lag_counts_only_the_entries_that_remain(
+    client: FakeConnection, removal: bytes, lags: list[int | None]
+) -> None:
+    client.send(*(b"XADD s %d f v" % number for number in range(1, 6)))
+    seen = []
+    for _ in lags:
+        client.send(b"XREADGROUP GROUP g c COUNT 1 STREAMS s >", removal)
+        lag = re.search(rb"lag\r\n:(\d+)", client.send(b"XINFO GROUPS s"))
+        seen.append(lag and int(lag[1]))
+    assert seen == lags
