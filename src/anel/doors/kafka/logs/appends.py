@@ -64,16 +64,7 @@ class Appends:
         return ended
 
     def _execute(self, key: bytes, appends: Sequence[Append], done: BatchDone) -> None:
-        streak = self._streaks.pop(key, 0)
-        if self._are_large(appends):
-            spawn(partial(self._run_large, key, appends, streak), done)
-        else:  # By a callback, since a flow would add about 8 us of CPU to each small append.
-            program = log_program(self._ring.backend, key, appends)
-            self._ring.submit(*program, partial(self._on_appended, key, done))
-
-    def _on_appended(self, key: bytes, done: BatchDone, answer: bytes | AnelError) -> None:
-        self._news.notify(key)
-        done(answer if isinstance(answer, AnelError) else commands.split_replies(answer))
+        spawn(partial(self._run, key, appends), done)
 
     def _are_large(self, appends: Sequence[Append]) -> bool:
         """Return whether these batches are worth a part of their own, and may have one."""
@@ -87,12 +78,11 @@ class Appends:
             and backend.waits_for_fsync  # As the write of a part always does.
         )
 
-    async def _run_large(
-        self, key: bytes, appends: Sequence[Append], streak: int
-    ) -> Sequence[bytes]:
-        """Append as a part if the streak is long enough; whatever fails ends the streak."""
+    async def _run(self, key: bytes, appends: Sequence[Append]) -> Sequence[bytes]:
+        """Append as rows, or as a part after a streak of large appends, which a failure ends."""
+        streak, are_large = self._streaks.pop(key, 0), self._are_large(appends)
         program: list[Command] = [*appends]
-        if streak >= KAFKA_LARGE_STREAK:
+        if are_large and streak >= KAFKA_LARGE_STREAK:
             try:
                 program += await self._write_part(key, appends)
             except (AnelError, KafkaError) as error:
@@ -106,7 +96,7 @@ class Appends:
         finally:
             self._news.notify(key)
         replies = commands.split_replies(answer)
-        if not commands.decode_reply(replies[-1]).code:
+        if are_large and not commands.decode_reply(replies[-1]).code:
             if len(self._streaks) >= KAFKA_PARTITIONS_MAX:
                 self._streaks.clear()
             self._streaks[key] = streak + 1
