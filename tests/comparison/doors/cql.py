@@ -230,6 +230,7 @@ class Table(ModelledClient):
         return {
             self._read_partitions: 10,
             self._grow: 2 * (self._mode != "conditional"),
+            self._truncate: 0.1,
             self._scan: 3,
             self._aggregate: 2,
             self._search: 3,
@@ -422,6 +423,10 @@ class Table(ModelledClient):
                 )
         if self.chance(0.5):
             yield from self._read_partitions([p])
+
+    def _truncate(self):
+        yield Request([Clause(f"TRUNCATE {self._table}")], Level.ALL, is_prepared=False)
+        self._partitions.clear()
 
     def _batch_request(self, statements, kind):
         if self.chance(0.5):

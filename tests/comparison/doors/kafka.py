@@ -135,7 +135,7 @@ class Topic(ModelledClient):
         self._wires = [self.enter_context(Wire(self.run.address("kafka", n))) for n in nodes]
         self._sender = ThreadPoolExecutor(1)
         self.callback(self._sender.shutdown, wait=False)
-        self._compacts = self.chance(0.3)
+        self._compacts = self.name == "second"  # So that each run has both kinds of log.
         self._logs = [Log(self._compacts) for _ in _PARTITIONS]
         self._starts = [0 for _ in _PARTITIONS]  # With the deletions that are under way.
         self._committed = {}
