@@ -69,6 +69,7 @@ class RingChangeRequests:
         *,
         keyspaces: Placements,
         shortage: Callable[[RingView, Change, Mapping[NodeId, int]], str],
+        record_built_in: Callable[[RingView], RingView],
     ) -> None:
         self._env = env
         self._ring = ring
@@ -76,7 +77,7 @@ class RingChangeRequests:
         self._log = log
         self._keyspaces = keyspaces
         self._shortage = shortage
-        self.record_built_in: Callable[[RingView], RingView]
+        self._record_built_in = record_built_in
         self._requests: dict[str, _Request] = {}
         self._is_gathering = False
 
@@ -122,7 +123,7 @@ class RingChangeRequests:
         change = draft.change()
         if not is_removal and (objection := self._objection(draft, change)):
             raise InvalidRequest(objection)
-        return self.record_built_in(view.begun(change))
+        return self._record_built_in(view.begun(change))
 
     def _objection(self, draft: Draft, change: Change) -> str:
         """Return why a change would harm the ring, or ""."""
@@ -174,7 +175,7 @@ class RingChangeRequests:
             made = self._change(view, taken, outcomes)
             if made is None:
                 return None
-            return made.what, encode(self.record_built_in(view.begun(made)))
+            return made.what, encode(self._record_built_in(view.begun(made)))
 
         def done(outcome: RequestRefused | RequestFailed | None) -> None:
             self._is_gathering = False

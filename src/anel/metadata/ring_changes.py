@@ -95,6 +95,7 @@ class RingChanges:
         keyspaces: Placements,
         groups: GroupsPort,
         will_go_out: Callable[[NodeId], bool],
+        record_built_in: Callable[[RingView], RingView],
     ) -> None:
         self._env = env
         self._store = store
@@ -106,7 +107,7 @@ class RingChanges:
         self._keyspaces = keyspaces
         self._groups = groups
         self._will_go_out = will_go_out
-        self.record_built_in: Callable[[RingView], RingView]
+        self._record_built_in = record_built_in
         self._flow: Flow | None = None
         self._before: RingView | None = None
         self._dead_since: dict[NodeId, int] = {}
@@ -387,7 +388,7 @@ class RingChanges:
         def make(_: Stamp) -> tuple[str, bytes] | None:
             if self._ring.view != view or self._ring.has_left:
                 return None
-            return what, encode(self.record_built_in(following(view)))
+            return what, encode(self._record_built_in(following(view)))
 
         self._log.propose(EntryKind.RING, make, done)
 

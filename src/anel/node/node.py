@@ -78,8 +78,6 @@ class Node(NodeParts):
         self._is_stopped = False
         self._when_ready: list[Callback] = []
         self._beat: Timer | None = None
-        self.change_requests.record_built_in = self.schema.record_built_in
-        self.ring_changes.record_built_in = self.schema.record_built_in
         self.schema.listeners.append(self._tell_schema)
         self.ring.listeners.append(self._ring_changed)
         self.membership.when_up.append(lambda node: log.info("node %s is up", short(node)))

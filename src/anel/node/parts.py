@@ -428,6 +428,7 @@ class NodeParts:
             self.log,
             keyspaces=self.schema.placed,
             shortage=partial(shortage, self._repair, self.disk_space),
+            record_built_in=self.schema.record_built_in,
         )
         self.ring_changes = RingChanges(
             env=env,
@@ -440,6 +441,7 @@ class NodeParts:
             keyspaces=self.schema.placed,
             groups=self.groups,
             will_go_out=lambda node: self.healing.will_take_out(node),
+            record_built_in=self.schema.record_built_in,
         )
         self.healing = Healing(self)
         self.place = Place(settings.place, self.ring, self.log)
